@@ -7,6 +7,7 @@ var benchmarks = new Dictionary<string, Func<string[], Task<int>>>(StringCompare
     ["permissions"] = PermissionsBenchmark.RunAsync,
     ["produce"] = ProduceBenchmark.RunAsync,
     ["hostile"] = HostileBenchmark.RunAsync,
+    ["limits"] = LimitsBenchmark.RunAsync,
     ["footprint"] = FootprintBenchmark.RunAsync,
     ["group-join"] = GroupJoinBenchmark.RunAsync,
     ["scale"] = ScaleBenchmark.RunAsync,

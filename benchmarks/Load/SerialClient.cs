@@ -10,7 +10,15 @@ internal sealed class SerialClient : IDisposable
     private readonly Socket _socket = new(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp) { NoDelay = true };
     private byte[] _reply = new byte[64 * 1024];
 
-    public SerialClient(int port) => _socket.Connect(IPAddress.Loopback, port);
+    /// <summary>Connects. By default, sending and receiving have no time limit.</summary>
+    public SerialClient(int port, TimeSpan timeout = default)
+    {
+        _socket.SendTimeout = _socket.ReceiveTimeout = (int)timeout.TotalMilliseconds;
+        _socket.Connect(IPAddress.Loopback, port);
+    }
+
+    /// <summary>Sends bytes without waiting for a reply.</summary>
+    public void Send(ReadOnlySpan<byte> bytes) => _socket.Send(bytes);
 
     /// <summary>Sends a frame and receives the reply.</summary>
     /// <returns>The reply without its length, valid until the next call.</returns>

@@ -22,7 +22,7 @@ internal sealed class BrokerUnderTest : IAsyncDisposable
     private const short ProduceVersion = 13;
 
     /// <summary>The highest version of Produce and Fetch that names topics instead of using their ids.</summary>
-    private const short NamedVersion = 12;
+    public const short NamedVersion = 12;
 
     private readonly KafkaListener _listener;
     private readonly Broker _broker;

@@ -58,6 +58,26 @@ internal sealed partial class OtherProcess : IDisposable
         }
     }
 
+    /// <summary>The most resident memory since the start; 0 once the process has ended.</summary>
+    public long PeakResidentBytes
+    {
+        get
+        {
+            try
+            {
+                _process.Refresh();
+                return _process.PeakWorkingSet64;
+            }
+            catch (InvalidOperationException)
+            {
+                return 0;
+            }
+        }
+    }
+
+    /// <summary>Whether the process has ended, or ends by itself within this time.</summary>
+    public bool EndsWithin(TimeSpan time) => _process.WaitForExit(time);
+
     /// <summary>Starts the broker in <see cref="BrokerProgram"/>.</summary>
     public static async Task<OtherProcess> BrokerAsync(string storageEngine, params string[] flags)
     {
@@ -71,7 +91,9 @@ internal sealed partial class OtherProcess : IDisposable
             program,
             ["broker", "--listener-url", "tcp://127.0.0.1:0", "--metrics-listener-url", "tcp://127.0.0.1:0", "--storage-engine", storageEngine, .. flags]);
         var metricsPort = 0;
-        while (await process.StandardOutput.ReadLineAsync().WaitAsync(Patience) is { } line)
+        using var patience = new CancellationTokenSource(Patience);
+        using var killing = patience.Token.Register(process.Kill);
+        while (await process.StandardOutput.ReadLineAsync() is { } line)
         {
             if (MetricsLine().Match(line) is { Success: true } metrics)
             {
