@@ -64,6 +64,7 @@ public static class BrokerCommand
         CancellationToken signalled)
     {
         var heapBytes = MemoryLimit.Apply(options.MemoryLimitBytes, options.CompactionMemoryBytes);
+        using var outOfMemory = new OutOfMemoryExit(heapBytes);
         var memory = MemoryPlan.For(options, heapBytes);
         using var tls = ServerTls.From(options.Tls, options.Listeners.Where(static listener => listener.Encrypts).Select(static listener => listener.Told.Host), log, TimeProvider.System);
         var network = new NetworkOptions
@@ -87,6 +88,7 @@ public static class BrokerCommand
         await using var metricsListener = StartMetrics(options, metrics, log);
         Listener[] bound = [.. listeners.All.Select(static listener => listener.Listener)];
         var broker = await StartAsync(options, heapBytes, memory, bound, log, signalled).ConfigureAwait(false);
+        outOfMemory.OnStarted();
         WarnIfOpen(broker, options, log);
         await FirstUser.CreateAsync(broker, options.Login).ConfigureAwait(false);
         if (broker.Settings.Acls.HasLogin)
@@ -150,11 +152,6 @@ public static class BrokerCommand
             // Do not wait for a cancelled start to end: it leaves nothing to clean up.
             var starting = Broker.StartAsync(options, memory, listeners, log, TimeProvider.System, heap.Expect, signalled);
             return await starting.WaitAsync(signalled).ConfigureAwait(false);
-        }
-        catch (OutOfMemoryException)
-        {
-            throw new StoreRefusedException(
-                $"The cluster's state does not fit into a heap of {heapBytes >> 20} MiB; start with a larger --memory-limit, or on a machine with more memory.");
         }
         finally
         {

@@ -1,0 +1,51 @@
+using System.Runtime.ExceptionServices;
+using System.Runtime.InteropServices;
+using System.Text;
+
+namespace Tansu.Host.Memory;
+
+/// <summary>
+/// Ends the process with exit code 1 when any thread runs out of memory, before any code can catch the exception. An
+/// allocation may fail in the middle of any change, so a broker that went on could be half dead. The store has all
+/// that was acknowledged.
+/// </summary>
+internal sealed partial class OutOfMemoryExit : IDisposable
+{
+    private const int StandardOutput = 1;
+    private const string Remedy = "start with a larger --memory-limit, or on a machine with more memory.";
+
+    private readonly long _heapMiB;
+
+    /// <summary>The last line of the log. It is made in advance, since there may be no memory for it later.</summary>
+    private volatile byte[] _line;
+
+    /// <summary>Begins to watch a broker that is about to read its state.</summary>
+    public OutOfMemoryExit(long heapBytes)
+    {
+        _heapMiB = heapBytes >> 20;
+        _line = Encoding.UTF8.GetBytes($"FTL The cluster's state does not fit into a heap of {_heapMiB} MiB; {Remedy}\n");
+        AppDomain.CurrentDomain.FirstChanceException += OnThrown;
+    }
+
+    /// <summary>Notes that the broker has read its state.</summary>
+    public void OnStarted() => _line = Encoding.UTF8.GetBytes(
+        $"FTL The broker ran out of memory, with a heap of {_heapMiB} MiB, and ends. No acknowledged record is lost. If this happens again, {Remedy}\n");
+
+    public void Dispose() => AppDomain.CurrentDomain.FirstChanceException -= OnThrown;
+
+    private void OnThrown(object? sender, FirstChanceExceptionEventArgs thrown)
+    {
+        if (thrown.Exception is OutOfMemoryException)
+        {
+            var line = _line;
+            Write(StandardOutput, line, line.Length);
+            Exit(1);
+        }
+    }
+
+    [LibraryImport("libc", EntryPoint = "write")]
+    private static partial nint Write(int file, ReadOnlySpan<byte> bytes, nint count);
+
+    [LibraryImport("libc", EntryPoint = "_exit")]
+    private static partial void Exit(int code);
+}
