@@ -111,26 +111,31 @@ internal sealed class SnapshotKeeper<TState, TEvent>(
     {
         // Let the commit that made the snapshot due go on first.
         await Task.Yield();
+        var number = published.EntryNumber;
         try
         {
             using var content = codec.EncodeSnapshot(published);
-            await log.SaveSnapshotAsync(published.EntryNumber, content.Payload(), CancellationToken.None);
-            _savedEntryNumber = published.EntryNumber;
+            var oldest = oldestEntry(published.State);
+
+            // Let go of the state: while the store is slow, newer states share less and less of its memory.
+            published = null!;
+            await log.SaveSnapshotAsync(number, content.Payload(), CancellationToken.None);
+            _savedEntryNumber = number;
             _savedBytes = content.Length;
 
             // Keep the entries after the previous snapshot: another broker may be starting from it, or find the newest
             // one damaged.
             if (options.Trims && previous > 0)
             {
-                Interlocked.Exchange(ref _trimBelow, Math.Min(previous + 1, oldestEntry(published.State)));
+                Interlocked.Exchange(ref _trimBelow, Math.Min(previous + 1, oldest));
                 await log.TrimAsync(TrimBelow, CancellationToken.None);
             }
         }
-#pragma warning disable CA1031 // After any failure, such as low memory, the log is complete without the snapshot.
+#pragma warning disable CA1031 // After any failure the log is complete without the snapshot.
         catch (Exception failure)
 #pragma warning restore CA1031
         {
-            options.OnNotice?.Invoke($"cannot save snapshot {published.EntryNumber} of log {log.Name}: {Failures.Describe(failure)}");
+            options.OnNotice?.Invoke($"cannot save snapshot {number} of log {log.Name}: {Failures.Describe(failure)}");
         }
     }
 }

@@ -225,14 +225,14 @@ public sealed class StoredLog(IEventLog log, StorePatience patience)
 
     private static KeyValuePair<string, long>[] CountsOf(ShardSnapshot state) =>
     [
-        new("partitions", state.Partitions.Length),
+        new("partitions", state.Partitions.Count),
         new("chunks", state.Partitions.Sum(partition => (long)partition.Chunks.Count)),
         new("pages", state.Partitions.Sum(partition => (long)partition.Pages.Length)),
         new("recordBytes", state.Partitions.Sum(partition => partition.Chunks.Sum(chunk => (long)chunk.Length) + partition.Pages.Sum(page => page.RecordBytes))),
         new("producers", state.Partitions.Sum(partition => (long)partition.Producers.Length)),
         new("openTransactions", state.Partitions.Sum(partition => (long)partition.OpenTransactions.Length)),
         new("abortedTransactions", state.Partitions.Sum(partition => (long)partition.AbortedTransactions.Length)),
-        new("groups", state.Groups.Length),
+        new("groups", state.Groups.Count),
         new("transactionalIds", state.Transactions.Length),
         new("dataObjects", state.DataObjects.Length),
         new("garbageObjects", state.Garbage.Length),

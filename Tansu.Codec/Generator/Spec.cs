@@ -46,6 +46,9 @@ internal sealed record FieldSpec(string Name, string About, FieldKind Kind, bool
     /// </summary>
     public bool IsHandedOver { get; init; }
 
+    /// <summary>Whether a writer can make the elements of an array one at a time.</summary>
+    public bool IsSequence => IsStreamed || IsHandedOver;
+
     /// <summary>The C# enum for a number, or "".</summary>
     public string Enum { get; init; } = "";
 

@@ -151,7 +151,7 @@ internal sealed class WriteMethod(SourceText text, MessageSpec message)
             return;
         }
 
-        text.Line($"{writer}.WriteCount({field.Name}.{(field.IsStreamed ? "Count" : "Length")}, {Flexible.Expression(message, field)});");
+        text.Line($"{writer}.WriteCount({field.Name}.{(field.IsSequence ? "Count" : "Length")}, {Flexible.Expression(message, field)});");
         text.Open($"foreach (var element in {field.Name})");
         text.Line(field.Kind == FieldKind.Struct ? $"element.Write({writer}, version);" : Value(field, writer, "", "element"));
         text.Close();

@@ -9,17 +9,8 @@ namespace Tansu.Adapters.Log;
 /// <summary>Converts groups to their form in a shard's snapshot and back. Equal states give the same order.</summary>
 internal static class GroupStateCodec
 {
-    public static ShardSnapshot.Group[] ToStored(ImmutableDictionary<string, Group> groups)
-    {
-        var stored = new List<ShardSnapshot.Group>(groups.Count);
-        foreach (var (groupId, group) in groups)
-        {
-            stored.Add(ToStored(groupId, group));
-        }
-
-        stored.Sort(static (left, right) => string.CompareOrdinal(left.GroupId, right.GroupId));
-        return [.. stored];
-    }
+    public static IReadOnlyCollection<ShardSnapshot.Group> ToStored(ImmutableDictionary<string, Group> groups) =>
+        new Converted<string, ShardSnapshot.Group>([.. groups.Keys.Order(StringComparer.Ordinal)], groupId => ToStored(groupId, groups[groupId]));
 
     private static ShardSnapshot.Group ToStored(string groupId, Group group) => new()
     {

@@ -1,4 +1,3 @@
-using System.Collections;
 using System.Collections.Immutable;
 using Microsoft.FSharp.Core;
 using Tansu.Codec;
@@ -13,10 +12,10 @@ internal static class ShardStateCodec
     public static ShardSnapshot ToStored(ShardState state)
     {
         var objects = new ObjectTable();
-        var partitions = new List<ShardSnapshot.Partition>(state.Partitions.Count);
-        foreach (var (key, partition) in Ordered(state.Partitions))
+        var partitions = Ordered(state.Partitions);
+        foreach (var (_, partition) in partitions)
         {
-            partitions.Add(ToStored(key, partition, objects));
+            AddNames(partition, objects);
         }
 
         var removed = new List<ShardSnapshot.RemovedTopic>(state.RemovedTopics.Count);
@@ -48,7 +47,8 @@ internal static class ShardStateCodec
             DeadPages = deadPages,
             CompactorBroker = claim.Broker,
             CompactorAtMs = claim.AtMs,
-            Partitions = [.. partitions],
+            Partitions = new Converted<KeyValuePair<TopicPartition, Partition>, ShardSnapshot.Partition>(
+                partitions, item => ToStored(item.Key, item.Value, objects)),
             RemovedTopics = [.. removed],
             ObjectsCollectedBeforeMs = state.ObjectsCollectedBeforeMs,
             Groups = GroupStateCodec.ToStored(state.Groups),
@@ -132,7 +132,8 @@ internal static class ShardStateCodec
 
     private static List<KeyValuePair<TopicPartition, Partition>> Ordered(PartitionTable partitions)
     {
-        var ordered = new List<KeyValuePair<TopicPartition, Partition>>(partitions);
+        var ordered = new List<KeyValuePair<TopicPartition, Partition>>(partitions.Count);
+        ordered.AddRange(partitions);
         ordered.Sort(static (left, right) =>
         {
             var byTopic = left.Key.TopicId.Value.CompareTo(right.Key.TopicId.Value);
@@ -141,10 +142,12 @@ internal static class ShardStateCodec
         return ordered;
     }
 
-    private static ShardSnapshot.Partition ToStored(TopicPartition key, Partition partition, ObjectTable objects)
+    /// <summary>
+    /// Lists the objects of a partition. The snapshot has the names first, and converts the partitions only after it
+    /// has written them.
+    /// </summary>
+    private static void AddNames(Partition partition, ObjectTable objects)
     {
-        // Chunks are encoded while the snapshot is written, after the list of names. So their names must be in the list
-        // now.
         foreach (var chunk in partition.Chunks)
         {
             if (chunk.Source.ObjectName is { } name)
@@ -153,6 +156,14 @@ internal static class ShardStateCodec
             }
         }
 
+        foreach (var page in partition.Pages)
+        {
+            objects.IndexOf(page.ObjectName);
+        }
+    }
+
+    private static ShardSnapshot.Partition ToStored(TopicPartition key, Partition partition, ObjectTable objects)
+    {
         var producers = new List<ShardSnapshot.Producer>(partition.Producers.Count);
         foreach (var (producerId, producer) in partition.Producers)
         {
@@ -167,7 +178,7 @@ internal static class ShardStateCodec
             LogStartOffset = partition.LogStartOffset,
             HighWatermark = partition.HighWatermark,
             Pages = ToStored(partition.Pages, objects),
-            Chunks = new StoredChunks(partition.Chunks, objects),
+            Chunks = new Converted<Chunk, ShardSnapshot.Chunk>(partition.Chunks, chunk => ToStored(chunk, objects)),
             Producers = [.. producers],
             CleanedToOffset = partition.CleanedToOffset,
             OpenTransactions = TransactionStateCodec.ToStored(partition.OpenTransactions),
@@ -271,33 +282,15 @@ internal static class ShardStateCodec
         ? ChunkSource.NewInlineEntry(chunk.EntryNumber)
         : CompactionCodec.Source(ObjectTable.NameOf(objects, chunk.DataObjectIndex), chunk.IsSegment);
 
-    /// <summary>
-    /// Converts each chunk only when it is written. The snapshots of a busy log have tens of thousands of chunks,
-    /// several times a minute. If all were objects at once, they would live just long enough to reach the garbage
-    /// collector's oldest generation.
-    /// </summary>
-    private sealed class StoredChunks(ChunkList chunks, ObjectTable objects) : IReadOnlyCollection<ShardSnapshot.Chunk>
+    private static ShardSnapshot.Chunk ToStored(Chunk chunk, ObjectTable objects) => new()
     {
-        public int Count => chunks.Count;
-
-        public IEnumerator<ShardSnapshot.Chunk> GetEnumerator()
-        {
-            foreach (var chunk in chunks)
-            {
-                yield return new ShardSnapshot.Chunk
-                {
-                    BaseOffset = chunk.BaseOffset,
-                    LastOffset = chunk.LastOffset,
-                    EntryNumber = chunk.Source.IsInlineEntry ? chunk.Source.entryNumber : 0,
-                    DataObjectIndex = chunk.Source.ObjectName is { } name ? objects.IndexOf(name) : -1,
-                    IsSegment = chunk.Source.IsSegment,
-                    Position = chunk.Position,
-                    Length = chunk.Length,
-                    MaxTimestampMs = chunk.MaxTimestampMs,
-                };
-            }
-        }
-
-        IEnumerator IEnumerable.GetEnumerator() => GetEnumerator();
-    }
+        BaseOffset = chunk.BaseOffset,
+        LastOffset = chunk.LastOffset,
+        EntryNumber = chunk.Source.IsInlineEntry ? chunk.Source.entryNumber : 0,
+        DataObjectIndex = chunk.Source.ObjectName is { } name ? objects.IndexOf(name) : -1,
+        IsSegment = chunk.Source.IsSegment,
+        Position = chunk.Position,
+        Length = chunk.Length,
+        MaxTimestampMs = chunk.MaxTimestampMs,
+    };
 }

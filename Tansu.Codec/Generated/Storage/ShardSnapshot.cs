@@ -25,7 +25,7 @@ public sealed class ShardSnapshot : IMessage<ShardSnapshot>
     public string[] DataObjects { get; set; } = [];
 
     /// <summary>All partitions ever written to, ordered by topic id and number.</summary>
-    public Partition[] Partitions { get; set; } = [];
+    public IReadOnlyCollection<Partition> Partitions { get; set; } = [];
 
     /// <summary>Marks of deleted topics, ordered by id.</summary>
     public RemovedTopic[] RemovedTopics { get; set; } = [];
@@ -36,7 +36,7 @@ public sealed class ShardSnapshot : IMessage<ShardSnapshot>
 
     /// <summary>Consumer groups, ordered by id.</summary>
     /// <remarks>In versions 2 to 4.</remarks>
-    public Group[] Groups { get; set; } = [];
+    public IReadOnlyCollection<Group> Groups { get; set; } = [];
 
     /// <summary>The number of chunks and pages in each of DataObjects. Chunks that pages list count too.</summary>
     /// <remarks>In versions 3 to 4.</remarks>
@@ -261,7 +261,7 @@ public sealed class ShardSnapshot : IMessage<ShardSnapshot>
         {
             writer.WriteString(element, true);
         }
-        writer.WriteCount(Partitions.Length, true);
+        writer.WriteCount(Partitions.Count, true);
         foreach (var element in Partitions)
         {
             element.Write(writer, version);
@@ -277,7 +277,7 @@ public sealed class ShardSnapshot : IMessage<ShardSnapshot>
         }
         if (version >= 2)
         {
-            writer.WriteCount(Groups.Length, true);
+            writer.WriteCount(Groups.Count, true);
             foreach (var element in Groups)
             {
                 element.Write(writer, version);
