@@ -25,6 +25,9 @@ public sealed class Cluster : IAsyncDisposable
 {
     internal const string CatalogName = "catalog";
 
+    /// <summary>The most topics that one command removes from a shard.</summary>
+    private const int TopicsRemovedAtOnce = 4096;
+
     private readonly ClusterOptions _options;
     private readonly CatalogReplica _catalog;
     private readonly ClusterShard[] _shards;
@@ -61,6 +64,7 @@ public sealed class Cluster : IAsyncDisposable
         InternalTopics = new InternalTopics(identity.ShardCount);
         Waiters = waiters;
         Cache = cache;
+        StateBudget = replicaOptions.StateBudget;
         Self = self;
         _registry = registry;
         _nodeListeners = new NodeListeners(self.Id, options.FurtherListeners);
@@ -134,6 +138,9 @@ public sealed class Cluster : IAsyncDisposable
 
     /// <summary>The newest committed state of the catalog.</summary>
     public CatalogState Catalog => _catalog.Current.State;
+
+    /// <summary>The memory of all logs' states, and its limit.</summary>
+    public StateBudget StateBudget { get; }
 
     /// <summary>The record cache, which all shards share.</summary>
     public RecordCache Cache { get; }
@@ -302,8 +309,8 @@ public sealed class Cluster : IAsyncDisposable
 
         // Each command is awaited by itself, so that the simulation's brokers stay on their thread.
         await Task.WhenAll(_shards.SelectMany(
-            _ => removed,
-            async (shard, id) => await shard.Replica.SubmitAsync(ShardCommand.NewRemoveTopic(id), Payload.None, timeout)));
+            _ => removed.Chunk(TopicsRemovedAtOnce),
+            async (shard, ids) => await shard.Replica.SubmitAsync(ShardCommand.NewRemoveTopics(ids), Payload.None, timeout)));
         await Task.WhenAll(removed.Select(async id => await SubmitAsync(CatalogCommand.NewConfirmTopicRemoved(id), timeout)));
     }
 

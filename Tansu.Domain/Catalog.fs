@@ -635,21 +635,3 @@ module Catalog =
           }
         | RegisterNode(host, port, leaseMs) -> registerNode context.NowMs state host port leaseMs
         | DeregisterNode nodeId -> deregisterNode state nodeId
-
-/// The interface to the catalog's rules that a replica calls.
-[<Sealed>]
-type CatalogDecider(settings: CatalogSettings) =
-    /// The settings of the rules.
-    member _.Settings = settings
-
-    interface IDecider<CatalogState, CatalogCommand, CatalogEvent, CatalogReply> with
-        member _.Initial = Catalog.initial
-
-        member _.Decide(state, command, context) =
-            Catalog.decide settings state command context
-
-        member _.Evolve(state, event, _) = Catalog.evolve settings state event
-
-        // Entries of the catalog have no payload.
-        member _.OldestEntry _ = System.Int64.MaxValue
-        member _.ObjectsSinceMs _ = 0L

@@ -38,11 +38,9 @@ module private ChunkBlocks =
     /// A block without places, for lists that need no growing block.
     let noBlock = ChunkBlock([||], 0)
 
-    /// The array size for a number of chunks. Most partitions have few chunks, so blocks start small and grow.
-    let sizeFor chunks =
-        if chunks <= 4 then 4
-        elif chunks <= 16 then 16
-        else FullSize
+    /// The size of a growing block for `chunks` in a list of `count`. Most partitions have few chunks, so the free
+    /// places are at most half as many as the list has chunks.
+    let sizeFor chunks count = min FullSize (chunks + count / 2)
 
     /// Binary search: the first number from 0 for which `holds` is false, or `count` if there is none. No later number
     /// may hold again.
@@ -174,6 +172,9 @@ type ChunkList private (blocks: Chunk[][], ends: int[], block: ChunkBlock, count
     /// The number of chunks.
     member _.Count = count
 
+    /// The number of places for chunks in the blocks, taken or free. The last chunk needs none.
+    member _.Places = inBlocks + block.Chunks.Length
+
     /// Whether the list is empty.
     member _.IsEmpty = count = 0
 
@@ -217,7 +218,7 @@ type ChunkList private (blocks: Chunk[][], ends: int[], block: ChunkBlock, count
         if count = 0 then
             ChunkList(ChunkBlocks.none, ChunkBlocks.noEnds, ChunkBlocks.noBlock, 1, chunk)
         elif inBlock = ChunkBlocks.FullSize then
-            let begun = Array.zeroCreate (ChunkBlocks.sizeFor 1)
+            let begun = Array.zeroCreate (ChunkBlocks.sizeFor 1 count)
             begun[0] <- last
 
             ChunkList(
@@ -230,7 +231,7 @@ type ChunkList private (blocks: Chunk[][], ends: int[], block: ChunkBlock, count
         elif block.TryPut(inBlock, last) then
             ChunkList(blocks, ends, block, count + 1, chunk)
         else
-            let copied = Array.zeroCreate (ChunkBlocks.sizeFor (inBlock + 1))
+            let copied = Array.zeroCreate (ChunkBlocks.sizeFor (inBlock + 1) count)
             Array.Copy(block.Chunks, copied, inBlock)
             copied[inBlock] <- last
             ChunkList(blocks, ends, ChunkBlock(copied, inBlock + 1), count + 1, chunk)

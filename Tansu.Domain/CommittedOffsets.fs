@@ -190,11 +190,11 @@ module internal CommittedOffsets =
             }
         )
 
-    /// Drops the committed offsets of a deleted topic. The same object comes back if there are none.
-    let withoutTopic (topicId: TopicId) (offsets: ImmutableDictionary<TopicPartition, CommittedOffset>) =
+    /// Drops the committed offsets of deleted topics. The same object comes back if there are none.
+    let withoutTopics (topicIds: HashSet<TopicId>) (offsets: ImmutableDictionary<TopicPartition, CommittedOffset>) =
         let gone = [|
             for KeyValue(partition, _) in offsets do
-                if partition.TopicId.Value = topicId.Value then
+                if topicIds.Contains partition.TopicId then
                     partition
         |]
 
@@ -203,11 +203,14 @@ module internal CommittedOffsets =
         else
             offsets.RemoveRange gone
 
-    /// Drops the pending offsets of a deleted topic. The same object comes back if there are none.
-    let withoutPendingOfTopic (topicId: TopicId) (transactions: ImmutableDictionary<int64, GroupTransaction>) =
+    /// Drops the pending offsets of deleted topics. The same object comes back if there are none.
+    let withoutPendingOfTopics
+        (topicIds: HashSet<TopicId>)
+        (transactions: ImmutableDictionary<int64, GroupTransaction>)
+        =
         let changed = [|
             for KeyValue(producerId, transaction) in transactions do
-                let offsets = withoutTopic topicId transaction.Offsets
+                let offsets = withoutTopics topicIds transaction.Offsets
 
                 if not (obj.ReferenceEquals(offsets, transaction.Offsets)) then
                     KeyValuePair(producerId, { transaction with Offsets = offsets })

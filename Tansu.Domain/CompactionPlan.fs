@@ -47,7 +47,7 @@ type ChunkRange = {
 type Cleaning = {
     /// The partition.
     Partition: TopicPartition
-    /// All index pages of the partition.
+    /// The index pages, up to the first one that may not be compacted yet.
     Pages: IndexPage[]
     /// The chunks after the pages, up to the first one that may not be compacted yet.
     Chunks: Chunk[]
@@ -90,6 +90,9 @@ type CompactionLimits = {
         UnpagedChunks = 48
         PageChunks = 256
     }
+
+    /// The same sizes for a broker that is short of memory: it rewrites more, so that fewer chunks stay in the state.
+    member this.Tight = { this with MergeWidth = 2; PagedAtChunks = 2; UnpagedChunks = 1 }
 
 /// Reads a topic's configuration.
 [<RequireQualifiedAccess>]
@@ -247,9 +250,98 @@ module CompactionPlan =
 
         mixed
 
+    /// The most chunks in a job. A compactor needs some 256 bytes of heap for each, however few records it has.
+    let private mostChunks (budgetBytes: int64) =
+        int (Math.Clamp(budgetBytes / 256L, 4096L, 65536L))
+
+    /// The share of a job's budget that chunks of this total length take.
+    let private costOf (budgetBytes: int64) (chunks: int) (length: int64) =
+        max length (int64 chunks * (budgetBytes / int64 (mostChunks budgetBytes)))
+
+    let private lengths (range: ChunkRange) =
+        Seq.init range.Count (fun index -> int64 range.List[range.First + index].Length)
+
+    /// The total length of a range's chunks, in bytes.
+    let lengthOf (range: ChunkRange) =
+        let mutable bytes = 0L
+
+        for index in range.First .. range.First + range.Count - 1 do
+            bytes <- bytes + int64 range.List[index].Length
+
+        bytes
+
+    /// Splits a range that would not fit into memory into parts of at most `budgetBytes`.
+    let private partsOf (budgetBytes: int64) (range: ChunkRange) : ChunkRange list = [
+        if lengthOf range <= budgetBytes then
+            range
+        else
+            let mutable first = range.First
+            let mutable bytes = 0L
+
+            for index in range.First .. range.First + range.Count - 1 do
+                let length = int64 range.List[index].Length
+
+                if bytes + length > budgetBytes && index > first then
+                    { range with First = first; Count = index - first }
+                    first <- index
+                    bytes <- 0L
+
+                bytes <- bytes + length
+
+            { range with First = first; Count = range.First + range.Count - first }
+    ]
+
+    let private inJobs budgetBytes (ranges: ResizeArray<ChunkRange>) =
+        let jobs = ResizeArray<ChunkRange[]>()
+        let job = ResizeArray<ChunkRange>()
+        let mutable bytes = 0L
+
+        for range in inOrder ranges do
+            // The replacement of a range takes as much memory as three more chunks.
+            let length = costOf budgetBytes (range.Count + 3) (lengthOf range)
+
+            if job.Count > 0 && bytes + length > budgetBytes then
+                jobs.Add(job.ToArray())
+                job.Clear()
+                bytes <- 0L
+
+            job.Add range
+            bytes <- bytes + length
+
+        if job.Count > 0 then
+            jobs.Add(job.ToArray())
+
+        jobs.ToArray()
+
+    /// The number of fresh chunks.
+    let freshCount (limits: CompactionLimits) (state: ShardState) =
+        let mutable count = 0L
+
+        for KeyValue(_, partition) in state.Partitions do
+            for chunk in partition.Chunks do
+                if isFresh limits chunk then
+                    count <- count + 1L
+
+        count
+
+    /// The number of jobs that share their sources, each for a part of the partitions. With tiny chunks in very many
+    /// partitions, the sources of a single job would have one chunk of each partition, and nothing could be merged.
+    let private jobsPerSource
+        (limits: CompactionLimits)
+        budgetBytes
+        (partitions: int64)
+        (chunks: int64)
+        (bytes: int64)
+        =
+        if bytes < chunks * 1024L then
+            max 1L (partitions * int64 limits.MergeWidth / int64 (mostChunks budgetBytes))
+        else
+            1L
+
     /// Plans to move fresh chunks into segments, in jobs of at most `budgetBytes`, unless a single source has more. A
-    /// job takes all fresh chunks of its entries and data objects, so that each is read once. The oldest sources come
-    /// first; the ranges of a job are ordered by partition.
+    /// job takes all fresh chunks of its entries and data objects, so that each is read once, but see `jobsPerSource`.
+    /// The oldest sources come first; the ranges of a job are ordered by partition. A plan that would take much memory
+    /// leaves out the newest sources.
     let freshJobs (limits: CompactionLimits) (budgetBytes: int64) (state: ShardState) : ChunkRange[][] =
         // First count the fresh bytes of each source.
         let numbers = SourceNumbers()
@@ -262,30 +354,52 @@ module CompactionPlan =
                    | null -> false
                    | name -> mixed.Contains name)
 
+        let mutable partitions, chunks, bytes = 0L, 0L, 0L
+
         for KeyValue(_, partition) in state.Partitions do
+            let before = chunks
+
             for chunk in partition.Chunks do
                 if isFresh chunk then
-                    numbers.Add(chunk.Source, int64 chunk.Length)
+                    numbers.Add(chunk.Source, costOf budgetBytes 1 (int64 chunk.Length))
+                    chunks <- chunks + 1L
+                    bytes <- bytes + int64 chunk.Length
 
+            partitions <- partitions + min 1L (chunks - before)
+
+        let sharing = jobsPerSource limits budgetBytes partitions chunks bytes
         let jobs = ResizeArray<ResizeArray<ChunkRange>>()
         let bytesOfLast = ref 0L
 
         // Replace the byte count of each source by the number of its job, from 1.
         numbers.ChangeInOrder(fun bytes ->
-            if jobs.Count = 0 || bytesOfLast.Value + bytes > budgetBytes then
+            if jobs.Count = 0 || bytesOfLast.Value + bytes > budgetBytes * sharing then
                 jobs.Add(ResizeArray<ChunkRange>())
                 bytesOfLast.Value <- 0L
 
             bytesOfLast.Value <- bytesOfLast.Value + bytes
             int64 jobs.Count)
 
-        for KeyValue(key, partition) in state.Partitions do
-            runsBy
-                (fun chunk -> if isFresh chunk then int numbers[chunk.Source] - 1 else -1)
-                (whole key partition)
-                (fun job range -> jobs[job].Add range)
+        let planned = ref 0
 
-        jobs |> Seq.map inOrder |> Seq.toArray
+        let plan job range =
+            if job < jobs.Count then
+                jobs[job].Add range
+                planned.Value <- planned.Value + 1
+
+            while planned.Value > 4 * mostChunks budgetBytes && jobs.Count > 1 do
+                planned.Value <- planned.Value - jobs[jobs.Count - 1].Count
+                jobs.RemoveAt(jobs.Count - 1)
+
+        for KeyValue(key, partition) in state.Partitions do
+            runsBy (fun chunk -> if isFresh chunk then int numbers[chunk.Source] - 1 else -1) (whole key partition) plan
+
+        if sharing = 1L then
+            jobs |> Seq.map inOrder |> Seq.toArray
+        else
+            jobs
+            |> Seq.collect (Seq.collect (partsOf budgetBytes) >> ResizeArray >> inJobs budgetBytes)
+            |> Seq.toArray
 
     /// The size class of a chunk. Each class begins at eight times the size of the one before.
     let private sizeClass (length: int) =
@@ -297,12 +411,6 @@ module CompactionPlan =
             found <- found + 1
 
         found
-
-    let private lengths (range: ChunkRange) =
-        Seq.init range.Count (fun index -> int64 range.List[range.First + index].Length)
-
-    /// The total length of a range's chunks, in bytes.
-    let lengthOf (range: ChunkRange) = Seq.sum (lengths range)
 
     /// Whether merging gives a chunk several times as large as the largest one in the range. Otherwise large chunks
     /// would be rewritten again and again.
@@ -341,48 +449,6 @@ module CompactionPlan =
 
             if range.Count >= limits.MergeWidth then
                 find 0
-
-    /// Splits a range that would not fit into memory into parts of at most `budgetBytes`.
-    let private partsOf (budgetBytes: int64) (range: ChunkRange) : ChunkRange list = [
-        if lengthOf range <= budgetBytes then
-            range
-        else
-            let mutable first = range.First
-            let mutable bytes = 0L
-
-            for index in range.First .. range.First + range.Count - 1 do
-                let length = int64 range.List[index].Length
-
-                if bytes + length > budgetBytes && index > first then
-                    { range with First = first; Count = index - first }
-                    first <- index
-                    bytes <- 0L
-
-                bytes <- bytes + length
-
-            { range with First = first; Count = range.First + range.Count - first }
-    ]
-
-    let private inJobs budgetBytes (ranges: ResizeArray<ChunkRange>) =
-        let jobs = ResizeArray<ChunkRange[]>()
-        let job = ResizeArray<ChunkRange>()
-        let mutable bytes = 0L
-
-        for range in inOrder ranges do
-            let length = lengthOf range
-
-            if job.Count > 0 && bytes + length > budgetBytes then
-                jobs.Add(job.ToArray())
-                job.Clear()
-                bytes <- 0L
-
-            job.Add range
-            bytes <- bytes + length
-
-        if job.Count > 0 then
-            jobs.Add(job.ToArray())
-
-        jobs.ToArray()
 
     /// Plans to merge small chunks in segments, in jobs of at most `budgetBytes`. Neighbouring ranges share a job,
     /// because they are neighbours in the segments as well.
@@ -446,11 +512,20 @@ module CompactionPlan =
     let cleaning (cleanup: Cleanup) (nowMs: int64) (key: TopicPartition) (partition: Partition) : Cleaning voption =
         let stableOffset = Partition.lastStableOffset partition
 
+        let isOld maxTimestampMs =
+            cleanup.MinCompactionLagMs = 0L
+            || maxTimestampMs <= nowMs - cleanup.MinCompactionLagMs
+
+        let pages =
+            partition.Pages
+            |> Seq.takeWhile (fun page -> isOld page.MaxTimestampMs)
+            |> Seq.toArray
+
         let isSettled (chunk: Chunk) =
-            not chunk.Source.IsInlineEntry
+            pages.Length = partition.Pages.Count
+            && not chunk.Source.IsInlineEntry
             && chunk.BaseOffset < stableOffset
-            && (cleanup.MinCompactionLagMs = 0L
-                || chunk.MaxTimestampMs <= nowMs - cleanup.MinCompactionLagMs)
+            && isOld chunk.MaxTimestampMs
 
         let chunks = partition.Chunks |> Seq.takeWhile isSettled |> Seq.toArray
         let dirtyFrom = max partition.CleanedToOffset partition.LogStartOffset
@@ -467,7 +542,7 @@ module CompactionPlan =
                 dirty <- dirty + length
                 oldestDirtyMs <- min oldestDirtyMs maxTimestampMs
 
-        for page in partition.Pages do
+        for page in pages do
             count page.LastOffset page.MaxTimestampMs page.RecordBytes
 
         for chunk in chunks do
@@ -485,7 +560,7 @@ module CompactionPlan =
         if isDue then
             ValueSome {
                 Partition = key
-                Pages = Seq.toArray partition.Pages
+                Pages = pages
                 Chunks = chunks
                 DirtyFromOffset = dirtyFrom
                 EndOffset = endOffset
@@ -503,9 +578,8 @@ module CompactionPlan =
         for KeyValue(key, partition) in state.Partitions do
             match cleanup key.TopicId with
             | ValueSome cleanup when cleanup.Compacts ->
-                match cleaning cleanup nowMs key partition with
-                | ValueSome found -> found
-                | ValueNone -> ()
+                if (cleaning cleanup nowMs key partition).IsSome then
+                    key
             | _ -> ()
     |]
 

@@ -1,6 +1,7 @@
 namespace Tansu.Domain
 
 open System
+open System.Collections.Generic
 
 /// The inputs of `decide` besides the state and the command. There are no others, so the same inputs give the same
 /// decision on every broker.
@@ -32,6 +33,42 @@ type Decision<'Event, 'Reply> = {
     Reply: 'Reply
 }
 
+/// An estimate of the memory that a state takes in a broker's heap, or of a change in that memory.
+[<Struct>]
+type StateSize = {
+    /// The bytes of the partitions' lists of chunks, which compaction can shorten.
+    IndexBytes: int64
+    /// The bytes of everything else, which stays until it is deleted or expires.
+    LastingBytes: int64
+} with
+
+    /// No memory.
+    static member Zero = { IndexBytes = 0L; LastingBytes = 0L }
+
+    /// Memory that compaction cannot free.
+    static member Lasting(bytes: int64) = { IndexBytes = 0L; LastingBytes = bytes }
+
+    /// Adds two sizes.
+    static member (+)(left: StateSize, right: StateSize) = {
+        IndexBytes = left.IndexBytes + right.IndexBytes
+        LastingBytes = left.LastingBytes + right.LastingBytes
+    }
+
+    /// Subtracts two sizes.
+    static member (-)(left: StateSize, right: StateSize) = {
+        IndexBytes = left.IndexBytes - right.IndexBytes
+        LastingBytes = left.LastingBytes - right.LastingBytes
+    }
+
+/// The order in which a broker refuses commands that need more memory than the state has left.
+type Precedence =
+    /// The command adds a topic, partitions, a group or a transactional id. A broker refuses these first.
+    | NewWork = 0
+    /// The command appends records, changes configurations, or goes to a group or a transactional id that exists.
+    | RunningWork = 1
+    /// The command ends work, frees memory, or keeps the cluster running. A broker never refuses these.
+    | Upkeep = 2
+
 /// The rules of one log. Both functions are total: `Decide` refuses by its reply, and `Evolve` only applies events.
 type IDecider<'State, 'Command, 'Event, 'Reply> =
     /// The state before entry 1.
@@ -40,8 +77,15 @@ type IDecider<'State, 'Command, 'Event, 'Reply> =
     /// Decides a command on a state.
     abstract Decide: state: 'State * command: 'Command * context: DecideContext -> Decision<'Event, 'Reply>
 
-    /// Applies one stored event.
-    abstract Evolve: state: 'State * event: 'Event * context: EntryContext -> 'State
+    /// Applies stored events in their order. Also returns by how much `SizeOf` has changed.
+    abstract Evolve:
+        state: 'State * events: IReadOnlyList<'Event> * context: EntryContext -> struct ('State * StateSize)
+
+    /// Estimates the memory of a state by a walk over all of it.
+    abstract SizeOf: state: 'State -> StateSize
+
+    /// The precedence of a command when memory is short.
+    abstract PrecedenceOf: state: 'State * command: 'Command -> Precedence
 
     /// The oldest entry whose payload the state refers to; `Int64.MaxValue` when there is none. Older entries may be
     /// trimmed once a snapshot holds their events.

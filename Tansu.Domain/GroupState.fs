@@ -1,5 +1,6 @@
 namespace Tansu.Domain
 
+open System.Collections.Generic
 open System.Collections.Immutable
 
 /// Applies events to a classic group, and reads its state.
@@ -229,11 +230,12 @@ module Group =
           }
         | GroupDeleted -> { initial with Transactions = CommittedOffsets.dropPending group.Transactions }
 
-    /// Drops the offsets of a deleted topic.
-    let forgetTopic (topicId: TopicId) (group: Group) : Group =
-        let offsets = CommittedOffsets.withoutTopic topicId group.Offsets
+    /// Drops the offsets of deleted topics.
+    let forgetTopics (topicIds: HashSet<TopicId>) (group: Group) : Group =
+        let offsets = CommittedOffsets.withoutTopics topicIds group.Offsets
 
-        let transactions = CommittedOffsets.withoutPendingOfTopic topicId group.Transactions
+        let transactions =
+            CommittedOffsets.withoutPendingOfTopics topicIds group.Transactions
 
         // A shard keeps a group that has not changed as it is.
         if

@@ -519,7 +519,7 @@ module Partition =
     /// The pages and chunks that lie wholly in an offset range.
     let inRange (firstOffset: int64) (lastOffset: int64) (partition: Partition) =
         let struct (page, pages, chunk, chunks) = placesIn firstOffset lastOffset partition
-        struct (partition.Pages.GetRange(page, pages), partition.Chunks.GetRange(chunk, chunks))
+        struct (partition.Pages.GetRange(page, pages), partition.Chunks.ToArray(chunk, chunks))
 
     /// Replaces the pages and chunks that lie in an offset range.
     let replace (replaced: ChunksReplaced) (partition: Partition) =

@@ -83,8 +83,8 @@ type ShardCommand =
     | AppendBatches of batches: BatchToAppend[]
     /// Advance log start offsets (DeleteRecords).
     | DeleteRecords of requests: RecordsToDelete[]
-    /// Drop all records of a deleted topic.
-    | RemoveTopic of topicId: TopicId
+    /// Drop all records of deleted topics.
+    | RemoveTopics of topicIds: TopicId[]
     /// Forget idle producers and transactional ids, expired offsets, and marks of topics that were removed long ago.
     | ForgetExpired
     /// Forbid new references to data objects named before this time (milliseconds since 1970). Those without references
@@ -236,9 +236,9 @@ module Shard =
                     | _ -> state.Groups.SetItem(groupId, after)
         }
 
-    /// Removes a deleted topic from groups or transactions. `forget` must return the same object if there is nothing to
+    /// Removes deleted topics from groups or transactions. `forget` must return the same object if there is nothing to
     /// remove.
-    let private forgetTopicIn (forget: 'Value -> 'Value) (all: ImmutableDictionary<string, 'Value>) =
+    let private forgetTopicsIn (forget: 'Value -> 'Value) (all: ImmutableDictionary<string, 'Value>) =
         let changed =
             all
             |> Seq.choose (fun (KeyValue(key, value)) ->
@@ -346,19 +346,21 @@ module Shard =
             (before.Chunks.GetRange(0, before.Chunks.Count - after.Chunks.Count))
             { state with Partitions = state.Partitions.SetItem(key, after) }
 
-    let private removeTopic (context: EntryContext) (topicId: TopicId) (state: ShardState) =
+    /// Applies `TopicRemoved` for several topics, with one walk over the state for all of them.
+    let removeTopics (context: EntryContext) (topicIds: HashSet<TopicId>) (state: ShardState) =
         let removed =
             state.Partitions
-            |> Seq.filter (fun (KeyValue(key, _)) -> key.TopicId.Value = topicId.Value)
+            |> Seq.filter (fun (KeyValue(key, _)) -> topicIds.Contains key.TopicId)
             |> Seq.toArray
 
         let without = {
             state with
                 Partitions = state.Partitions.RemoveRange(removed |> Array.map (fun (KeyValue(key, _)) -> key))
-                RemovedTopics = state.RemovedTopics.SetItem(topicId, context.TimeMs)
+                RemovedTopics =
+                    state.RemovedTopics.SetItems(topicIds |> Seq.map (fun id -> KeyValuePair(id, context.TimeMs)))
                 // Committed offsets are deleted with their topic.
-                Groups = forgetTopicIn (Group.forgetTopic topicId) state.Groups
-                Transactions = forgetTopicIn (Transaction.forgetTopic topicId) state.Transactions
+                Groups = forgetTopicsIn (Group.forgetTopics topicIds) state.Groups
+                Transactions = forgetTopicsIn (Transaction.forgetTopics topicIds) state.Transactions
         }
 
         (without, removed)
@@ -414,7 +416,7 @@ module Shard =
         match event with
         | BatchAppended batch -> append context batch state
         | LogStartOffsetAdvanced(key, logStartOffset) -> advanceLogStart context key logStartOffset state
-        | TopicRemoved topicId -> removeTopic context topicId state
+        | TopicRemoved topicId -> removeTopics context (HashSet [| topicId |]) state
         | ChunksReplaced replaced -> replaceChunks context replaced state
         | PageFreed freed -> freePage context freed state
         | GarbageForgotten objectNames -> { state with Garbage = state.Garbage.RemoveRange objectNames }
@@ -603,12 +605,15 @@ module Shard =
     let private judgeReplacements (state: ShardState) (requests: ChunksToReplace[]) namedAtMs =
         let here = { EntryNumber = 0L; TimeMs = 0L }
 
-        // Judge each request on the state after the ones before, because several may name one partition. Refuse objects
-        // that may have been deleted meanwhile.
+        let isRepeating =
+            HashSet(requests |> Array.map _.New.Partition).Count < requests.Length
+
+        // If several requests name one partition, judge each on the state after the ones before. Refuse objects that
+        // may have been deleted meanwhile.
         let judge (state: ShardState, events: ShardEvent list) request =
             if namedAtMs >= state.ObjectsCollectedBeforeMs && isUnchanged state request then
                 let event = ChunksReplaced request.New
-                true, (evolve state event here, event :: events)
+                true, ((if isRepeating then evolve state event here else state), event :: events)
             else
                 false, (state, events)
 
@@ -760,8 +765,9 @@ module Shard =
         match command with
         | AppendBatches batches -> appendBatches settings state context batches
         | DeleteRecords requests -> deleteRecords state requests
-        | RemoveTopic topicId when state.RemovedTopics.ContainsKey topicId -> { Events = [||]; Reply = Done }
-        | RemoveTopic topicId -> { Events = [| TopicRemoved topicId |]; Reply = Done }
+        | RemoveTopics topicIds ->
+            let unknown = topicIds |> Array.filter (state.RemovedTopics.ContainsKey >> not)
+            { Events = Array.map TopicRemoved unknown; Reply = Done }
         | ForgetExpired -> forgetExpired settings state context
         | CollectObjects beforeMs when beforeMs <= state.ObjectsCollectedBeforeMs -> { Events = [||]; Reply = Done }
         | CollectObjects beforeMs -> { Events = [| ObjectsCollected beforeMs |]; Reply = Done }
@@ -797,16 +803,3 @@ module Shard =
             oldest <- min oldest (firstInline partition.Chunks 0)
 
         oldest
-
-/// The interface to the shard's rules that a replica calls.
-[<Sealed>]
-type ShardDecider(settings: ShardSettings) =
-    interface IDecider<ShardState, ShardCommand, ShardEvent, ShardReply> with
-        member _.Initial = Shard.initial
-
-        member _.Decide(state, command, context) =
-            Shard.decide settings state command context
-
-        member _.Evolve(state, event, context) = Shard.evolve state event context
-        member _.OldestEntry state = Shard.oldestEntry state
-        member _.ObjectsSinceMs state = state.ObjectsCollectedBeforeMs

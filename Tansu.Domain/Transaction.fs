@@ -1,5 +1,6 @@
 namespace Tansu.Domain
 
+open System.Collections.Generic
 open System.Collections.Immutable
 
 /// A transaction that is open in a partition.
@@ -445,11 +446,11 @@ module Transaction =
         | TransactionCompleted -> complete context transaction
         | TransactionalIdExpired -> initial
 
-    /// Removes the partitions of a deleted topic, which need no markers.
-    let forgetTopic (topicId: TopicId) (transaction: Transaction) : Transaction =
+    /// Removes the partitions of deleted topics, which need no markers.
+    let forgetTopics (topicIds: HashSet<TopicId>) (transaction: Transaction) : Transaction =
         let gone = [|
             for partition in transaction.Partitions.Keys do
-                if partition.TopicId.Value = topicId.Value then
+                if topicIds.Contains partition.TopicId then
                     partition
         |]
 

@@ -48,6 +48,12 @@ public sealed record ClusterOptions
     /// </summary>
     public int MaxEntryBytes { get; init; } = int.MaxValue;
 
+    /// <summary>The most memory for the states of all logs (<see cref="StateBudget"/>), in bytes.</summary>
+    public long StateBytes { get; init; } = long.MaxValue;
+
+    /// <inheritdoc cref="ReplicaOptions.MaxBatchesPerEntry"/>
+    public int MaxBatchesPerEntry { get; init; } = int.MaxValue;
+
     /// <summary>
     /// Time after which an idle producer is forgotten (Kafka's <c>producer.id.expiration.ms</c>), in milliseconds.
     /// </summary>

@@ -103,10 +103,7 @@ internal sealed class ChunkMerger(CompactionScope scope)
         scope.Writer.Begin(bytes);
         foreach (var part in parts)
         {
-            foreach (var batch in new RecordBatches(part.Bytes))
-            {
-                scope.Writer.Add(part.Bytes.Slice(batch.Position, batch.TotalLength), batch.Header);
-            }
+            scope.Writer.AddAll(part.Bytes);
         }
 
         return scope.Writer.End();

@@ -11,6 +11,9 @@ using ShardReplica = Replica<ShardState, ShardCommand, ShardEvent, ShardReply>;
 /// <summary>Shared state of one compaction pass: the shard, its readers and writers, and counts.</summary>
 internal sealed class CompactionScope : IDisposable
 {
+    /// <summary>The most partitions that one command changes. Producers wait while a command is decided.</summary>
+    public const int PartitionsAtOnce = 4096;
+
     private readonly CompactorOptions _options;
     private long _namedAtMs = long.MaxValue;
     private long _movedBytes;
@@ -104,10 +107,15 @@ internal sealed class CompactionScope : IDisposable
             Replica.WantSnapshot();
         }
 
-        var reply = (ShardReply.ReplacementsJudged)await SubmitAsync(ShardCommand.NewReplaceChunks([.. requests], namedAtMs));
+        var areMade = new List<bool>(requests.Count);
+        foreach (var part in requests.Chunk(PartitionsAtOnce))
+        {
+            areMade.AddRange(((ShardReply.ReplacementsJudged)await SubmitAsync(ShardCommand.NewReplaceChunks(part, namedAtMs))).areMade);
+        }
+
         for (var index = 0; index < requests.Count; index++)
         {
-            if (reply.areMade[index])
+            if (areMade[index])
             {
                 Count(new CompactionCounts
                 {
@@ -117,7 +125,7 @@ internal sealed class CompactionScope : IDisposable
             }
         }
 
-        return reply.areMade;
+        return [.. areMade];
     }
 
     /// <summary>

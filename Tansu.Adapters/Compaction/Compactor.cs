@@ -15,7 +15,7 @@ using ShardReplica = Replica<ShardState, ShardCommand, ShardEvent, ShardReply>;
 /// key, and deletes garbage. Any number of brokers may do so at once: <c>decide</c> replaces chunks only if they are
 /// still there. Run one pass at a time.
 /// </summary>
-public sealed class Compactor
+public sealed partial class Compactor
 {
     /// <summary>A pass rests this many times as long as its last job took.</summary>
     private const int RestsPerJob = 3;
@@ -97,6 +97,13 @@ public sealed class Compactor
     /// </summary>
     public Action? OnBacklog { get; set; }
 
+    /// <summary>Runs between the partitions that a pass compacts by key, since all of them may take long.</summary>
+    internal Func<Task>? BetweenPartitions { get; set; }
+
+    private long JobBytes => _options.MemoryBytes / 2;
+
+    private long NowMs => _options.TimeProvider.GetUtcNow().ToUnixTimeMilliseconds();
+
     private TimeSpan TrimPatience => _options.TrimGrace * 3;
 
     /// <summary>Counts the records of a committed entry. Called for every entry, in order.</summary>
@@ -152,17 +159,25 @@ public sealed class Compactor
     /// <exception cref="StoreRefusedException">
     /// The store refuses for good, or refuses something that the whole shard needs.
     /// </exception>
-    public async Task<CompactionCounts> PassAsync(CancellationToken cancellationToken)
+    public Task<CompactionCounts> PassAsync(CancellationToken cancellationToken)
     {
         ForgetBacklog();
         _restLeft = _options.MostRest;
-        _unreadable = 0;
-        using var scope = new CompactionScope(_replica, _reader, _log, _blobs, _names, _options);
-        try
+        return InScopeAsync(async scope =>
         {
             await TryAsync(scope, () => CompactAsync(scope, cancellationToken), int.MaxValue);
             await TryAsync(scope, () => CollectAsync(scope, cancellationToken), int.MaxValue);
             await TrimAsync(scope, cancellationToken);
+        });
+    }
+
+    private async Task<CompactionCounts> InScopeAsync(Func<CompactionScope, Task> work)
+    {
+        _unreadable = 0;
+        using var scope = new CompactionScope(_replica, _reader, _log, _blobs, _names, _options);
+        try
+        {
+            await work(scope);
         }
         catch (Exception missing) when (missing is EntryMissingException or BlobMissingException)
         {
@@ -188,14 +203,36 @@ public sealed class Compactor
         await collector.CollectAsync(listsStrays, cancellationToken);
 
         // Write the needed parts of sparsely used objects anew, so that these objects become garbage.
-        await DoAsync(CompactionPlan.sparseJobs(_options.MemoryBytes / 2, collector.NeededBytes, scope.State), scope, cancellationToken);
+        await DoAsync(CompactionPlan.sparseJobs(JobBytes, collector.NeededBytes, scope.State), scope, cancellationToken);
         _listedAt = listsStrays ? now : _listedAt;
     }
 
     private async Task CompactAsync(CompactionScope scope, CancellationToken cancellationToken)
     {
+        var cleanup = Cleanups();
+        if (!IsDue(cleanup, scope.State) || !await ClaimAsync(scope))
+        {
+            return;
+        }
+
+        scope.Count(new CompactionCounts { Passes = 1 });
+        await ExpireAsync(scope, cleanup);
+        if (!await MoveFreshAsync(scope, cancellationToken))
+        {
+            return;
+        }
+
+        await CleanAsync(scope, cleanup, cancellationToken);
+        await MergeAsync(scope, _options.Limits, static () => false, cancellationToken);
+        await TryAsync(scope, () => Pager(scope).PageAsync(_options.Limits, cancellationToken));
+        await TryAsync(scope, () => Pager(scope).FreeAsync(cancellationToken));
+    }
+
+    /// <summary>Makes a function that reads the settings of each topic only once.</summary>
+    private FSharpFunc<TopicId, FSharpValueOption<Cleanup>> Cleanups()
+    {
         var cleanups = new Dictionary<TopicId, FSharpValueOption<Cleanup>>();
-        var cleanup = FuncConvert.FromFunc<TopicId, FSharpValueOption<Cleanup>>(topicId =>
+        return FuncConvert.FromFunc<TopicId, FSharpValueOption<Cleanup>>(topicId =>
         {
             if (!cleanups.TryGetValue(topicId, out var known))
             {
@@ -204,42 +241,22 @@ public sealed class Compactor
 
             return known;
         });
-        var budget = _options.MemoryBytes / 2;
-        var state = scope.State;
-        var nowMs = _options.TimeProvider.GetUtcNow().ToUnixTimeMilliseconds();
-        var expired = CompactionPlan.expired(cleanup, nowMs, state);
-        var fresh = CompactionPlan.freshJobs(_options.Limits, budget, state);
-        if (expired.Length + fresh.Length == 0
-            && CompactionPlan.cleanings(cleanup, nowMs, state).Length == 0
-            && CompactionPlan.mergeJobs(_options.Limits, budget, state).Length == 0
-            && !IndexPager.IsDue(_options.Limits, state))
-        {
-            return;
-        }
+    }
 
-        if (!await ClaimAsync(scope))
-        {
-            return;
-        }
+    private bool IsDue(FSharpFunc<TopicId, FSharpValueOption<Cleanup>> cleanup, ShardState state) =>
+        CompactionPlan.freshJobs(_options.Limits, JobBytes, state).Length > 0
+        || CompactionPlan.expired(cleanup, NowMs, state).Length > 0
+        || CompactionPlan.cleanings(cleanup, NowMs, state).Length > 0
+        || CompactionPlan.mergeJobs(_options.Limits, JobBytes, state).Length > 0
+        || IndexPager.IsDue(_options.Limits, state);
 
-        scope.Count(new CompactionCounts { Passes = 1 });
-        if (expired.Length > 0)
+    private async Task ExpireAsync(CompactionScope scope, FSharpFunc<TopicId, FSharpValueOption<Cleanup>> cleanup)
+    {
+        foreach (var expired in CompactionPlan.expired(cleanup, NowMs, scope.State).Chunk(CompactionScope.PartitionsAtOnce))
         {
             await scope.SubmitAsync(ShardCommand.NewDeleteRecords(expired));
             scope.Count(new CompactionCounts { PartitionsCut = expired.Length });
-            fresh = CompactionPlan.freshJobs(_options.Limits, budget, scope.State);
         }
-
-        if (!await DoAsync(fresh, scope, cancellationToken))
-        {
-            return;
-        }
-
-        await CleanAsync(scope, cleanup, cancellationToken);
-        await MergeAsync(scope, budget, cancellationToken);
-        var pager = new IndexPager(scope, part => TryAsync(scope, part));
-        await TryAsync(scope, () => pager.PageAsync(cancellationToken));
-        await TryAsync(scope, () => pager.FreeAsync(cancellationToken));
     }
 
     private async Task CleanAsync(CompactionScope scope, FSharpFunc<TopicId, FSharpValueOption<Cleanup>> cleanup, CancellationToken cancellationToken)
@@ -258,27 +275,27 @@ public sealed class Compactor
         var all = CompactionPlan.cleanings(cleanup, nowMs, scope.State);
         for (var next = 0; next < all.Length; next++)
         {
+            await (BetweenPartitions?.Invoke() ?? Task.CompletedTask);
             var begun = _options.TimeProvider.GetTimestamp();
-            var due = all[next];
-            if (_leftAlone.ContainsKey(due.Partition))
+            var partition = all[next];
+            if (_leftAlone.ContainsKey(partition))
             {
                 continue;
             }
 
-            if (!await TryAsync(scope, () => CleanAsync(scope, cleaner, due, cleanup.Invoke(due.Partition.TopicId).Value, nowMs, cancellationToken)))
+            if (!await TryAsync(scope, () => CleanAsync(scope, cleaner, partition, cleanup.Invoke(partition.TopicId).Value, nowMs, cancellationToken)))
             {
-                _leftAlone[due.Partition] = now + (_options.Grace / 4);
+                _leftAlone[partition] = now + (_options.Grace / 4);
             }
 
             await RestAsync(begun, all.Length - next, cancellationToken);
         }
     }
 
-    private async Task CleanAsync(CompactionScope scope, PartitionCleaner cleaner, Cleaning first, Cleanup rules, long nowMs, CancellationToken cancellationToken)
+    private async Task CleanAsync(CompactionScope scope, PartitionCleaner cleaner, TopicPartition partition, Cleanup rules, long nowMs, CancellationToken cancellationToken)
     {
         // If the keys do not fit into memory, the partition takes several passes.
-        var cleaning = FSharpValueOption<Cleaning>.NewValueSome(first);
-        while (cleaning.TryGet(out var due) && await ClaimAsync(scope))
+        while (CompactionPlan.cleaning(rules, nowMs, partition, Shard.partition(partition, scope.State)).TryGet(out var due) && await ClaimAsync(scope))
         {
             try
             {
@@ -292,8 +309,6 @@ public sealed class Compactor
                 scope.TellDamaged(due.Partition, damaged);
                 return;
             }
-
-            cleaning = CompactionPlan.cleaning(rules, nowMs, due.Partition, Shard.partition(due.Partition, scope.State));
         }
     }
 
@@ -347,40 +362,6 @@ public sealed class Compactor
         };
     }
 
-    private async Task MergeAsync(CompactionScope scope, long budget, CancellationToken cancellationToken)
-    {
-        // Merged chunks may have a size that can be merged again. The loop ends when all are large or nothing was
-        // replaced.
-        while (CompactionPlan.mergeJobs(_options.Limits, budget, scope.State) is { Length: > 0 } jobs)
-        {
-            var before = scope.Counts.ChunksReplaced;
-            if (!await DoAsync(jobs, scope, cancellationToken) || scope.Counts.ChunksReplaced == before)
-            {
-                return;
-            }
-        }
-    }
-
-    /// <summary>Merges the chunks of jobs; false if another broker has claimed the shard.</summary>
-    private async Task<bool> DoAsync(ChunkRange[][] jobs, CompactionScope scope, CancellationToken cancellationToken)
-    {
-        var merger = new ChunkMerger(scope);
-        for (var next = 0; next < jobs.Length; next++)
-        {
-            if (!await ClaimAsync(scope))
-            {
-                return false;
-            }
-
-            var begun = _options.TimeProvider.GetTimestamp();
-            var job = jobs[next];
-            await TryAsync(scope, () => merger.MergeAsync(job, cancellationToken));
-            await RestAsync(begun, jobs.Length - next, cancellationToken);
-        }
-
-        return true;
-    }
-
     /// <summary>
     /// Rests after a job, so that producers get processors and disk: three times as long as the job took, but less if
     /// many jobs follow. Never so long that this broker's claim would expire.
@@ -395,7 +376,7 @@ public sealed class Compactor
         var wanted = _options.TimeProvider.GetElapsedTime(begun) * RestsPerJob;
         var rest = TimeSpan.FromTicks(Math.Min(wanted.Ticks, Math.Min(_restLeft.Ticks / jobs, _options.ClaimLease.Ticks / 4)));
         _restLeft -= rest;
-        if (rest > TimeSpan.Zero)
+        if (rest > TimeSpan.Zero && !_options.IsUrgent())
         {
             await Task.Delay(rest, _options.TimeProvider, cancellationToken);
         }
@@ -407,12 +388,13 @@ public sealed class Compactor
     private async Task<bool> ClaimAsync(CompactionScope scope)
     {
         var now = _options.TimeProvider.GetUtcNow();
-        if (now - _claimedAt < _options.ClaimLease / 4)
+        var lease = _options.IsUrgent() ? _options.UrgentClaimLease : _options.ClaimLease;
+        if (now - _claimedAt < lease / 4)
         {
             return true;
         }
 
-        var reply = await scope.SubmitAsync(ShardCommand.NewClaimCompaction(_broker, (long)_options.ClaimLease.TotalMilliseconds));
+        var reply = await scope.SubmitAsync(ShardCommand.NewClaimCompaction(_broker, (long)lease.TotalMilliseconds));
         if (reply is not ShardReply.ClaimJudged { isGranted: true })
         {
             return false;

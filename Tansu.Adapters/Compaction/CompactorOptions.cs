@@ -23,6 +23,14 @@ public sealed record CompactorOptions
     /// <summary>Time for which another broker's claim to compact the shard counts after its last renewal.</summary>
     public TimeSpan ClaimLease { get; init; } = TimeSpan.FromMinutes(2);
 
+    /// <summary>Whether the index takes so much memory that compaction goes before producers.</summary>
+    public Func<bool> IsUrgent { get; init; } = static () => false;
+
+    /// <summary>
+    /// Replaces <see cref="ClaimLease"/> while compaction is urgent: the other broker may be dead, or have more memory.
+    /// </summary>
+    public TimeSpan UrgentClaimLease { get; init; }
+
     /// <summary>The next pass begins early after this many bytes of new records.</summary>
     public long BacklogBytes { get; init; } = 64 * 1024 * 1024;
 

@@ -28,6 +28,7 @@ internal sealed class Housekeeping : IAsyncDisposable
     private readonly SemaphoreSlim _turn = new(1);
     private readonly WakeSignal _wakeSignal;
     private readonly Task _loop;
+    private readonly Task _urgentLoop;
 
     public Housekeeping(Cluster cluster, ClusterOptions options)
     {
@@ -35,18 +36,22 @@ internal sealed class Housekeeping : IAsyncDisposable
         _options = options;
         _wakeSignal = new WakeSignal(options.TimeProvider);
         _stopping.Token.Register(_wakeSignal.Wake);
+        var urgent = new UrgentCompaction(cluster, options, _stopping.Token);
         foreach (var shard in cluster.Shards)
         {
+            shard.Compactor.BetweenPartitions = urgent.ShortenAsync;
             shard.Compactor.OnBacklog = _wakeSignal.Wake;
         }
 
         _loop = RunAsync();
+        _urgentLoop = urgent.RunAsync(_turn);
     }
 
     public async Task StopAsync()
     {
         _stopping.Cancel();
         await _loop;
+        await _urgentLoop;
     }
 
     public async ValueTask DisposeAsync()

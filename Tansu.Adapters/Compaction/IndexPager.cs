@@ -14,6 +14,9 @@ internal sealed class IndexPager(CompactionScope scope, Func<Func<Task>, Task<bo
     /// <summary>The most dead pages that one commit frees.</summary>
     private const int FreedAtOnce = 64;
 
+    /// <summary>Pages are stored as an object once they have this many bytes, since they wait in the heap.</summary>
+    private const int ObjectBytes = 1024 * 1024;
+
     /// <summary>Whether there are chunks to move or dead pages to free.</summary>
     public static bool IsDue(CompactionLimits limits, ShardState state)
     {
@@ -33,8 +36,8 @@ internal sealed class IndexPager(CompactionScope scope, Func<Func<Task>, Task<bo
         return false;
     }
 
-    /// <summary>Moves surplus chunks of each partition into index pages, which go into one object.</summary>
-    public async Task PageAsync(CancellationToken cancellationToken)
+    /// <summary>Moves surplus chunks of each partition into index pages, which share objects.</summary>
+    public async Task PageAsync(CompactionLimits limits, CancellationToken cancellationToken)
     {
         var requests = new List<ChunksToReplace>();
         var bytes = new List<byte[]>();
@@ -42,7 +45,7 @@ internal sealed class IndexPager(CompactionScope scope, Func<Func<Task>, Task<bo
         var position = 0;
         foreach (var (key, partition) in scope.State.Partitions)
         {
-            if (!CompactionPlan.toPage(scope.Limits, key, partition).TryGet(out var range))
+            if (!CompactionPlan.toPage(limits, key, partition).TryGet(out var range))
             {
                 continue;
             }
@@ -57,7 +60,7 @@ internal sealed class IndexPager(CompactionScope scope, Func<Func<Task>, Task<bo
             // Write the last page anew with more chunks, until it is full.
             var listed = new List<Chunk>();
             IndexPage[] old = [];
-            if (partition.Pages.Count > 0 && partition.Pages[^1] is var last && last.ChunkCount + settled.Length <= scope.Limits.PageChunks)
+            if (partition.Pages.Count > 0 && partition.Pages[^1] is var last && last.ChunkCount + settled.Length <= limits.PageChunks)
             {
                 // If the last page cannot be read, begin another one after it.
                 old = await tryAsync(async () => listed.AddRange(await scope.Reader.ListAsync(last, cancellationToken))) ? [last] : [];
@@ -65,7 +68,7 @@ internal sealed class IndexPager(CompactionScope scope, Func<Func<Task>, Task<bo
 
             listed.AddRange(settled);
             var pages = new List<IndexPage>();
-            foreach (var part in listed.Chunk(scope.Limits.PageChunks))
+            foreach (var part in listed.Chunk(limits.PageChunks))
             {
                 var (page, content) = Make(name, position, part);
                 pages.Add(page);
@@ -77,12 +80,22 @@ internal sealed class IndexPager(CompactionScope scope, Func<Func<Task>, Task<bo
                 new ChunksReplaced(key, pages[0].BaseOffset, pages[^1].LastOffset, [.. pages], [], References.Of(settled).ToArray(), 0, 0),
                 old,
                 settled));
+            if (position >= ObjectBytes)
+            {
+                await StoreAsync();
+            }
         }
 
         if (requests.Count > 0)
         {
+            await StoreAsync();
+        }
+
+        async Task StoreAsync()
+        {
             await scope.PutPagesAsync(name, namedAtMs, bytes, cancellationToken);
             await scope.ReplaceAsync(requests);
+            (requests, bytes, position) = ([], [], 0);
         }
     }
 

@@ -60,8 +60,25 @@ internal sealed class SegmentWriter(IBlobStore blobs, SegmentNames names, Compac
     /// <param name="header">The batch's header.</param>
     public void Add(ReadOnlyMemory<byte> batch, in RecordBatchHeader header)
     {
+        Place(batch.Length, header);
+        _slices.Add(batch);
+    }
+
+    /// <summary>Adds whole batches as one slice, since a slice takes more memory than a small batch.</summary>
+    public void AddAll(ReadOnlyMemory<byte> batches)
+    {
+        foreach (var batch in new RecordBatches(batches))
+        {
+            Place(batch.TotalLength, batch.Header);
+        }
+
+        _slices.Add(batches);
+    }
+
+    private void Place(int length, in RecordBatchHeader header)
+    {
         var inChunk = _length - _chunkStart;
-        if (inChunk > 0 && (inChunk >= _chunkTarget || inChunk + batch.Length > limits.MaxChunkBytes))
+        if (inChunk > 0 && (inChunk >= _chunkTarget || inChunk + length > limits.MaxChunkBytes))
         {
             CloseChunk();
             inChunk = 0;
@@ -75,8 +92,7 @@ internal sealed class SegmentWriter(IBlobStore blobs, SegmentNames names, Compac
 
         _lastOffset = header.LastOffset;
         _maxTimestampMs = Math.Max(_maxTimestampMs, header.MaxTimestamp);
-        _slices.Add(batch);
-        _length = checked(_length + batch.Length);
+        _length = checked(_length + length);
     }
 
     /// <summary>Ends the part that <see cref="Begin"/> began, and returns its chunks in order.</summary>

@@ -86,7 +86,7 @@ internal sealed class LogFold<TState, TCommand, TEvent, TReply>
     public async Task OpenAsync(CancellationToken cancellationToken)
     {
         var patience = _options.Patience;
-        _current = await patience.RunAsync(() => _snapshots.LoadAsync(cancellationToken), cancellationToken) ?? _current;
+        Restore(await patience.RunAsync(() => _snapshots.LoadAsync(cancellationToken), cancellationToken) ?? _current);
         bool isMore;
         do
         {
@@ -171,13 +171,8 @@ internal sealed class LogFold<TState, TCommand, TEvent, TReply>
         {
             var entry = _codec.DecodeEntry(head);
             var context = new EntryContext(head.Number, entry.TimeMs);
-            var state = _current.State;
-            foreach (var happened in entry.Events)
-            {
-                state = _decider.Evolve(state, happened, context);
-            }
-
-            Publish(new Published<TState>(state, head.Number, entry.TimeMs), entry.Events, head.Head.Length, isOwn: false);
+            var (state, growth) = _decider.Evolve(_current.State, entry.Events, context);
+            Publish(new Published<TState>(state, head.Number, entry.TimeMs) { Size = _current.Size + growth }, entry.Events, head.Head.Length, isOwn: false);
             LastOfOthers = head.Number;
         }
     }
@@ -190,7 +185,7 @@ internal sealed class LogFold<TState, TCommand, TEvent, TReply>
         bool isOwn)
     {
         _observer.OnCommitted(published.EntryNumber, events, isOwn);
-        _current = published;
+        SetCurrent(published);
         _observer.OnPublished(events);
         _snapshots.Consider(published, headLength, isOwn);
     }
@@ -207,6 +202,15 @@ internal sealed class LogFold<TState, TCommand, TEvent, TReply>
     /// <summary>Notes a failed read, so that the next poll comes no sooner than after a successful one.</summary>
     public void Postpone(long timestamp) => Interlocked.Exchange(ref _confirmedAt, timestamp);
 
+    private void Restore(Published<TState> snapshot) => SetCurrent(snapshot with { Size = _decider.SizeOf(snapshot.State) });
+
+    private void SetCurrent(Published<TState> published)
+    {
+        var change = published.Size - _current.Size;
+        _current = published;
+        _options.StateBudget.Add(change);
+    }
+
     /// <summary>
     /// Loads a newer snapshot, which must exist since the next entries were trimmed. The state never goes back.
     /// </summary>
@@ -217,7 +221,7 @@ internal sealed class LogFold<TState, TCommand, TEvent, TReply>
         {
             if (await _snapshots.LoadAsync(cancellationToken) is { } newer && newer.EntryNumber > _current.EntryNumber)
             {
-                _current = newer;
+                Restore(newer);
                 _observer.OnSkipped();
                 return;
             }

@@ -27,7 +27,7 @@ public sealed partial class Replica<TState, TCommand, TEvent, TReply>
             await RenewObjectsAsync(round, known);
             round.RefuseWithoutRoom();
             var nowMs = NowMs;
-            round.Decide(known.State, known.EntryNumber + 1, nowMs);
+            round.Decide(known.State, known.EntryNumber + 1, nowMs, _options.StateBudget);
             if (round.Events.Count == 0)
             {
                 // Read to the log's end before refusing a command: a refusal must be true of the newest state. Once is
@@ -67,7 +67,7 @@ public sealed partial class Replica<TState, TCommand, TEvent, TReply>
             switch (await AppendAsync(known.EntryNumber + 1, commitId, head, round, written))
             {
                 case Attempt.Ours:
-                    var published = new Published<TState>(round.State, known.EntryNumber + 1, nowMs);
+                    var published = new Published<TState>(round.State, known.EntryNumber + 1, nowMs) { Size = known.Size + round.Growth };
                     _fold.Publish(published, round.Events, head.Length, isOwn: true);
                     _followers.Polled(foundSomething: true);
                     round.Release(isHere: _wakeSignal.IsOnLentThread);

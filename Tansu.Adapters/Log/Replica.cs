@@ -135,8 +135,8 @@ public sealed partial class Replica<TState, TCommand, TEvent, TReply> : IAsyncDi
     /// The reply, once the entry is in the store. The task fails with <see cref="TimeoutException"/> if the outcome is
     /// not known in time: the command may still take effect, and the payload's memory must never be used again. The
     /// task fails with <see cref="EntryTooLargeException"/> if the events are too large for an entry, and with
-    /// <see cref="StoreUnavailableException"/> if the store is full. The command then has not taken effect and never
-    /// will.
+    /// <see cref="StoreUnavailableException"/> if the store or the memory for states is full. The command then has not
+    /// taken effect and never will.
     /// </returns>
     public Task<TReply> SubmitAsync(TCommand command, Payload payload, TimeSpan timeout, CommandChain? chain = null, bool isBrief = false)
     {

@@ -41,6 +41,15 @@ public sealed record ReplicaOptions
     public int MaxCommandsPerEntry { get; init; } = 4096;
 
     /// <summary>
+    /// An entry takes no further command once it has this many record batches. Each batch needs memory until the entry
+    /// is committed, however small it is.
+    /// </summary>
+    public int MaxBatchesPerEntry { get; init; } = int.MaxValue;
+
+    /// <summary>The memory for states. All replicas of one broker share the object.</summary>
+    public StateBudget StateBudget { get; init; } = new(long.MaxValue, TimeProvider.System, onNotice: null);
+
+    /// <summary>
     /// The most bytes of events in one entry, which the store takes in one piece. Commands with more events together
     /// are committed one after another. A single command with more is refused.
     /// </summary>

@@ -28,8 +28,29 @@ internal sealed class Round<TState, TCommand, TEvent, TReply>(
     /// <summary>The state after the events.</summary>
     public TState State { get; private set; } = decider.Initial;
 
-    /// <summary>Decides the commands in order, each on the state that the commands before it leave.</summary>
-    public void Decide(TState state, long entryNumber, long nowMs)
+    /// <summary>The memory that the events add to the state.</summary>
+    public StateSize Growth { get; private set; }
+
+    /// <summary>
+    /// Decides the commands in order, each on the state that the commands before it leave. Refuses those for which the
+    /// budget has no room.
+    /// </summary>
+    public void Decide(TState state, long entryNumber, long nowMs, StateBudget budget)
+    {
+        var outcome = Outcome.SomeRefused;
+        while (outcome != Outcome.Decided)
+        {
+            if (outcome == Outcome.SomeRefused)
+            {
+                ChooseCommands();
+            }
+
+            _layout = PayloadLayout.Of(_asked);
+            outcome = TryDecide(state, entryNumber, nowMs, budget);
+        }
+    }
+
+    private void ChooseCommands()
     {
         _asked.Clear();
         foreach (var pending in commands)
@@ -45,40 +66,35 @@ internal sealed class Round<TState, TCommand, TEvent, TReply>(
             pending.IsVoid = false;
             _asked.Add(pending);
         }
-
-        // Commands without events had payload space: lay the payload out again without them, and decide again. The
-        // decisions come out the same.
-        do
-        {
-            _layout = PayloadLayout.Of(_asked);
-        }
-        while (!TryDecide(state, entryNumber, nowMs));
     }
 
-    /// <summary>
-    /// Decides with the current layout of the payload. False if the layout has space for a command without events.
-    /// </summary>
-    private bool TryDecide(TState state, long entryNumber, long nowMs)
+    /// <summary>Decides with the current layout of the payload.</summary>
+    private Outcome TryDecide(TState state, long entryNumber, long nowMs, StateBudget budget)
     {
         _events.Clear();
-        State = state;
+        (State, Growth) = (state, StateSize.Zero);
         var here = new EntryContext(entryNumber, nowMs);
-        var isTight = true;
+        var (isTight, isAnyRefused) = (true, false);
         foreach (var pending in _asked)
         {
             var isPlaced = pending.IsPlaced;
             var decision = decider.Decide(State, pending.Command, new DecideContext(nowMs, pending.DataObject?.Name, pending.Positions));
+            var (after, growth) = decider.Evolve(State, decision.Events, here);
+            if (budget.Judge(decider.PrecedenceOf(State, pending.Command), growth, Growth) is { } refusal)
+            {
+                pending.Refuse(refusal);
+                isAnyRefused = true;
+                continue;
+            }
+
             pending.ParkedReply = decision.Reply;
             pending.IsVoid = decision.Events.Length == 0;
             isTight &= !(isPlaced && pending.IsVoid);
-            foreach (var happened in decision.Events)
-            {
-                State = decider.Evolve(State, happened, here);
-                _events.Add(happened);
-            }
+            (State, Growth) = (after, Growth + growth);
+            _events.AddRange(decision.Events);
         }
 
-        return isTight;
+        return isAnyRefused ? Outcome.SomeRefused : isTight ? Outcome.Decided : Outcome.LayoutHasGaps;
     }
 
     public ReadOnlySequence<byte> PayloadSequence() => Sequences.Of(_layout.Slices);
@@ -206,5 +222,20 @@ internal sealed class Round<TState, TCommand, TEvent, TReply>(
         }
 
         return distinct;
+    }
+
+    private enum Outcome
+    {
+        /// <summary>The events and the layout of the payload can be stored.</summary>
+        Decided,
+
+        /// <summary>
+        /// Commands without events had payload space: lay the payload out again without them, and decide again. The
+        /// decisions come out the same.
+        /// </summary>
+        LayoutHasGaps,
+
+        /// <summary>A refusal may have broken a chain: decide again without its commands.</summary>
+        SomeRefused,
     }
 }

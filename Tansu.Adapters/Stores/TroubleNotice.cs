@@ -1,8 +1,8 @@
 namespace Tansu.Adapters.Stores;
 
 /// <summary>
-/// Tells an operator that the store is unavailable: at the first failure, and then once a minute while requests keep
-/// failing. Safe to use from any thread.
+/// Tells an operator of a trouble, such as an unavailable store: at the first failure, and then once a minute while
+/// requests keep failing. Safe to use from any thread.
 /// </summary>
 /// <param name="onNotice">Receives each notice as a line. Must not throw.</param>
 /// <param name="timeProvider">The clock.</param>
@@ -13,6 +13,9 @@ public sealed class TroubleNotice(Action<string> onNotice, TimeProvider timeProv
     private readonly Lock _lock = new();
     private long? _lastReportAt;
     private long _unreported;
+
+    /// <summary>The plural noun for the reports that a line only counts.</summary>
+    public string Counted { get; init; } = "failures";
 
     /// <summary>Notes that the store is available again, so that the next failure is reported at once.</summary>
     public void Forget()
@@ -41,6 +44,6 @@ public sealed class TroubleNotice(Action<string> onNotice, TimeProvider timeProv
             _unreported = 0;
         }
 
-        onNotice(unreported == 0 ? failure : $"{failure} ({unreported} more failures since the last such line)");
+        onNotice(unreported == 0 ? failure : $"{failure} ({unreported} more {Counted} since the last such line)");
     }
 }

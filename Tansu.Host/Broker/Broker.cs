@@ -141,6 +141,8 @@ internal sealed class Broker(Cluster cluster, BrokerSettings settings, ILogger l
                 GroupInitialRebalanceDelay = TimeSpan.FromMilliseconds(settings.GroupInitialRebalanceDelayMs),
                 CacheBytes = memory.CacheBytes,
                 MaxEntryBytes = memory.EntryBytes,
+                MaxBatchesPerEntry = memory.EntryBatches,
+                StateBytes = memory.StateBytes,
                 CompactionInterval = TimeSpan.FromMilliseconds(options.CompactionIntervalMs),
                 CompactionMemoryBytes = memory.CompactionBytes,
                 GarbageGrace = TimeSpan.FromMilliseconds(options.GcGraceMs),

@@ -322,7 +322,7 @@ let private keeping =
             let decision =
                 Catalog.decide catalogSettings state (AlterOwnerConfigs(changes, false)) (at 5L)
 
-            Array.fold (Catalog.evolve catalogSettings) state decision.Events
+            evolveCatalog state decision.Events
 
         let added = Array.fold apply Catalog.initial (AclFacts.additions acls)
         Expect.equal (set (AclFacts.all added)) (set acls) "added"

@@ -95,7 +95,7 @@ let private replacements =
             let paged = propose moved [ proposes paging (chunksOf moved) ] |> snd
             let again = propose paged [ proposes paging (chunksOf moved) ] |> fst
             Expect.equal (areMade again) [ false ] "there is a page now"
-            let gone = act 10L moved (RemoveTopic(topicId 1)) |> snd
+            let gone = act 10L moved (RemoveTopics [| topicId 1 |]) |> snd
             Expect.equal (areMade (propose gone [ proposes paging (chunksOf moved) ] |> fst)) [ false ] "gone"
 
         testCase "is refused when its objects may have been collected"
@@ -148,7 +148,7 @@ let private objects =
 
             let _, paged = propose moved [ proposes paging (chunksOf moved) ]
             Expect.equal (List.ofSeq paged.Objects.Keys |> List.sort) [ "p1"; "s1" ] "both"
-            let _, dead = act 20L paged (RemoveTopic(topicId 1))
+            let _, dead = act 20L paged (RemoveTopics [| topicId 1 |])
             Expect.equal (List.ofSeq dead.DeadPages) [ listed ] "dead"
             Expect.equal dead.Objects.Count 2 "still counted"
             let freed = { Page = listed; References = [| struct ("s1", 1) |] }
@@ -332,6 +332,35 @@ let private plans =
                 "it has waited too long"
 
             Expect.isFalse (find { compacted with Compacts = false }).IsSome "not without compact"
+
+        testCase "min.compaction.lag.ms also protects records whose chunks are in an index page"
+        <| fun () ->
+            let page first timestampMs : IndexPage = {
+                BaseOffset = first
+                LastOffset = first + 1L
+                ObjectName = "pages"
+                Position = 0
+                Length = 10
+                ChunkCount = 1
+                RecordBytes = 100L
+                MaxTimestampMs = timestampMs
+            }
+
+            let all = aged [ 1L; 900L; 3L ]
+
+            let paged = {
+                all with
+                    Pages = all.Pages.AddRange [ page 0L 1L; page 2L 900L ]
+                    Chunks = all.Chunks.RemoveRange(0, 2)
+            }
+
+            let found =
+                CompactionPlan.cleaning { compacted with MinCompactionLagMs = 500L } 1000L (partition 0) paged
+
+            Expect.equal
+                (found.Value.EndOffset, found.Value.Pages.Length, found.Value.Chunks.Length)
+                (2L, 1, 0)
+                "up to the young page"
     ]
 
 let tests =

@@ -49,8 +49,7 @@ type private History(seed: int) =
         let decision =
             Shard.decide shardSettings state command { at nowMs with DataObject = dataObject }
 
-        for event in decision.Events do
-            state <- Shard.evolve state event { EntryNumber = entry; TimeMs = nowMs }
+        state <- evolveShard state decision.Events { EntryNumber = entry; TimeMs = nowMs }
 
         decision, before
 
@@ -256,7 +255,7 @@ let private step (history: History) (stale: ResizeArray<ChunksToReplace>) =
             |],
             null
         )
-    | 1 when random.Next 8 = 0 -> history.Do(RemoveTopic key.TopicId, null)
+    | 1 when random.Next 8 = 0 -> history.Do(RemoveTopics [| key.TopicId |], null)
     | 2 -> history.Do(CollectObjects(history.NowMs - random.NextInt64 300L), null)
     | 3
     | 4 ->
@@ -451,7 +450,7 @@ let tests =
                                 Shard.partition replaced.Partition before
                                 |> Partition.inRange replaced.FirstOffset replaced.LastOffset
 
-                            match pages.Count, chunks.Count, replaced.Pages.Length, replaced.Chunks.Length with
+                            match pages.Count, chunks.Length, replaced.Pages.Length, replaced.Chunks.Length with
                             | 0, 0, 0, 0 -> seen.Add "marked clean"
                             | 0, _, 1, 0 -> seen.Add "paged"
                             | 1, 0, 1, 0 -> seen.Add "page cleaned"

@@ -24,6 +24,18 @@ let topicId (number: int) =
 
 let partition (number: int) = { TopicId = topicId 1; Partition = number }
 
+/// Applies events as a replica does, and checks that the growth which it is told is the change of the whole size.
+let private evolveBy (decider: IDecider<'State, _, 'Event, _>) (state: 'State) (events: 'Event[]) context =
+    let struct (after, growth) = decider.Evolve(state, events, context)
+    Expect.equal growth (decider.SizeOf after - decider.SizeOf state) "the growth of the state"
+    after
+
+let evolveShard state events context =
+    evolveBy (ShardDecider shardSettings) state events context
+
+let evolveCatalog state events =
+    evolveBy (CatalogDecider catalogSettings) state events { EntryNumber = 1L; TimeMs = 1L }
+
 /// State after these events, each in its own entry and a millisecond after the one before.
 let shard (events: ShardEvent list) =
     (Shard.initial, List.indexed events)
@@ -63,7 +75,7 @@ let act nowMs (state: ShardState) command =
 
     let context = { EntryNumber = nowMs; TimeMs = nowMs }
 
-    decision, Array.fold (fun state event -> Shard.evolve state event context) state decision.Events
+    decision, evolveShard state decision.Events context
 
 /// State after these batches, each appended by its own command.
 let appended (batches: BatchToAppend list) =

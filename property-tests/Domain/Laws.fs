@@ -15,7 +15,7 @@ let private randomCommand (random: Random) (sent: ResizeArray<ShardCommand>) =
     | 0 when sent.Count > 0 -> sent[random.Next sent.Count]
     | 1 -> DeleteRecords [| { Partition = key; BeforeOffset = random.NextInt64(-2L, 40L) } |]
     | 2 -> ForgetExpired
-    | 3 when random.Next 10 = 0 -> RemoveTopic(topicId (random.Next 3))
+    | 3 when random.Next 10 = 0 -> RemoveTopics [| topicId (random.Next 3) |]
     | 4
     | 5
     | 6 ->
@@ -166,7 +166,7 @@ let private catalogLaws =
                 let decision =
                     Catalog.decide catalogSettings state (randomCatalogCommand random) (at 1L)
 
-                state <- Array.fold (Catalog.evolve catalogSettings) state decision.Events
+                state <- evolveCatalog state decision.Events
 
                 let byName =
                     [ for topic in state.TopicsByName.Values -> topic.Id.Value ] |> List.sort

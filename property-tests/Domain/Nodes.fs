@@ -86,7 +86,7 @@ let private registering =
                     | _ -> DeregisterNode(random.Next 6)
 
                 let decision = decide nowMs state command
-                state <- Array.fold (Catalog.evolve catalogSettings) state decision.Events
+                state <- evolveCatalog state decision.Events
 
                 match decision.Reply with
                 | NodeIs node ->

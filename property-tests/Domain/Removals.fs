@@ -61,22 +61,22 @@ let private topics =
         <| fun () ->
             let other = { TopicId = topicId 2; Partition = 0 }
             let state = appended [ batch (partition 0) 1; batch (partition 1) 1; batch other 1 ]
-            let _, state = act 9L state (RemoveTopic(topicId 1))
+            let _, state = act 9L state (RemoveTopics [| topicId 1 |])
             Expect.equal (List.ofSeq state.Partitions.Keys) [ other ] "what is left"
 
         testCase "cannot be brought back by a late append"
         <| fun () ->
-            let _, state = act 9L Shard.initial (RemoveTopic(topicId 1))
+            let _, state = act 9L Shard.initial (RemoveTopics [| topicId 1 |])
             expectRefused state 10L (batch (partition 0) 1) UnknownTopicId
 
         testCase "is removed once"
         <| fun () ->
-            let _, state = act 9L Shard.initial (RemoveTopic(topicId 1))
-            Expect.isEmpty (decideShard 10L state (RemoveTopic(topicId 1))).Events "a retry writes nothing"
+            let _, state = act 9L Shard.initial (RemoveTopics [| topicId 1 |])
+            Expect.isEmpty (decideShard 10L state (RemoveTopics [| topicId 1 |])).Events "a retry writes nothing"
 
         testCase "leaves a mark that is forgotten after an hour"
         <| fun () ->
-            let _, state = act 0L Shard.initial (RemoveTopic(topicId 1))
+            let _, state = act 0L Shard.initial (RemoveTopics [| topicId 1 |])
             Expect.isEmpty (decideShard (Shard.RemovedTopicMarkMs - 1L) state ForgetExpired).Events "not yet"
 
             Expect.equal

@@ -9,6 +9,7 @@ let tests =
         Removals.tests
         ChunkLists.tests
         PartitionTables.tests
+        Sizes.tests
         Topics.tests
         Nodes.tests
         Acls.tests

@@ -31,7 +31,7 @@ let private refusal state command =
 
 let private after state command =
     let decision = decide state command
-    Array.fold (Catalog.evolve catalogSettings) state decision.Events
+    evolveCatalog state decision.Events
 
 let private create names =
     CreateTopics([| for name in names -> newTopic name |], false)

@@ -30,9 +30,8 @@ type Shards(count: int) =
 
         let context = { EntryNumber = this.Entry; TimeMs = this.NowMs }
 
-        for event in decision.Events do
-            states[shard] <- Shard.evolve states[shard] event context
-            log[shard].Add event
+        states[shard] <- evolveShard states[shard] decision.Events context
+        log[shard].AddRange decision.Events
 
         decision
 

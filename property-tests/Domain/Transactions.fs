@@ -406,8 +406,8 @@ let private partitions =
         <| fun () ->
             let shards = opened 2 [ 0; 1 ]
             shards.Append(shards.Batch(7L, 0s, 0, 1L, 0)) |> expectAppended "first" 0L
-            shards.Submit(1, RemoveTopic(topicId 1)) |> ignore
-            shards.Submit(0, RemoveTopic(topicId 1)) |> ignore
+            shards.Submit(1, RemoveTopics [| topicId 1 |]) |> ignore
+            shards.Submit(0, RemoveTopics [| topicId 1 |]) |> ignore
             shards.End(7L, 0s, true, false) |> ignore
             shards.Finish()
             Expect.equal shards.Transaction.State TransactionState.CompleteCommit "complete"

@@ -12,6 +12,7 @@ let tests =
             Credentials.tests
             Memory.tests
             Hostile.tests
+            LargeStates.tests
             Stopping.tests
             Starts.tests
             Suspending.tests

@@ -180,7 +180,9 @@ module Controls =
                 member _.Decide(state, command, context) =
                     inner.Decide(state, change state command, context)
 
-                member _.Evolve(state, event, context) = inner.Evolve(state, event, context)
+                member _.Evolve(state, events, context) = inner.Evolve(state, events, context)
+                member _.SizeOf state = inner.SizeOf state
+                member _.PrecedenceOf(state, command) = inner.PrecedenceOf(state, command)
                 member _.OldestEntry state = inner.OldestEntry state
                 member _.ObjectsSinceMs state = inner.ObjectsSinceMs state
         }
@@ -275,7 +277,9 @@ module Controls =
             new IDecider<ShardState, ShardCommand, ShardEvent, ShardReply> with
                 member _.Initial = inner.Initial
                 member _.Decide(state, command, context) = inner.Decide(state, command, context)
-                member _.Evolve(state, event, context) = inner.Evolve(state, event, context)
+                member _.Evolve(state, events, context) = inner.Evolve(state, events, context)
+                member _.SizeOf state = inner.SizeOf state
+                member _.PrecedenceOf(state, command) = inner.PrecedenceOf(state, command)
                 member _.OldestEntry state = inner.OldestEntry state
                 member _.ObjectsSinceMs _ = 0L
           }
@@ -318,7 +322,9 @@ module Controls =
                             }
                         | _ -> decision
 
-                    member _.Evolve(state, event, context) = inner.Evolve(state, event, context)
+                    member _.Evolve(state, events, context) = inner.Evolve(state, events, context)
+                    member _.SizeOf state = inner.SizeOf state
+                    member _.PrecedenceOf(state, command) = inner.PrecedenceOf(state, command)
                     member _.OldestEntry state = inner.OldestEntry state
                     member _.ObjectsSinceMs state = inner.ObjectsSinceMs state
             }
@@ -326,7 +332,9 @@ module Controls =
             new IDecider<ShardState, ShardCommand, ShardEvent, ShardReply> with
                 member _.Initial = inner.Initial
                 member _.Decide(state, command, context) = inner.Decide(state, command, context)
-                member _.Evolve(state, event, context) = inner.Evolve(state, event, context)
+                member _.Evolve(state, events, context) = inner.Evolve(state, events, context)
+                member _.SizeOf state = inner.SizeOf state
+                member _.PrecedenceOf(state, command) = inner.PrecedenceOf(state, command)
                 member _.OldestEntry _ = System.Int64.MaxValue
                 member _.ObjectsSinceMs state = inner.ObjectsSinceMs state
           }

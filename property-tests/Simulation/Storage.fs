@@ -239,16 +239,16 @@ type StorageChecks(cleanupOf: TopicId -> Cleanup voption, tryGetObject: string -
             counts
             + {
                   Merges =
-                      (if oldChunks.Count > replaced.Chunks.Length && replaced.Chunks.Length > 0 then
+                      (if oldChunks.Length > replaced.Chunks.Length && replaced.Chunks.Length > 0 then
                            1
                        else
                            0)
                   Paged =
-                      (if oldChunks.Count > 0 && replaced.Pages.Length > 0 then
+                      (if oldChunks.Length > 0 && replaced.Pages.Length > 0 then
                            1
                        else
                            0)
-                  PagesCleaned = (if oldPages.Count > 0 && oldChunks.Count = 0 then 1 else 0)
+                  PagesCleaned = (if oldPages.Count > 0 && oldChunks.Length = 0 then 1 else 0)
                   PagesFreed = 0
               }
 

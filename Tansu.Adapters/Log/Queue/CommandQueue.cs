@@ -109,12 +109,13 @@ internal sealed class CommandQueue<TCommand, TReply>
     private void TakeInto(List<PendingCommand<TCommand, TReply>> taken, ref List<PendingCommand<TCommand, TReply>>? abandoned)
     {
         long inlineBytes = 0;
+        var batches = 0;
         DataObject? last = null;
         while (_waiting.TryPeek(out var next))
         {
             // Read once, since it may change at any time.
             var isAbandoned = next.IsAbandoned;
-            var isFull = taken.Count >= _options.MaxCommandsPerEntry;
+            var isFull = taken.Count >= _options.MaxCommandsPerEntry || batches >= _options.MaxBatchesPerEntry;
             if (next.DataObject is { } needed)
             {
                 // All commands of a data object go into the same entry.
@@ -146,6 +147,7 @@ internal sealed class CommandQueue<TCommand, TReply>
             else
             {
                 taken.Add(next);
+                batches += next.Payload.Slices.Length;
             }
         }
     }

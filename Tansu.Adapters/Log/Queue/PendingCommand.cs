@@ -68,7 +68,7 @@ internal sealed class PendingCommand<TCommand, TReply>(TCommand command, Payload
         Fail(reason);
     }
 
-    /// <summary>Refuses a command for which the store has no room: it did not take effect and never will.</summary>
+    /// <summary>Refuses a command for want of room in store or memory: it did not take effect and never will.</summary>
     public void Refuse(StoreUnavailableException refusal)
     {
         if (chain is { HasSequences: true })

@@ -7,7 +7,7 @@ namespace Tansu.Adapters.Stores;
 /// <remarks>
 /// When <see cref="IEventLog.TryAppendAsync"/> throws this exception, the entry was certainly not created.
 /// </remarks>
-public sealed class StoreUnavailableException : Exception
+public class StoreUnavailableException : Exception
 {
     /// <summary>Creates the exception.</summary>
     /// <param name="message">A line that says what failed, and why.</param>

@@ -11,8 +11,9 @@ namespace Tansu.Host.Handlers;
 /// (KIP-890), 13 topic ids.
 /// </summary>
 /// <remarks>
-/// A request becomes one command for each shard. The handler submits them before it returns, so that batches of one
-/// connection stay in order without waiting for each other. Records are durable with acks=1 as well as with acks=all.
+/// A request becomes one command for each shard, or several if it has thousands of batches. The handler submits them
+/// before it returns, so that batches of one connection stay in order without waiting for each other. Records are
+/// durable with acks=1 as well as with acks=all.
 /// </remarks>
 internal sealed class ProduceHandler(BrokerAccess broker) : Handler<ProduceRequest, ProduceResponse>
 {
@@ -38,7 +39,8 @@ internal sealed class ProduceHandler(BrokerAccess broker) : Handler<ProduceReque
     {
         // The client is held back from here on, so that its next requests do not take up memory.
         context.Use(context.Quotas?.Produced, context.Length);
-        var plan = NamesUnknown(context, request) || !AreSettingsKnown() ? null : Judge(context, request);
+        var mustWait = NamesUnknown(context, request) || !AreSettingsKnown() || broker.StateBudget.MustWait(BatchesOf(request));
+        var plan = mustWait ? null : Judge(context, request);
         return plan is { MustEnterTransaction: false }
             ? AppendAsync(context, request, plan, submitted: null)
             : AskAndAppendAsync(context, request, plan);
@@ -46,14 +48,15 @@ internal sealed class ProduceHandler(BrokerAccess broker) : Handler<ProduceReque
 
     /// <summary>
     /// Appends after asking the store about the topic, its partitions or settings, or the transaction: another broker
-    /// may have changed them. Later requests of the connection must not overtake this one. The second batch of an
-    /// idempotent producer would otherwise count as its first.
+    /// may have changed them. Also waits for room in the index. Later requests of the connection must not overtake this
+    /// one. The second batch of an idempotent producer would otherwise count as its first.
     /// </summary>
     private ValueTask<ProduceResponse?> AskAndAppendAsync(RequestContext context, ProduceRequest request, ProducePlan? plan) =>
         context.HoldFollowingAsync(async submitted =>
         {
             if (plan is null)
             {
+                await broker.StateBudget.WaitAsync(BatchesOf(request), TimeoutOf(request) / 2, context.Stopping);
                 await (NamesUnknown(context, request) ? broker.CatchUpCatalogAsync() : broker.RenewTopicConfigsAsync());
                 plan = Judge(context, request);
             }
@@ -72,6 +75,17 @@ internal sealed class ProduceHandler(BrokerAccess broker) : Handler<ProduceReque
 
             return await AppendAsync(context, request, plan, submitted);
         });
+
+    private static int BatchesOf(ProduceRequest request)
+    {
+        var batches = 0;
+        foreach (var topic in request.TopicData)
+        {
+            batches += topic.PartitionData.Length;
+        }
+
+        return batches;
+    }
 
     private bool AreSettingsKnown() => broker.RenewTopicConfigsAsync().IsCompleted;
 

@@ -84,10 +84,10 @@ internal static class CatalogCalls
     private static TopicOutcome? FailureOf(Exception failure) => failure switch
     {
         TimeoutException => new TopicOutcome(null, ErrorCode.RequestTimedOut, null),
-        StoreRefusedException or StoreUnavailableException => new TopicOutcome(null, ErrorCode.KafkaStorageError, null),
 
         // Kafka's controller answers the same for too many records in a batch.
-        EntryTooLargeException => new TopicOutcome(null, ErrorCode.PolicyViolation, failure.Message),
+        EntryTooLargeException or StateFullException => new TopicOutcome(null, ErrorCode.PolicyViolation, failure.Message),
+        StoreRefusedException or StoreUnavailableException => new TopicOutcome(null, ErrorCode.KafkaStorageError, null),
         _ => null,
     };
 

@@ -94,6 +94,7 @@ internal sealed class BrokerMetrics(string version, DateTimeOffset startedAt, IR
             WriteLogs(text, [.. opened.Broker.Cluster.Logs]);
             WriteStore(text, opened.Broker.StoreMeasures, opened.Broker.StoreRequests);
             WriteCache(text, opened.Broker.Cluster.Cache);
+            WriteState(text, opened.Broker.Cluster.StateBudget);
             ContentMetrics.Write(text, opened.Broker);
             WriteCompaction(text, opened.Broker.Cluster);
             WriteLogins(text, opened.Broker.Logins);
@@ -218,6 +219,16 @@ internal sealed class BrokerMetrics(string version, DateTimeOffset startedAt, IR
                 .Sample(counts.List, ("kind", "list"))
                 .Sample(counts.Delete, ("kind", "delete"));
         }
+    }
+
+    private static void WriteState(PrometheusText text, StateBudget budget)
+    {
+        text.Gauge("tansu_state_bytes", "Memory of the state: the index, which compaction shortens, and the lasting rest.")
+            .Sample(budget.Size.IndexBytes, ("part", "index"))
+            .Sample(budget.Size.LastingBytes, ("part", "lasting"));
+        text.Gauge("tansu_state_limit_bytes", "The most memory that the state may take.").Sample(budget.CapacityBytes);
+        text.Counter("tansu_state_waits_total", "Produce requests that waited for compaction to shorten the index.").Sample(budget.WaitCount);
+        text.Counter("tansu_state_refusals_total", "Commands that were refused because the state had no room.").Sample(budget.RefusalCount);
     }
 
     private static void WriteCache(PrometheusText text, RecordCache cache)

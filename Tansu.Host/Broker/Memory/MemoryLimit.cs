@@ -14,6 +14,12 @@ internal static class MemoryLimit
     /// </summary>
     internal const long UsualCompactionBytes = 32L * 1024 * 1024;
 
+    /// <summary>
+    /// The collector may take this much more than the budgets share out, for garbage and for snapshots being written.
+    /// 32 MiB.
+    /// </summary>
+    private const long MostReserveBytes = 32L * 1024 * 1024;
+
     /// <summary>The share of a container's memory that .NET gives to the heap.</summary>
     private const double RuntimesShare = 0.75;
 
@@ -25,13 +31,15 @@ internal static class MemoryLimit
     /// The memory of the process (<c>--memory-limit</c>); 0 for the container's or the machine's memory.
     /// </param>
     /// <param name="compactionBytes">The memory of compaction (<c>--compaction-memory</c>); -1 for the default.</param>
-    /// <returns>The limit of the heap in bytes.</returns>
+    /// <returns>The bytes of the heap that budgets may share out.</returns>
     public static long Apply(long limitBytes, long compactionBytes)
     {
         var available = GC.GetGCMemoryInfo().TotalAvailableMemoryBytes;
-        var heapBytes = Math.Min(HeapBytes(limitBytes > 0 ? limitBytes : Found(available), compactionBytes), available);
+        var processBytes = limitBytes > 0 ? limitBytes : Found(available);
+        var heapBytes = Math.Min(HeapBytes(processBytes, compactionBytes), available);
+        var reserveBytes = Math.Min(MostReserveBytes, processBytes / 8);
         // The documentation of .NET names this way to change the limit. It also works in a native program.
-        AppContext.SetData("GCHeapHardLimit", (ulong)heapBytes);
+        AppContext.SetData("GCHeapHardLimit", (ulong)Math.Min(heapBytes + reserveBytes, available));
         GC.RefreshMemoryLimit();
         return heapBytes;
     }

@@ -4,7 +4,7 @@ namespace Tansu.Host.Memory;
 
 /// <summary>
 /// Divides the heap among its uses. Each part has the size that serves a large machine well, or a share of a small
-/// heap. The rest of the heap is for the state, and for garbage between two collections. See docs/internals/memory.md.
+/// heap. See docs/internals/memory.md.
 /// </summary>
 internal sealed record MemoryPlan
 {
@@ -20,6 +20,12 @@ internal sealed record MemoryPlan
 
     /// <summary>The memory of one partition in a fetch session.</summary>
     private const long SessionPartitionBytes = 256;
+
+    /// <summary>The states of all logs.</summary>
+    public required long StateBytes { get; init; }
+
+    /// <summary>The record batches of one entry, each counted with 1 KiB for its event and its new state.</summary>
+    public required int EntryBatches { get; init; }
 
     /// <summary>The record cache (<c>--cache-bytes</c>).</summary>
     public required long CacheBytes { get; init; }
@@ -58,6 +64,8 @@ internal sealed record MemoryPlan
         var hasTls = options.Tls.Certificate is not null || options.Tls.SelfSigned is not null;
         return new MemoryPlan
         {
+            StateBytes = heapBytes / 8 * 3,
+            EntryBatches = (int)Math.Min(65_536, heapBytes / 32 / 1024),
             CacheBytes = options.CacheBytes >= 0 ? options.CacheBytes : Math.Min(64 * MiB, heapBytes / 20),
             CompactionBytes = options.CompactionMemoryBytes >= 0 ? options.CompactionMemoryBytes : Math.Min(MemoryLimit.UsualCompactionBytes, heapBytes / 16),
             SmallRequestBytes = Math.Min(128 * MiB, heapBytes / 16),

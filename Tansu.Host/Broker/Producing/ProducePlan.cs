@@ -21,6 +21,9 @@ internal sealed class ProducePlan(BrokerAccess broker, RequestContext context, b
 {
     private const short FirstVersionWithZstd = 7;
 
+    /// <summary>The most batches in one command, so that a very wide request is committed in parts.</summary>
+    private const int MaxBatchesPerCommand = 1024;
+
     private readonly List<ShardPart> _parts = [];
     private ProduceTransaction? _transaction;
 
@@ -51,7 +54,7 @@ internal sealed class ProducePlan(BrokerAccess broker, RequestContext context, b
         }
 
         Response = new ProduceResponse { Responses = topics };
-        MustEnterTransaction = _transaction is not null && !_transaction.TryEnter();
+        MustEnterTransaction = _transaction is not null && !_transaction.TryEnter(isSplit: _parts.Exists(static part => part.Batches.Count == MaxBatchesPerCommand));
     }
 
     /// <summary>Finds the transaction of the batches, and refuses batches that belong to none.</summary>
@@ -279,7 +282,7 @@ internal sealed class ProducePlan(BrokerAccess broker, RequestContext context, b
     {
         foreach (var part in _parts)
         {
-            if (part.Shard == shard)
+            if (part.Shard == shard && part.Batches.Count < MaxBatchesPerCommand)
             {
                 return part;
             }
@@ -330,7 +333,7 @@ internal sealed class ProducePlan(BrokerAccess broker, RequestContext context, b
         }
         catch (Exception refused) when (refused is StoreRefusedException or StoreUnavailableException)
         {
-            part.RefuseAll(ErrorCode.KafkaStorageError);
+            part.RefuseAll(ErrorCode.KafkaStorageError, (refused as StateFullException)?.Message);
             return false;
         }
     }
@@ -388,7 +391,7 @@ internal sealed class ProducePlan(BrokerAccess broker, RequestContext context, b
         ReadOnlyMemory<byte> Records,
         ProduceResponse.PartitionProduceResponse Answer);
 
-    /// <summary>The batches of the request for one shard.</summary>
+    /// <summary>The batches of the request that one command brings to a shard.</summary>
     private sealed class ShardPart(ClusterShard shard)
     {
         public ClusterShard Shard => shard;
@@ -428,11 +431,14 @@ internal sealed class ProducePlan(BrokerAccess broker, RequestContext context, b
             return shard.Replica.SubmitAsync(command, new Payload(slices, groups), timeout, chain, isBrief: true);
         }
 
-        public void RefuseAll(ErrorCode error)
+        public void RefuseAll(ErrorCode error, string? message = null)
         {
             foreach (var batch in Batches)
             {
-                Refuse(batch.Answer, error, null);
+                Refuse(batch.Answer, error, message);
+
+                // The explanation would be most of a wide reply, so only the first batch has it.
+                message = null;
             }
         }
     }

@@ -44,7 +44,8 @@ internal sealed class ProduceTransaction(TransactionCoordinator coordinator, str
     /// <summary>
     /// Finds the transaction's number, or lets the command itself find it. False if the store has to be asked first.
     /// </summary>
-    public bool TryEnter()
+    /// <param name="isSplit">Whether the batches for one shard may be in several commands.</param>
+    public bool TryEnter(bool isSplit)
     {
         if (coordinator.FindOngoing(transactionalId, producerId, producerEpoch) is { } known && HasAll(known) && !MayBeOver(known))
         {
@@ -52,7 +53,7 @@ internal sealed class ProduceTransaction(TransactionCoordinator coordinator, str
             return true;
         }
 
-        if (version < FirstVersionThatAdds || !AreAllOn(coordinator.ShardOf(transactionalId)))
+        if (version < FirstVersionThatAdds || isSplit || !AreAllOn(coordinator.ShardOf(transactionalId)))
         {
             return false;
         }

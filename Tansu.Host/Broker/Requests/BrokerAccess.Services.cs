@@ -1,6 +1,7 @@
 using Serilog;
 using Tansu.Adapters;
 using Tansu.Adapters.Groups;
+using Tansu.Adapters.Log;
 using Tansu.Adapters.Nodes;
 using Tansu.Adapters.Reading;
 using Tansu.Codec;
@@ -162,6 +163,9 @@ internal sealed partial class BrokerAccess
     /// them. They stay as they were if the store does not answer.
     /// </summary>
     public Task RenewCatalogAsync() => broker.Cluster.CatalogNotOlderThanAsync(CatalogAgeToTell);
+
+    /// <inheritdoc cref="Cluster.StateBudget"/>
+    public StateBudget StateBudget => broker.Cluster.StateBudget;
 
     /// <summary>Completes once the known configurations and permissions are new enough to judge requests by.</summary>
     public Task RenewTopicConfigsAsync() => broker.Cluster.CatalogNotOlderThanAsync(broker.Cluster.MaxCatalogAge);

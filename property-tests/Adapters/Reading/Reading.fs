@@ -285,7 +285,7 @@ let private waiting =
                 use hears = one.waiters.Register [ partition 5 ]
 
                 let! _ =
-                    one.replica.SubmitAsync(RemoveTopic topic, Tansu.Adapters.Log.Payload.None, patience)
+                    one.replica.SubmitAsync(RemoveTopics [| topic |], Tansu.Adapters.Log.Payload.None, patience)
 
                 do! hears.Changed.WaitAsync patience
             })

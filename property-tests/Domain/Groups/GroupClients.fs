@@ -238,7 +238,7 @@ let step (history: History) =
     | 23 when history.Chance 3 ->
         match history.Random.Next 4 with
         | 0 -> asked history DeleteGroup |> ignore
-        | 1 when history.Chance 4 -> submitTo history (RemoveTopic(topicId 3)) |> ignore
+        | 1 when history.Chance 4 -> submitTo history (RemoveTopics [| topicId 3 |]) |> ignore
         | 2 -> holiday history
         | _ -> submitTo history ForgetExpired |> ignore
     | _ -> deleteOffset history

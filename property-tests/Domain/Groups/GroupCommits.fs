@@ -137,7 +137,7 @@ let private judged =
         <| fun () ->
             let world =
                 nothing
-                |> submit (RemoveTopic(Given.topicId 1))
+                |> submit (RemoveTopics [| Given.topicId 1 |])
                 |> commits (simpleCommit [ offset 1 0 1L; offset 2 0 2L ])
 
             Expect.equal world.Reply (OffsetsJudged [| ValueSome UnknownTopicId; ValueNone |]) "each by itself"
@@ -146,7 +146,9 @@ let private judged =
         testCase "may be refused: nothing is stored then, and no group is made"
         <| fun () ->
             let world =
-                nothing |> submit (RemoveTopic(Given.topicId 1)) |> commits (simpleCommit one)
+                nothing
+                |> submit (RemoveTopics [| Given.topicId 1 |])
+                |> commits (simpleCommit one)
 
             expectOnly (OffsetsJudged [| ValueSome UnknownTopicId |]) world
             Expect.isEmpty world.Shard.Groups "no group"
@@ -156,7 +158,7 @@ let private judged =
             let world =
                 nothing
                 |> commits (simpleCommit [ offset 1 0 1L; offset 1 1 1L; offset 2 0 2L ])
-                |> submit (RemoveTopic(Given.topicId 1))
+                |> submit (RemoveTopics [| Given.topicId 1 |])
 
             Expect.equal [ for _, _, value in committed world -> value ] [ 2L ] "the other topic's"
     ]

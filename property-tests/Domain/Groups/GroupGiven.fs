@@ -48,7 +48,7 @@ let submit (command: ShardCommand) (world: World) =
 
     {
         world with
-            Shard = Array.fold (fun state event -> Shard.evolve state event context) world.Shard decision.Events
+            Shard = evolveShard world.Shard decision.Events context
             Entry = world.Entry + 1L
             Events = [
                 for event in decision.Events do

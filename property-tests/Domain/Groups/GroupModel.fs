@@ -148,9 +148,9 @@ let submitTo (history: History) (command: ShardCommand) =
         history.HasEverBeenJoined <- true
 
     match command with
-    | RemoveTopic topicId ->
+    | RemoveTopics topicIds ->
         for partition in Seq.toArray history.Offsets.Keys do
-            if partition.TopicId.Value = topicId.Value then
+            if Array.contains partition.TopicId topicIds then
                 history.Offsets.Remove partition |> ignore
     | ForgetExpired -> forgetByModel history
     | AskGroup(_, DeleteGroup) when after.Reply = GroupDone ->

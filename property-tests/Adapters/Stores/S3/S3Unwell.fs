@@ -215,7 +215,7 @@ let fill (mock: S3Mock) (port: int) (entries: int) =
                     let topic = TopicId(Guid(index, 0s, 0s, Array.zeroCreate 8))
 
                     let! _ =
-                        shard.Replica.SubmitAsync(RemoveTopic topic, Payload.None, TimeSpan.FromSeconds 60.0)
+                        shard.Replica.SubmitAsync(RemoveTopics [| topic |], Payload.None, TimeSpan.FromSeconds 60.0)
 
                     ()
             }

@@ -36,5 +36,6 @@ let tests =
         TransactionStress.tests
         TransactionTrips.tests
         Outages.tests
+        FullState.tests
         OffsetsTopic.tests
     ]

@@ -1,0 +1,76 @@
+/// Estimates the memory of a group, in bytes.
+[<RequireQualifiedAccess>]
+module internal Tansu.Domain.GroupSize
+
+open System.Collections.Generic
+open System.Collections.Immutable
+
+type private Offsets = ImmutableDictionary<TopicPartition, CommittedOffset>
+
+let private ofOffset (offset: CommittedOffset) = 112L + HeapBytes.ofText offset.Metadata
+
+let private ofOffsets (offsets: Offsets) = Seq.sumBy ofOffset offsets.Values
+
+let private ofTransaction (transaction: GroupTransaction) =
+    HeapBytes.MapEntry + 96L + ofOffsets transaction.Offsets
+
+/// The fixed part includes the coordinator's clock for the member.
+let private ofMember (groupMember: GroupMember) =
+    let ofProtocol (protocol: GroupProtocol) =
+        40L + HeapBytes.ofText protocol.Name + HeapBytes.ofBytes protocol.Metadata
+
+    320L
+    + HeapBytes.ofText groupMember.MemberId
+    + HeapBytes.ofText groupMember.InstanceId
+    + HeapBytes.ofText groupMember.ClientId
+    + HeapBytes.ofText groupMember.ClientHost
+    + HeapBytes.ofBytes groupMember.Assignment
+    + Array.sumBy ofProtocol groupMember.Protocols
+
+let private ofMembers (group: Group) = Seq.sumBy ofMember group.Members.Values
+
+let private ofNames (group: Group) =
+    HeapBytes.ofText group.ProtocolType + HeapBytes.ofText group.ProtocolName
+
+/// The whole group with its entry in the shard.
+let whole (groupId: string) (group: Group) =
+    HeapBytes.MapEntry
+    + 160L
+    + HeapBytes.ofText groupId
+    + ofNames group
+    + ofMembers group
+    + ofOffsets group.Offsets
+    + Seq.sumBy ofTransaction group.Transactions.Values
+
+/// The change of `whole` by an event. Only the parts that the event names are looked at, since groups can be large.
+let growth (event: GroupEvent) (before: Group) (after: Group) =
+    let changeOf (size: Group -> int64) = size after - size before
+
+    let offsetsAt (partitions: seq<TopicPartition>) =
+        HashSet partitions
+        |> Seq.sumBy (fun key -> changeOf (fun group -> HeapBytes.ofFound ofOffset (group.Offsets.TryGetValue key)))
+
+    let membersAt (memberIds: seq<string>) =
+        HashSet memberIds
+        |> Seq.sumBy (fun id -> changeOf (fun group -> HeapBytes.ofFound ofMember (group.Members.TryGetValue id)))
+
+    let transactionOf (producerId: int64) =
+        changeOf (fun group -> HeapBytes.ofFound ofTransaction (group.Transactions.TryGetValue producerId))
+
+    match event with
+    | RebalanceStarted _
+    | MembersSeen _ -> 0L
+    | MemberJoined(_, replaces, joined) ->
+        changeOf ofNames
+        + membersAt (joined.MemberId :: Option.toList (Option.ofObj replaces))
+    | MembersRemoved memberIds -> membersAt memberIds
+    | GenerationStarted _
+    | MembersAssigned _ -> changeOf ofNames + changeOf ofMembers
+    | OffsetsCommitted(_, _, offsets) -> offsetsAt (offsets |> Array.map _.Partition)
+    | OffsetsDeleted partitions -> offsetsAt partitions
+    | PendingOffsetsCommitted(producerId, _, _, _) -> transactionOf producerId
+    | PendingOffsetsEnded(producerId, _, _, _) ->
+        transactionOf producerId
+        + offsetsAt (Group.transactionOf producerId before).Offsets.Keys
+    | GroupProducersForgotten _
+    | GroupDeleted -> changeOf (whole "")

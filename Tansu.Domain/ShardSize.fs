@@ -1,0 +1,115 @@
+/// Estimates the memory of a shard's state. Tests compare the estimates with the heap.
+[<RequireQualifiedAccess>]
+module Tansu.Domain.ShardSize
+
+/// A partition with its entry in the table, and with its last chunk.
+[<Literal>]
+let private PartitionBytes = 296L
+
+/// A place in a block of chunks. The objects of the first block take as much as one more place.
+[<Literal>]
+let private ChunkBytes = 56L
+
+/// A producer with all the batches that a partition remembers of it.
+[<Literal>]
+let private ProducerBytes = 240L
+
+/// An index page with the name of its object.
+[<Literal>]
+let private PageBytes = 288L
+
+/// The name of an object with its entry in a map.
+[<Literal>]
+let private ObjectBytes = 248L
+
+let private ofPartition (partition: Partition) =
+    let places = int64 partition.Chunks.Places
+
+    {
+        IndexBytes = if places = 0L then 0L else (places + 1L) * ChunkBytes
+        LastingBytes =
+            int64 partition.Pages.Count * PageBytes
+            + int64 partition.Producers.Count * ProducerBytes
+            + int64 partition.OpenTransactions.Count * (HeapBytes.MapEntry + 64L)
+            + int64 partition.AbortedTransactions.Count * (HeapBytes.ListElement + 48L)
+    }
+
+let private ofTransaction (transactionalId: string) (transaction: Transaction) =
+    let entries = 1 + transaction.Partitions.Count + transaction.Groups.Count
+
+    112L
+    + int64 entries * HeapBytes.MapEntry
+    + HeapBytes.ofText transactionalId
+    + Seq.sumBy (fun (groupId: string) -> HeapBytes.ofText groupId) transaction.Groups.Keys
+
+/// The parts of the state whose elements all have the same size.
+let private ofCounts (state: ShardState) =
+    int64 state.Partitions.Count * PartitionBytes
+    + int64 state.RemovedTopics.Count * HeapBytes.MapEntry
+    + int64 (state.Objects.Count + state.Garbage.Count) * ObjectBytes
+    + int64 state.DeadPages.Count * PageBytes
+
+/// The size of the whole state.
+let whole (state: ShardState) =
+    let groups =
+        state.Groups |> Seq.sumBy (fun item -> GroupSize.whole item.Key item.Value)
+
+    let transactions =
+        state.Transactions |> Seq.sumBy (fun item -> ofTransaction item.Key item.Value)
+
+    Seq.sumBy ofPartition state.Partitions.Values
+    + StateSize.Lasting(ofCounts state + groups + transactions)
+
+let private groupGrowth groupId event before after =
+    match Shard.group groupId before, Shard.group groupId after with
+    | ValueSome before, ValueSome after -> GroupSize.growth event before after
+    | ValueNone, ValueSome created -> GroupSize.whole groupId created
+    | ValueSome deleted, ValueNone -> -(GroupSize.whole groupId deleted)
+    | ValueNone, ValueNone -> 0L
+
+let private transactionIn (state: ShardState) (transactionalId: string) =
+    HeapBytes.ofFound (ofTransaction transactionalId) (state.Transactions.TryGetValue transactionalId)
+
+/// The change of `whole` by an event.
+let growth (event: ShardEvent) (before: ShardState) (after: ShardState) =
+    let counted = StateSize.Lasting(ofCounts after - ofCounts before)
+
+    match event with
+    | BatchAppended { Partition = key }
+    | MarkerAppended { Partition = key }
+    | ChunksReplaced { Partition = key }
+    | LogStartOffsetAdvanced(key, _)
+    | ProducersExpired(key, _) ->
+        counted + ofPartition (Shard.partition key after)
+        - ofPartition (Shard.partition key before)
+    | GroupChanged(groupId, event) -> StateSize.Lasting(groupGrowth groupId event before after)
+    | TransactionChanged(id, _) -> StateSize.Lasting(transactionIn after id - transactionIn before id)
+    | TopicRemoved _ -> whole after - whole before
+    | RemovedTopicForgotten _
+    | ObjectsCollected _
+    | PageFreed _
+    | GarbageForgotten _
+    | CompactionClaimed _ -> counted
+
+/// The precedence of a command when memory is short.
+let precedence (state: ShardState) (command: ShardCommand) =
+    match command with
+    | AskGroup(_, (EndJoin _ | EndSync _ | Leave _ | ExpireMembers _))
+    | AskTransaction(_, (EndTransaction _ | FenceTransaction _ | CompleteTransaction _)) -> Precedence.Upkeep
+    | AskGroup(groupId, _) when not (state.Groups.ContainsKey groupId) -> Precedence.NewWork
+    | AskTransaction(id, _) when not (state.Transactions.ContainsKey id) -> Precedence.NewWork
+    | AskGroup _
+    | AskTransaction _
+    | AppendBatches _
+    | AppendInTransaction _
+    | CommitInGroupAndTransaction _ -> Precedence.RunningWork
+    | DeleteRecords _
+    | RemoveTopics _
+    | ForgetExpired
+    | CollectObjects _
+    | ClaimCompaction _
+    | ReplaceChunks _
+    | FreePages _
+    | ForgetGarbage _
+    | MarkMembersSeen _
+    | WriteMarkers _ -> Precedence.Upkeep

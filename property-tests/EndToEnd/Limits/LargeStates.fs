@@ -1,0 +1,113 @@
+/// The real program with 256 MiB, and producers whose batches would make an index larger than its heap.
+module Tansu.PropertyTests.EndToEnd.LargeStates
+
+open System
+open System.Threading.Tasks
+open Expecto
+open Tansu.Codec
+open Tansu.Codec.Messages
+open Tansu.Codec.Records
+open Tansu.PropertyTests.EndToEnd.RawClients
+open Tansu.PropertyTests.EndToEnd.RealBroker
+
+let private startWith (scratch: Scratch) store =
+    RealBroker.Start(
+        scratch.Path,
+        [
+            "--listener-url"
+            "tcp://127.0.0.1:0"
+            "--storage-engine"
+            store
+            "--memory-limit"
+            "256MiB"
+        ]
+    )
+
+let private create (client: RawClient) partitions =
+    task {
+        let topic =
+            CreateTopicsRequest.CreatableTopic(Name = "t", NumPartitions = partitions, ReplicationFactor = -1s)
+
+        do! client.Send(frame (CreateTopicsRequest(Topics = [| topic |])) 7)
+        let! created = client.Receive<CreateTopicsResponse> 7
+        Expect.equal created.Topics[0].ErrorCode ErrorCode.None "created"
+    }
+
+/// Produce request with one empty record for each partition.
+let private wideFrame (partitions: int[]) =
+    let builder = RecordBatchBuilder()
+    builder.Append(DateTimeOffset.UtcNow.ToUnixTimeMilliseconds(), Nullable(), Nullable())
+    let records = RecordBytes(ReadOnlyMemory(builder.Build()))
+
+    let data = [|
+        for index in partitions -> ProduceRequest.PartitionProduceData(Index = index, Records = records)
+    |]
+
+    let topic = ProduceRequest.TopicProduceData(Name = "t", PartitionData = data)
+    frame (ProduceRequest(Acks = -1s, TimeoutMs = 120_000, TopicData = [| topic |])) produceVersion
+
+let private write (broker: RealBroker) (frames: byte[][]) (offsets: int64 list) =
+    task {
+        use client = new RawClient(broker.Bootstrap)
+
+        try
+            for offset in offsets do
+                for frame in frames do
+                    do! client.Send frame
+                    let! response = client.Receive<ProduceResponse> produceVersion
+
+                    for answer in response.Responses[0].PartitionResponses do
+                        if answer.ErrorCode <> ErrorCode.None || answer.BaseOffset <> offset then
+                            failtest $"{answer.ErrorCode} and offset {answer.BaseOffset} instead of {offset}"
+        with failure ->
+            failtest $"{failure.Message}; the broker said:\n{broker.Log}"
+    }
+
+let private survives partitions width (rounds: int64) =
+    testCaseTask
+        $"{rounds} batches for each of {partitions} partitions, {width} in a request, are taken and open again"
+        (fun () ->
+            task {
+                use scratch = new Scratch()
+
+                let frames =
+                    [| 0 .. partitions - 1 |] |> Array.chunkBySize width |> Array.map wideFrame
+
+                use first = startWith scratch scratch.Store
+                use admin = new RawClient(first.Bootstrap)
+                do! create admin partitions
+                do! write first frames [ 0L .. rounds - 1L ]
+                first.Kill()
+                use second = startWith scratch scratch.Store
+                do! write second frames [ rounds; rounds + 1L ]
+                use reader = new RawClient(second.Bootstrap)
+                let mutable offset = 0L
+
+                while offset < rounds + 2L do
+                    do! reader.Send(fetchFrame "t" (partitions - 1) offset 1_000_000 500)
+                    let! read = reader.Receive<FetchResponse> fetchVersion
+                    let found, next = fetchedRange read.Responses[0].Partitions[0].Records offset
+                    Expect.equal found offset "no record is missing"
+                    offset <- next
+            })
+
+/// The memory store keeps its records in the heap, outside of every budget.
+let private endsWithoutMemory =
+    testCaseTask "a broker that runs out of memory ends, and says what to do" (fun () ->
+        task {
+            use scratch = new Scratch()
+            use broker = startWith scratch "memory://"
+            use client = new RawClient(broker.Bootstrap)
+            do! create client 1
+
+            let! _ =
+                Task.WhenAny [| write broker [| produceFrame "t" 0 900_000 |] [ 0L .. 300L ] |]
+
+            Expect.equal (broker.WaitForExit()) 1 $"the exit code; the broker said:\n{broker.Log}"
+            // Killing a broker that has ended waits for its last lines.
+            broker.Kill()
+            Expect.isMatch broker.Log "ran out of memory.*--memory-limit" "the last line"
+        })
+
+let tests =
+    testList "with 256 MiB" [ survives 1000 500 2000L; survives 50_000 50_000 12L; endsWithoutMemory ]

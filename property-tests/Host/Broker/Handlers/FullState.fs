@@ -1,0 +1,183 @@
+/// A broker with little memory for its state: compaction goes first, producers wait, and new things are refused.
+module Tansu.PropertyTests.Handlers.FullState
+
+open System
+open System.Collections.Concurrent
+open System.Threading.Tasks
+open Expecto
+open Tansu.Adapters
+open Tansu.Adapters.Stores
+open Tansu.Codec
+open Tansu.Codec.Messages
+open Tansu.Codec.Records
+open Tansu.Domain
+open Tansu.PropertyTests.Handlers.Desk
+
+let private capacity = 1024L * 1024L
+
+let private openOn (space: MemorySpace) port stateBytes (notices: ConcurrentQueue<string>) =
+    Desk.Open(
+        store = new MemoryStore(space, StoreOptions.Default),
+        options =
+            ClusterOptions(
+                AdvertisedHost = "localhost",
+                AdvertisedPort = port,
+                StateBytes = stateBytes,
+                OnNotice = Action<string> notices.Enqueue
+            )
+    )
+
+let private smallTest name (body: Desk -> ConcurrentQueue<string> -> Task<unit>) =
+    testCaseTask name (fun () ->
+        task {
+            let notices = ConcurrentQueue()
+            use! desk = openOn (MemorySpace()) 9092 capacity notices
+            do! body desk notices
+        })
+
+/// Writes a record to each partition of the topic "t", again and again, and reads those of one partition back.
+let private flood (desk: Desk) partitions rounds =
+    task {
+        let batches = [ for partition in 0 .. partitions - 1 -> partition, batch 1 ]
+
+        for round in 0L .. rounds - 1L do
+            let! answers = desk.Produce("t", batches)
+
+            let outcomes =
+                answers |> List.map (fun answer -> answer.ErrorCode, answer.BaseOffset)
+
+            Expect.equal (List.distinct outcomes) [ ErrorCode.None, round ] "every batch is taken"
+            let size = desk.Broker.Cluster.StateBudget.Size
+            Expect.isLessThanOrEqual (size.IndexBytes + size.LastingBytes) capacity "the state"
+
+        let! read =
+            desk.Ask<_, FetchResponse>(fetch "t" [ wanted (partitions - 1) 0L 1_000_000 ], 12)
+
+        Expect.equal (baseOffsets read.Responses[0].Partitions[0]) [ 0L .. rounds - 1L ] "the records"
+    }
+
+let private commit (desk: Desk) (groupId: string) partition =
+    task {
+        let offset =
+            OffsetCommitRequest.OffsetCommitRequestPartition(
+                PartitionIndex = partition,
+                CommittedMetadata = String('m', 4000)
+            )
+
+        let topic =
+            OffsetCommitRequest.OffsetCommitRequestTopic(Name = "t", Partitions = [| offset |])
+
+        let! response =
+            desk.Ask<_, OffsetCommitResponse>(OffsetCommitRequest(GroupId = groupId, Topics = [| topic |]), 8)
+
+        return response.Topics[0].Partitions[0].ErrorCode
+    }
+
+let private idempotent sequence =
+    let builder =
+        RecordBatchBuilder(ProducerId = 7L, ProducerEpoch = 0s, BaseSequence = sequence)
+
+    builder.Append(DateTimeOffset.UtcNow.ToUnixTimeMilliseconds(), Nullable(), Nullable())
+    builder.Build()
+
+let private expectNotice (notices: ConcurrentQueue<string>) (text: string) =
+    Expect.hasLength
+        (notices
+         |> Seq.filter (fun line -> line.Contains text && line.Contains "--memory-limit"))
+        1
+        text
+
+let tests =
+    testList "a full state" [
+        smallTest "small batches for more partitions than usual merging allows are all taken" (fun desk _ ->
+            task {
+                let! _ = desk.Create("t", 1500, [])
+                do! flood desk 1500 30L
+            })
+
+        testCaseTask "a broker shortens its index itself if the shard's leader has more memory" (fun () ->
+            task {
+                let space = MemorySpace()
+                use! large = openOn space 9092 Int64.MaxValue (ConcurrentQueue())
+                let! _ = large.Create("t", 500, [])
+                use! small = openOn space 9093 capacity (ConcurrentQueue())
+                do! flood small 500 60L
+                do! large.Broker.Cluster.CatchUpAsync patience
+
+                Expect.isGreaterThan
+                    large.Broker.Cluster.StateBudget.Size.LastingBytes
+                    150_000L
+                    "it counts others' entries"
+            })
+
+        testCaseTask "wide requests wait for room in the index, narrow ones go on, and the log says why" (fun () ->
+            task {
+                let notices = ConcurrentQueue()
+                use! desk = openOn (MemorySpace()) 9092 capacity notices
+                let! _ = desk.Create("t", 100, [])
+                let budget = desk.Broker.Cluster.StateBudget
+                let index = { IndexBytes = capacity * 6L / 10L; LastingBytes = 0L }
+                budget.Add index
+                let wide = desk.Produce("t", [ for partition in 0..99 -> partition, batch 1 ])
+                let! narrow = desk.Connect().Produce("t", [ 0, batch 1 ])
+                Expect.equal narrow.Head.BaseOffset 0L "the narrow request overtakes"
+                budget.Add(StateSize.Zero - index)
+                let! wide = wide
+                Expect.equal (wide.Head.BaseOffset, budget.WaitCount) (1L, 1L) "the wide request has waited"
+                expectNotice notices "Producers wait for compaction"
+            })
+
+        smallTest "new groups and topics are refused first, and are taken again when there is room" (fun desk notices ->
+            task {
+                let! _ = desk.Create("t", 2, [])
+                let errors = ResizeArray()
+
+                for number in 1..100 do
+                    let! error = commit desk $"g{number}" 0
+                    errors.Add error
+
+                Expect.sequenceEqual
+                    (Seq.distinct errors)
+                    [ ErrorCode.None; ErrorCode.CoordinatorNotAvailable ]
+                    "new groups"
+
+                expectNotice notices "A request was refused"
+
+                let topic =
+                    CreateTopicsRequest.CreatableTopic(Name = "u", NumPartitions = 1000, ReplicationFactor = -1s)
+
+                let! created =
+                    desk.Ask<_, CreateTopicsResponse>(CreateTopicsRequest(Topics = [| topic |]), 7)
+
+                Expect.equal created.Topics[0].ErrorCode ErrorCode.PolicyViolation "a new topic"
+                Expect.stringContains created.Topics[0].ErrorMessage "--memory-limit" "the remedy"
+                let! running = commit desk "g1" 1
+                let! produced = desk.Produce("t", [ 0, idempotent 0 ])
+                Expect.equal (running, produced.Head.ErrorCode) (ErrorCode.None, ErrorCode.None) "running work"
+
+                let! _ =
+                    desk.Ask<_, DeleteGroupsResponse>(DeleteGroupsRequest(GroupsNames = [| "g1"; "g2" |]), 2)
+
+                let! again = commit desk "g100" 0
+                Expect.equal again ErrorCode.None "a new group"
+            })
+
+        smallTest "a refused batch is not stored, and its producer's next batch does not take its place" (fun desk _ ->
+            task {
+                let! _ = desk.Create("t", 3000, [])
+
+                let! answers =
+                    desk.Produce("t", [ for partition in 0..2999 -> partition, idempotent 0 ])
+
+                Expect.equal (List.last answers).ErrorCode ErrorCode.KafkaStorageError "clients try this error again"
+
+                for answer in answers do
+                    let stored = desk.Partition("t", answer.Index).HighWatermark
+                    Expect.equal stored (if answer.ErrorCode = ErrorCode.None then 1L else 0L) "the reply is true"
+
+                let! next = Task.WhenAny [| desk.Produce("t", [ 2999, idempotent 1 ]) |]
+                Expect.isTrue next.IsFaulted "the connection is closed"
+                let! retried = desk.Connect().Produce("t", [ 2999, idempotent 0 ])
+                Expect.equal (retried.Head.ErrorCode, retried.Head.BaseOffset) (ErrorCode.None, 0L) "a smaller retry"
+            })
+    ]
