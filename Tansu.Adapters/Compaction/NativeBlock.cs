@@ -1,5 +1,4 @@
 using System.Buffers;
-using System.Runtime.InteropServices;
 
 namespace Tansu.Adapters.Compaction;
 
@@ -20,7 +19,7 @@ internal sealed unsafe class NativeBlock : MemoryManager<byte>
     public NativeBlock(int length)
     {
         _length = length;
-        _start = (byte*)NativeMemory.Alloc((nuint)length);
+        _start = SystemPages.Allocate(length);
         Interlocked.Add(ref bytesInUse, length);
     }
 
@@ -55,7 +54,7 @@ internal sealed unsafe class NativeBlock : MemoryManager<byte>
     {
         if (_start is not null)
         {
-            NativeMemory.Free(_start);
+            SystemPages.Free(_start, _length);
             _start = null;
             Interlocked.Add(ref bytesInUse, -_length);
         }
