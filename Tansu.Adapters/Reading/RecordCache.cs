@@ -18,6 +18,12 @@ public sealed class RecordCache(long capacityBytes)
     /// <summary>The largest region, with room for the largest usual commit.</summary>
     private const int MaxRegionBytes = 8 * 1024 * 1024;
 
+    /// <summary>A block's key takes some 150 bytes beside the regions, so smaller blocks count as this size.</summary>
+    private const int LeastBlockBytes = 512;
+
+    /// <summary>The number of blocks that even the smallest region may have.</summary>
+    private const int LeastBlocksPerRegion = 256;
+
     private readonly Lock _lock = new();
     private readonly Dictionary<CacheKey, Block> _blocks = [];
 
@@ -61,6 +67,10 @@ public sealed class RecordCache(long capacityBytes)
 
     /// <summary>Limits reads in advance to a quarter of the capacity, so that requested records have room.</summary>
     internal ByteBudget Ahead { get; } = new(Math.Max(1, capacityBytes / 4));
+
+    private long MaxBlocks => Math.Max(Regions * LeastBlocksPerRegion, capacityBytes / LeastBlockBytes);
+
+    private int BlocksPerRegion => Math.Max(LeastBlocksPerRegion, _regionBytes / LeastBlockBytes);
 
     /// <summary>Finds a block.</summary>
     /// <param name="key">The block's key.</param>
@@ -120,7 +130,7 @@ public sealed class RecordCache(long capacityBytes)
 
         lock (_lock)
         {
-            if (_newest is null || _newest.Bytes.Length - _newest.Used < length)
+            if (_newest is null || _newest.Bytes.Length - _newest.Used < length || _newest.Keys.Count >= BlocksPerRegion)
             {
                 var size = Math.Max(_regionBytes, length);
                 if (!TryMakeRoom(size) || TryTakeMemory(size) is not { } bytes)
@@ -222,7 +232,7 @@ public sealed class RecordCache(long capacityBytes)
     /// </summary>
     private bool TryMakeRoom(int length)
     {
-        while (_bytes + length > capacityBytes)
+        while (_bytes + length > capacityBytes || _blocks.Count >= MaxBlocks)
         {
             var oldest = _regions.Peek();
             if (oldest.Leases > 0 && _leasedBytes + oldest.Bytes.Length > capacityBytes / 2)

@@ -11,6 +11,9 @@ public sealed class RecordLease : IDisposable
     private RecordCache? _cache;
     private bool _isDisposed;
 
+    /// <summary>Chunks that were read for the owner of this lease alone; null if there are none.</summary>
+    public SmallChunks? SmallChunks { get; set; }
+
     /// <summary>Ends the lease. A second call does nothing.</summary>
     public void Dispose()
     {

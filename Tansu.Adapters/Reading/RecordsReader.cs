@@ -296,12 +296,33 @@ public sealed class RecordsReader(int shard, IEventLog log, IBlobStore blobs, Re
         return start < 0 ? ReadOnlyMemory<byte>.Empty : bytes[start..end];
     }
 
-    private CacheKey Key(Chunk chunk, int position) => chunk.Source.IsInlineEntry
+    /// <summary>Whether the cache has the whole entry or data object of a chunk.</summary>
+    internal bool HasWholeSourceOf(Chunk chunk)
+    {
+        using var lease = new RecordLease();
+        return cache.TryGet(Key(chunk, CacheKey.Whole), lease, out _);
+    }
+
+    /// <summary>
+    /// Reads bytes of a chunk's entry or object. Readers share a load, so none of them may cancel it. The store has
+    /// time limits of its own.
+    /// </summary>
+    internal ValueTask ReadSourceAsync(Chunk chunk, int position, Memory<byte> bytes) => chunk.Source.IsInlineEntry
+        ? log.ReadPayloadAsync(chunk.Source.entryNumber, position, bytes, CancellationToken.None)
+        : blobs.ReadAsync(chunk.Source.ObjectName!, position, bytes, CancellationToken.None);
+
+    /// <summary>The key of a position in a chunk's entry or object.</summary>
+    internal CacheKey Key(Chunk chunk, int position) => chunk.Source.IsInlineEntry
         ? new CacheKey(shard, chunk.Source.entryNumber, null, position)
         : new CacheKey(shard, 0, chunk.Source.ObjectName, position);
 
     private ReadOnlyMemory<byte> Cached(Chunk chunk, RecordLease lease)
     {
+        if (lease.SmallChunks?.Find(Key(chunk, CacheKey.Whole), chunk) is { IsEmpty: false } own)
+        {
+            return own;
+        }
+
         if (cache.TryGet(Key(chunk, CacheKey.Whole), lease, out var whole))
         {
             return Placed(whole.Slice(chunk.Position, chunk.Length), chunk);
@@ -501,16 +522,7 @@ public sealed class RecordsReader(int shard, IEventLog log, IBlobStore blobs, Re
     /// <summary>Reads a chunk from the store, and sets its offsets.</summary>
     private async ValueTask ReadFromStoreAsync(Chunk chunk, Memory<byte> bytes)
     {
-        // Readers share a load, so none of them may cancel it. The store has time limits of its own.
-        if (chunk.Source.IsInlineEntry)
-        {
-            await log.ReadPayloadAsync(chunk.Source.entryNumber, chunk.Position, bytes, CancellationToken.None);
-        }
-        else
-        {
-            await blobs.ReadAsync(chunk.Source.ObjectName!, chunk.Position, bytes, CancellationToken.None);
-        }
-
+        await ReadSourceAsync(chunk, chunk.Position, bytes);
         if (!chunk.Source.IsSegment)
         {
             BatchOffsets.Place(bytes.Span, chunk.BaseOffset);

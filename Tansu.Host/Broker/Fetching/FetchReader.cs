@@ -197,7 +197,16 @@ internal sealed class FetchReader(BrokerAccess broker, RequestContext context, F
     /// <param name="cancellationToken">Abandons the read.</param>
     public async ValueTask<FetchResponse> ReadAsync(long memoryBytes, CancellationToken cancellationToken)
     {
+        if (_partitionsWithRecords > MaxPartitionsAtOnce)
+        {
+            Lease.SmallChunks = SmallChunksWithin(Math.Min(memoryBytes, MaxBytes));
+            await Lease.SmallChunks.LoadAsync(cancellationToken);
+        }
+
         var data = await ReadAllAsync(memoryBytes, cancellationToken);
+
+        // The reply copies small chunks, so their memory need not stay until it has been sent.
+        Lease.SmallChunks = null;
         if (context.Quotas?.Fetched is { } quota)
         {
             context.Use(quota, data.Sum(static partition => (double)partition.Records.Length));
@@ -210,6 +219,18 @@ internal sealed class FetchReader(BrokerAccess broker, RequestContext context, F
         }
 
         return answer.Build();
+    }
+
+    /// <summary>The small chunks of the first partitions, which together fill a response of this size.</summary>
+    private SmallChunks SmallChunksWithin(long bytes)
+    {
+        var small = new SmallChunks();
+        for (var index = 0; index < scope.Partitions.Count && bytes > 0; index++)
+        {
+            bytes -= ChunkBytes(scope.Partitions[index], small, bytes);
+        }
+
+        return small;
     }
 
     private async ValueTask<FetchResponse.PartitionData[]> ReadAllAsync(long memoryBytes, CancellationToken cancellationToken)
@@ -296,7 +317,10 @@ internal sealed class FetchReader(BrokerAccess broker, RequestContext context, F
         request.IsolationLevel == ReadCommitted ? PartitionModule.lastStableOffset(state) : state.HighWatermark;
 
     /// <summary>The memory for reading a partition: whole chunks, but no more than an index page lists.</summary>
-    private long ChunkBytes(FetchPartition partition)
+    /// <param name="partition">The partition.</param>
+    /// <param name="small">Is told the chunks.</param>
+    /// <param name="leftBytes">The room that is left in the response.</param>
+    private long ChunkBytes(FetchPartition partition, SmallChunks? small = null, long leftBytes = long.MaxValue)
     {
         if (Judge(partition, out var found) != ErrorCode.None)
         {
@@ -325,10 +349,12 @@ internal sealed class FetchReader(BrokerAccess broker, RequestContext context, F
 
         long bytes = 0;
         for (var index = state.Chunks.IndexOf(partition.FetchOffset);
-            index < state.Chunks.Count && state.Chunks[index].BaseOffset < endOffset && (bytes == 0 || bytes < partition.MaxBytes);
+            index < state.Chunks.Count && state.Chunks[index].BaseOffset < endOffset && (bytes == 0 || bytes < Math.Min(partition.MaxBytes, leftBytes));
             index++)
         {
-            bytes += state.Chunks[index].Length;
+            var chunk = state.Chunks[index];
+            bytes += chunk.Length;
+            small?.Add(found.Shard.Reader, chunk);
         }
 
         return bytes;

@@ -203,6 +203,19 @@ let private reading =
                 Expect.equal cache.Bytes 200L "bytes"
             })
 
+        testCase "the cache limits the number of tiny blocks, whose keys take more memory than they do" (fun () ->
+            let cache = RecordCache 4_000_000L
+            let keys = [ for number in 1L .. 50_000L -> CacheKey(0, number, null, 0) ]
+
+            for key in keys do
+                use lease = new RecordLease()
+                cache.Publish(key, cache.Reserve(70, lease).Value)
+
+            use lease = new RecordLease()
+            let kept = keys |> List.filter (fun key -> fst (cache.TryGet(key, lease)))
+            Expect.isLessThan kept.Length 8000 "blocks"
+            Expect.equal (List.last kept) (List.last keys) "the newest")
+
         testCase "whoever holds a lease reads what was there, however much is written meanwhile" (fun () ->
             let random = Random(Check.seed |> int)
 

@@ -1,0 +1,114 @@
+using System.Runtime.InteropServices;
+using Tansu.Codec.Records;
+using Tansu.Domain;
+
+namespace Tansu.Adapters.Reading;
+
+/// <summary>
+/// Reads the small chunks of one wide fetch with one read for each entry or object, past the cache. To read and cache
+/// each chunk by itself costs several times as much. Add all chunks, then load them, then find them.
+/// </summary>
+public sealed class SmallChunks
+{
+    /// <summary>The largest chunk that counts as small.</summary>
+    private const int MaxChunkBytes = 4096;
+
+    /// <summary>Fewer chunks go through the cache, where other consumers find them.</summary>
+    private const int LeastChunks = 4096;
+
+    /// <summary>The most entries and objects. Chunks of further ones are read by themselves.</summary>
+    private const int MaxRanges = 4096;
+
+    private const int MaxParallelReads = 16;
+
+    private readonly Dictionary<CacheKey, SourceRange> _ranges = [];
+    private int _count;
+
+    /// <summary>Notes a chunk that the fetch is going to read.</summary>
+    public void Add(RecordsReader reader, Chunk chunk)
+    {
+        ArgumentNullException.ThrowIfNull(reader);
+        if (chunk.Length > MaxChunkBytes || _ranges.Count == MaxRanges)
+        {
+            return;
+        }
+
+        ref var range = ref CollectionsMarshal.GetValueRefOrAddDefault(_ranges, reader.Key(chunk, CacheKey.Whole), out _);
+        range ??= new SourceRange(reader, chunk);
+        range.Include(chunk);
+        _count++;
+    }
+
+    /// <summary>Reads the ranges that consist mostly of noted chunks, unless the cache has them.</summary>
+    public async ValueTask LoadAsync(CancellationToken cancellationToken)
+    {
+        if (_count < LeastChunks)
+        {
+            return;
+        }
+
+        try
+        {
+            foreach (var ranges in _ranges.Values.Chunk(MaxParallelReads))
+            {
+                cancellationToken.ThrowIfCancellationRequested();
+                await Task.WhenAll(ranges.Select(static range => range.LoadAsync()));
+            }
+        }
+        catch (Exception failure) when (RecordsReader.IsFailure(failure))
+        {
+            // The fetch reads the remaining chunks by themselves, and reports failures for their partitions.
+        }
+    }
+
+    /// <summary>A chunk's bytes with its offsets set; empty if they were not loaded.</summary>
+    internal ReadOnlyMemory<byte> Find(CacheKey source, Chunk chunk) => _ranges.TryGetValue(source, out var range) ? range.Find(chunk) : default;
+
+    /// <summary>The bytes of an entry or object from the first noted chunk to the last.</summary>
+    private sealed class SourceRange(RecordsReader reader, Chunk first)
+    {
+        private int _start = int.MaxValue;
+        private int _end;
+        private long _wantedBytes;
+        private byte[]? _bytes;
+
+        public void Include(Chunk chunk)
+        {
+            _start = Math.Min(_start, chunk.Position);
+            _end = Math.Max(_end, chunk.Position + chunk.Length);
+            _wantedBytes += chunk.Length;
+        }
+
+        public async Task LoadAsync()
+        {
+            // The fetch holds memory only for the chunks, so gaps may add no more than a quarter.
+            if (_end - _start <= _wantedBytes + (_wantedBytes / 4) && !reader.HasWholeSourceOf(first))
+            {
+                var bytes = GC.AllocateUninitializedArray<byte>(_end - _start);
+                await reader.ReadSourceAsync(first, _start, bytes);
+                _bytes = bytes;
+            }
+        }
+
+        public ReadOnlyMemory<byte> Find(Chunk chunk)
+        {
+            if (_bytes is null || chunk.Position < _start || chunk.Position + chunk.Length > _end)
+            {
+                return default;
+            }
+
+            var bytes = _bytes.AsMemory(chunk.Position - _start, chunk.Length);
+            if (!chunk.Source.IsSegment)
+            {
+                // The markers of one transaction share their bytes, so each partition needs a copy for its offsets.
+                bytes = IsOneBatchOfRecords(bytes.Span) ? bytes : bytes.ToArray();
+                BatchOffsets.Place(bytes.Span, chunk.BaseOffset);
+            }
+
+            return bytes;
+        }
+
+        private static bool IsOneBatchOfRecords(ReadOnlySpan<byte> bytes) =>
+            RecordBatchHeader.TryRead(bytes, out var header) && !header.IsControl && header.TotalLength == bytes.Length;
+    }
+}
