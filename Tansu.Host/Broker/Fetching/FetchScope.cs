@@ -1,5 +1,6 @@
 using Tansu.Codec;
 using Tansu.Codec.Messages;
+using Tansu.Domain;
 
 namespace Tansu.Host.Fetching;
 
@@ -44,7 +45,9 @@ internal sealed class FetchScope
                 sessions.Remove(request.SessionId);
             }
 
-            var session = request.SessionEpoch == InitialEpoch && request.Topics.Length > 0 ? sessions.Create(usesTopicIds, request.Topics.Sum(static topic => topic.Partitions.Length)) : null;
+            var session = request.SessionEpoch == InitialEpoch && request.Topics.Length > 0 && !HasOverlongName(request)
+                ? sessions.Create(usesTopicIds, request.Topics.Sum(static topic => topic.Partitions.Length))
+                : null;
             session?.TryEnter();
             return (ErrorCode.None, new FetchScope(session, AllOf(request, usesTopicIds, session), isIncremental: false));
         }
@@ -83,7 +86,16 @@ internal sealed class FetchScope
         }
 
         session.NextEpoch = FetchSession.EpochAfter(session.NextEpoch);
+        var countBefore = session.Count;
         Change(session, request, usesTopicIds);
+        if (HasOverlongName(request) || (session.Count > countBefore && !sessions.TryMakeRoom()))
+        {
+            // The client begins again with a full fetch, which needs no session.
+            sessions.Remove(session.Id);
+            session.Leave();
+            return (ErrorCode.FetchSessionIdNotFound, null);
+        }
+
         if (session.Count == 0)
         {
             sessions.Remove(session.Id);
@@ -93,6 +105,9 @@ internal sealed class FetchScope
 
         return (ErrorCode.None, new FetchScope(session, [.. session.Partitions], isIncremental: true));
     }
+
+    /// <summary>Whether a name is too long for a topic. The limit of sessions does not count names.</summary>
+    private static bool HasOverlongName(FetchRequest request) => Array.Exists(request.Topics, static topic => topic.Topic.Length > TopicName.MaxLength);
 
     private static void Change(FetchSession session, FetchRequest request, bool usesTopicIds)
     {

@@ -7,7 +7,7 @@ namespace Tansu.Host.Fetching;
 /// FETCH_SESSION_ID_NOT_FOUND and begin a new session, as with Kafka.
 /// </summary>
 /// <param name="capacity">The most sessions. Further clients fetch without one.</param>
-/// <param name="maxPartitions">The most partitions in all sessions when another one begins.</param>
+/// <param name="maxPartitions">The most partitions in all sessions.</param>
 /// <param name="timeProvider">The clock for the age of sessions.</param>
 internal sealed class FetchSessions(int capacity, long maxPartitions, TimeProvider timeProvider)
 {
@@ -29,12 +29,9 @@ internal sealed class FetchSessions(int capacity, long maxPartitions, TimeProvid
 
         lock (_lock)
         {
-            while (_sessions.Count >= capacity || _sessions.Values.Sum(static session => (long)session.Count) + partitions > maxPartitions)
+            if ((_sessions.Count >= capacity && !TryEvict()) || !TryMakeRoom(partitions))
             {
-                if (!TryEvict())
-                {
-                    return null;
-                }
+                return null;
             }
 
             int id;
@@ -47,6 +44,23 @@ internal sealed class FetchSessions(int capacity, long maxPartitions, TimeProvid
             var session = new FetchSession(id, usesTopicIds) { LastUsedTimestamp = timeProvider.GetTimestamp() };
             _sessions.Add(id, session);
             return session;
+        }
+    }
+
+    /// <summary>Removes old sessions until all partitions fit, and this many more; false if they do not.</summary>
+    public bool TryMakeRoom(int partitions = 0)
+    {
+        lock (_lock)
+        {
+            while (_sessions.Values.Sum(static session => (long)session.Count) + partitions > maxPartitions)
+            {
+                if (!TryEvict())
+                {
+                    return false;
+                }
+            }
+
+            return true;
         }
     }
 
