@@ -66,9 +66,10 @@ internal static class ConfigAlteration
             results[sound[place].Index] = new AlteredResult(outcomes[place].Error, outcomes[place].Message);
         }
 
-        foreach (var (index, changes) in owned)
+        var altered = await SideBySide.RunAsync(owned, item => broker.AlterOwnerConfigsAsync(context, item.Changes, validateOnly));
+        for (var place = 0; place < owned.Count; place++)
         {
-            results[index] = await broker.AlterOwnerConfigsAsync(context, changes, validateOnly);
+            results[owned[place].Index] = altered[place];
         }
 
         return results;

@@ -15,11 +15,11 @@ internal sealed class DeleteGroupsHandler(BrokerAccess broker) : Handler<DeleteG
         DeleteGroupsRequest request,
         CancellationToken cancellationToken)
     {
-        var results = await Task.WhenAll(request.GroupsNames.Select(async groupId => new DeleteGroupsResponse.DeletableGroupResult
+        var results = await SideBySide.RunAsync(request.GroupsNames, async groupId => new DeleteGroupsResponse.DeletableGroupResult
         {
             GroupId = groupId,
             ErrorCode = (await broker.AskGroupAsync(context, Operation.Delete, groupId, GroupCommand.DeleteGroup)).Error,
-        }));
+        });
         return new DeleteGroupsResponse { Results = results };
     }
 }

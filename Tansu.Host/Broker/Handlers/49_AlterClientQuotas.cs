@@ -18,21 +18,20 @@ internal sealed class AlterClientQuotasHandler(BrokerAccess broker) : Handler<Al
         CancellationToken cancellationToken)
     {
         var denied = broker.Check(context, Operation.AlterConfigs, ResourceType.Cluster, null);
-        var seen = new Dictionary<string, AlterClientQuotasResponse.EntryData>(StringComparer.Ordinal);
-        var answers = new List<AlterClientQuotasResponse.EntryData>(request.Entries.Length);
-        foreach (var entry in request.Entries)
+        var entities = request.Entries.GroupBy(
+            static entry => string.Join(", ", entry.Entity.Select(static part => $"{part.EntityType}={part.EntityName ?? "null"}")),
+            StringComparer.Ordinal);
+        var answers = await SideBySide.RunAsync(entities, async entries =>
         {
-            var name = string.Join(", ", entry.Entity.Select(static part => $"{part.EntityType}={part.EntityName ?? "null"}"));
-            if (seen.TryGetValue(name, out var first))
+            var entry = entries.First();
+            var result = denied != ErrorCode.None ? new AlteredResult(denied, null) : await AlterAsync(context, entry, entries.Key, request.ValidateOnly);
+            if (entries.Count() > 1)
             {
                 // As in Kafka, the first of them has taken effect.
-                first.ErrorCode = ErrorCode.InvalidRequest;
-                first.ErrorMessage = Duplicate(name);
-                continue;
+                result = new AlteredResult(ErrorCode.InvalidRequest, Duplicate(entries.Key));
             }
 
-            var result = denied != ErrorCode.None ? new AlteredResult(denied, null) : await AlterAsync(context, entry, name, request.ValidateOnly);
-            seen[name] = new AlterClientQuotasResponse.EntryData
+            return new AlterClientQuotasResponse.EntryData
             {
                 ErrorCode = result.Error,
                 ErrorMessage = result.Message,
@@ -42,10 +41,9 @@ internal sealed class AlterClientQuotasHandler(BrokerAccess broker) : Handler<Al
                     EntityName = part.EntityName,
                 }),
             };
-            answers.Add(seen[name]);
-        }
+        });
 
-        return new AlterClientQuotasResponse { Entries = [.. answers] };
+        return new AlterClientQuotasResponse { Entries = answers };
     }
 
     private async ValueTask<AlteredResult> AlterAsync(RequestContext context, AlterClientQuotasRequest.EntryData entry, string name, bool validateOnly)

@@ -33,7 +33,7 @@ internal sealed class AlterUserScramCredentialsHandler(BrokerAccess broker)
         var upsertions = request.Upsertions.Select(static upsertion => new Change(upsertion.Name, upsertion.Mechanism, upsertion));
 
         // Submit the changes of all users at once, so that they share a commit.
-        var results = deletions.Concat(upsertions).GroupBy(static change => change.User, StringComparer.Ordinal).Select(async user =>
+        var results = await SideBySide.RunAsync(deletions.Concat(upsertions).GroupBy(static change => change.User, StringComparer.Ordinal), async user =>
         {
             var first = user.First();
             var refusal = denied != ErrorCode.None ? new AlteredResult(denied, "Cluster authorization failed.") : Judge(first);
@@ -45,7 +45,7 @@ internal sealed class AlterUserScramCredentialsHandler(BrokerAccess broker)
                 ErrorMessage = result.Message,
             };
         });
-        return new AlterUserScramCredentialsResponse { Results = await Task.WhenAll(results) };
+        return new AlterUserScramCredentialsResponse { Results = results };
     }
 
     /// <summary>Returns Kafka's refusal of a change; null if the change is allowed.</summary>

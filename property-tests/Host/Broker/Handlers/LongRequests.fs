@@ -143,4 +143,33 @@ let private deletions =
             Expect.isLessThan (entries () - before) 20L "commits"
         })
 
-let tests = testList "long requests" [ many; protocols; long; deletions ]
+let private quotas =
+    testCaseTask "quotas of one request are changed together, in a few commits" (fun () ->
+        task {
+            let options =
+                ClusterOptions(
+                    AdvertisedHost = "localhost",
+                    AdvertisedPort = 9092,
+                    CommitInterval = TimeSpan.FromMilliseconds 20.0
+                )
+
+            use! desk = Desk.Open(options = options)
+
+            let entry name =
+                AlterClientQuotasRequest.EntryData(
+                    Entity = [|
+                        AlterClientQuotasRequest.EntityData(EntityType = "user", EntityName = name)
+                    |],
+                    Ops = [|
+                        AlterClientQuotasRequest.OpData(Key = "producer_byte_rate", Value = 1000.0)
+                    |]
+                )
+
+            let! (response: AlterClientQuotasResponse) =
+                desk.Ask(AlterClientQuotasRequest(Entries = Array.map entry names[..299]), 1)
+
+            Expect.all response.Entries (fun entry -> entry.ErrorCode = ErrorCode.None) "changed"
+            Expect.isLessThan (desk.Broker.Cluster.Logs |> Seq.sumBy _.EntryNumber) 50L "commits"
+        })
+
+let tests = testList "long requests" [ many; protocols; long; deletions; quotas ]
