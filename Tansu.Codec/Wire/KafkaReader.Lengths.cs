@@ -25,7 +25,14 @@ public ref partial struct KafkaReader
             throw Malformed($"a string has {length} bytes, {MaxStringBytes} are allowed");
         }
 
-        return length == Null ? null : Text(Take(length));
+        if (length == Null)
+        {
+            return null;
+        }
+
+        var bytes = Take(length);
+        AddCost(length * TextCostBytes);
+        return Text(bytes);
     }
 
     /// <summary>Reads bytes that must not be null, as a slice of the frame.</summary>
@@ -89,6 +96,7 @@ public ref partial struct KafkaReader
         }
 
         _elementsLeft -= count;
+        AddCost((long)count * ElementCostBytes);
         return count;
     }
 

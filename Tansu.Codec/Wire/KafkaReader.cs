@@ -19,6 +19,14 @@ public ref partial struct KafkaReader
     /// <summary>The longest string, in bytes, in both encodings. Kafka has the same limit.</summary>
     public const int MaxStringBytes = short.MaxValue;
 
+    /// <summary>
+    /// The memory that an array element is counted with: its object, and its parts of commands and of the response.
+    /// </summary>
+    public const int ElementCostBytes = 512;
+
+    /// <summary>The memory that a byte of a string is counted with: UTF-16, and copies in the response.</summary>
+    private const int TextCostBytes = 4;
+
     private readonly ReadOnlyMemory<byte> _frame;
     private readonly ReadOnlySpan<byte> _span;
     private int _position;
@@ -34,11 +42,20 @@ public ref partial struct KafkaReader
         _elementsLeft = maxElements;
     }
 
+    /// <summary>An estimate of the memory for handling the arrays and strings that have been read.</summary>
+    public long CostBytes { readonly get; private set; }
+
+    /// <summary>The limit of <see cref="CostBytes"/>. Reading fails before it allocates anything beyond.</summary>
+    public long MaxCostBytes { readonly get; set; } = long.MaxValue;
+
     /// <summary>The number of bytes that have been read.</summary>
     public readonly int Position => _position;
 
     /// <summary>The number of bytes that are left.</summary>
     public readonly int Remaining => _span.Length - _position;
+
+    /// <summary>The bytes that are left.</summary>
+    public readonly ReadOnlyMemory<byte> Rest => _frame[_position..];
 
     /// <summary>
     /// Checks that the whole frame was read. Bytes after a message mean that the reader misunderstood it.
@@ -126,6 +143,15 @@ public ref partial struct KafkaReader
     public void Skip(int count) => Take(count);
 
     private static string Text(ReadOnlySpan<byte> bytes) => bytes.IsEmpty ? "" : Encoding.UTF8.GetString(bytes);
+
+    private void AddCost(long bytes)
+    {
+        CostBytes += bytes;
+        if (CostBytes > MaxCostBytes)
+        {
+            throw Malformed("its arrays and strings need too much memory");
+        }
+    }
 
     private ReadOnlySpan<byte> Take(int count)
     {

@@ -76,6 +76,9 @@ internal sealed class Broker(Cluster cluster, BrokerSettings settings, ILogger l
     /// <summary>The memory budget for records that are being read or sent, over all connections.</summary>
     public ByteBudget FetchBudget { get; } = new(settings.FetchMemoryBytes);
 
+    /// <summary>The memory budget for the objects of requests and responses, over all connections.</summary>
+    public MessageBudget Messages { get; } = new(settings.MessageMemoryBytes);
+
     /// <summary>The quotas of clients, and what was used of them.</summary>
     public QuotaManager Quotas { get; } = new(() => cluster.Catalog, settings.Quotas, timeProvider);
 

@@ -64,6 +64,9 @@ internal sealed record BrokerSettings
     /// </summary>
     public long FetchMemoryBytes { get; init; } = 256L * 1024 * 1024;
 
+    /// <summary>The most memory for the objects of one request or response, in bytes.</summary>
+    public long MessageMemoryBytes { get; init; } = 1024L * 1024 * 1024;
+
     /// <summary>The most incremental fetch sessions (<c>max.incremental.fetch.session.cache.slots</c>).</summary>
     public int MaxFetchSessions { get; init; } = 1000;
 
@@ -126,6 +129,7 @@ internal sealed record BrokerSettings
             Listeners = listeners,
             MaxRequestBytes = memory.MaxRequestBytes,
             FetchMemoryBytes = memory.FetchBytes,
+            MessageMemoryBytes = memory.MessageBytes,
             MaxFetchSessionPartitions = memory.FetchSessionPartitions,
             FetchMaxBytes = (int)Math.Min(55L * 1024 * 1024, memory.FetchBytes),
             ConnectionIdleMs = options.ConnectionIdleMs,
@@ -138,6 +142,7 @@ internal sealed record BrokerSettings
                 // The first user of a cluster gives the others their permissions.
                 SuperUsers = hasLogin && options.Login.AdminUser is { } admin ? options.SuperUsers.Add($"User:{admin}") : options.SuperUsers,
                 HasLogin = hasLogin,
+                VerdictBytes = memory.VerdictBytes,
                 AllowsWithoutAcl = options.AllowsWithoutAcl.IsSome ? options.AllowsWithoutAcl.Value : null,
             },
             LogLevel = options.LogLevel,

@@ -39,6 +39,9 @@ internal sealed class FetchHandler(BrokerAccess broker) : Handler<FetchRequest, 
     /// </summary>
     private static readonly TimeSpan MemoryPatience = TimeSpan.FromSeconds(5);
 
+    /// <summary>How often a long poll that holds memory looks whether other requests wait for it.</summary>
+    private static readonly TimeSpan GiveWayAfter = TimeSpan.FromMilliseconds(250);
+
     public override async ValueTask<FetchResponse?> HandleAsync(
         RequestContext context,
         FetchRequest request,
@@ -114,8 +117,13 @@ internal sealed class FetchHandler(BrokerAccess broker) : Handler<FetchRequest, 
                 break;
             }
 
+            if (maxWait - left >= GiveWayAfter / 2 && context.RequestMemory is { IsWanted: true })
+            {
+                break;
+            }
+
             await waiter.Changed
-                .WaitAsync(left, broker.TimeProvider, ended.Token)
+                .WaitAsync(context.RequestMemory is null || left < GiveWayAfter ? left : GiveWayAfter, broker.TimeProvider, ended.Token)
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
 

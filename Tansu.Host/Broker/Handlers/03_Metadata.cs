@@ -1,5 +1,4 @@
 using Microsoft.FSharp.Collections;
-using Tansu.Adapters.Groups;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
@@ -18,6 +17,8 @@ internal sealed class MetadataHandler(BrokerAccess broker) : Handler<MetadataReq
     private const short FirstVersionWithIdLookup = 12;
     private const short FirstVersionWithChoice = 4;
 
+    private readonly SharedMetadata _shared = new(broker);
+
     public override async ValueTask<MetadataResponse?> HandleAsync(
         RequestContext context,
         MetadataRequest request,
@@ -25,7 +26,6 @@ internal sealed class MetadataHandler(BrokerAccess broker) : Handler<MetadataReq
     {
         await broker.RenewCatalogAsync();
         var nodes = broker.NodesFor(context);
-        var leaders = new PartitionLeaders(broker, nodes);
         var response = new MetadataResponse
         {
             ClusterId = broker.ClusterId,
@@ -41,47 +41,49 @@ internal sealed class MetadataHandler(BrokerAccess broker) : Handler<MetadataReq
                 : AuthorizedOperations.NotAsked,
         };
         var wantsAll = request.Topics is null || (context.Version < FirstVersionWithNone && request.Topics.Length == 0);
+        var named = wantsAll ? [] : await FindNamedAsync(context, request);
+        var topics = wantsAll ? broker.Topics(context, Operation.Describe) : named.Select(static one => one.Topic).OfType<Topic>();
+        var shown = topics.Select(topic => Show(context, request, topic));
+        if (IsLarge(shown, context.Version))
+        {
+            var written = _shared.Use(wantsAll ? shown : shown.Distinct(), nodes, context.Version);
+            context.DisposeAfterReply(written);
+            var bytes = await written.Bytes;
+            response.Topics = [.. named.Select(static one => one.Failure).OfType<MetadataResponse.MetadataResponseTopic>()];
+            context.WriteResponse = writer => MetadataWriter.Write(writer, response, bytes, written.Count, context.Version);
+            return response;
+        }
+
+        var leaders = new PartitionLeaders(broker, nodes);
         response.Topics = wantsAll
-            ? DescribeAll(context, request, leaders)
-            : await DescribeNamedAsync(context, request, leaders);
+            ? [.. shown.Select(topic => topic.Describe(leaders))]
+            : Array.ConvertAll(named, one => one.Failure ?? Show(context, request, one.Topic!).Describe(leaders));
         return response;
     }
 
-    private MetadataResponse.MetadataResponseTopic[] DescribeAll(RequestContext context, MetadataRequest request, PartitionLeaders leaders)
+    private static bool IsLarge(IEnumerable<ShownTopic> topics, short version)
     {
-        var described = new List<MetadataResponse.MetadataResponseTopic>();
-        foreach (var topic in broker.Topics(context, Operation.Describe))
-        {
-            described.Add(Describe(context, topic, request, leaders));
-        }
-
-        return [.. described];
+        long bytes = 0;
+        return topics.Any(topic => (bytes += topic.BytesIn(version)) > MessageBudget.FreeBytes);
     }
 
-    private async ValueTask<MetadataResponse.MetadataResponseTopic[]> DescribeNamedAsync(
+    /// <summary>Finds each named topic, or else its part of the response with the error.</summary>
+    private async ValueTask<(Topic? Topic, MetadataResponse.MetadataResponseTopic? Failure)[]> FindNamedAsync(
         RequestContext context,
-        MetadataRequest request,
-        PartitionLeaders leaders)
+        MetadataRequest request)
     {
-        var wanted = request.Topics!;
-        if (Array.Exists(wanted, topic => !IsKnown(topic)))
+        if (Array.Exists(request.Topics!, topic => !IsKnown(topic)))
         {
             // Another broker may have created the topic.
             await broker.CatchUpCatalogAsync();
         }
 
         var failures = await CreateMissingAsync(context, request);
-        var described = new MetadataResponse.MetadataResponseTopic[wanted.Length];
-        for (var index = 0; index < wanted.Length; index++)
+        return Array.ConvertAll(request.Topics!, wanted =>
         {
-            var (topic, error) = broker.FindTopic(
-                context, Operation.Describe, wanted[index].TopicId != Guid.Empty, wanted[index].TopicId, wanted[index].Name);
-            described[index] = topic is not null
-                ? Describe(context, topic, request, leaders)
-                : Failed(context, wanted[index], failures, error);
-        }
-
-        return described;
+            var (topic, error) = broker.FindTopic(context, Operation.Describe, wanted.TopicId != Guid.Empty, wanted.TopicId, wanted.Name);
+            return (topic, topic is null ? Failed(context, wanted, failures, error) : null);
+        });
     }
 
     /// <summary>Creates the topics that do not exist.</summary>
@@ -181,35 +183,7 @@ internal sealed class MetadataHandler(BrokerAccess broker) : Handler<MetadataReq
         return new MetadataResponse.MetadataResponseTopic { ErrorCode = error, Name = name };
     }
 
-    private MetadataResponse.MetadataResponseTopic Describe(
-        RequestContext context,
-        Topic topic,
-        MetadataRequest request,
-        PartitionLeaders leaders)
-    {
-        var partitions = new MetadataResponse.MetadataResponsePartition[topic.PartitionCount];
-        for (var index = 0; index < partitions.Length; index++)
-        {
-            var replicas = leaders.ReplicasOf(topic, index);
-            partitions[index] = new MetadataResponse.MetadataResponsePartition
-            {
-                PartitionIndex = index,
-                LeaderId = replicas[0],
-                LeaderEpoch = LeaderEpochs.Current,
-                ReplicaNodes = replicas,
-                IsrNodes = replicas,
-            };
-        }
-
-        return new MetadataResponse.MetadataResponseTopic
-        {
-            Name = topic.Name,
-            TopicId = topic.Id.Value,
-            IsInternal = InternalTopics.IsInternal(topic.Name),
-            Partitions = partitions,
-            TopicAuthorizedOperations = request.IncludeTopicAuthorizedOperations
-                ? broker.AllowedOperations(context, ResourceType.Topic, topic.Name)
-                : AuthorizedOperations.NotAsked,
-        };
-    }
+    private ShownTopic Show(RequestContext context, MetadataRequest request, Topic topic) => new(
+        topic,
+        request.IncludeTopicAuthorizedOperations ? broker.AllowedOperations(context, ResourceType.Topic, topic.Name) : AuthorizedOperations.NotAsked);
 }

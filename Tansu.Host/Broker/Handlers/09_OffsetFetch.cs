@@ -31,6 +31,7 @@ internal sealed class OffsetFetchHandler(BrokerAccess broker) : Handler<OffsetFe
         // The new reader of a partition must see the last commit of the previous one, which another broker may have
         // taken.
         var error = await broker.CatchUpCoordinatorsAsync(wanted.Select(static group => group.GroupId));
+        await broker.Messages.HoldResponseAsync(context, wanted.SelectMany(group => BytesOf(context, byId, group)), cancellationToken);
         if (error == ErrorCode.None && Array.Exists(wanted, group => HasUnknownTopics(context, group)))
         {
             await broker.CatchUpCatalogAsync();
@@ -109,6 +110,19 @@ internal sealed class OffsetFetchHandler(BrokerAccess broker) : Handler<OffsetFe
         }
 
         return Describe(partition.Partition, group.Offsets.TryGetValue(partition, out var offset) ? offset : null);
+    }
+
+    /// <summary>The memory for each offset of a group in the response. Named partitions have been counted.</summary>
+    private IEnumerable<long> BytesOf(RequestContext context, bool byId, OffsetFetchRequest.OffsetFetchRequestGroup wanted)
+    {
+        var found = broker.FindGroup(context, Operation.Describe, wanted.GroupId).Shard?.Groups.Find(wanted.GroupId) ?? GroupModule.initial;
+        return wanted.Topics is null
+            ? found.Offsets.Values.Select(static offset => MessageBudget.ItemBytes + MessageBudget.BytesOf(offset.Metadata))
+            : from named in wanted.Topics
+              let topic = broker.FindTopic(context, Operation.Describe, byId, named.TopicId, named.Name).Topic
+              where topic is not null
+              from partition in named.PartitionIndexes
+              select MessageBudget.BytesOf(found.Offsets.GetValueOrDefault(new TopicPartition(topic.Id, partition)).Metadata);
     }
 
     /// <summary>

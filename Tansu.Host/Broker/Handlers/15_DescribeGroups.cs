@@ -19,8 +19,14 @@ internal sealed class DescribeGroupsHandler(BrokerAccess broker) : Handler<Descr
         CancellationToken cancellationToken)
     {
         var error = await broker.CatchUpCoordinatorsAsync(request.Groups);
+        await broker.Messages.HoldResponseAsync(context, request.Groups.Select(groupId => BytesOf(Describe(context, request, groupId, error))), cancellationToken);
         return new DescribeGroupsResponse { Groups = Array.ConvertAll(request.Groups, groupId => Describe(context, request, groupId, error)) };
     }
+
+    private static long BytesOf(DescribeGroupsResponse.DescribedGroup group) =>
+        MessageBudget.BytesOf(group.ProtocolType) + MessageBudget.BytesOf(group.ProtocolData) + group.Members.Sum(static member =>
+            MessageBudget.ItemBytes + MessageBudget.BytesOf(member.MemberId) + MessageBudget.BytesOf(member.GroupInstanceId)
+            + MessageBudget.BytesOf(member.ClientId) + member.MemberMetadata.Length + member.MemberAssignment.Length);
 
     private static DescribeGroupsResponse.DescribedGroupMember Describe(Group group, GroupMember member) => new()
     {

@@ -31,6 +31,11 @@ internal sealed class ListGroupsHandler(BrokerAccess broker) : Handler<ListGroup
             return new ListGroupsResponse();
         }
 
+        await broker.Messages.HoldResponseAsync(
+            context,
+            shards.SelectMany(shard => broker.GroupsOf(context, Operation.Describe, shard))
+                .Select(static group => MessageBudget.ItemBytes + MessageBudget.BytesOf(group.Key)),
+            cancellationToken);
         var states = request.StatesFilter.ToHashSet(StringComparer.OrdinalIgnoreCase);
         foreach (var shard in shards)
         {

@@ -36,10 +36,10 @@ internal sealed class DescribeAclsHandler(BrokerAccess access) : Handler<Describ
 
         // Tools read back what they have written, perhaps through another broker.
         await broker.CatchUpCatalogAsync();
+        await access.Messages.HoldResponseAsync(context, [Matching().Sum(Acls.BytesOf)], cancellationToken);
         return new DescribeAclsResponse
         {
-            Resources = [.. AclFacts.all(broker.Cluster.Catalog)
-                .Where(acl => AclModule.matches(filter, acl))
+            Resources = [.. Matching()
                 .GroupBy(static acl => acl.Resource)
                 .Select(static resource => new DescribeAclsResponse.DescribeAclsResource
                 {
@@ -55,5 +55,7 @@ internal sealed class DescribeAclsHandler(BrokerAccess access) : Handler<Describ
                     })],
                 })],
         };
+
+        IEnumerable<Acl> Matching() => AclFacts.all(broker.Cluster.Catalog).Where(acl => AclModule.matches(filter, acl));
     }
 }

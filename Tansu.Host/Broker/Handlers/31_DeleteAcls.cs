@@ -29,6 +29,7 @@ internal sealed class DeleteAclsHandler(BrokerAccess access) : Handler<DeleteAcl
         // Another broker may have added permissions that pass.
         await broker.CatchUpCatalogAsync();
         var all = AclFacts.all(broker.Cluster.Catalog);
+        await access.Messages.HoldResponseAsync(context, request.Filters.SelectMany(filter => Find(all, filter).Acls).Select(Acls.BytesOf), cancellationToken);
         var found = Array.ConvertAll(request.Filters, filter => Find(all, filter));
         var results = await Acls.ChangeAsync(access, context, [.. found.SelectMany(static one => one.Acls).Distinct()], AclFacts.removals);
         return new DeleteAclsResponse

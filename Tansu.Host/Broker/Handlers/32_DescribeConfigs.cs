@@ -19,6 +19,8 @@ internal sealed class DescribeConfigsHandler(BrokerAccess broker) : Handler<Desc
     {
         // Tools read back what they have written, perhaps through another broker.
         await broker.CatchUpCatalogAsync();
+        await broker.Messages.HoldResponseAsync(
+            context, request.Resources.SelectMany(resource => Describe(context, request, resource).Configs).Select(BytesOf), cancellationToken);
 
         var results = new DescribeConfigsResponse.DescribeConfigsResult[request.Resources.Length];
         for (var index = 0; index < results.Length; index++)
@@ -130,6 +132,9 @@ internal sealed class DescribeConfigsHandler(BrokerAccess broker) : Handler<Desc
                     : [],
             })],
         };
+
+    private static long BytesOf(DescribeConfigsResponse.DescribeConfigsResourceResult config) =>
+        ((1 + config.Synonyms.Length) * (MessageBudget.ItemBytes + MessageBudget.BytesOf(config.Value))) + MessageBudget.BytesOf(config.Documentation);
 
     private static bool IsWanted(DescribeConfigsRequest.DescribeConfigsResource resource, string name) =>
         resource.ConfigurationKeys is null || resource.ConfigurationKeys.Length == 0 || resource.ConfigurationKeys.Contains(name);

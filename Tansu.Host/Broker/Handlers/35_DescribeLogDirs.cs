@@ -35,6 +35,7 @@ internal sealed class DescribeLogDirsHandler(BrokerAccess access) : Handler<Desc
         IEnumerable<(Topic? Topic, IEnumerable<int> Partitions)> wanted = request.Topics is null
             ? broker.Cluster.Catalog.TopicsByName.Values.Select(static topic => ((Topic?)topic, Enumerable.Range(0, topic.PartitionCount)))
             : request.Topics.Select(topic => (broker.FindTopic(false, default, topic.Topic), topic.Partitions.AsEnumerable()));
+        await access.Messages.HoldResponseAsync(context, wanted.Select(static one => (1L + one.Partitions.Count()) * MessageBudget.ItemBytes), cancellationToken);
         var leaders = new PartitionLeaders(access, access.Nodes);
         var topics = new List<DescribeLogDirsResponse.DescribeLogDirsTopic>();
         foreach (var (topic, partitions) in wanted)

@@ -66,7 +66,7 @@ internal sealed class ElectLeadersHandler(BrokerAccess access) : Handler<ElectLe
                 var result = new ElectLeadersResponse.PartitionResult { PartitionId = partition };
                 (result.ErrorCode, result.ErrorMessage) = broker.HasPartition(wanted.Topic, partition)
                     ? (ErrorCode.ElectionNotNeeded, "Leader election not needed for topic partition.")
-                    : (ErrorCode.UnknownTopicOrPartition, isKnown ? $"No such partition as {wanted.Topic}-{partition}" : $"No such topic as {wanted.Topic}");
+                    : (ErrorCode.UnknownTopicOrPartition, isKnown ? $"No such partition as {wanted.Topic}-{partition}" : $"No such topic as {ErrorText.FitTopic(wanted.Topic)}");
                 return result;
             }),
         };

@@ -72,7 +72,7 @@ internal sealed class AlterPartitionReassignmentsHandler(BrokerAccess access)
     {
         if (broker.FindTopic(false, default, name) is not { } topic)
         {
-            return (ErrorCode.UnknownTopicOrPartition, $"Unable to find a topic named {name}.");
+            return (ErrorCode.UnknownTopicOrPartition, $"Unable to find a topic named {ErrorText.FitTopic(name)}.");
         }
 
         if (!topic.Has(partition.PartitionIndex))

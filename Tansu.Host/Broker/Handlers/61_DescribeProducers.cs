@@ -27,6 +27,13 @@ internal sealed class DescribeProducersHandler(BrokerAccess broker) : Handler<De
             from topic in request.Topics
             from partition in topic.PartitionIndexes
             select (topic.Name, partition));
+        await broker.Messages.HoldResponseAsync(
+            context,
+            from wanted in request.Topics
+            let found = broker.FindTopic(context, Operation.Read, wanted.Name)
+            from partition in wanted.PartitionIndexes
+            select Describe(found.Topic, found.Error, partition, isKnown).ActiveProducers.LongLength * MessageBudget.ItemBytes,
+            cancellationToken);
         var topics = new DescribeProducersResponse.TopicResponse[request.Topics.Length];
         for (var index = 0; index < topics.Length; index++)
         {

@@ -14,6 +14,11 @@ internal sealed class DescribeTransactionsHandler(BrokerAccess broker) : Handler
         CancellationToken cancellationToken)
     {
         var error = await broker.CatchUpCoordinatorsAsync(request.TransactionalIds);
+        await broker.Messages.HoldResponseAsync(
+            context,
+            request.TransactionalIds.SelectMany(transactionalId => Describe(context, transactionalId, error).Topics)
+                .Select(static topic => (1L + topic.Partitions.Length) * MessageBudget.ItemBytes),
+            cancellationToken);
         if (error == ErrorCode.None && Array.Exists(request.TransactionalIds, transactionalId => HasUnknownTopics(context, transactionalId)))
         {
             await broker.CatchUpCatalogAsync();

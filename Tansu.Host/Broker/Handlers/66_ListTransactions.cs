@@ -34,6 +34,11 @@ internal sealed class ListTransactionsHandler(BrokerAccess broker) : Handler<Lis
             return new ListTransactionsResponse { ErrorCode = ErrorCode.InvalidRegularExpression };
         }
 
+        await broker.Messages.HoldResponseAsync(
+            context,
+            shards.SelectMany(shard => broker.TransactionsOf(context, Operation.Describe, shard))
+                .Select(static transaction => MessageBudget.ItemBytes + MessageBudget.BytesOf(transaction.Key)),
+            cancellationToken);
         var nowMs = broker.NowMs;
         var states = request.StateFilters.ToHashSet(StringComparer.Ordinal);
         var producerIds = request.ProducerIdFilters.ToHashSet();

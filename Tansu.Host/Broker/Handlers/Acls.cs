@@ -10,6 +10,10 @@ namespace Tansu.Host.Handlers;
 /// <summary>Reads filters and changes permissions, for all APIs about permissions.</summary>
 internal static class Acls
 {
+    /// <summary>The memory of a permission in a response.</summary>
+    public static long BytesOf(Acl acl) =>
+        MessageBudget.ItemBytes + MessageBudget.BytesOf(acl.Resource.Name) + MessageBudget.BytesOf(acl.Entry.Principal);
+
     /// <summary>The number of "any" in a filter.</summary>
     private const sbyte Any = 1;
 
@@ -53,7 +57,7 @@ internal static class Acls
         Func<Acl[], OwnerConfigChanges[]> toChanges)
     {
         var patterns = acls.GroupBy(static acl => acl.Resource).ToArray();
-        var results = await Task.WhenAll(patterns.Select(pattern => access.AlterOwnerConfigsAsync(context, toChanges([.. pattern])[0], validateOnly: false)));
+        var results = await SideBySide.RunAsync(patterns, pattern => access.AlterOwnerConfigsAsync(context, toChanges([.. pattern])[0], validateOnly: false));
         if (acls.Length > 0 && access.Check(context, Operation.Alter, ResourceType.Cluster, name: null) != ErrorCode.None)
         {
             access.Log.Warning(

@@ -79,6 +79,7 @@ internal static class HandlerList
             handler.RenewPermissions = access.RenewTopicConfigsAsync;
         }
 
+        table.Messages = broker.Messages;
         apiVersions.Describe(table);
         return table;
     }

@@ -42,6 +42,12 @@ internal sealed record MemoryPlan
     /// <summary>Records on their way to consumers.</summary>
     public required long FetchBytes { get; init; }
 
+    /// <summary>The objects of one request or response, and of all wide requests together.</summary>
+    public required long MessageBytes { get; init; }
+
+    /// <summary>Remembered verdicts about permissions.</summary>
+    public required long VerdictBytes { get; init; }
+
     /// <summary>The number of partitions in all fetch sessions together.</summary>
     public required long FetchSessionPartitions { get; init; }
 
@@ -65,6 +71,8 @@ internal sealed record MemoryPlan
             LargeRequestBytes = largeRequestBytes,
             MaxRequestBytes = options.MaxRequestBytes >= 0 ? options.MaxRequestBytes : (int)Math.Min(100 * MiB, largeRequestBytes),
             FetchBytes = Math.Min(256 * MiB, heapBytes / 8),
+            MessageBytes = Math.Min(1024 * MiB, heapBytes / 4),
+            VerdictBytes = Math.Min(16 * MiB, heapBytes / 32),
             FetchSessionPartitions = Math.Min(1_000_000, heapBytes / 64 / SessionPartitionBytes),
             EntryBytes = (int)Math.Min(8 * MiB, heapBytes / 64),
             MaxConnections = options.MaxConnections >= 0 ? options.MaxConnections : (int)Math.Min(20_000, heapBytes / 4 / (ConnectionBytes + (hasTls ? TlsConnectionBytes : 0))),

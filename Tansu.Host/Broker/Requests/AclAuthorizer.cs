@@ -19,6 +19,11 @@ internal sealed record AclSettings
     public bool HasLogin { get; init; }
 
     /// <summary>
+    /// The most memory for remembered verdicts. Beyond that the broker forgets all, since clients choose the names.
+    /// </summary>
+    public long VerdictBytes { get; init; } = 16 * 1024 * 1024;
+
+    /// <summary>
     /// Whether everybody may do everything as long as the cluster has no permission: nobody has begun to close it.
     /// </summary>
     public bool IsOpenWithoutAcls => AllowsWithoutAcl ?? (!HasLogin && SuperUsers.IsEmpty);

@@ -11,13 +11,11 @@ namespace Tansu.Host.Requests;
 /// </summary>
 internal sealed class AclVerdicts
 {
-    /// <summary>
-    /// The most verdicts in memory. Beyond that the broker forgets all of them, since clients choose the names.
-    /// </summary>
-    private const int MaxVerdicts = 100_000;
+    /// <summary>The memory of a verdict without the characters of its name.</summary>
+    private const int VerdictBytes = 80;
 
-    /// <summary>A requester takes as much memory as about this many verdicts.</summary>
-    private const int VerdictsPerRequester = 10;
+    /// <summary>The memory of a requester without its verdicts and the characters of its name.</summary>
+    private const int RequesterBytes = 1024;
 
     /// <summary>The longest name with a remembered verdict. Topics have no longer ones.</summary>
     private const int MaxNameLength = 249;
@@ -25,18 +23,21 @@ internal sealed class AclVerdicts
     private readonly ConcurrentDictionary<Requester, OfRequester> _requesters = new(SameRequester.Instance);
     private readonly List<(string Subject, FSharpMap<string, string> Lines)> _subjects;
     private readonly AclIndex _index;
-    private int _count;
+    private readonly long _maxBytes;
+    private long _bytes;
 
     private AclVerdicts(
         FSharpMap<(FactKind Kind, string Name), FSharpMap<string, string>> facts,
         List<(string Subject, FSharpMap<string, string> Lines)> subjects,
         AclIndex index,
-        bool isOpen)
+        bool isOpen,
+        long maxBytes)
     {
         Facts = facts;
         _subjects = subjects;
         _index = index;
         IsOpen = isOpen;
+        _maxBytes = maxBytes;
     }
 
     /// <summary>The catalog's facts by which the verdicts are.</summary>
@@ -49,7 +50,7 @@ internal sealed class AclVerdicts
     public bool HasAcls => _subjects.Count > 0;
 
     /// <summary>Whether there are too many verdicts to remember more.</summary>
-    public bool IsFull => Volatile.Read(ref _count) > MaxVerdicts;
+    public bool IsFull => Volatile.Read(ref _bytes) > _maxBytes;
 
     /// <summary>Reads the permissions of a catalog.</summary>
     /// <param name="settings">The broker's settings.</param>
@@ -69,16 +70,16 @@ internal sealed class AclVerdicts
             }
         }
 
-        if (previous is { IsFull: false } && AreSame(previous._subjects, subjects))
+        if (previous is not null && AreSame(previous._subjects, subjects))
         {
             previous.Facts = facts;
-            return previous;
+            return previous.IsFull ? new AclVerdicts(facts, subjects, previous._index, previous.IsOpen, settings.VerdictBytes) : previous;
         }
 
         var isOpen = subjects.Count == 0 && settings.IsOpenWithoutAcls;
         var policy = new AclPolicy(settings.SuperUsers, settings.AllowsWithoutAcl ?? false);
         Acl[] acls = [.. subjects.SelectMany(static subject => AclFacts.read(subject.Subject, subject.Lines))];
-        return new AclVerdicts(facts, subjects, new AclIndex(policy, acls), isOpen);
+        return new AclVerdicts(facts, subjects, new AclIndex(policy, acls), isOpen, settings.VerdictBytes);
     }
 
     /// <summary>The verdicts about one requester.</summary>
@@ -86,7 +87,7 @@ internal sealed class AclVerdicts
     {
         if (!_requesters.TryGetValue(requester, out var found))
         {
-            Interlocked.Add(ref _count, VerdictsPerRequester);
+            Interlocked.Add(ref _bytes, RequesterBytes + (sizeof(char) * requester.Principal.Length));
             found = _requesters.GetOrAdd(requester, new OfRequester(this, requester));
         }
 
@@ -173,7 +174,7 @@ internal sealed class AclVerdicts
             names[name] = operations;
             if (isNew)
             {
-                Interlocked.Increment(ref _all._count);
+                Interlocked.Add(ref _all._bytes, VerdictBytes + (sizeof(char) * name.Length));
             }
         }
     }

@@ -30,6 +30,9 @@ internal sealed class ApiTable
     /// <summary>The handlers in the order of their API keys.</summary>
     public IReadOnlyList<Handler> All { get; }
 
+    /// <summary>The memory budget for the objects of requests; null for no limit.</summary>
+    public MessageBudget? Messages { get; set; }
+
     /// <summary>Finds the handler of an API; false if the API is not served.</summary>
     public bool TryFind(short apiKey, [NotNullWhen(true)] out Handler? handler)
     {

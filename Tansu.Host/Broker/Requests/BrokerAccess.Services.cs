@@ -48,6 +48,9 @@ internal sealed partial class BrokerAccess
     /// <inheritdoc cref="Broker.FetchBudget"/>
     public ByteBudget FetchBudget => broker.FetchBudget;
 
+    /// <inheritdoc cref="Broker.Messages"/>
+    public MessageBudget Messages => broker.Messages;
+
     /// <inheritdoc cref="Broker.DepartedMembers"/>
     public DepartedMembers DepartedMembers => broker.DepartedMembers;
 

@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using Tansu.Adapters.Reading;
 using Tansu.Adapters.Stores;
 using Tansu.Codec;
 using Tansu.Host.Network;
@@ -150,7 +151,34 @@ internal abstract class Handler<TRequest, TResponse> : Handler
     internal sealed override ValueTask<Reply?> ProcessAsync(
         RequestContext context, ref KafkaReader reader, CancellationToken cancellationToken)
     {
-        var request = TRequest.Read(ref reader, context.Version);
+        if (context.Messages is not { } messages)
+        {
+            return RespondAsync(context, TRequest.Read(ref reader, context.Version), cancellationToken);
+        }
+
+        // The earlier request may have been given up while it waited for memory. This one must not take effect then.
+        cancellationToken.ThrowIfCancellationRequested();
+        var request = TryRead(reader, context.Version, MessageBudget.NarrowBytes, out var costBytes);
+        if (request is null)
+        {
+            lock (messages.Measuring)
+            {
+                request = TryRead(reader, context.Version, messages.LimitBytes, out costBytes)
+                    ?? throw messages.Refusal($"its {Name} request has so many array elements or names that it");
+            }
+        }
+
+        if (costBytes > MessageBudget.FreeBytes)
+        {
+            var budget = messages.For(ApiKey, costBytes);
+            if (!budget.TryHold(costBytes))
+            {
+                return RespondLaterAsync(context, reader.Rest, budget, costBytes, cancellationToken);
+            }
+
+            context.RequestMemory = new HeldMemory(budget, costBytes);
+        }
+
         return RespondAsync(context, request, cancellationToken);
     }
 
@@ -160,7 +188,8 @@ internal abstract class Handler<TRequest, TResponse> : Handler
     /// <param name="correlationId">The request's correlation id.</param>
     /// <param name="borrowed">Memory that the response refers to. The reply disposes it; without a reply it is disposed
     /// here.</param>
-    internal static Reply? Write(TResponse? response, short version, int correlationId, IDisposable? borrowed)
+    /// <param name="write">Writes the response in place of its own method.</param>
+    internal static Reply? Write(TResponse? response, short version, int correlationId, IDisposable? borrowed, Action<KafkaWriter>? write = null)
     {
         if (response is null)
         {
@@ -180,7 +209,15 @@ internal abstract class Handler<TRequest, TResponse> : Handler
                 writer.WriteUnsignedVarint(0);
             }
 
-            response.Write(writer, version);
+            if (write is null)
+            {
+                response.Write(writer, version);
+            }
+            else
+            {
+                write(writer);
+            }
+
             return new Reply(writer, borrowed);
         }
         catch
@@ -191,12 +228,44 @@ internal abstract class Handler<TRequest, TResponse> : Handler
         }
     }
 
+    /// <summary>Reads a request with a copy of the reader; null if it costs more than the limit.</summary>
+    private static TRequest? TryRead(KafkaReader reader, short version, long maxCostBytes, out long costBytes)
+    {
+        reader.MaxCostBytes = maxCostBytes;
+        try
+        {
+            return TRequest.Read(ref reader, version);
+        }
+        catch (KafkaFormatException) when (reader.CostBytes > maxCostBytes)
+        {
+            return null;
+        }
+        finally
+        {
+            costBytes = reader.CostBytes;
+        }
+    }
+
+    /// <summary>Waits for memory with only the request's bytes, and then reads them again.</summary>
+    private ValueTask<Reply?> RespondLaterAsync(
+        RequestContext context, ReadOnlyMemory<byte> body, ByteBudget budget, long costBytes, CancellationToken cancellationToken) =>
+        context.StartWithMemoryAsync(HeldMemory.TakeAsync(budget, costBytes, cancellationToken), () =>
+        {
+            var reader = new KafkaReader(body);
+            return RespondAsync(context, TRequest.Read(ref reader, context.Version), cancellationToken);
+        });
+
     private async ValueTask<Reply?> RespondAsync(RequestContext context, TRequest request, CancellationToken cancellationToken)
     {
         var begun = Stopwatch.GetTimestamp();
         var clock = new RequestClock(this, context);
         context.Clock = clock;
         context.Permissions = Permissions;
+        if (context.RequestMemory is { } memory)
+        {
+            context.DisposeAfterReply(memory);
+        }
+
         try
         {
             if (!IsPipelined && RenewPermissions is { } renew && !Permissions.Needs.IsEmpty)
@@ -215,7 +284,7 @@ internal abstract class Handler<TRequest, TResponse> : Handler
                 throttled.ThrottleTimeMs = context.Connection.HeldBackMs;
             }
 
-            var reply = Write(response, context.Version, context.CorrelationId, context.TakeBorrowed());
+            var reply = Write(response, context.Version, context.CorrelationId, context.TakeBorrowed(), context.WriteResponse);
             CountReply(reply);
             if (reply is null)
             {
@@ -223,6 +292,10 @@ internal abstract class Handler<TRequest, TResponse> : Handler
             }
             else
             {
+                // The objects are garbage now. Only the reply's bytes stay until the client has taken them.
+                context.WriteResponse = null;
+                context.RequestMemory?.ShrinkTo(reply.Length);
+                context.ResponseMemory?.ShrinkTo(reply.Length);
                 reply.Observer = clock;
                 reply.EndsConnection = context.EndsConnection;
             }

@@ -1,3 +1,4 @@
+using Tansu.Codec;
 using Tansu.Host.Network;
 using Tansu.Host.Quotas;
 
@@ -8,6 +9,9 @@ internal sealed class RequestContext
 {
     private readonly FrameBuffer? _frame;
     private List<IDisposable>? _borrowed;
+
+    /// <summary>Lets the next request start, after this one has waited for memory.</summary>
+    private TaskCompletionSource? _passed;
 
     /// <summary>Creates the context of one request.</summary>
     /// <param name="connection">The client's connection.</param>
@@ -32,6 +36,18 @@ internal sealed class RequestContext
 
     /// <summary>The request's clock; null before the request is handled.</summary>
     public RequestClock? Clock { get; set; }
+
+    /// <summary>The memory budget for the objects of requests; null for no limit.</summary>
+    public MessageBudget? Messages { get; init; }
+
+    /// <summary>The memory for the request's objects; null if they are too few to count.</summary>
+    public HeldMemory? RequestMemory { get; set; }
+
+    /// <summary>The memory for a response that lists the state; null for other responses and small ones.</summary>
+    public HeldMemory? ResponseMemory { get; set; }
+
+    /// <summary>Writes the response in place of its own method, if parts of it are written already.</summary>
+    public Action<KafkaWriter>? WriteResponse { get; set; }
 
     /// <summary>The permissions that the request's API may ask for.</summary>
     public ApiPermissions Permissions { get; set; } = ApiPermissions.None;
@@ -70,8 +86,8 @@ internal sealed class RequestContext
     /// <param name="work">The work; the source that it gets lets the next request start.</param>
     public async ValueTask<TResult> HoldFollowingAsync<TResult>(Func<TaskCompletionSource, ValueTask<TResult>> work)
     {
-        var passed = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
-        Connection.HoldFollowing(passed.Task);
+        var passed = _passed ?? HoldFollowing();
+        _passed = null;
         try
         {
             return await work(passed);
@@ -80,6 +96,27 @@ internal sealed class RequestContext
         {
             passed.TrySetResult();
         }
+    }
+
+    /// <summary>
+    /// Starts the handler when the request has its memory. The connection's next request does not start before that.
+    /// </summary>
+    public async ValueTask<Reply?> StartWithMemoryAsync(ValueTask<HeldMemory> memory, Func<ValueTask<Reply?>> start)
+    {
+        _passed = HoldFollowing();
+        ValueTask<Reply?> reply;
+        try
+        {
+            RequestMemory = await memory;
+            reply = start();
+        }
+        finally
+        {
+            // A handler that holds the next request for longer has taken the source.
+            _passed?.TrySetResult();
+        }
+
+        return await reply;
     }
 
     /// <summary>Whether the broker closes the connection after the reply.</summary>
@@ -139,6 +176,13 @@ internal sealed class RequestContext
         var all = new Borrowed(_borrowed);
         _borrowed = null;
         return all;
+    }
+
+    private TaskCompletionSource HoldFollowing()
+    {
+        var passed = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        Connection.HoldFollowing(passed.Task);
+        return passed;
     }
 
     private sealed class Borrowed(List<IDisposable> items) : IDisposable

@@ -27,7 +27,7 @@ internal sealed class RequestDispatcher(ApiTable apis, ILogger log) : IRequestPr
     public QuotaManager? Quotas { get; init; }
 
     /// <inheritdoc/>
-    public bool IsShortOfMemory => ReplyBudget is { HasWaiters: true };
+    public bool IsShortOfMemory => ReplyBudget is { HasWaiters: true } || apis.Messages is { HasWaiters: true };
 
     /// <inheritdoc/>
     public TimeSpan Admit(IPAddress address) => Quotas?.Admit(address) ?? TimeSpan.Zero;
@@ -82,6 +82,7 @@ internal sealed class RequestDispatcher(ApiTable apis, ILogger log) : IRequestPr
         var context = new RequestContext(connection, version, correlationId, clientId, frame)
         {
             SlowRequests = SlowRequests,
+            Messages = apis.Messages,
 
             // As in Kafka, requests before a login count for no quota. Strangers could otherwise hold others back.
             Quotas = connection.Login is { IsDone: false } ? null : Quotas?.Of(connection, clientId),

@@ -15,6 +15,8 @@ let tests =
         Administering.tests
         AdminAnswers.tests
         LongRequests.tests
+        WideRequests.tests
+        LargeMetadata.tests
         Quotas.tests
         ClusterConfigs.tests
         Pipelining.tests

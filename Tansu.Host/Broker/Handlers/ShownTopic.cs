@@ -1,0 +1,59 @@
+using System.Runtime.CompilerServices;
+using Tansu.Adapters.Groups;
+using Tansu.Codec.Messages;
+using Tansu.Domain;
+
+namespace Tansu.Host.Handlers;
+
+/// <summary>A topic as Metadata shows it to one client.</summary>
+/// <param name="Topic">The topic. A changed topic is a new object, so topics are compared by reference.</param>
+/// <param name="Operations">The operations that the client may do on the topic, if it has asked for them.</param>
+internal readonly record struct ShownTopic(Topic Topic, int Operations)
+{
+    private const int TopicBytes = 32;
+    private const int PartitionBytes = 26;
+    private const int FlexiblePartitionBytes = 18;
+
+    /// <summary>A replica is listed twice, since it is also in sync.</summary>
+    private const int ReplicaBytes = 2 * sizeof(int);
+
+    /// <summary>The most bytes that the topic has in a reply.</summary>
+    public long BytesIn(short version)
+    {
+        long partitionBytes = version >= MetadataResponse.FirstFlexibleVersion ? FlexiblePartitionBytes : PartitionBytes;
+        return TopicBytes + Topic.Name.Length + (Topic.PartitionCount * (partitionBytes + (ReplicaBytes * Topic.ReplicationFactor)));
+    }
+
+    /// <summary>Makes the topic's part of the response.</summary>
+    public MetadataResponse.MetadataResponseTopic Describe(PartitionLeaders leaders)
+    {
+        var partitions = new MetadataResponse.MetadataResponsePartition[Topic.PartitionCount];
+        for (var index = 0; index < partitions.Length; index++)
+        {
+            var replicas = leaders.ReplicasOf(Topic, index);
+            partitions[index] = new MetadataResponse.MetadataResponsePartition
+            {
+                PartitionIndex = index,
+                LeaderId = replicas[0],
+                LeaderEpoch = LeaderEpochs.Current,
+                ReplicaNodes = replicas,
+                IsrNodes = replicas,
+            };
+        }
+
+        return new MetadataResponse.MetadataResponseTopic
+        {
+            Name = Topic.Name,
+            TopicId = Topic.Id.Value,
+            IsInternal = InternalTopics.IsInternal(Topic.Name),
+            Partitions = partitions,
+            TopicAuthorizedOperations = Operations,
+        };
+    }
+
+    /// <inheritdoc/>
+    public bool Equals(ShownTopic other) => ReferenceEquals(Topic, other.Topic) && Operations == other.Operations;
+
+    /// <inheritdoc/>
+    public override int GetHashCode() => RuntimeHelpers.GetHashCode(Topic);
+}

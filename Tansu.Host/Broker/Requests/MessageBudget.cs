@@ -1,0 +1,91 @@
+using System.Text;
+using Tansu.Adapters.Reading;
+using Tansu.Codec;
+
+namespace Tansu.Host.Requests;
+
+/// <summary>
+/// Limits the memory of the objects that the broker makes of requests, and of responses that list its state. Both can
+/// be a hundred times as large as the request's bytes. See docs/internals/memory.md.
+/// </summary>
+/// <param name="limitBytes">The most memory for one request or response. The budgets are shares of it.</param>
+internal sealed class MessageBudget(long limitBytes)
+{
+    /// <summary>Requests and responses up to this cost need no budget, so they never wait. 16 KiB.</summary>
+    public const int FreeBytes = 16 * 1024;
+
+    /// <summary>A request above this cost is wide: it has more than about 2,000 array elements. 1 MiB.</summary>
+    public const int NarrowBytes = 1024 * 1024;
+
+    /// <summary>The memory that an item of a response is counted with: its object and its bytes in the reply.</summary>
+    public const int ItemBytes = 128;
+
+    private readonly ByteBudget _wide = new(limitBytes);
+    private readonly ByteBudget _narrow = new(limitBytes / 4);
+
+    // Fetches and members of groups wait on purpose. Producers must not wait behind them.
+    private readonly ByteBudget _narrowFetches = new(limitBytes / 2);
+    private readonly ByteBudget _rebalances = new(limitBytes / 8);
+
+    // A request holds its own memory while it waits for that of its response, so the two need separate budgets.
+    private readonly ByteBudget _responses = new(limitBytes / 2);
+
+    /// <summary>The most memory for one request or response.</summary>
+    public long LimitBytes => limitBytes;
+
+    /// <summary>Lets one wide request at a time be read to find its cost.</summary>
+    public Lock Measuring { get; } = new();
+
+    /// <summary>Whether a request waits for memory.</summary>
+    public bool HasWaiters => All.Any(static budget => budget.HasWaiters);
+
+    /// <summary>The bytes in use now.</summary>
+    public long HeldBytes => All.Sum(static budget => budget.HeldBytes);
+
+    private ByteBudget[] All => [_wide, _narrow, _narrowFetches, _rebalances, _responses];
+
+    /// <summary>The bytes of a string in a reply.</summary>
+    public static long BytesOf(string? text) => Encoding.UTF8.GetByteCount(text ?? "");
+
+    /// <summary>The budget for a request with this <see cref="KafkaReader.CostBytes"/>.</summary>
+    public ByteBudget For(short apiKey, long costBytes) => apiKey switch
+    {
+        ApiKeys.JoinGroup or ApiKeys.SyncGroup => _rebalances,
+        _ when costBytes > NarrowBytes => _wide,
+        ApiKeys.Fetch => _narrowFetches,
+        _ => _narrow,
+    };
+
+    /// <summary>Waits for the memory of a response.</summary>
+    /// <exception cref="KafkaFormatException">The response is above the limit.</exception>
+    public ValueTask<HeldMemory> HoldResponseAsync(long bytes, CancellationToken cancellationToken) => bytes > limitBytes
+        ? throw Refusal("the response to its request")
+        : HeldMemory.TakeAsync(_responses, bytes, cancellationToken);
+
+    /// <summary>
+    /// Waits for the memory of a response that grows with the state, and holds it until the reply has been sent. A
+    /// handler calls this once, before it makes the response.
+    /// </summary>
+    /// <param name="context">The request.</param>
+    /// <param name="partBytes">The memory of each part. Counting ends at the limit, and so takes bounded time.</param>
+    /// <param name="cancellationToken">Ends the wait.</param>
+    /// <exception cref="KafkaFormatException">The response is above the limit.</exception>
+    public async ValueTask HoldResponseAsync(RequestContext context, IEnumerable<long> partBytes, CancellationToken cancellationToken)
+    {
+        long bytes = 0;
+        foreach (var part in partBytes.TakeWhile(_ => bytes <= limitBytes))
+        {
+            bytes += part;
+        }
+
+        if (bytes > FreeBytes)
+        {
+            context.ResponseMemory = await HoldResponseAsync(bytes, cancellationToken);
+            context.DisposeAfterReply(context.ResponseMemory);
+        }
+    }
+
+    /// <summary>The exception that closes the connection of a message above the limit.</summary>
+    public KafkaFormatException Refusal(string subject) => new(
+        $"{subject} needs more than {limitBytes >> 20} MiB of memory; ask for less at a time, or start the broker with a larger --memory-limit");
+}
