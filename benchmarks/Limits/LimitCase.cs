@@ -10,7 +10,9 @@ internal sealed record LimitCase(string Name, int UsualSize, string Unit, Func<L
     /// <summary>Fills the broker before the clock and the innocent client start.</summary>
     public Func<LimitRun, Task> PrepareAsync { get; init; } = static _ => Task.CompletedTask;
 
-    /// <summary>Checks the restarted broker, after the innocent client was served. An exception fails the run.</summary>
+    /// <summary>
+    /// Checks the restarted broker, after the innocent client was served. An exception fails the run.
+    /// </summary>
     public Func<LimitRun, Task> AfterRestartAsync { get; init; } = static _ => Task.CompletedTask;
 
     /// <summary>The size of the record that the innocent client writes and reads.</summary>

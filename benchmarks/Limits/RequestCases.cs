@@ -15,7 +15,7 @@ internal static class RequestCases
 
     public static LimitCase[] All =>
     [
-        new("compressed", 10, "MB in a batch", ProduceCompressedAsync),
+        Compressed(),
         new("many-names", 5000, "names", Blocking(NameUnknownTopics)),
         new("delete-topics", 300, "topics", Blocking(static run => MessageFrames.Check(DeleteTopics(run))))
         {
@@ -37,19 +37,27 @@ internal static class RequestCases
     private static byte[] LargeProduce() => BrokerUnderTest.NamedFrame(Topic, [0], LargeBytes, LargeBytes);
 
     /// <summary>Sends batches of zeros to a compacted topic: one producer for each codec, four batches each.</summary>
-    private static Task ProduceCompressedAsync(LimitRun run)
+    private static LimitCase Compressed()
     {
-        run.CreateTopics([Topic], partitions: 1, ("cleanup.policy", "compact"), ("max.message.bytes", "8000000"));
         CompressionCodec[] codecs = [CompressionCodec.Gzip, CompressionCodec.Snappy, CompressionCodec.Lz4, CompressionCodec.Zstd];
-        byte[][] frames = [.. codecs.Select(codec => CompressedProduce(codec, run.Size))];
-        return LimitRun.SideBySideAsync(frames.Length, index =>
+        byte[][] frames = [];
+        return new("compressed", 10, "MB in a batch", run => LimitRun.SideBySideAsync(frames.Length, index => ProduceFour(run, frames[index])))
         {
-            using var client = run.Connect();
-            for (var batch = 0; batch < 4; batch++)
+            PrepareAsync = Blocking(run =>
             {
-                MessageFrames.Check(MessageFrames.Read<ProduceResponse>(client.Ask(frames[index]), BrokerUnderTest.NamedVersion));
-            }
-        });
+                run.CreateTopics([Topic], partitions: 1, ("cleanup.policy", "compact"), ("max.message.bytes", "8000000"));
+                frames = [.. codecs.Select(codec => CompressedProduce(codec, run.Size))];
+            }),
+        };
+    }
+
+    private static void ProduceFour(LimitRun run, byte[] frame)
+    {
+        using var client = run.Connect();
+        for (var batch = 0; batch < 4; batch++)
+        {
+            MessageFrames.Check(MessageFrames.Read<ProduceResponse>(client.Ask(frame), BrokerUnderTest.NamedVersion));
+        }
     }
 
     private static byte[] CompressedProduce(CompressionCodec codec, int megabytes)
