@@ -1,3 +1,4 @@
+using System.Collections;
 using Tansu.Adapters.Log;
 using Tansu.Codec.Records;
 
@@ -17,7 +18,7 @@ namespace Tansu.Adapters.Compaction;
 public sealed class BatchCleaner
 {
     /// <summary>For each record of the current batch, whether it stays.</summary>
-    private readonly List<bool> _isKept = [];
+    private readonly BitArray _isKept = new(1024);
 
     private enum Verdict
     {
@@ -50,15 +51,15 @@ public sealed class BatchCleaner
             return true;
         }
 
-        using var reader = new RecordReader(batch, rule.MaxDecompressedBytes);
+        using var record = new RecordCursor(batch, rule.MaxDecompressedBytes);
         var lastOffset = header.BaseOffset - 1;
-        foreach (var record in reader)
+        while (record.MoveNext())
         {
             lastOffset = CheckOffset(header, lastOffset, record.Offset);
-            if (record.Key is { } key
+            if (record.HasKey
                 && record.Offset >= rule.FirstDirtyOffset
                 && record.Offset < rule.EndOffset
-                && !newestOffsets.TryAdd(key.Span, record.Offset))
+                && !newestOffsets.TryAdd(record.KeyIdentity, record.Offset))
             {
                 indexedTo = record.Offset;
                 return false;
@@ -86,8 +87,7 @@ public sealed class BatchCleaner
             return isDropped ? Removed(header.RecordCount, 0) : Unchanged(batch, header);
         }
 
-        using var reader = new RecordReader(batch, rule.MaxDecompressedBytes);
-        var judged = JudgeAll(reader, newestOffsets, rule);
+        var judged = JudgeAll(batch, newestOffsets, rule);
         if (judged.Kept == 0 && !Covers(header, rule.AlwaysKeepOffset))
         {
             return Removed(header.RecordCount, judged.TombstonesDropped);
@@ -99,11 +99,16 @@ public sealed class BatchCleaner
             return Unchanged(batch, header);
         }
 
-        var rebuilt = judged.Kept == 0
-            ? MakeEmpty(header)
-            : Rebuild(reader, getsHorizon ? rule.NewDeleteHorizonMs : header.HasDeleteHorizon ? header.BaseTimestamp : null);
+        long? horizonMs = getsHorizon ? rule.NewDeleteHorizonMs : header.HasDeleteHorizon ? header.BaseTimestamp : null;
+        var rebuilt = judged.Kept == 0 ? MakeEmpty(header) : RecordBatchFilter.Keep(batch, _isKept, horizonMs, MaxCleanedBytes(batch.Length));
         return new CleanedBatch(rebuilt, IsUnchanged: false, header.RecordCount, judged.Kept, judged.TombstonesDropped);
     }
+
+    /// <summary>
+    /// The most bytes that batches of this length may have after cleaning. They can grow: a delete horizon makes
+    /// timestamps longer, and the producer may have compressed harder than the broker.
+    /// </summary>
+    internal static long MaxCleanedBytes(int bytes) => (3L * bytes) + (4 * 1024 * 1024);
 
     private static CleanedBatch Unchanged(ReadOnlyMemory<byte> batch, in RecordBatchHeader header) =>
         new(batch, IsUnchanged: true, header.RecordCount, header.RecordCount, TombstonesDropped: 0);
@@ -118,23 +123,28 @@ public sealed class BatchCleaner
         header.IsTransactional && rule.IsAborted(header);
 
     /// <summary>Decides about every record before the batch is written anew.</summary>
-    private Judgement JudgeAll(RecordReader reader, KeyOffsets newestOffsets, CleaningRule rule)
+    private Judgement JudgeAll(ReadOnlyMemory<byte> batch, KeyOffsets newestOffsets, CleaningRule rule)
     {
-        var header = reader.Header;
+        using var record = new RecordCursor(batch, rule.MaxDecompressedBytes);
+        var header = record.Header;
         var isAborted = IsAborted(header, rule);
         var judged = default(Judgement);
         var lastOffset = header.BaseOffset - 1;
-        _isKept.Clear();
-        foreach (var record in reader)
+        for (var index = 0; record.MoveNext(); index++)
         {
             lastOffset = CheckOffset(header, lastOffset, record.Offset);
             var verdict = Judge(record, header, isAborted, newestOffsets, rule);
-            _isKept.Add(verdict == Verdict.Keep);
+            if (index == _isKept.Length)
+            {
+                _isKept.Length *= 2;
+            }
+
+            _isKept[index] = verdict == Verdict.Keep;
             switch (verdict)
             {
                 case Verdict.Keep:
                     judged.Kept++;
-                    judged.KeepsTombstone |= record.Key is not null && record.Value is null;
+                    judged.KeepsTombstone |= record.HasKey && !record.HasValue;
                     break;
                 case Verdict.DropTombstone:
                     judged.TombstonesDropped++;
@@ -146,7 +156,7 @@ public sealed class BatchCleaner
     }
 
     private static Verdict Judge(
-        in Record record, in RecordBatchHeader header, bool isAborted, KeyOffsets newestOffsets, CleaningRule rule)
+        RecordCursor record, in RecordBatchHeader header, bool isAborted, KeyOffsets newestOffsets, CleaningRule rule)
     {
         if (record.Offset >= rule.EndOffset || record.Offset == rule.AlwaysKeepOffset)
         {
@@ -154,33 +164,18 @@ public sealed class BatchCleaner
         }
 
         // Drop records without a key, from before the topic was compacted: no later record could ever replace them.
-        if (isAborted || record.Key is not { } key)
+        if (isAborted || !record.HasKey)
         {
             return Verdict.Drop;
         }
 
-        if (newestOffsets.TryGet(key.Span, out var newestOffset) && record.Offset < newestOffset)
+        if (newestOffsets.TryGet(record.KeyIdentity, out var newestOffset) && record.Offset < newestOffset)
         {
             return Verdict.Drop;
         }
 
         var isPastHorizon = header.HasDeleteHorizon && rule.NowMs >= header.BaseTimestamp;
-        return record.Value is null && isPastHorizon ? Verdict.DropTombstone : Verdict.Keep;
-    }
-
-    private byte[] Rebuild(RecordReader reader, long? deleteHorizonMs)
-    {
-        var builder = BuilderLike(reader.Header, reader.Header.Codec, deleteHorizonMs);
-        var index = 0;
-        foreach (var record in reader)
-        {
-            if (_isKept[index++])
-            {
-                builder.Append(record);
-            }
-        }
-
-        return builder.Build();
+        return !record.HasValue && isPastHorizon ? Verdict.DropTombstone : Verdict.Keep;
     }
 
     /// <summary>
@@ -188,7 +183,7 @@ public sealed class BatchCleaner
     /// </summary>
     private static byte[] MakeEmpty(in RecordBatchHeader header)
     {
-        var batch = BuilderLike(header, CompressionCodec.None, deleteHorizonMs: null).Build();
+        var batch = BuilderLike(header).Build();
         if (header.TimestampType == TimestampType.CreateTime)
         {
             RecordBatchEditor.SetMaxTimestamp(batch, header.MaxTimestamp);
@@ -201,10 +196,9 @@ public sealed class BatchCleaner
     /// Begins a batch that replaces another one. It covers the same offsets, because the sequence numbers of an
     /// idempotent producer are counted by them.
     /// </summary>
-    private static RecordBatchBuilder BuilderLike(in RecordBatchHeader header, CompressionCodec codec, long? deleteHorizonMs) =>
+    private static RecordBatchBuilder BuilderLike(in RecordBatchHeader header) =>
         new()
         {
-            Codec = codec,
             BaseOffset = header.BaseOffset,
             PartitionLeaderEpoch = header.PartitionLeaderEpoch,
             ProducerId = header.ProducerId,
@@ -212,7 +206,6 @@ public sealed class BatchCleaner
             BaseSequence = header.BaseSequence,
             IsTransactional = header.IsTransactional,
             LogAppendTimeMs = header.TimestampType == TimestampType.LogAppendTime ? header.MaxTimestamp : null,
-            DeleteHorizonMs = deleteHorizonMs,
             LastOffsetDelta = header.LastOffsetDelta,
         };
 

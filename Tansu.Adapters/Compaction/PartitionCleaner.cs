@@ -209,6 +209,11 @@ internal sealed class PartitionCleaner(CompactionScope scope, CompactorOptions o
                 kept.Add((cleaned.Bytes, header));
                 length += cleaned.Bytes.Length;
             }
+
+            if (length > BatchCleaner.MaxCleanedBytes(bytes.Length))
+            {
+                throw new RecordFormatException($"The {bytes.Length} bytes at offset {chunk.BaseOffset} grow too much when they are compressed anew.");
+            }
         }
 
         if (!isChanged)

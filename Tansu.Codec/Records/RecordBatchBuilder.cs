@@ -84,7 +84,7 @@ public sealed class RecordBatchBuilder
         EndBody();
     }
 
-    /// <summary>Appends a record of another batch and keeps its offset, as compaction needs it.</summary>
+    /// <summary>Appends a record of another batch and keeps its offset.</summary>
     /// <param name="record">A record whose offset is at least the next one of this batch.</param>
     /// <exception cref="ArgumentException">
     /// The offset is before the next one, or too far from the base offset.

@@ -27,14 +27,13 @@ public static class RecordBatchValidator
             return new RecordBatchValidation(outcome, header, [], header.MaxTimestamp);
         }
 
-        var bytes = records[RecordBatchHeader.Length..];
         if (header.Codec == CompressionCodec.None)
         {
-            return CheckRecords(bytes.Span, header, limits);
+            return CheckRecords(new RecordScanner(records.Span[RecordBatchHeader.Length..]), header, limits);
         }
 
         return MustLookInto(header, limits)
-            ? CheckCompressedRecords(bytes, header, limits)
+            ? CheckCompressedRecords(records, header, limits)
             : new RecordBatchValidation(RecordBatchOutcome.Valid, header, [], header.MaxTimestamp);
     }
 
@@ -142,46 +141,43 @@ public static class RecordBatchValidator
     }
 
     private static RecordBatchValidation CheckCompressedRecords(
-        ReadOnlyMemory<byte> compressed, in RecordBatchHeader header, in RecordBatchLimits limits)
+        ReadOnlyMemory<byte> batch, in RecordBatchHeader header, in RecordBatchLimits limits)
     {
-        var outcome = Compression.TryDecompress(header.Codec, compressed, limits.MaxDecompressedBytes, out var records);
-        if (outcome != DecompressionOutcome.Done)
-        {
-            var fault = outcome == DecompressionOutcome.TooLarge
-                ? RecordBatchOutcome.DecompressedTooLarge
-                : RecordBatchOutcome.BadCompression;
-            return new RecordBatchValidation(fault, header, [], header.MaxTimestamp);
-        }
+        using var records = new RecordCursor(batch, limits.MaxDecompressedBytes);
+        var validation = CheckRecords(records, header, limits);
 
-        using (records)
+        // A fault of the compression explains any fault of the records, so it comes first.
+        records.SkipToEnd();
+        return records.Outcome switch
         {
-            return CheckRecords(records!.Memory.Span, header, limits);
-        }
+            DecompressionOutcome.Done => validation,
+            DecompressionOutcome.TooLarge => new(RecordBatchOutcome.DecompressedTooLarge, header, [], header.MaxTimestamp),
+            _ => new(RecordBatchOutcome.BadCompression, header, [], header.MaxTimestamp),
+        };
     }
 
-    private static RecordBatchValidation CheckRecords(
-        ReadOnlySpan<byte> records, in RecordBatchHeader header, in RecordBatchLimits limits)
+    private static RecordBatchValidation CheckRecords<TRecords>(TRecords records, in RecordBatchHeader header, in RecordBatchLimits limits)
+        where TRecords : IRecordOutlines, allows ref struct
     {
-        var scanner = new RecordScanner(records);
         var maxTimestampMs = RecordBatchHeader.NoTimestamp;
         var outcome = RecordBatchOutcome.Valid;
         List<RecordFault>? faults = null;
         for (var index = 0; index < header.RecordCount; index++)
         {
-            if (scanner.IsAtEnd)
+            if (records.IsAtEnd)
             {
                 return new RecordBatchValidation(RecordBatchOutcome.BadCount, header, [], maxTimestampMs);
             }
 
-            if (!scanner.TryNext(out var layout) || layout.OffsetDelta != index)
+            if (!records.TryNextOutline(out var record) || record.OffsetDelta != index)
             {
                 return new RecordBatchValidation(
                     RecordBatchOutcome.BadRecord, header, [new RecordFault(index, RecordBatchOutcome.BadRecord)], maxTimestampMs);
             }
 
-            var timestampMs = header.BaseTimestamp + layout.TimestampDelta;
+            var timestampMs = header.BaseTimestamp + record.TimestampDelta;
             maxTimestampMs = Math.Max(maxTimestampMs, timestampMs);
-            var fault = limits.RequiresKeys && layout.Key.IsNull ? RecordBatchOutcome.MissingKey
+            var fault = limits.RequiresKeys && !record.HasKey ? RecordBatchOutcome.MissingKey
                 : IsAllowed(timestampMs, limits) ? RecordBatchOutcome.Valid
                 : RecordBatchOutcome.BadTimestamp;
             if (fault == RecordBatchOutcome.Valid)
@@ -199,7 +195,7 @@ public static class RecordBatchValidator
             }
         }
 
-        return scanner.IsAtEnd
+        return records.IsAtEnd
             ? new RecordBatchValidation(outcome, header, (IReadOnlyList<RecordFault>?)faults ?? [], maxTimestampMs)
             : new RecordBatchValidation(RecordBatchOutcome.BadCount, header, [], maxTimestampMs);
     }

@@ -2,7 +2,7 @@ namespace Tansu.Codec.Records;
 
 /// <summary>
 /// Reads the records of a batch, for <c>foreach</c>, as often as needed. It holds the decompressed records until it is
-/// disposed. It does not check the CRC: the broker does so when a batch arrives.
+/// disposed, so the broker uses <see cref="RecordCursor"/> instead. It does not check the CRC.
 /// </summary>
 public sealed class RecordReader : IDisposable
 {

@@ -1,11 +1,11 @@
 namespace Tansu.Codec.Records;
 
 /// <summary>
-/// Finds the parts of each uncompressed record in a batch, without allocating. No other code knows the layout of a
-/// record; validation and reading both use this type.
+/// Finds the parts of each uncompressed record in a batch, without allocating. <see cref="RecordCursor"/> reads the
+/// same layout from records that arrive piece by piece.
 /// </summary>
 /// <remarks>Source: https://kafka.apache.org/documentation/#record</remarks>
-internal ref struct RecordScanner(ReadOnlySpan<byte> records)
+internal ref struct RecordScanner(ReadOnlySpan<byte> records) : IRecordOutlines
 {
     private readonly ReadOnlySpan<byte> _records = records;
     private int _position;
@@ -28,6 +28,13 @@ internal ref struct RecordScanner(ReadOnlySpan<byte> records)
         var start = _position;
         _position += length;
         return TryReadBody(_records[.._position], start, out layout);
+    }
+
+    public bool TryNextOutline(out RecordOutline outline)
+    {
+        var isRecord = TryNext(out var layout);
+        outline = new RecordOutline(layout.OffsetDelta, layout.TimestampDelta, !layout.Key.IsNull);
+        return isRecord;
     }
 
     private static bool TryReadBody(ReadOnlySpan<byte> bytes, int position, out RecordLayout layout)

@@ -5,8 +5,8 @@ namespace Tansu.Codec.Records;
 /// <summary>The zigzag varints of records: 7 bits in each byte, the least significant first.</summary>
 internal static class Varint
 {
-    private const int MaxIntBytes = 5;
-    private const int MaxLongBytes = 10;
+    public const int MaxIntBytes = 5;
+    public const int MaxLongBytes = 10;
 
     public static bool TryReadInt(ReadOnlySpan<byte> bytes, ref int position, out int value)
     {
@@ -18,7 +18,7 @@ internal static class Varint
             return true;
         }
 
-        var isWhole = TryRead(bytes, ref position, MaxIntBytes, out var raw);
+        var isWhole = TryReadUnsigned(bytes, ref position, MaxIntBytes, out var raw);
         var bits = (uint)raw;
         value = (int)(bits >> 1) ^ -(int)(bits & 1);
         return isWhole;
@@ -26,7 +26,7 @@ internal static class Varint
 
     public static bool TryReadLong(ReadOnlySpan<byte> bytes, ref int position, out long value)
     {
-        var isWhole = TryRead(bytes, ref position, MaxLongBytes, out var raw);
+        var isWhole = TryReadUnsigned(bytes, ref position, MaxLongBytes, out var raw);
         value = (long)(raw >> 1) ^ -(long)(raw & 1);
         return isWhole;
     }
@@ -46,7 +46,7 @@ internal static class Varint
         output.Advance(count);
     }
 
-    private static bool TryRead(ReadOnlySpan<byte> bytes, ref int position, int maxBytes, out ulong raw)
+    public static bool TryReadUnsigned(ReadOnlySpan<byte> bytes, ref int position, int maxBytes, out ulong raw)
     {
         raw = 0;
         for (var count = 0; count < maxBytes && position < bytes.Length; count++)

@@ -7,6 +7,7 @@ open System.Collections.Generic
 open System.Diagnostics
 open System.Text
 open System.Threading.Tasks
+open Tansu.Codec
 open Confluent.Kafka
 open Confluent.Kafka.Admin
 open Expecto
@@ -14,7 +15,7 @@ open Tansu.PropertyTests
 open Tansu.PropertyTests.EndToEnd.RealBroker
 
 /// Starts a broker that compacts several times a second.
-let private startEager (scratch: Scratch) =
+let private startEagerWith (flags: string list) (scratch: Scratch) =
     RealBroker.Start(
         scratch.Path,
         [
@@ -26,8 +27,11 @@ let private startEager (scratch: Scratch) =
             "200"
             "--gc-grace"
             "500"
+            yield! flags
         ]
     )
+
+let private startEager = startEagerWith []
 
 let private adminOf (broker: RealBroker) =
     AdminClientBuilder(Clients.configure (AdminClientConfig()) broker.Bootstrap).SetLogHandler(fun _ _ -> ()).Build()
@@ -371,5 +375,78 @@ let private idempotent =
                     "the newest round"
         })
 
+/// Returns a request whose batch has records of a megabyte of zeros. All but the first have the same key.
+let private zerosFrame (topic: string) (nowMs: int64) (codec: Records.CompressionCodec, megabytes: int) =
+    let builder =
+        Records.RecordBatchBuilder(Codec = codec, SnappyFraming = Records.SnappyFraming.Raw)
+
+    let zeros = ReadOnlyMemory(Array.zeroCreate<byte> 1_000_000)
+
+    for index in 0 .. megabytes - 1 do
+        let key = bytes (if index = 0 then $"{codec}" else "same")
+        builder.Append(nowMs + int64 index, Nullable(ReadOnlyMemory key), Nullable zeros)
+
+    RawClients.batchFrame topic 0 (builder.Build())
+
+let private highlyCompressed =
+    testCaseTask "batches that decompress to 100 MB are checked, searched and compacted in 256 MiB" (fun () ->
+        task {
+            use scratch = new Scratch()
+            use broker = startEagerWith [ "--memory-limit"; "256MiB" ] scratch
+            do! createTopic broker "zeros" [ "cleanup.policy", "compact"; "min.cleanable.dirty.ratio", "0" ]
+            do! createTopic broker "searched" []
+            let nowMs = DateTimeOffset.UtcNow.ToUnixTimeMilliseconds() - 1000L
+
+            let produce (frame: byte array) =
+                task {
+                    use client = new RawClients.RawClient(broker.Bootstrap)
+                    do! client.Send frame
+                    let! response = client.Receive<Messages.ProduceResponse> RawClients.produceVersion
+                    Expect.equal (int response.Responses[0].PartitionResponses[0].ErrorCode) 0 "acknowledged"
+                }
+
+            let frames =
+                List.map (zerosFrame "zeros" nowMs) [
+                    Records.CompressionCodec.Gzip, 100
+                    Records.CompressionCodec.Lz4, 100
+                    Records.CompressionCodec.Zstd, 100
+                    Records.CompressionCodec.Snappy, 20
+                ]
+
+            let! _ = Task.WhenAll(List.map produce (frames @ frames))
+            do! produce (zerosFrame "searched" nowMs (Records.CompressionCodec.Zstd, 140))
+            use consumer = consumerOf broker
+
+            let offsetAt (laterMs: int64) =
+                let time = Timestamp(nowMs + laterMs, TimestampType.CreateTime)
+
+                consumer
+                    .OffsetsForTimes([ TopicPartitionTimestamp("searched", Partition 0, time) ], patience)
+                    .[0].Offset
+
+            Expect.equal (offsetAt 99L).Value 99L "the record of that time"
+            Expect.equal (offsetAt 139L).Value 0L "beyond 128 MiB, the beginning of the batch"
+
+            // Count by the headers, so that this process does not decompress the batches over and over.
+            let recordCount () =
+                Threading.Thread.Sleep 100
+                use client = new RawClients.RawClient(broker.Bootstrap)
+                client.Send(RawClients.fetchFrame "zeros" 0 0L 10_000_000 100).Wait()
+
+                let response =
+                    client.Receive<Messages.FetchResponse>(RawClients.fetchVersion).Result
+
+                let mutable count = 0
+
+                for batch in Records.RecordBatches(response.Responses[0].Partitions[0].Records.Joined()) do
+                    count <- count + batch.Header.RecordCount
+
+                count
+
+            until "the records that are left" recordCount ((=) 5) |> ignore
+            let keys = [ for _, key, _ in contentOf broker "zeros" -> key ]
+            Expect.equal (List.sort keys) [ "Gzip"; "Lz4"; "Snappy"; "Zstd"; "same" ] "one record for each key"
+        })
+
 let tests =
-    testList "compacting" [ retention; codecs; tombstones; keyless; idempotent ]
+    testList "compacting" [ retention; codecs; tombstones; keyless; idempotent; highlyCompressed ]

@@ -88,13 +88,8 @@ type RawClient(bootstrap: string) =
 let produceVersion = 9
 let fetchVersion = 12
 
-/// Produce request with one batch, whose only record has this many random bytes.
-let produceFrame topic partition (valueBytes: int) =
-    let value = Array.zeroCreate<byte> valueBytes
-    Random(1).NextBytes value
-    let builder = RecordBatchBuilder()
-    builder.Append(DateTimeOffset.UtcNow.ToUnixTimeMilliseconds(), Nullable(), Nullable(ReadOnlyMemory value))
-
+/// Produce request with this batch.
+let batchFrame topic partition (batch: byte array) =
     let request =
         ProduceRequest(
             Acks = -1s,
@@ -105,7 +100,7 @@ let produceFrame topic partition (valueBytes: int) =
                     PartitionData = [|
                         ProduceRequest.PartitionProduceData(
                             Index = partition,
-                            Records = RecordBytes(ReadOnlyMemory(builder.Build()))
+                            Records = RecordBytes(ReadOnlyMemory batch)
                         )
                     |]
                 )
@@ -113,6 +108,14 @@ let produceFrame topic partition (valueBytes: int) =
         )
 
     frame request produceVersion
+
+/// Produce request with one batch, whose only record has this many random bytes.
+let produceFrame topic partition (valueBytes: int) =
+    let value = Array.zeroCreate<byte> valueBytes
+    Random(1).NextBytes value
+    let builder = RecordBatchBuilder()
+    builder.Append(DateTimeOffset.UtcNow.ToUnixTimeMilliseconds(), Nullable(), Nullable(ReadOnlyMemory value))
+    batchFrame topic partition (builder.Build())
 
 /// Fetch request for one partition, outside any fetch session.
 let fetchFrame topic partition (offset: int64) (maxBytes: int) (maxWaitMs: int) =

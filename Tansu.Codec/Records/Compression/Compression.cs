@@ -11,6 +11,13 @@ public static class Compression
     /// </summary>
     public const int DefaultMaxDecompressedBytes = 128 * 1024 * 1024;
 
+    /// <summary>
+    /// The most decompressed bytes that a <see cref="RecordCursor"/> holds at once: a zstd window or a snappy block.
+    /// </summary>
+    public const int MaxWindowBytes = 32 * 1024 * 1024;
+
+    private const int ReadBytes = 16 * 1024;
+
     /// <summary>Whether Kafka and this broker can decompress the codec.</summary>
     /// <param name="codec">Bits 0-2 of a batch's attributes.</param>
     public static bool IsKnown(CompressionCodec codec) => codec <= CompressionCodec.Zstd;
@@ -50,7 +57,7 @@ public static class Compression
         }
     }
 
-    /// <summary>Decompresses bytes. Malformed input gives an outcome, never an exception.</summary>
+    /// <summary>Decompresses all bytes at once. Malformed input gives an outcome, never an exception.</summary>
     /// <param name="codec">
     /// The codec of the batch; an unknown one is <see cref="DecompressionOutcome.Malformed"/>.
     /// </param>
@@ -69,15 +76,13 @@ public static class Compression
         var outcome = DecompressionOutcome.Malformed;
         try
         {
-            outcome = codec switch
+            using var unpacker = Unpacker.Open(codec, compressed, maxDecompressedBytes, Math.Max(MaxWindowBytes, maxDecompressedBytes));
+            while (unpacker.Read(output.Reserve(ReadBytes)) is > 0 and var count)
             {
-                CompressionCodec.None => Copy(compressed.Span, output, maxDecompressedBytes),
-                CompressionCodec.Gzip => GzipFormat.Decompress(compressed, output, maxDecompressedBytes),
-                CompressionCodec.Snappy => SnappyFormat.Decompress(compressed.Span, output, maxDecompressedBytes),
-                CompressionCodec.Lz4 => Lz4Format.Decompress(compressed.Span, output, maxDecompressedBytes),
-                CompressionCodec.Zstd => ZstdFormat.Decompress(compressed.Span, output, maxDecompressedBytes),
-                _ => DecompressionOutcome.Malformed,
-            };
+                output.Advance(count);
+            }
+
+            outcome = unpacker.Outcome;
         }
         finally
         {
@@ -118,17 +123,5 @@ public static class Compression
     /// second buffer.
     /// </summary>
     private static int InitialCapacity(int compressedLength, int maxDecompressedBytes) =>
-        (int)Math.Min(maxDecompressedBytes, Math.Max(1024, 4L * compressedLength));
-
-    private static DecompressionOutcome Copy(ReadOnlySpan<byte> bytes, PooledBytes output, int maxDecompressedBytes)
-    {
-        if (bytes.Length > maxDecompressedBytes)
-        {
-            return DecompressionOutcome.TooLarge;
-        }
-
-        bytes.CopyTo(output.Reserve(bytes.Length));
-        output.Advance(bytes.Length);
-        return DecompressionOutcome.Done;
-    }
+        (int)Math.Min(maxDecompressedBytes, ReadBytes + (4L * compressedLength));
 }

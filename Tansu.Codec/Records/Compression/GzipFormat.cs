@@ -7,12 +7,12 @@ namespace Tansu.Codec.Records;
 /// <summary>Gzip (RFC 1952), by the platform's zlib.</summary>
 internal static class GzipFormat
 {
-    private const int ReadAheadBytes = 16 * 1024;
+    public static GZipStream Compressing(Stream output) => new(output, CompressionLevel.Optimal, leaveOpen: true);
 
     public static void Compress(ReadOnlySpan<byte> bytes, IBufferWriter<byte> output)
     {
         using var compressed = new MemoryStream();
-        using (var gzip = new GZipStream(compressed, CompressionLevel.Optimal, leaveOpen: true))
+        using (var gzip = Compressing(compressed))
         {
             gzip.Write(bytes);
         }
@@ -24,35 +24,27 @@ internal static class GzipFormat
     /// Decompresses bytes. The platform's stream does not report input that ends early. The batch's CRC and the count
     /// of its records reveal that.
     /// </summary>
-    public static DecompressionOutcome Decompress(ReadOnlyMemory<byte> compressed, PooledBytes output, int maxBytes)
+    internal sealed class Reader(ReadOnlyMemory<byte> compressed) : Unpacker
     {
-        try
-        {
-            using var gzip = new GZipStream(AsStream(compressed), CompressionMode.Decompress);
-            while (true)
-            {
-                // Ask for one byte beyond the limit: only that byte tells "exactly at the limit" from "more".
-                var wanted = (int)Math.Min(ReadAheadBytes, (long)maxBytes - output.Length + 1);
-                var count = gzip.Read(output.Reserve(wanted));
-                if (count == 0)
-                {
-                    return DecompressionOutcome.Done;
-                }
+        private readonly GZipStream _gzip = new(AsStream(compressed), CompressionMode.Decompress);
 
-                output.Advance(count);
-                if (output.Length > maxBytes)
-                {
-                    return DecompressionOutcome.TooLarge;
-                }
+        public override void Dispose()
+        {
+            _gzip.Dispose();
+            base.Dispose();
+        }
+
+        protected override int Unpack(Span<byte> target)
+        {
+            try
+            {
+                return _gzip.Read(target);
             }
-        }
-        catch (InvalidDataException)
-        {
-            return DecompressionOutcome.Malformed;
-        }
-        catch (IOException)
-        {
-            return DecompressionOutcome.Malformed;
+            catch (Exception error) when (error is InvalidDataException or IOException)
+            {
+                Fail();
+                return 0;
+            }
         }
     }
 

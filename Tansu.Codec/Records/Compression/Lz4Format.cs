@@ -6,7 +6,7 @@ namespace Tansu.Codec.Records;
 
 /// <summary>
 /// The LZ4 frame format around the library's block codec. This class reads the frame itself, so that it can check the
-/// few fields before it rents memory, and decompress blocks straight into the output.
+/// few fields before it rents memory.
 /// </summary>
 /// <remarks>
 /// Source: https://github.com/lz4/lz4/blob/dev/doc/lz4_Frame_format.md. Checksums are skipped: the batch's CRC-32C
@@ -26,11 +26,19 @@ internal static class Lz4Format
     /// The header of each frame: the magic, two bytes of flags, and their checksum. The flags say version 1,
     /// independent blocks of 64 KiB, no checksums, no content size. The Java client reads only independent blocks.
     /// </summary>
-    private static ReadOnlySpan<byte> FrameHeader => [0x04, 0x22, 0x4D, 0x18, 0x60, 0x40, 0x82];
+    public static ReadOnlySpan<byte> FrameHeader => [0x04, 0x22, 0x4D, 0x18, 0x60, 0x40, 0x82];
+
+    public static ReadOnlySpan<byte> EndMark => [0, 0, 0, 0];
 
     public static void Compress(ReadOnlySpan<byte> bytes, IBufferWriter<byte> output)
     {
         output.Write(FrameHeader);
+        WriteBlocks(bytes, output);
+        output.Write(EndMark);
+    }
+
+    public static void WriteBlocks(ReadOnlySpan<byte> bytes, IBufferWriter<byte> output)
+    {
         for (var position = 0; position < bytes.Length; position += BlockBytes)
         {
             var block = bytes.Slice(position, Math.Min(BlockBytes, bytes.Length - position));
@@ -47,53 +55,11 @@ internal static class Lz4Format
             BinaryPrimitives.WriteUInt32LittleEndian(target, lengthField);
             output.Advance(sizeof(uint) + length);
         }
-
-        BinaryPrimitives.WriteUInt32LittleEndian(output.GetSpan(sizeof(uint)), 0);
-        output.Advance(sizeof(uint));
     }
 
-    public static DecompressionOutcome Decompress(ReadOnlySpan<byte> compressed, PooledBytes output, int maxBytes)
+    private static bool TryReadFrameHeader(ref ReadOnlyMemory<byte> frame, out FrameFlags flags, out int maxBlockBytes)
     {
-        if (!TryReadFrameHeader(ref compressed, out var flags, out var maxBlockBytes))
-        {
-            return DecompressionOutcome.Malformed;
-        }
-
-        while (BinaryPrimitives.TryReadUInt32LittleEndian(compressed, out var lengthField))
-        {
-            compressed = compressed[sizeof(uint)..];
-            if (lengthField == 0)
-            {
-                return compressed.Length == (flags.HasContentChecksum ? sizeof(uint) : 0)
-                    ? DecompressionOutcome.Done
-                    : DecompressionOutcome.Malformed;
-            }
-
-            var length = (int)(lengthField & ~UncompressedBlockBit);
-            var checksumLength = flags.HasBlockChecksums ? sizeof(uint) : 0;
-            if (length > maxBlockBytes || length + checksumLength > compressed.Length)
-            {
-                return DecompressionOutcome.Malformed;
-            }
-
-            var block = compressed[..length];
-            var isCompressed = (lengthField & UncompressedBlockBit) == 0;
-            var outcome = isCompressed
-                ? DecodeBlock(block, output, maxBlockBytes, maxBytes, flags.HasIndependentBlocks)
-                : CopyBlock(block, output, maxBytes);
-            if (outcome != DecompressionOutcome.Done)
-            {
-                return outcome;
-            }
-
-            compressed = compressed[(length + checksumLength)..];
-        }
-
-        return DecompressionOutcome.Malformed;
-    }
-
-    private static bool TryReadFrameHeader(ref ReadOnlySpan<byte> bytes, out FrameFlags flags, out int maxBlockBytes)
-    {
+        var bytes = frame.Span;
         flags = default;
         maxBlockBytes = 0;
         if (bytes.Length < FrameHeader.Length || BinaryPrimitives.ReadUInt32LittleEndian(bytes) != FrameMagic)
@@ -111,49 +77,97 @@ internal static class Lz4Format
 
         // Codes 4 to 7 mean 64 KiB, 256 KiB, 1 MiB and 4 MiB.
         maxBlockBytes = 1 << (8 + (2 * blockSizeCode));
-        bytes = bytes[length..];
+        frame = frame[length..];
         return true;
     }
 
-    private static DecompressionOutcome DecodeBlock(
-        ReadOnlySpan<byte> block, PooledBytes output, int maxBlockBytes, int maxBytes, bool isIndependent)
+    /// <summary>
+    /// Decompresses a frame. The window holds one block, after the bytes to which the block may refer.
+    /// </summary>
+    internal sealed class Reader : BlockUnpacker
     {
-        var most = (int)Math.Min(maxBlockBytes, (long)block.Length * MaxExpansion);
-        var allowed = Math.Min(most, maxBytes - output.Length);
-        var target = output.Reserve(allowed);
-        var dictionary = isIndependent ? default : output.Written[Math.Max(0, output.Length - DictionaryBytes)..];
-        int written;
-        try
-        {
-            written = dictionary.IsEmpty
-                ? LZ4Codec.Decode(block, target)
-                : LZ4Codec.Decode(block, target, dictionary);
-        }
-        catch (ArgumentException)
-        {
-            return DecompressionOutcome.Malformed;
-        }
+        private readonly FrameFlags _flags;
+        private readonly int _maxBlockBytes;
+        private ReadOnlyMemory<byte> _rest;
 
-        if (written < 0)
+        public Reader(ReadOnlyMemory<byte> compressed)
         {
-            // The library does not tell a broken block from a buffer that is too small.
-            return allowed < most ? DecompressionOutcome.TooLarge : DecompressionOutcome.Malformed;
+            _rest = compressed;
+            if (!TryReadFrameHeader(ref _rest, out _flags, out var maxBlockBytes))
+            {
+                Fail();
+            }
+
+            _maxBlockBytes = (int)Math.Min(maxBlockBytes, (long)compressed.Length * MaxExpansion);
         }
 
-        output.Advance(written);
-        return DecompressionOutcome.Done;
-    }
-
-    private static DecompressionOutcome CopyBlock(ReadOnlySpan<byte> block, PooledBytes output, int maxBytes)
-    {
-        if (block.Length > maxBytes - output.Length)
+        protected override bool NextBlock()
         {
-            return DecompressionOutcome.TooLarge;
+            if (!BinaryPrimitives.TryReadUInt32LittleEndian(_rest.Span, out var lengthField))
+            {
+                return Fail();
+            }
+
+            var body = _rest[sizeof(uint)..];
+            if (lengthField == 0)
+            {
+                return body.Length != (_flags.HasContentChecksum ? sizeof(uint) : 0) && Fail();
+            }
+
+            var length = (int)(lengthField & ~UncompressedBlockBit);
+            var checksumLength = _flags.HasBlockChecksums ? sizeof(uint) : 0;
+            if (length > _maxBlockBytes || length + checksumLength > body.Length)
+            {
+                return Fail();
+            }
+
+            _rest = body[(length + checksumLength)..];
+            var start = MakeRoom();
+            if ((lengthField & UncompressedBlockBit) == 0)
+            {
+                return Decode(body.Span[..length], start);
+            }
+
+            body.Span[..length].CopyTo(Window.Span[start..]);
+            return Deliver(start, length);
         }
 
-        block.CopyTo(output.Reserve(block.Length));
-        output.Advance(block.Length);
-        return DecompressionOutcome.Done;
+        /// <summary>
+        /// Returns the place of the next block. Spare room saves moving the dictionary for each tiny block.
+        /// </summary>
+        private int MakeRoom()
+        {
+            const int LatestStart = 2 * DictionaryBytes;
+            if (_flags.HasIndependentBlocks)
+            {
+                Window.Reserve(_maxBlockBytes);
+                return 0;
+            }
+
+            Window.Reserve(LatestStart + _maxBlockBytes);
+            if (End <= LatestStart)
+            {
+                return End;
+            }
+
+            Window.Span[(End - DictionaryBytes)..End].CopyTo(Window.Span);
+            return DictionaryBytes;
+        }
+
+        private bool Decode(ReadOnlySpan<byte> block, int start)
+        {
+            var target = Window.Span.Slice(start, _maxBlockBytes);
+            var dictionary = Window.Span[Math.Max(0, start - DictionaryBytes)..start];
+            try
+            {
+                var written = dictionary.IsEmpty ? LZ4Codec.Decode(block, target) : LZ4Codec.Decode(block, target, dictionary);
+                return written < 0 ? Fail() : Deliver(start, written);
+            }
+            catch (ArgumentException)
+            {
+                return Fail();
+            }
+        }
     }
 
     /// <summary>The FLG byte of the frame descriptor.</summary>

@@ -7,9 +7,6 @@ namespace Tansu.Codec.Records;
 /// <summary>Snappy in the two framings of <see cref="SnappyFraming"/>.</summary>
 internal static class SnappyFormat
 {
-    private const int XerialHeaderLength = 16;
-    private const int XerialVersion = 1;
-
     /// <summary>The block size of snappy-java's stream.</summary>
     private const int XerialBlockBytes = 32 * 1024;
 
@@ -19,7 +16,11 @@ internal static class SnappyFormat
     /// </summary>
     private const int MaxExpansion = 22;
 
-    private static ReadOnlySpan<byte> XerialMagic => [0x82, (byte)'S', (byte)'N', (byte)'A', (byte)'P', (byte)'P', (byte)'Y', 0];
+    /// <summary>The magic, the version, and the oldest version that can read the stream.</summary>
+    public static ReadOnlySpan<byte> XerialHeader =>
+        [0x82, (byte)'S', (byte)'N', (byte)'A', (byte)'P', (byte)'P', (byte)'Y', 0, 0, 0, 0, 1, 0, 0, 0, 1];
+
+    private static ReadOnlySpan<byte> XerialMagic => XerialHeader[..8];
 
     public static void Compress(ReadOnlySpan<byte> bytes, IBufferWriter<byte> output, SnappyFraming framing)
     {
@@ -29,11 +30,12 @@ internal static class SnappyFormat
             return;
         }
 
-        var header = output.GetSpan(XerialHeaderLength);
-        XerialMagic.CopyTo(header);
-        BinaryPrimitives.WriteInt32BigEndian(header[8..], XerialVersion);
-        BinaryPrimitives.WriteInt32BigEndian(header[12..], XerialVersion);
-        output.Advance(XerialHeaderLength);
+        output.Write(XerialHeader);
+        WriteBlocks(bytes, output);
+    }
+
+    public static void WriteBlocks(ReadOnlySpan<byte> bytes, IBufferWriter<byte> output)
+    {
         for (var position = 0; position < bytes.Length; position += XerialBlockBytes)
         {
             var block = bytes.Slice(position, Math.Min(XerialBlockBytes, bytes.Length - position));
@@ -44,70 +46,54 @@ internal static class SnappyFormat
         }
     }
 
-    public static DecompressionOutcome Decompress(ReadOnlySpan<byte> compressed, PooledBytes output, int maxBytes)
+    /// <summary>
+    /// Decompresses either framing. The window holds one block, which without framing is the whole batch.
+    /// </summary>
+    internal sealed class Reader(ReadOnlyMemory<byte> compressed, int maxWindowBytes) : BlockUnpacker
     {
-        if (!compressed.StartsWith(XerialMagic))
-        {
-            return DecompressBlock(compressed, output, maxBytes);
-        }
+        private int _position = -1;
 
-        if (compressed.Length < XerialHeaderLength)
+        protected override bool NextBlock()
         {
-            return DecompressionOutcome.Malformed;
-        }
-
-        var rest = compressed[XerialHeaderLength..];
-        while (!rest.IsEmpty)
-        {
-            if (!BinaryPrimitives.TryReadInt32BigEndian(rest, out var length)
-                || length < 0
-                || length > rest.Length - sizeof(int))
+            var bytes = compressed.Span;
+            if (_position == bytes.Length)
             {
-                return DecompressionOutcome.Malformed;
+                return false;
             }
 
-            var outcome = DecompressBlock(rest.Slice(sizeof(int), length), output, maxBytes);
-            if (outcome != DecompressionOutcome.Done)
+            if (_position < 0)
             {
-                return outcome;
+                var isRaw = !bytes.StartsWith(XerialMagic);
+                _position = isRaw ? bytes.Length : XerialHeader.Length;
+                return isRaw ? Decode(bytes) : _position <= bytes.Length || Fail();
             }
 
-            rest = rest[(sizeof(int) + length)..];
+            var rest = bytes[_position..];
+            if (!BinaryPrimitives.TryReadInt32BigEndian(rest, out var length) || length < 0 || length > rest.Length - sizeof(int))
+            {
+                return Fail();
+            }
+
+            _position += sizeof(int) + length;
+            return Decode(rest.Slice(sizeof(int), length));
         }
 
-        return DecompressionOutcome.Done;
-    }
-
-    private static DecompressionOutcome DecompressBlock(ReadOnlySpan<byte> block, PooledBytes output, int maxBytes)
-    {
-        try
+        private bool Decode(ReadOnlySpan<byte> block)
         {
-            var claimed = Snappy.GetUncompressedLength(block);
-            if (claimed < 0 || claimed > (long)block.Length * MaxExpansion)
+            var start = 0;
+            if (!Varint.TryReadUnsigned(block, ref start, Varint.MaxIntBytes, out var claimed) || claimed > (ulong)block.Length * MaxExpansion)
             {
-                return DecompressionOutcome.Malformed;
+                return Fail();
             }
 
-            if (claimed > maxBytes - output.Length)
+            if (claimed > (ulong)maxWindowBytes)
             {
-                return DecompressionOutcome.TooLarge;
+                return Fail(DecompressionOutcome.TooLarge);
             }
 
-            if (!Snappy.TryDecompress(block, output.Reserve(claimed), out var written) || written != claimed)
-            {
-                return DecompressionOutcome.Malformed;
-            }
-
-            output.Advance(written);
-            return DecompressionOutcome.Done;
-        }
-        catch (InvalidDataException)
-        {
-            return DecompressionOutcome.Malformed;
-        }
-        catch (ArgumentException)
-        {
-            return DecompressionOutcome.Malformed;
+            var length = (int)claimed;
+            Window.Reserve(length);
+            return SnappyBlock.TryDecode(block[start..], Window.Span[..length]) ? Deliver(0, length) : Fail();
         }
     }
 }

@@ -1,24 +1,19 @@
 using System.Buffers;
 using ZstdSharp;
+using ZstdSharp.Unsafe;
 
 namespace Tansu.Codec.Records;
 
-/// <summary>Zstandard in one pass, which needs no window buffer, however large a window the frame asks for.</summary>
+/// <summary>Zstandard (RFC 8878).</summary>
 internal static class ZstdFormat
 {
     /// <summary>Kafka's default level.</summary>
     private const int Level = 3;
 
-    /// <summary>
-    /// The smallest first guess for a frame that does not say its size. Most batches then need at most one second try.
-    /// </summary>
-    private const int SmallestGuessBytes = 256 * 1024;
+    private const int MaxBlockBytes = 128 * 1024;
 
-    private const int GuessedExpansion = 8;
-
-    /// <summary>Reused by each thread, because a decompression context takes some 160 KiB of native memory.</summary>
-    [ThreadStatic]
-    private static Decompressor? s_decompressor;
+    /// <summary>The room that the library needs beyond a frame's window (ZSTD_decodingBufferSize_min).</summary>
+    private const int SpareBytes = (2 * MaxBlockBytes) + 64;
 
     public static void Compress(ReadOnlySpan<byte> bytes, IBufferWriter<byte> output)
     {
@@ -26,43 +21,94 @@ internal static class ZstdFormat
         output.Advance(compressor.Wrap(bytes, output.GetSpan(Compressor.GetCompressBound(bytes.Length))));
     }
 
-    /// <summary>
-    /// Decompresses a frame. The size that the frame claims counts only as an upper bound. The buffer grows only after
-    /// a try has filled it, so a small hostile frame cannot make the broker rent much more than the frame's true
-    /// content.
-    /// </summary>
-    public static DecompressionOutcome Decompress(ReadOnlySpan<byte> compressed, PooledBytes output, int maxBytes)
+    /// <summary>Begins a frame that says its size.</summary>
+    public static CompressionStream Compressing(Stream output, long totalBytes)
     {
-        if (compressed.IsEmpty)
+        var stream = new CompressionStream(output, Level, leaveOpen: true);
+        stream.SetPledgedSrcSize((ulong)totalBytes);
+        return stream;
+    }
+
+    /// <summary>
+    /// Decompresses frames block by block, with the window as a ring. The library's own stream would allocate any
+    /// window that a frame asks for, outside of the budget.
+    /// </summary>
+    internal sealed unsafe class Reader(ReadOnlyMemory<byte> compressed, int maxWindowBytes) : BlockUnpacker
+    {
+        private ZSTD_DCtx_s* _context = Methods.ZSTD_createDCtx();
+        private int _position;
+        private int _frameEnd;
+
+        /// <summary>The most bytes that the rest of the frame may decompress to.</summary>
+        private ulong _frameBytesLeft;
+
+        public override void Dispose()
         {
-            return DecompressionOutcome.Malformed;
+            _ = Methods.ZSTD_freeDCtx(_context);
+            _context = null;
+            base.Dispose();
         }
 
-        var decompressor = s_decompressor ??= new Decompressor();
-        try
+        protected override bool NextBlock()
         {
-            var claimed = Decompressor.GetDecompressedSize(compressed);
-            var most = (int)Math.Min(claimed, (ulong)maxBytes);
-            var room = (int)Math.Min(most, Math.Max(SmallestGuessBytes, (long)compressed.Length * GuessedExpansion));
-            while (true)
+            if (_position == compressed.Length)
             {
-                if (decompressor.TryUnwrap(compressed, output.Reserve(room), out var written))
-                {
-                    output.Advance(written);
-                    return DecompressionOutcome.Done;
-                }
+                return compressed.IsEmpty && Fail();
+            }
 
-                if (room == most)
-                {
-                    return claimed > (ulong)maxBytes ? DecompressionOutcome.TooLarge : DecompressionOutcome.Malformed;
-                }
-
-                room = (int)Math.Min(most, 4L * room);
+            fixed (byte* next = compressed.Span[_position..])
+            {
+                return _position == _frameEnd ? BeginFrame(next) : Continue(next);
             }
         }
-        catch (ZstdException)
+
+        private bool BeginFrame(byte* frame)
         {
-            return DecompressionOutcome.Malformed;
+            ZSTD_frameHeader header;
+            var length = Methods.ZSTD_findFrameCompressedSize(frame, (nuint)(compressed.Length - _position));
+            if (Methods.ZSTD_isError(length) || Methods.ZSTD_getFrameHeader(&header, frame, length) != 0)
+            {
+                return Fail();
+            }
+
+            _frameEnd = _position + (int)length;
+            if (header.frameType == ZSTD_frameType_e.ZSTD_skippableFrame)
+            {
+                _position = _frameEnd;
+                return true;
+            }
+
+            // High levels ask for a window of 128 MiB even for a few bytes, but no frame needs more than its content.
+            _frameBytesLeft = Methods.ZSTD_decompressBound(frame, length);
+            var windowBytes = Math.Min(header.windowSize, _frameBytesLeft);
+            if (windowBytes > (ulong)Math.Min(maxWindowBytes, int.MaxValue - SpareBytes))
+            {
+                return Fail(DecompressionOutcome.TooLarge);
+            }
+
+            Window.Reserve((int)windowBytes + SpareBytes);
+            return Methods.ZSTD_isError(Methods.ZSTD_decompressBegin(_context)) ? Fail() : Deliver(0, 0);
+        }
+
+        /// <summary>Decodes the next part of the frame: a header, a block or the checksum.</summary>
+        private bool Continue(byte* part)
+        {
+            var length = Methods.ZSTD_nextSrcSizeToDecompress(_context);
+            if (length == 0 || length > (nuint)(_frameEnd - _position))
+            {
+                return Fail();
+            }
+
+            var start = Window.Length - End < MaxBlockBytes ? 0 : End;
+            var written = Methods.ZSTD_decompressContinue(_context, Window.Start + start, (nuint)(Window.Length - start), part, length);
+            if (Methods.ZSTD_isError(written) || written > _frameBytesLeft)
+            {
+                return Fail();
+            }
+
+            _position += (int)length;
+            _frameBytesLeft -= written;
+            return Deliver(start, (int)written);
         }
     }
 }

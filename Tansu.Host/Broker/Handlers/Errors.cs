@@ -105,7 +105,7 @@ internal static class Errors
         RecordBatchOutcome.BadSequence => "The record batch's producer id, epoch and sequence contradict each other.",
         RecordBatchOutcome.BadTimestamp => "A record's timestamp is out of the range that the topic allows.",
         RecordBatchOutcome.BadCompression => "The record batch cannot be decompressed.",
-        RecordBatchOutcome.DecompressedTooLarge => "The record batch decompresses to more than is allowed.",
+        RecordBatchOutcome.DecompressedTooLarge => "The record batch decompresses to more than 128 MiB, or has a zstd window or a snappy block above 32 MiB.",
         RecordBatchOutcome.BadRecord => "A record of the batch is malformed.",
         RecordBatchOutcome.MissingKey => "A compacted topic accepts only records with a key.",
         _ => "The record batch is not valid.",

@@ -147,13 +147,21 @@ internal static class OffsetLookup
 
     private static FoundOffset InBatch(ReadOnlyMemory<byte> batch, long timestampMs, long fromOffset)
     {
-        using var reader = new RecordReader(batch);
-        foreach (var record in reader)
+        using var record = new RecordCursor(batch);
+        try
         {
-            if (record.TimestampMs >= timestampMs && record.Offset >= fromOffset)
+            while (record.MoveNext())
             {
-                return new FoundOffset(record.Offset, record.TimestampMs);
+                if (record.TimestampMs >= timestampMs && record.Offset >= fromOffset)
+                {
+                    return new FoundOffset(record.Offset, record.TimestampMs);
+                }
             }
+        }
+        catch (RecordFormatException) when (record.Outcome == DecompressionOutcome.TooLarge)
+        {
+            // Most batches are accepted unread. A consumer that starts at the beginning of this one misses no record.
+            return new FoundOffset(Math.Max(record.Header.BaseOffset, fromOffset), record.Header.MaxTimestamp);
         }
 
         return FoundOffset.None;

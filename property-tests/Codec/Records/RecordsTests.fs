@@ -4,4 +4,9 @@ module Tansu.PropertyTests.Codec.RecordTests
 open Expecto
 
 let tests: Test =
-    testList "record batches" [ RecordsReading.tests; RecordsValidation.tests; RecordsHostile.tests ]
+    testList "record batches" [
+        RecordsReading.tests
+        RecordsValidation.tests
+        RecordsHostile.tests
+        RecordsStreaming.tests
+    ]

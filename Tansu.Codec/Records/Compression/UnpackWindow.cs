@@ -1,0 +1,116 @@
+using System.Buffers;
+using System.Runtime.InteropServices;
+
+namespace Tansu.Codec.Records;
+
+/// <summary>
+/// Memory for the decompressed bytes that a codec needs at once. The producer chooses that size. So large windows lie
+/// beside the heap, and share one budget in the process. A window never moves.
+/// </summary>
+/// <remarks>
+/// A thread blocks while the budget is used up. The wait is short, because the owner of a window only computes.
+/// </remarks>
+internal sealed unsafe partial class UnpackWindow : IDisposable
+{
+    /// <summary>Windows up to this size are pooled arrays and need no budget: a thread has only one.</summary>
+    private const int MaxPooledBytes = 1024 * 1024;
+
+    // The flags of mmap on Linux.
+    private const int ReadAndWrite = 0x03;
+    private const int PrivateAndAnonymous = 0x22;
+
+    /// <summary>Held by the next thread to get memory, so that smaller windows do not overtake it for ever.</summary>
+    private static readonly Lock Turn = new();
+    private static readonly object Budget = new();
+    private static long heldBytes;
+
+    private byte[]? _array;
+    private MemoryHandle _pin;
+    private int _budgetBytes;
+
+    public byte* Start { get; private set; }
+
+    public int Length { get; private set; }
+
+    public Span<byte> Span => new(Start, Length);
+
+    /// <summary>Makes the window at least this long. A window that grows loses its content.</summary>
+    public void Reserve(int length)
+    {
+        if (length <= Length)
+        {
+            return;
+        }
+
+        Dispose();
+        if (length <= MaxPooledBytes || !OperatingSystem.IsLinux())
+        {
+            _array = ArrayPool<byte>.Shared.Rent(length);
+            _pin = _array.AsMemory().Pin();
+            Start = (byte*)_pin.Pointer;
+        }
+        else
+        {
+            Hold(length);
+
+            // A mapping goes back to the system at once. malloc would keep freed megabytes for each thread.
+            Start = Map(null, (nuint)length, ReadAndWrite, PrivateAndAnonymous, -1, 0);
+            if ((nint)Start == -1)
+            {
+                throw new InsufficientMemoryException($"The system has no {length} bytes to decompress a batch.");
+            }
+        }
+
+        Length = length;
+    }
+
+    /// <summary>Gives the memory back, and leaves an empty window.</summary>
+    public void Dispose()
+    {
+        if (Length > 0 && _array is null)
+        {
+            _ = Unmap(Start, (nuint)Length);
+        }
+
+        Length = 0;
+        _pin.Dispose();
+        if (_array is not null)
+        {
+            ArrayPool<byte>.Shared.Return(_array);
+            _array = null;
+        }
+
+        if (_budgetBytes > 0)
+        {
+            lock (Budget)
+            {
+                heldBytes -= _budgetBytes;
+                _budgetBytes = 0;
+                Monitor.Pulse(Budget);
+            }
+        }
+    }
+
+    [LibraryImport("libc", EntryPoint = "mmap")]
+    private static partial byte* Map(byte* address, nuint length, int protection, int flags, int file, nint offset);
+
+    [LibraryImport("libc", EntryPoint = "munmap")]
+    private static partial int Unmap(byte* address, nuint length);
+
+    private void Hold(int bytes)
+    {
+        lock (Turn)
+        {
+            lock (Budget)
+            {
+                while (heldBytes > 0 && heldBytes + bytes > Compression.MaxWindowBytes)
+                {
+                    Monitor.Wait(Budget);
+                }
+
+                heldBytes += bytes;
+                _budgetBytes = bytes;
+            }
+        }
+    }
+}

@@ -1,0 +1,76 @@
+using System.Buffers;
+using System.Collections;
+
+namespace Tansu.Codec.Records;
+
+/// <summary>Writes a batch anew with some of its records, and never holds them decompressed.</summary>
+public static class RecordBatchFilter
+{
+    /// <summary>Makes a batch of the kept records, with the same codec, producer and range of offsets.</summary>
+    /// <param name="batch">A whole batch that a <see cref="RecordCursor"/> has read without a fault.</param>
+    /// <param name="isKept">For each record, whether it stays. At least one does.</param>
+    /// <param name="deleteHorizonMs">The delete horizon of the new batch (KIP-534); null for none.</param>
+    /// <param name="maxBytes">The length of the new batch above which to give up.</param>
+    /// <exception cref="RecordFormatException">The new batch is too long.</exception>
+    public static byte[] Keep(ReadOnlyMemory<byte> batch, BitArray isKept, long? deleteHorizonMs, long maxBytes)
+    {
+        ArgumentNullException.ThrowIfNull(isKept);
+
+        // Count the bytes first: some clients read a large zstd frame only if it says its size.
+        long totalBytes = 0;
+        var header = WriteRecords(batch, isKept, deleteHorizonMs, piece => totalBytes += piece.Length);
+        using var output = new MemoryStream();
+        output.Position = RecordBatchHeader.Length;
+        using (var packer = new Packer(header.Codec, totalBytes, output, maxBytes))
+        {
+            WriteRecords(batch, isKept, deleteHorizonMs, packer.Write);
+            packer.End();
+        }
+
+        var made = output.ToArray();
+        (header with { BatchLength = made.Length - RecordBatchLayout.LengthOverhead }).Write(made);
+        RecordBatchEditor.SetCrc(made);
+        return made;
+    }
+
+    /// <summary>Writes the kept records. Returns their header, but for length and CRC.</summary>
+    private static RecordBatchHeader WriteRecords(
+        ReadOnlyMemory<byte> batch, BitArray isKept, long? deleteHorizonMs, Action<ReadOnlySpan<byte>> write)
+    {
+        using var records = new RecordCursor(batch, int.MaxValue);
+        var (length, beginning) = (new ArrayBufferWriter<byte>(), new ArrayBufferWriter<byte>());
+        var baseTimestampMs = deleteHorizonMs;
+        var maxTimestampMs = RecordBatchHeader.NoTimestamp;
+        var count = 0;
+        for (var index = 0; records.MoveToKey(); index++)
+        {
+            if (!isKept[index])
+            {
+                records.PassRest(take: null);
+                continue;
+            }
+
+            count++;
+            baseTimestampMs ??= records.TimestampMs;
+            maxTimestampMs = Math.Max(maxTimestampMs, records.TimestampMs);
+            beginning.ResetWrittenCount();
+            beginning.Write([(byte)0]);
+            Varint.Write(beginning, records.TimestampMs - baseTimestampMs.Value);
+            Varint.Write(beginning, records.Offset - records.Header.BaseOffset);
+            length.ResetWrittenCount();
+            Varint.Write(length, beginning.WrittenCount + records.RestBytes);
+            write(length.WrittenSpan);
+            write(beginning.WrittenSpan);
+            records.PassRest(write);
+        }
+
+        var attributes = records.Header.Attributes & ~RecordBatchLayout.DeleteHorizonBit;
+        return records.Header with
+        {
+            Attributes = (short)(deleteHorizonMs is null ? attributes : attributes | RecordBatchLayout.DeleteHorizonBit),
+            BaseTimestamp = baseTimestampMs ?? RecordBatchHeader.NoTimestamp,
+            MaxTimestamp = maxTimestampMs,
+            RecordCount = count,
+        };
+    }
+}
