@@ -5,12 +5,25 @@ namespace Tansu.Adapters.Reading;
 /// nothing is in use, any number is granted, so that a request larger than the limit is slow but not impossible. Safe
 /// to use from any thread.
 /// </summary>
+/// <remarks>
+/// Waiters with a rank may overtake: the highest rank first, and the newest among equals. So a client that makes
+/// progress does not wait behind a crowd that has stalled. Half of the bytes still go to the oldest waiters.
+/// </remarks>
 public sealed class ByteBudget
 {
     private readonly Lock _lock = new();
     private readonly LinkedList<Waiter> _waiters = new();
+    private readonly SortedSet<Waiter> _ranked = new(Comparer<Waiter>.Create(
+        static (one, other) => one.Rank == other.Rank ? one.Number.CompareTo(other.Number) : Nullable.Compare(one.Rank, other.Rank)));
+
     private readonly long _limitBytes;
     private long _heldBytes;
+    private long _lastNumber;
+
+    /// <summary>
+    /// The bytes granted out of turn, less those granted in turn since. At the limit no waiter overtakes.
+    /// </summary>
+    private long _overtakenBytes;
 
     /// <summary>Creates a budget without bytes in use.</summary>
     /// <param name="limitBytes">The most bytes in use at a time.</param>
@@ -24,13 +37,16 @@ public sealed class ByteBudget
     public long LimitBytes => _limitBytes;
 
     /// <summary>Whether a caller waits for bytes.</summary>
-    public bool HasWaiters
+    public bool HasWaiters => WaiterCount > 0;
+
+    /// <summary>The number of callers that wait for bytes.</summary>
+    public int WaiterCount
     {
         get
         {
             lock (_lock)
             {
-                return _waiters.Count > 0;
+                return _waiters.Count;
             }
         }
     }
@@ -51,7 +67,11 @@ public sealed class ByteBudget
     /// <exception cref="OperationCanceledException">
     /// The token was cancelled first, and no bytes were granted.
     /// </exception>
-    public ValueTask HoldAsync(long bytes, CancellationToken cancellationToken)
+    public ValueTask HoldAsync(long bytes, CancellationToken cancellationToken) => HoldAsync(bytes, rank: null, cancellationToken);
+
+    /// <summary>Waits until the bytes are granted. With a rank, the caller may overtake other waiters.</summary>
+    /// <inheritdoc cref="HoldAsync(long, CancellationToken)"/>
+    public ValueTask HoldAsync(long bytes, long? rank, CancellationToken cancellationToken)
     {
         cancellationToken.ThrowIfCancellationRequested();
         Waiter waiter;
@@ -62,8 +82,13 @@ public sealed class ByteBudget
                 return ValueTask.CompletedTask;
             }
 
-            waiter = new Waiter(bytes);
+            waiter = new Waiter(bytes, rank, ++_lastNumber);
             waiter.Node = _waiters.AddLast(waiter);
+            if (rank is not null)
+            {
+                _ranked.Add(waiter);
+                LetThrough();
+            }
         }
 
         return new ValueTask(WaitAsync(waiter, cancellationToken));
@@ -105,13 +130,28 @@ public sealed class ByteBudget
     // safe.
     private void LetThrough()
     {
-        while (_waiters.First is { } first && Fits(first.Value.Bytes))
+        while (_waiters.First is { Value: var oldest })
         {
-            _heldBytes += first.Value.Bytes;
-            first.Value.Node = null;
-            _waiters.RemoveFirst();
-            first.Value.SetResult();
+            var next = _overtakenBytes < _limitBytes ? _ranked.Max ?? oldest : oldest;
+            if (!Fits(next.Bytes))
+            {
+                return;
+            }
+
+            _heldBytes += next.Bytes;
+            _overtakenBytes = next == oldest ? Math.Max(0, _overtakenBytes - next.Bytes) : _overtakenBytes + next.Bytes;
+            Remove(next);
+            next.SetResult();
         }
+
+        _overtakenBytes = 0;
+    }
+
+    private void Remove(Waiter waiter)
+    {
+        _waiters.Remove(waiter.Node!);
+        _ranked.Remove(waiter);
+        waiter.Node = null;
     }
 
     private async Task WaitAsync(Waiter waiter, CancellationToken cancellationToken)
@@ -136,16 +176,19 @@ public sealed class ByteBudget
                 return;
             }
 
-            _waiters.Remove(waiter.Node);
-            waiter.Node = null;
+            Remove(waiter);
             waiter.SetCanceled(token);
             LetThrough();
         }
     }
 
-    private sealed class Waiter(long bytes) : TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously)
+    private sealed class Waiter(long bytes, long? rank, long number) : TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously)
     {
         public long Bytes { get; } = bytes;
+
+        public long? Rank { get; } = rank;
+
+        public long Number { get; } = number;
 
         public LinkedListNode<Waiter>? Node { get; set; }
     }

@@ -12,6 +12,7 @@ let tests =
         ConnectionTests.tests
         LimitTests.tests
         AbuseTests.tests
+        StallTests.tests
         TlsTests.tests
         QuotaTests.tests
         ApiVersionsTests.tests

@@ -32,7 +32,8 @@ internal sealed class FetchMemory(ByteBudget budget) : IDisposable
             using var ended = CancellationTokenSource.CreateLinkedTokenSource(late.Token, stopping, cancellationToken);
             try
             {
-                await budget.HoldAsync(wanted, ended.Token);
+                // Small replies go first: the socket's buffer takes them even if their client stalls.
+                await budget.HoldAsync(wanted, rank: -wanted, ended.Token);
             }
             catch (OperationCanceledException)
             {

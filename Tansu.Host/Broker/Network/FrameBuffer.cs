@@ -17,6 +17,7 @@ public sealed class FrameBuffer : IDisposable
 
     private readonly RequestBudget _budget;
     private readonly int _length;
+    private readonly int _rank;
     private byte[] _bytes;
     private readonly ByteBudget _first;
     private long _heldFirstBytes;
@@ -24,10 +25,11 @@ public sealed class FrameBuffer : IDisposable
     private int _filled;
     private bool _isAbandoned;
 
-    private FrameBuffer(RequestBudget budget, int length)
+    private FrameBuffer(RequestBudget budget, int length, int rank)
     {
         _budget = budget;
         _length = length;
+        _rank = rank;
         _first = FirstOf(budget, length);
         _heldFirstBytes = Math.Min(length, FirstBytes);
         _bytes = budget.Arrays.Rent((int)_heldFirstBytes);
@@ -56,14 +58,18 @@ public sealed class FrameBuffer : IDisposable
     public bool NeedsGrowth => _filled == _bytes.Length && _filled < _length;
 
     /// <summary>Waits for memory for the beginning of a request.</summary>
-    public static async ValueTask<FrameBuffer> RentAsync(RequestBudget budget, int length, CancellationToken cancellationToken)
+    public static ValueTask<FrameBuffer> RentAsync(RequestBudget budget, int length, CancellationToken cancellationToken) =>
+        RentAsync(budget, length, rank: 0, cancellationToken);
+
+    /// <summary>Waits for that memory with a rank among the waiters (<see cref="ByteBudget"/>).</summary>
+    public static async ValueTask<FrameBuffer> RentAsync(RequestBudget budget, int length, int rank, CancellationToken cancellationToken)
     {
         ArgumentNullException.ThrowIfNull(budget);
         var bytes = Math.Min(length, FirstBytes);
-        await FirstOf(budget, length).HoldAsync(bytes, cancellationToken).ConfigureAwait(false);
+        await FirstOf(budget, length).HoldAsync(bytes, rank, cancellationToken).ConfigureAwait(false);
         try
         {
-            return new FrameBuffer(budget, length);
+            return new FrameBuffer(budget, length, rank);
         }
         catch
         {
@@ -71,6 +77,9 @@ public sealed class FrameBuffer : IDisposable
             throw;
         }
     }
+
+    /// <summary>The bytes that the request holds of a budget.</summary>
+    public long HeldBytesOf(ByteBudget budget) => budget == _first ? _heldFirstBytes : budget == _budget.Large ? _heldLargeBytes : 0;
 
     /// <summary>Notes that bytes were put into <see cref="Free"/>.</summary>
     public void Advance(int count)
@@ -84,7 +93,7 @@ public sealed class FrameBuffer : IDisposable
     {
         // Hold memory for the whole request at once: it then never waits for memory again, and so always ends.
         var wanted = RequestArrays.Rounded(_length);
-        await _budget.Large.HoldAsync(wanted, cancellationToken).ConfigureAwait(false);
+        await _budget.Large.HoldAsync(wanted, _rank, cancellationToken).ConfigureAwait(false);
         _heldLargeBytes = wanted;
         var whole = _budget.Arrays.Rent(_length);
         _bytes.AsSpan(0, _filled).CopyTo(whole);

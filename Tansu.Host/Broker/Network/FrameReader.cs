@@ -1,6 +1,7 @@
 using System.Buffers;
 using System.Buffers.Binary;
 using System.Runtime.CompilerServices;
+using Tansu.Adapters.Reading;
 using Tansu.Codec;
 using Tansu.Host.Login;
 using Tansu.Host.Memory;
@@ -43,6 +44,10 @@ internal sealed class FrameReader : IDisposable
     private bool _isLarge;
     private volatile bool _isStarved;
     private volatile bool _waitsForMemory;
+    private volatile FrameBuffer? _begun;
+
+    /// <summary>The length of the longest request that the client has sent completely.</summary>
+    private int _longestCompleted;
 
     /// <summary>Creates a reader.</summary>
     /// <param name="receiver">Receives from the socket.</param>
@@ -86,6 +91,11 @@ internal sealed class FrameReader : IDisposable
     public bool WaitsForMemory => _waitsForMemory;
 
     /// <summary>
+    /// The bytes of a budget that the request holds which is being read. Safe to use from any thread.
+    /// </summary>
+    public long HeldBytesOf(ByteBudget budget) => _begun?.HeldBytesOf(budget) ?? 0;
+
+    /// <summary>
     /// Reads the length of the next request and checks it; null if the client has closed the connection.
     /// </summary>
     /// <exception cref="KafkaFormatException">No request can have that length.</exception>
@@ -126,9 +136,13 @@ internal sealed class FrameReader : IDisposable
     public async ValueTask<FrameBuffer> ReadFrameAsync(int length, CancellationToken cancellationToken)
     {
         _isLarge = length > LargeBufferBytes / 2;
-        var renting = FrameBuffer.RentAsync(_budget(), length, cancellationToken);
+
+        // A client that has completed a request of about this length will probably do so again.
+        var rank = _longestCompleted >= length / 2 ? 1 : 0;
+        var renting = FrameBuffer.RentAsync(_budget(), length, rank, cancellationToken);
         ExpectMemory(renting.IsCompleted);
         var frame = await renting.ConfigureAwait(false);
+        _begun = frame;
         try
         {
             // The client's time to send begins now, since it is not to blame for a wait for memory.
@@ -138,6 +152,7 @@ internal sealed class FrameReader : IDisposable
                 CopyTo(frame);
                 if (frame.IsComplete)
                 {
+                    _longestCompleted = Math.Max(_longestCompleted, length);
                     return frame;
                 }
 
@@ -158,6 +173,10 @@ internal sealed class FrameReader : IDisposable
         {
             frame.Dispose();
             throw;
+        }
+        finally
+        {
+            _begun = null;
         }
     }
 

@@ -1,4 +1,5 @@
 using System.Net;
+using Tansu.Adapters.Reading;
 using Tansu.Codec;
 
 namespace Tansu.Host.Network;
@@ -8,6 +9,9 @@ public interface IRequestProcessor
 {
     /// <summary>Whether requests wait for memory that is held by replies, which clients have not taken yet.</summary>
     bool IsShortOfMemory => false;
+
+    /// <summary>The memory that replies hold until their clients have taken them; null if it has no limit.</summary>
+    ByteBudget? ReplyBudget => null;
 
     /// <summary>Counts a new connection of an address.</summary>
     /// <returns>

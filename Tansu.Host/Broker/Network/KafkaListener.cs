@@ -147,6 +147,7 @@ public sealed class KafkaListener : IAsyncDisposable
 
     private async Task AcceptAsync(IRequestProcessor processor)
     {
+        using var watching = new StallWatch(_connections.Select(static pair => pair.Value), Budget, processor.ReplyBudget).Start(_options);
         while (!_stopping.IsCancellationRequested)
         {
             try

@@ -67,6 +67,12 @@ public sealed record NetworkOptions
     /// </summary>
     public TimeSpan ShortageTimeout { get; init; } = TimeSpan.FromSeconds(10);
 
+    /// <summary>
+    /// The time without a single byte after which a client counts as stalled within a request or a reply. The
+    /// connection is closed only if stalled clients keep others waiting (<see cref="StallWatch"/>).
+    /// </summary>
+    public TimeSpan SilenceTimeout { get; init; } = TimeSpan.FromSeconds(1);
+
     /// <summary>The time for sending earlier replies before a connection with a malformed request is closed.</summary>
     public TimeSpan DrainTimeout { get; init; } = TimeSpan.FromSeconds(3);
 

@@ -678,4 +678,5 @@ let tests =
         alsoOverTls ConnectionTests.tests
         alsoOverTls LimitTests.ofConnections
         alsoOverTls AbuseTests.ofRequests
+        alsoOverTls StallTests.tests
     ]
