@@ -23,6 +23,12 @@ internal sealed class FetchReader(BrokerAccess broker, RequestContext context, F
     /// <summary>The most partitions that one fetch reads at a time.</summary>
     private const int MaxPartitionsAtOnce = 64;
 
+    /// <summary>
+    /// A response is full when the batches of this many partitions did not fit. Otherwise a fetch would read all
+    /// further partitions for its last few bytes.
+    /// </summary>
+    private const int MaxPartitionsWithoutRoom = 64;
+
     /// <summary>The number of partitions with records that the client has not read.</summary>
     private int _partitionsWithRecords;
 
@@ -239,6 +245,7 @@ internal sealed class FetchReader(BrokerAccess broker, RequestContext context, F
         var left = (int)Math.Min(memoryBytes, MaxBytes);
         long unpromised = left;
         var atLeastOneBatch = memoryBytes > 0;
+        var withoutRoom = 0;
         var underWay = new Queue<Reading>();
         try
         {
@@ -252,7 +259,7 @@ internal sealed class FetchReader(BrokerAccess broker, RequestContext context, F
                 }
 
                 unpromised = underWay.Count == 0 ? left : unpromised;
-                var limit = (int)Math.Max(0, Math.Min(scope.Partitions[index].MaxBytes, unpromised));
+                var limit = withoutRoom < MaxPartitionsWithoutRoom ? (int)Math.Clamp(unpromised, 0, scope.Partitions[index].MaxBytes) : 0;
                 var reading = ReadAsync(scope.Partitions[index], limit, atLeastOneBatch, cancellationToken);
                 if (underWay.Count == 0 && reading.IsCompletedSuccessfully)
                 {
@@ -304,6 +311,13 @@ internal sealed class FetchReader(BrokerAccess broker, RequestContext context, F
 
         void Take(int index, FetchResponse.PartitionData found)
         {
+            var partition = scope.Partitions[index];
+            if (!atLeastOneBatch && found.Records.Length == 0 && left < partition.MaxBytes
+                && partition.FetchOffset < (request.IsolationLevel == ReadCommitted ? found.LastStableOffset : found.HighWatermark))
+            {
+                withoutRoom++;
+            }
+
             data[index] = found;
             left -= found.Records.Length;
             atLeastOneBatch &= found.Records.Length == 0;

@@ -86,7 +86,7 @@ let private polls =
         })
 
 let private smallChunks =
-    testCaseTask "a wide fetch reads small chunks together, and gives each its own offsets" (fun () ->
+    testCaseTask "a wide fetch reads small chunks together, and none that cannot fit" (fun () ->
         task {
             let measures = StoreMeasures TimeProvider.System
 
@@ -121,6 +121,11 @@ let private smallChunks =
                 Array.last (measures.Of(kind).Latency.Cumulated())
 
             Expect.isLessThan (reads StoreRequestKind.ReadRecords + reads StoreRequestKind.ReadObject) 20L "reads"
+            let limited = fetchOf partitions
+            limited.MaxBytes <- response.Responses[0].Partitions[0].Records.Length + 10
+            let! (_: FetchResponse) = desk.Ask(limited, 12)
+            let all = reads StoreRequestKind.ReadRecords + reads StoreRequestKind.ReadObject
+            Expect.isLessThan all 200L "reads with ten bytes left"
         })
 
 let private responses =
