@@ -318,7 +318,7 @@ public sealed class RecordsReader(int shard, IEventLog log, IBlobStore blobs, Re
 
     private ReadOnlyMemory<byte> Cached(Chunk chunk, RecordLease lease)
     {
-        if (lease.SmallChunks?.Find(Key(chunk, CacheKey.Whole), chunk) is { IsEmpty: false } own)
+        if (lease.SmallChunks?.Find(this, chunk) is { IsEmpty: false } own)
         {
             return own;
         }

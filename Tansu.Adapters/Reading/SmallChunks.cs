@@ -5,7 +5,7 @@ using Tansu.Domain;
 namespace Tansu.Adapters.Reading;
 
 /// <summary>
-/// Reads the small chunks of one wide fetch with one read for each entry or object, past the cache. To read and cache
+/// Reads the small chunks of one wide fetch together with their neighbours, past the cache. To read and cache
 /// each chunk by itself costs several times as much. Add all chunks, then load them, then find them.
 /// </summary>
 public sealed class SmallChunks
@@ -16,8 +16,11 @@ public sealed class SmallChunks
     /// <summary>Fewer chunks go through the cache, where other consumers find them.</summary>
     private const int LeastChunks = 4096;
 
-    /// <summary>The most entries and objects. Chunks of further ones are read by themselves.</summary>
+    /// <summary>The most ranges. Chunks of further ones are read by themselves.</summary>
     private const int MaxRanges = 4096;
+
+    /// <summary>Entries and objects are divided into ranges of this length, since a fetch may want only some.</summary>
+    private const int RangeBytes = 64 * 1024;
 
     private const int MaxParallelReads = 16;
 
@@ -33,7 +36,7 @@ public sealed class SmallChunks
             return;
         }
 
-        ref var range = ref CollectionsMarshal.GetValueRefOrAddDefault(_ranges, reader.Key(chunk, CacheKey.Whole), out _);
+        ref var range = ref CollectionsMarshal.GetValueRefOrAddDefault(_ranges, KeyOf(reader, chunk), out _);
         range ??= new SourceRange(reader, chunk);
         range.Include(chunk);
         _count++;
@@ -62,9 +65,12 @@ public sealed class SmallChunks
     }
 
     /// <summary>A chunk's bytes with its offsets set; empty if they were not loaded.</summary>
-    internal ReadOnlyMemory<byte> Find(CacheKey source, Chunk chunk) => _ranges.TryGetValue(source, out var range) ? range.Find(chunk) : default;
+    internal ReadOnlyMemory<byte> Find(RecordsReader reader, Chunk chunk) =>
+        _ranges.TryGetValue(KeyOf(reader, chunk), out var range) ? range.Find(chunk) : default;
 
-    /// <summary>The bytes of an entry or object from the first noted chunk to the last.</summary>
+    private static CacheKey KeyOf(RecordsReader reader, Chunk chunk) => reader.Key(chunk, chunk.Position / RangeBytes * RangeBytes);
+
+    /// <summary>The bytes of a range from the first noted chunk to the last.</summary>
     private sealed class SourceRange(RecordsReader reader, Chunk first)
     {
         private int _start = int.MaxValue;
