@@ -1,7 +1,9 @@
-/// Paths and ports on the machine that runs the tests.
+/// Paths, programs and ports on the machine that runs the tests.
 module Tansu.PropertyTests.Machine
 
 open System
+open System.Collections.Concurrent
+open System.Diagnostics
 open System.IO
 open System.Net
 open System.Net.Sockets
@@ -40,8 +42,33 @@ let rec filesBelow (folder: string) : string list = [
             yield! filesBelow (Path.GetRelativePath(repository, inner))
 ]
 
-/// Path at which ./publish puts the native program.
-let nativeProgram = Path.Combine(repository, "artifacts", "tansu")
+let private prepared = ConcurrentDictionary<string list, Lazy<unit>>()
+
+/// Runs a script of the repository, only once for each run of the tests. The script prints what it does.
+let private prepare (command: string list) =
+    let run () =
+        use script = Process.Start(Path.Combine(repository, command.Head), command.Tail)
+        script.WaitForExit()
+
+        if script.ExitCode <> 0 then
+            failwith $"{String.Join(' ', command)} has failed; its output above says why"
+
+    prepared.GetOrAdd(command, lazy (run ())).Value
+
+/// Installs a server or a client that `servers/install.sh` knows, unless it is there.
+let need (name: string) = prepare [ "property-tests/servers/install.sh"; name ]
+
+/// Installs a program if it is one of the clients that tests run.
+let needClient (program: string) =
+    match program with
+    | "kcat" -> need "kcat"
+    | "node" -> need "kafkajs"
+    | _ -> ()
+
+/// Publishes the native program if it is older than its sources. Returns its path.
+let nativeProgram () =
+    prepare [ "publish" ]
+    Path.Combine(repository, "artifacts", "tansu")
 
 /// Returns a free port. Another process may take it before the caller does.
 let freePort () =

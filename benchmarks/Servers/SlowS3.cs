@@ -75,7 +75,7 @@ internal sealed class SlowS3 : IDisposable
         running.WaitForExit();
         if (running.ExitCode != 0)
         {
-            throw new InvalidOperationException($"{script} failed: run this from the repository's root, after property-tests/servers/install-ceph.sh");
+            throw new InvalidOperationException($"{script} failed: run this from the repository's root, after property-tests/servers/install.sh ceph");
         }
     }
 }

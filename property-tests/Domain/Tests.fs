@@ -16,7 +16,6 @@ let tests =
         Quotas.tests
         Laws.tests
         Compacting.tests
-        CompactingLaws.tests
         GroupJoins.tests
         GroupStatics.tests
         GroupRebalances.tests

@@ -13,5 +13,6 @@ let tests =
             Footprint.tests
             Launching.publishing
             Launching.tests
+            TestScript.tests
         ]
     )

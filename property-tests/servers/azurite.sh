@@ -1,15 +1,11 @@
 #!/usr/bin/env bash
 # Azure Blob Storage for tests on loopback: Microsoft's emulator, which keeps everything in memory.
-#   `azurite.sh install` installs the emulator into azurite/node_modules, unless it is there.
 #   `azurite.sh run PORT OWNER` runs the emulator until it is killed or the process OWNER has ended.
 # The account is "devstoreaccount1", with the key that every emulator has. There is no container yet.
 set -euo pipefail
 folder="$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")/azurite"
 
 case "${1:-}" in
-install)
-    npm ls --prefix "$folder" >/dev/null 2>&1 || npm ci --prefix "$folder" --no-audit --no-fund
-    ;;
 run)
     node "$folder/node_modules/azurite/dist/src/blob/main.js" --blobHost 127.0.0.1 --blobPort "$2" --inMemoryPersistence \
         --blobKeepAliveTimeout 60 --disableTelemetry --silent </dev/null >/dev/null 2>&1 &
@@ -20,7 +16,7 @@ run)
     done
     ;;
 *)
-    sed -n '2,5p' "${BASH_SOURCE[0]}" >&2
+    sed -n '2,4p' "${BASH_SOURCE[0]}" >&2
     exit 2
     ;;
 esac

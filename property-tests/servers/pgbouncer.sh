@@ -1,26 +1,12 @@
 #!/usr/bin/env bash
 # PgBouncer for tests, in front of postgres.sh: loopback only, user "postgres" with the password in PGPASSWORD.
-#   BOUNCER_DIR=… BOUNCER_PORT=… PG_PORT=… POOL_MODE=transaction|session PGPASSWORD=… pgbouncer.sh install|start|wipe
-# install needs no variables. BOUNCER_IGNORES names startup parameters to ignore. wipe also stops PgBouncer.
+#   BOUNCER_DIR=… BOUNCER_PORT=… PG_PORT=… POOL_MODE=transaction|session PGPASSWORD=… pgbouncer.sh start|wipe
+# BOUNCER_IGNORES names startup parameters to ignore. wipe also stops PgBouncer.
 set -euo pipefail
 program=/usr/sbin/pgbouncer
 
-as_root() {
-    if [[ "$(id -u)" == 0 ]]; then "$@"; else sudo -n "$@"; fi
-}
-
-install() {
-    [[ -x $program ]] && return 0
-    local apt=(env DEBIAN_FRONTEND=noninteractive apt-get -o DPkg::Lock::Timeout=120)
-    as_root "${apt[@]}" install -y --no-install-recommends pgbouncer && return 0
-    as_root "${apt[@]}" update && as_root "${apt[@]}" install -y --no-install-recommends pgbouncer && return 0
-    echo "PgBouncer is needed by the tests of the PostgreSQL store and could not be installed: install it as $program" >&2
-    return 1
-}
-
 # Starts PgBouncer with few connections to the server, so that clients really share them.
 start() {
-    install
     mkdir -p "$BOUNCER_DIR"
     (umask 077 && printf '"postgres" "%s"\n' "${PGPASSWORD//\"/\"\"}" >"$BOUNCER_DIR/users")
     cat >"$BOUNCER_DIR/pgbouncer.ini" <<SETTINGS
@@ -56,7 +42,6 @@ SETTINGS
 
 cd /
 case "${1:-}" in
-install) install ;;
 start) start ;;
 wipe)
     if [[ -e $BOUNCER_DIR/pid ]]; then

@@ -1,17 +1,13 @@
 #!/usr/bin/env bash
 # PostgreSQL 15 for tests: loopback only, synchronous commits, user "postgres" with the password in PGPASSWORD.
 #   `PG_DIR=… PG_PORT=… PGPASSWORD=… [PG_PRIMARY=<port>] [PG_TLS=1] postgres.sh COMMAND`.
-# Commands: install (needs no variables), start, stop, restart, crash (a restart without a shutdown), promote,
+# Commands: start, stop, restart, crash (a restart without a shutdown), promote,
 # freeze (stops all processes), thaw and wipe (stops the server and deletes PG_DIR).
 # A frozen server looks as if its machine hung.
 # With PG_PRIMARY the first start makes a standby of the server at that port, and promote makes it a primary.
 # With PG_TLS the server has a certificate for "localhost", signed by $PG_DIR/ca.crt.
 set -euo pipefail
 binaries=/usr/lib/postgresql/15/bin
-
-as_root() {
-    if [[ "$(id -u)" == 0 ]]; then "$@"; else sudo -n "$@"; fi
-}
 
 # The server refuses to run as root.
 as_postgres() {
@@ -20,15 +16,6 @@ as_postgres() {
     else
         "$@"
     fi
-}
-
-install() {
-    [[ -x $binaries/initdb ]] && return 0
-    local apt=(env DEBIAN_FRONTEND=noninteractive apt-get -o DPkg::Lock::Timeout=120)
-    as_root "${apt[@]}" install -y --no-install-recommends postgresql-15 && return 0
-    as_root "${apt[@]}" update && as_root "${apt[@]}" install -y --no-install-recommends postgresql-15 && return 0
-    echo "PostgreSQL 15 is needed by the tests of the PostgreSQL store and could not be installed: install it with its programs in $binaries" >&2
-    return 1
 }
 
 control() {
@@ -47,7 +34,6 @@ certify() {
 }
 
 start() {
-    install
     mkdir -p "$PG_DIR"
     if [[ ! -e $PG_DIR/data/PG_VERSION && -n ${PG_PRIMARY:-} ]]; then
         [[ "$(id -u)" != 0 ]] || chown -R postgres: "$PG_DIR"
@@ -79,7 +65,6 @@ signal() {
 
 cd /
 case "${1:-}" in
-install) install ;;
 start) start ;;
 stop) control -m fast stop ;;
 restart) control -m fast -l "$PG_DIR/log" restart ;;

@@ -11,4 +11,5 @@ let tests: Test =
         Indexing.tests
         Laws.tests
         Plans.tests
+        CompactingLaws.tests
     ]

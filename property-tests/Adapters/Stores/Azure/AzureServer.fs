@@ -46,6 +46,7 @@ let private createContainer (endpoint: string) =
 let private server =
     lazy
         (task {
+            Machine.need "azurite"
             let endpoint = $"http://127.0.0.1:{Machine.freePort ()}"
 
             let running =

@@ -16,9 +16,10 @@ open Tansu.PropertyTests
 /// Password with characters that a URL must escape.
 let private password = "p@ss:w/rd#1"
 
+let private pathOf (script: string) = Path.Combine(Machine.repository, "property-tests", "servers", script)
+
 let private runScript (name: string) (environment: (string * string) list) (command: string) =
-    let script = Path.Combine(Machine.repository, "property-tests", "servers", name)
-    let info = ProcessStartInfo(script, command, RedirectStandardError = true)
+    let info = ProcessStartInfo(pathOf name, command, RedirectStandardError = true)
     info.Environment["PGPASSWORD"] <- password
 
     for variable, value in environment do
@@ -47,12 +48,11 @@ let stopAll () =
         | true, stop -> stop ()
         | _ -> ()
 
-// Stop them on SIGTERM and Ctrl+C too.
-AppDomain.CurrentDomain.ProcessExit.Add(fun _ -> stopAll ())
-
 /// Starts a server in a new directory on a free port. Tries five times, because another process may take the port
 /// first.
-let private startOn script (environmentOf: string -> int -> (string * string) list) (make: string -> int -> 'server) =
+let private startOn (script: string) (environmentOf: string -> int -> (string * string) list) (make: string -> int -> 'server) =
+    Machine.need (Path.GetFileNameWithoutExtension script)
+
     let rec start attempts =
         let directory =
             Path.Combine(Path.GetTempPath(), "tansu-test-postgres-" + Guid.NewGuid().ToString("N").Substring(0, 8))
@@ -60,6 +60,9 @@ let private startOn script (environmentOf: string -> int -> (string * string) li
         let port = Machine.freePort ()
         let environment = environmentOf directory port
         running[directory] <- fun () -> runScript script environment "wipe" |> ignore
+
+        // Stop the server also if this process is killed.
+        runScript "when-ended.sh" environment $"{Environment.ProcessId} \"{pathOf script}\" wipe" |> required
 
         match runScript script environment "start" with
         | Ok() -> make directory port

@@ -33,6 +33,7 @@ let private server =
             let directory =
                 Path.Combine(Path.GetTempPath(), "tansu-ceph-" + Guid.NewGuid().ToString "N")
 
+            Machine.need "ceph"
             let port = Machine.freePort ()
             AppDomain.CurrentDomain.ProcessExit.Add(fun _ -> (run [ "stop"; directory ]).Wait())
 

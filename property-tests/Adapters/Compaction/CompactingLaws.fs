@@ -1,5 +1,5 @@
 /// Properties of a shard's state that hold for every history of appends, deletions and compactions.
-module Tansu.PropertyTests.Domain.CompactingLaws
+module Tansu.PropertyTests.Compaction.CompactingLaws
 
 open System
 open System.Collections.Generic

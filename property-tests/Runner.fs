@@ -1,0 +1,153 @@
+/// Chooses tests by name, runs them, and reports to ./test.
+module Tansu.PropertyTests.Runner
+
+open System
+open System.Collections.Generic
+open System.IO
+open Expecto
+
+[<NoComparison; NoEquality>]
+type private Arguments = { countsFile: string option; names: string list }
+
+let rec private parse arguments (rest: string list) =
+    match rest with
+    | [] -> { arguments with names = List.rev arguments.names }
+    | "--seed" :: _ :: tail -> parse arguments tail
+    | "--counts" :: file :: tail -> parse { arguments with countsFile = Some file } tail
+    | name :: tail -> parse { arguments with names = name :: arguments.names } tail
+
+let private isWanted (names: string list) (path: string list) =
+    let full = String.Join(".", path)
+
+    List.isEmpty names
+    || names
+       |> List.exists (fun name -> 
+        // `domain.TEXT` finds the text anywhere in the names of the domain's tests.
+        let parts = if name.StartsWith "domain." then [ ".domain."; name.Substring "domain.".Length ] else [ name ]
+        parts |> List.forall (fun part -> full.Contains(part, StringComparison.OrdinalIgnoreCase)))
+
+let private report countsFile (passed: int) (failed: int) =
+    let line = $"{passed} passed, {failed} failed"
+
+    match countsFile with
+    | Some(file: string) -> File.WriteAllText(file, line + "\n")
+    | None -> Console.Out.WriteLine line
+
+/// The number of slowest tests that are named at the end.
+[<Literal>]
+let private SlowestTold = 25
+
+/// Names the slowest tests. Tests that ran beside others have waited for them as well.
+let private tellSlowest results =
+    let slowest =
+        results
+        |> List.sortByDescending (fun (_, result: Impl.TestSummary) -> result.duration)
+        |> List.truncate SlowestTold
+        |> List.filter (fun (_, result) -> result.duration >= TimeSpan.FromSeconds 1.)
+
+    for test: FlatTest, result in slowest do
+        Console.Out.WriteLine $"{result.duration.TotalSeconds, 6:F1} s  {String.Join('.', test.name)}"
+
+/// The number of lines of each failure that are repeated at the end.
+[<Literal>]
+let private FailureLinesTold = 12
+
+/// Repeats the failed and the skipped tests, since a long run has printed much after them.
+let private tellFailed results =
+    for test: FlatTest, result: Impl.TestSummary in results do
+        match result.result with
+        | Impl.Passed -> ()
+        | Impl.Ignored reason -> Console.Out.WriteLine $"SKIPPED {String.Join('.', test.name)}: {reason}"
+        | _ ->
+            let lines = (string result.result).Split '\n' |> Seq.truncate FailureLinesTold
+            Console.Out.WriteLine $"FAILED  {String.Join('.', test.name)}"
+
+            for line in lines do
+                Console.Out.WriteLine $"        {line.TrimEnd()}"
+
+/// Keeps a file with the names of the tests that run. If the process dies, the file says during which tests.
+type private Running(path: string) =
+    let names = HashSet<string>()
+
+    let change (change: HashSet<string> -> bool) =
+        async {
+            lock names (fun () ->
+                if change names then
+                    File.WriteAllLines(path, Seq.sort names))
+        }
+
+    member _.Begin name = change (fun names -> names.Add name)
+    member _.End name = change (fun names -> names.Remove name)
+
+    /// Adds the writing of the file to a printer of test results.
+    member this.In(printer: Impl.TestPrinters) =
+        let both (first: Async<unit>) (second: Async<unit>) =
+            async {
+                do! first
+                do! second
+            }
+
+        {
+            printer with
+                beforeEach = fun name isVerbose -> both (this.Begin name) (printer.beforeEach name isVerbose)
+                passed = fun name took -> both (this.End name) (printer.passed name took)
+                failed = fun name message took -> both (this.End name) (printer.failed name message took)
+                exn = fun name error took -> both (this.End name) (printer.exn name error took)
+        }
+
+let private runTests all arguments =
+    Console.Out.WriteLine $"seed {Check.seed} (the same cases again: ./test --seed {Check.seed})"
+    let summaries = List<Impl.TestRunSummary>()
+
+    let printer =
+        Impl.TestPrinters.withSummary
+            (fun _ summary -> async { summaries.Add summary })
+            (match arguments.countsFile with
+             | Some counts -> Running($"{counts}.running").In Impl.TestPrinters.defaultPrinter
+             | None -> Impl.TestPrinters.defaultPrinter)
+
+    let run options tests =
+        if Seq.isEmpty (Test.toTestCodeList tests) then
+            0
+        else
+            runTestsWithCLIArgs (options @ [ No_Spinner; Printer printer; JoinWith "."; Colours 0 ]) [||] tests
+
+    let wanted = testList "" all |> Test.filter "." (isWanted arguments.names)
+    let others, inLanes, lanes = Lane.split wanted
+    // Run all lanes at once, however few processors there are: their tests mostly wait.
+    let exitCode = run [] others + run [ Parallel_Workers lanes ] inLanes
+    let results = summaries |> Seq.collect _.results |> List.ofSeq
+    tellSlowest results
+    tellFailed results
+    let passed = summaries |> Seq.sumBy _.passed.Length
+
+    let failed =
+        summaries
+        |> Seq.sumBy (fun summary -> summary.failed.Length + summary.errored.Length)
+
+    report arguments.countsFile passed (if exitCode <> 0 && failed = 0 then 1 else failed)
+    exitCode
+
+/// Runs the tests or the command that the arguments name. Returns the exit code.
+let run (all: Test list) (commands: Map<string, string list -> int>) (argv: string[]) =
+    // `./test` gives this process a larger youngest generation of the heap, which makes the simulation a third faster.
+    // The brokers that tests start must not inherit it.
+    Environment.SetEnvironmentVariable("DOTNET_GCgen0size", null)
+    let arguments = parse { countsFile = None; names = [] } (List.ofArray argv)
+
+    match arguments.names with
+    | name :: rest when commands.ContainsKey name ->
+        let exitCode = commands[name] rest
+        report arguments.countsFile (if exitCode = 0 then 1 else 0) (if exitCode = 0 then 0 else 1)
+        exitCode
+    | names ->
+        let paths = Test.toTestCodeList (testList "" all) |> List.map _.name
+
+        match names |> List.filter (fun name -> not (List.exists (isWanted [ name ]) paths)) with
+        | [] -> runTests all arguments
+        | unknown ->
+            for name in unknown do
+                Console.Out.WriteLine $"FAILED  no test has '{name}' in its name"
+
+            report arguments.countsFile 0 unknown.Length
+            1

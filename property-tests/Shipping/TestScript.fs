@@ -1,0 +1,51 @@
+/// The script `./test` and its runner: names without a test, what is built, and what is left after a kill.
+module Tansu.PropertyTests.Shipping.TestScript
+
+open System
+open System.Diagnostics
+open System.IO
+open Expecto
+open Tansu.PropertyTests
+open Tansu.PropertyTests.EndToEnd.RealBroker
+
+let private script = Path.Combine(Machine.repository, "test")
+
+/// Returns a PATH on which `dotnet` is this script of the shell.
+let private withDotnet (scratch: Scratch) (text: string) =
+    let dotnet = Path.Combine(scratch.Path, "dotnet")
+    File.WriteAllText(dotnet, $"#!/bin/sh\n{text}\n")
+    File.SetUnixFileMode(dotnet, UnixFileMode.UserRead ||| UnixFileMode.UserExecute)
+    scratch.Path + ":" + Environment.GetEnvironmentVariable "PATH"
+
+let tests =
+    testList "./test" [
+        testCaseTask "fails for a name that no test has" (fun () ->
+            task {
+                let runner = Path.Combine(AppContext.BaseDirectory, "Tansu.PropertyTests.dll")
+                let! ended = runBy [ "dotnet"; runner ] Machine.repository [] [ "lint"; "zebra crossing" ]
+                Expect.equal ended.exitCode 1 "exit code"
+                Expect.equal ended.output "FAILED  no test has 'zebra crossing' in its name\n0 passed, 1 failed\n" "output"
+            })
+
+        for names, runner in [ [ "domain.appends" ], "Tansu.DomainTests.dll"; [ "lint"; "domain" ], "Tansu.PropertyTests.dll" ] do
+            testCaseTask $"installs nothing for {names.Length} chosen names, and starts {runner}" (fun () ->
+                task {
+                    use scratch = new Scratch()
+                    let path = withDotnet scratch "[ $1 = build ] || { basename $1; echo 3 passed, 0 failed >$3; }"
+                    let! ended = runBy [ script ] scratch.Path [ "PATH", path ] names
+                    Expect.isMatch ended.output $"^ok [^\n]* build\n{runner}\n\n4 passed, 0 failed\n$" "output"
+                })
+
+        testCase "leaves no process of its tests behind when it is killed"
+        <| fun () ->
+            use scratch = new Scratch()
+            let info = ProcessStartInfo(script, [ "lint" ], RedirectStandardOutput = true)
+            info.Environment["PATH"] <- withDotnet scratch "[ $1 = build ] || { sleep 100 & sleep 1; echo started; wait; }"
+            info.Environment["TMPDIR"] <- scratch.Path
+            use running = Process.Start info
+            running.StandardOutput.ReadLine() |> ignore
+            Expect.equal (running.StandardOutput.ReadLine()) "started" "the runner"
+            running.Kill()
+            // The output ends only when every process that could write to it has ended.
+            Expect.isTrue (running.StandardOutput.ReadToEndAsync().Wait patience) "all have ended"
+    ]

@@ -1,0 +1,51 @@
+#!/usr/bin/env bash
+# Installs a server or a client for the tests, unless it is there, and says so first.
+#   `install.sh kcat|postgres|pgbouncer|ceph|kafkajs|azurite`.
+# Packages come from apt-get, which needs root or sudo without a password, and from npm into this repository.
+set -euo pipefail
+script="$(readlink -f "${BASH_SOURCE[0]}")"
+cd "$(dirname "$script")"
+PATH="$PATH:/usr/sbin"
+
+# Tests run side by side, and apt-get does one thing at a time.
+exec 9<"$script"
+flock 9
+
+apt() {
+    local as=()
+    [[ "$(id -u)" == 0 ]] || as=(sudo -n)
+    "${as[@]}" env DEBIAN_FRONTEND=noninteractive apt-get -qq -o DPkg::Lock::Timeout=120 "$@" >/dev/null 9<&-
+}
+
+# Installs packages unless all programs of the first argument are there.
+packages() {
+    # shellcheck disable=SC2086 # one argument for each program
+    type $1 >/dev/null 2>&1 && return
+    shift
+    echo "installing with apt-get: $*"
+    local install=(apt install -y --no-install-recommends "$@")
+    "${install[@]}" 2>/dev/null || { apt update && "${install[@]}"; } || {
+        echo "the tests need what Debian calls $*: install that, and run ./test again" >&2
+        exit 1
+    }
+}
+
+modules() {
+    packages npm nodejs npm
+    npm ls --prefix "$1" >/dev/null 2>&1 && return
+    echo "installing with npm into $(readlink -f "$1")/node_modules"
+    npm ci --prefix "$1" --no-audit --no-fund --loglevel error >/dev/null
+}
+
+case "${1:-}" in
+kcat) packages kcat kcat ;;
+postgres) packages /usr/lib/postgresql/15/bin/initdb postgresql-15 ;;
+pgbouncer) packages pgbouncer pgbouncer ;;
+ceph) packages "ceph ceph-mon ceph-osd monmaptool radosgw radosgw-admin curl" ceph-mon ceph-osd ceph-common radosgw curl ;;
+kafkajs) modules ../clients ;;
+azurite) modules azurite ;;
+*)
+    sed -n '2,4s/^# //p' "$script" >&2
+    exit 2
+    ;;
+esac
