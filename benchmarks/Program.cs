@@ -8,6 +8,7 @@ var benchmarks = new Dictionary<string, Func<string[], Task<int>>>(StringCompare
     ["produce"] = ProduceBenchmark.RunAsync,
     ["hostile"] = HostileBenchmark.RunAsync,
     ["limits"] = LimitsBenchmark.RunAsync,
+    ["kafka"] = KafkaBenchmark.RunAsync,
     ["footprint"] = FootprintBenchmark.RunAsync,
     ["group-join"] = GroupJoinBenchmark.RunAsync,
     ["scale"] = ScaleBenchmark.RunAsync,

@@ -109,6 +109,14 @@ internal sealed partial class OtherProcess : IDisposable
         throw new InvalidOperationException($"the broker did not start on {storageEngine}");
     }
 
+    /// <summary>Starts any server that will listen on this port, and does not wait for it.</summary>
+    public static OtherProcess Begin(string program, string[] arguments, int port)
+    {
+        var process = Start(program, arguments);
+        _ = process.StandardOutput.BaseStream.CopyToAsync(Stream.Null);
+        return new OtherProcess(process, port, 0);
+    }
+
     /// <summary>Creates the topic that benchmarks write to, <see cref="BrokerUnderTest.TopicName"/>.</summary>
     public async Task CreateTopicAsync(int partitions)
     {

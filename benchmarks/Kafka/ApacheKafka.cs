@@ -1,0 +1,39 @@
+using System.Diagnostics;
+
+namespace Tansu.Benchmarks;
+
+/// <summary>A single node of Apache Kafka, from the folder <c>libs</c> of its release.</summary>
+internal static class ApacheKafka
+{
+    /// <summary>The options that Kafka's own start script gives Java, but the heap starts small.</summary>
+    private static readonly string[] JavaOptions =
+        ["-Xmx1G", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20", "-XX:InitiatingHeapOccupancyPercent=35", "-XX:MaxInlineLevel=15"];
+
+    /// <summary>Formats a directory, which is not part of a start. Returns the function that starts the node.</summary>
+    /// <param name="home">The folder of the release.</param>
+    /// <param name="directory">An empty directory.</param>
+    /// <param name="setting">A further line for the node's settings.</param>
+    public static Func<Task<OtherProcess>> Prepare(string home, string directory, string setting)
+    {
+        var (port, controller) = (SlowS3.FreePort(), SlowS3.FreePort());
+        var settings = Path.Combine(directory, "server.properties");
+        File.WriteAllText(settings, $"""
+            process.roles=broker,controller
+            node.id=1
+            controller.quorum.voters=1@127.0.0.1:{controller}
+            controller.listener.names=CONTROLLER
+            listeners=PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:{controller}
+            log.dirs={directory}/data
+            offsets.topic.replication.factor=1
+            {setting}
+            """);
+        string[] java = [.. JavaOptions, "-cp", Path.Combine(home, "libs", "*")];
+        string[] format = [.. java, "kafka.tools.StorageTool", "format", "-t", "TansuBenchmarkClusterA", "-c", settings];
+        using var formatting = Process.Start(new ProcessStartInfo("java", format) { RedirectStandardOutput = true })!;
+        var said = formatting.StandardOutput.ReadToEnd();
+        formatting.WaitForExit();
+        return formatting.ExitCode == 0
+            ? () => Task.FromResult(OtherProcess.Begin("java", [.. java, "kafka.Kafka", settings], port))
+            : throw new InvalidOperationException($"Kafka cannot format {directory}: {said}");
+    }
+}
