@@ -9,41 +9,37 @@ open Tansu.PropertyTests.EndToEnd.RealBroker
 
 let private launcher = Path.Combine(Machine.repository, "tansu")
 
+/// Returns a PATH on which the program of this name is a script of the shell.
+let pathWith (scratch: Scratch) (name: string) (script: string) =
+    let program = Path.Combine(scratch.Path, name)
+    File.WriteAllText(program, $"#!/bin/sh\n{script}\n")
+    File.SetUnixFileMode(program, UnixFileMode.UserRead ||| UnixFileMode.UserExecute)
+    scratch.Path + ":" + Environment.GetEnvironmentVariable "PATH"
+
 /// Runs `./tansu --version` after setting the native program's time of last change. `dotnet` always fails, so the
 /// version can only come from the native program.
 let private versionWith (age: DateTime) =
     task {
         use scratch = new Scratch()
-        let dotnet = Path.Combine(scratch.Path, "dotnet")
-        File.WriteAllText(dotnet, "#!/bin/sh\nexit 3\n")
-        File.SetUnixFileMode(dotnet, UnixFileMode.UserRead ||| UnixFileMode.UserExecute)
-        let path = Environment.GetEnvironmentVariable "PATH"
+        let path = pathWith scratch "dotnet" "exit 3"
         let before = File.GetLastWriteTimeUtc Native.program.Value
 
         try
             File.SetLastWriteTimeUtc(Native.program.Value, age)
-            return! runBy [ launcher ] scratch.Path [ "PATH", $"{scratch.Path}:{path}" ] [ "--version" ]
+            return! runBy [ launcher ] scratch.Path [ "PATH", path ] [ "--version" ]
         finally
             File.SetLastWriteTimeUtc(Native.program.Value, before)
     }
-
-/// Creates a program that always writes this line. Returns its directory.
-let private saying (scratch: Scratch) name (line: string) =
-    let path = Path.Combine(scratch.Path, name)
-    File.WriteAllText(path, $"#!/bin/sh\necho '{line}'\n")
-    File.SetUnixFileMode(path, UnixFileMode.UserRead ||| UnixFileMode.UserExecute)
-    scratch.Path
 
 let publishing =
     testList "./publish" [
         testCaseTask "says where native programs are made, on a processor for which there are none" (fun () ->
             task {
                 use scratch = new Scratch()
-                let fake = saying scratch "uname" "Linux riscv64"
-                let path = Environment.GetEnvironmentVariable "PATH"
+                let path = pathWith scratch "uname" "echo Linux riscv64"
 
                 let! published =
-                    runBy [ Path.Combine(Machine.repository, "publish") ] scratch.Path [ "PATH", $"{fake}:{path}" ] []
+                    runBy [ Path.Combine(Machine.repository, "publish") ] scratch.Path [ "PATH", path ] []
 
                 Expect.equal published.exitCode 1 "refused"
                 Expect.stringContains published.error "x64 or arm64 processor, and this is Linux riscv64" "why"

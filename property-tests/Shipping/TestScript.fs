@@ -10,13 +10,6 @@ open Tansu.PropertyTests.EndToEnd.RealBroker
 
 let private script = Path.Combine(Machine.repository, "test")
 
-/// Returns a PATH on which `dotnet` is this script of the shell.
-let private withDotnet (scratch: Scratch) (text: string) =
-    let dotnet = Path.Combine(scratch.Path, "dotnet")
-    File.WriteAllText(dotnet, $"#!/bin/sh\n{text}\n")
-    File.SetUnixFileMode(dotnet, UnixFileMode.UserRead ||| UnixFileMode.UserExecute)
-    scratch.Path + ":" + Environment.GetEnvironmentVariable "PATH"
-
 let tests =
     testList "./test" [
         testCaseTask "fails for a name that no test has" (fun () ->
@@ -31,7 +24,7 @@ let tests =
             testCaseTask $"installs nothing for {names.Length} chosen names, and starts {runner}" (fun () ->
                 task {
                     use scratch = new Scratch()
-                    let path = withDotnet scratch "[ $1 = build ] || { basename $1; echo 3 passed, 0 failed >$3; }"
+                    let path = Launching.pathWith scratch "dotnet" "[ $1 = build ] || { basename $1; echo 3 passed, 0 failed >$3; }"
                     let! ended = runBy [ script ] scratch.Path [ "PATH", path ] names
                     Expect.isMatch ended.output $"^ok [^\n]* build\n{runner}\n\n4 passed, 0 failed\n$" "output"
                 })
@@ -40,7 +33,7 @@ let tests =
         <| fun () ->
             use scratch = new Scratch()
             let info = ProcessStartInfo(script, [ "lint" ], RedirectStandardOutput = true)
-            info.Environment["PATH"] <- withDotnet scratch "[ $1 = build ] || { sleep 100 & sleep 1; echo started; wait; }"
+            info.Environment["PATH"] <- Launching.pathWith scratch "dotnet" "[ $1 = build ] || { sleep 100 & sleep 1; echo started; wait; }"
             info.Environment["TMPDIR"] <- scratch.Path
             use running = Process.Start info
             running.StandardOutput.ReadLine() |> ignore

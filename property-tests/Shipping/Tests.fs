@@ -14,5 +14,6 @@ let tests =
             Launching.publishing
             Launching.tests
             TestScript.tests
+            FirstHour.tests
         ]
     )

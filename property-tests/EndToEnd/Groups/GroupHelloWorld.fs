@@ -9,7 +9,7 @@ open Tansu.PropertyTests
 open Tansu.PropertyTests.EndToEnd.RealBroker
 
 /// Returns the blocks of commands in a section of the README.
-let private commands (section: string) =
+let commands (section: string) =
     let readme = File.ReadAllText(Path.Combine(Machine.repository, "README.md"))
 
     let text =
@@ -50,6 +50,7 @@ let private helloWorld =
     testCaseTask "README's commands read in a group, and go on after a restart of the broker" (fun () ->
         task {
             use scratch = new Scratch()
+            Machine.need "kcat"
             let port = Machine.freePort ()
 
             let start () =
@@ -76,7 +77,7 @@ let private helloWorld =
                     ]
                     ""
 
-            match commands "Consumer groups" with
+            match commands "Groups with kcat" with
             | [ write; read; more ] ->
                 let mutable broker = start ()
 
