@@ -74,7 +74,7 @@ let createTopic bootstrap (name: string) =
 let private start (scratch: Scratch) =
     RealBroker.Start(
         scratch.Path,
-        command = [ Machine.nativeProgram ],
+        command = [ Machine.nativeProgram () ],
         arguments = [
             "--listener-url"
             "tcp://127.0.0.1:0"

@@ -10,6 +10,7 @@ open System.Net.Sockets
 open System.Text.RegularExpressions
 open System.Threading
 open System.Threading.Tasks
+open Tansu.PropertyTests
 
 /// Longest wait of a test for one step; far more than any step takes.
 let patience = TimeSpan.FromSeconds 60.0
@@ -194,6 +195,8 @@ let start (scratch: Scratch) =
 /// Runs another program with a text as its input. Returns its output.
 let shell (fileName: string) (arguments: string list) (input: string) =
     task {
+        Machine.needClient fileName
+
         let info =
             ProcessStartInfo(
                 fileName,

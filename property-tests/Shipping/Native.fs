@@ -7,13 +7,8 @@ open System.IO
 open Expecto
 open Tansu.PropertyTests
 
-/// Path of the program. The test fails if ./publish has not made it.
-let program =
-    lazy
-        (if not (File.Exists Machine.nativeProgram) then
-             failtest $"{Machine.nativeProgram} is missing: run ./publish"
-
-         Machine.nativeProgram)
+/// Path of the program, which is published when the first test needs it.
+let program = lazy (Machine.nativeProgram ())
 
 /// Returns the argument of an instruction in the Dockerfile.
 let private image (instruction: string) =

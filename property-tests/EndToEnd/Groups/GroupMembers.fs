@@ -138,6 +138,7 @@ type GroupMember
 
     let running =
         let fileName, arguments = commandLine family bootstrap group topic name
+        Machine.needClient fileName
 
         let info =
             ProcessStartInfo(fileName, RedirectStandardOutput = true, RedirectStandardError = true)
