@@ -45,6 +45,12 @@ internal sealed class SnapshotKeeper<TState, TEvent>(
     {
         _entries++;
         _eventBytes += headBytes;
+        if (options.StateBudget.IsOverdrawn)
+        {
+            // A snapshot might not fit into memory before compaction has shortened the index.
+            return;
+        }
+
         var isWanted = _isWanted && isOwn && LastSave.IsCompleted;
         var isDue = _entries >= options.SnapshotEveryEntries || _eventBytes >= options.SnapshotEveryEventBytes;
         if (!isWanted && (!isDue || _eventBytes < _savedBytes * options.SnapshotLeastShareOfState || !LastSave.IsCompleted))

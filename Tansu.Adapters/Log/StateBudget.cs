@@ -41,6 +41,11 @@ public sealed class StateBudget(long capacityBytes, TimeProvider timeProvider, A
     /// <summary>Whether compaction has to shorten the index now.</summary>
     public bool IsIndexLarge => IndexShare(Size) > 1.0 / 4;
 
+    /// <summary>
+    /// Whether the index is larger than its room, as an older version or a broker with more memory may leave it.
+    /// </summary>
+    internal bool IsOverdrawn => IndexShare(Size) > 1;
+
     /// <summary>Called after each change that leaves the index large. Must not block or throw.</summary>
     internal Action? OnIndexLarge { get; set; }
 

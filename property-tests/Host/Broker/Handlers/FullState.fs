@@ -110,6 +110,29 @@ let tests =
                     "it counts others' entries"
             })
 
+        smallTest "no snapshot is made while the index is larger than its room" (fun desk _ ->
+            task {
+                let replica = desk.Broker.Cluster.Shards[0].Replica
+                let budget = desk.Broker.Cluster.StateBudget
+
+                // The second snapshot lets the log be trimmed.
+                let trimsAfterSnapshots () =
+                    task {
+                        for _ in 1..3 do
+                            replica.WantSnapshot()
+                            let! _ = replica.SubmitAsync(ClaimCompaction(1L, 0L), Tansu.Adapters.Log.Payload.None, patience)
+                            do! replica.LastSave
+
+                        return replica.TrimBelow > 1L
+                    }
+
+                budget.Add { IndexBytes = 2L * capacity; LastingBytes = 0L }
+                let! overdrawn = trimsAfterSnapshots ()
+                budget.Add { IndexBytes = -2L * capacity; LastingBytes = 0L }
+                let! afterwards = trimsAfterSnapshots ()
+                Expect.equal (overdrawn, afterwards) (false, true) "snapshots"
+            })
+
         testCaseTask "wide requests wait for room in the index, narrow ones go on, and the log says why" (fun () ->
             task {
                 let notices = ConcurrentQueue()
