@@ -38,6 +38,11 @@ internal static partial class Libc
         0x7366746E, // NTFS
     ];
 
+    /// <summary>
+    /// Raised before a file or a directory is synced. Only tests listen: they work out what a power failure leaves.
+    /// </summary>
+    public static event Action<SafeFileHandle>? Syncing;
+
     /// <summary>Makes a file's bytes and length durable.</summary>
     /// <remarks>
     /// <c>fsync</c> would also wait for the time of the last change, which nobody reads. That costs an additional
@@ -51,6 +56,7 @@ internal static partial class Libc
             return;
         }
 
+        Syncing?.Invoke(handle);
         if (FDataSync(handle) != 0)
         {
             throw LastError("fdatasync");
@@ -104,6 +110,7 @@ internal static partial class Libc
         }
 
         using var handle = new SafeFileHandle(descriptor, ownsHandle: true);
+        Syncing?.Invoke(handle);
         if (FSync(handle) != 0)
         {
             throw LastError($"fsync of directory {path}");
