@@ -132,6 +132,13 @@ internal sealed class FileLogFiles(FileStoreContext context, string name, string
                 return null;
             }
 
+            // On a shared file system, a start deletes a file without entries and creates it anew. After a crash in
+            // between, only the file before it tells the log's number.
+            if (_files[1].Count == 0 && context.Owner is { IsShared: true })
+            {
+                return null;
+            }
+
             var first = _files[0];
             Volatile.Write(ref _files, _files[1..]);
             return first;
