@@ -1,4 +1,5 @@
 using System.Buffers;
+using System.Collections.Concurrent;
 using System.Runtime.CompilerServices;
 
 namespace Tansu.Adapters.Stores;
@@ -8,6 +9,9 @@ internal sealed class FileBlobs(FileStoreContext context) : IBlobStore
 {
     private readonly string _directory = Path.Combine(context.Directory, "objects");
 
+    /// <summary>Directories whose names are durable, so that further objects need no sync for them.</summary>
+    private readonly ConcurrentDictionary<string, bool> _durableDirectories = new(StringComparer.Ordinal);
+
     public async ValueTask PutAsync(string name, ReadOnlySequence<byte> content, CancellationToken cancellationToken)
     {
         var path = PathOf(name);
@@ -16,7 +20,7 @@ internal sealed class FileBlobs(FileStoreContext context) : IBlobStore
                 $"Writing {path}",
                 () =>
                 {
-                    DurableFile.CreateDirectory(Path.GetDirectoryName(path)!);
+                    CreateDirectory(Path.GetDirectoryName(path)!);
                     context.Write(() => DurableFile.Replace(context.TemporaryDirectory, path, ReadOnlyMemory<byte>.Empty, content));
                     return true;
                 },
@@ -89,6 +93,15 @@ internal sealed class FileBlobs(FileStoreContext context) : IBlobStore
         {
             cancellationToken.ThrowIfCancellationRequested();
             yield return info;
+        }
+    }
+
+    private void CreateDirectory(string path)
+    {
+        if (!_durableDirectories.ContainsKey(path) || !Directory.Exists(path))
+        {
+            DurableFile.CreateDirectory(path);
+            _durableDirectories[path] = true;
         }
     }
 

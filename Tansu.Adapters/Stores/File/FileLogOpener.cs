@@ -33,6 +33,10 @@ internal sealed class FileLogOpener(FileStoreContext context, string name)
         if (!context.Options.IsReadOnly)
         {
             DurableFile.CreateDirectory(_directory);
+
+            // A killed broker may have created or renamed a file without syncing the name. A power failure would then
+            // take the file away, with the entries that this broker acknowledges.
+            Libc.SyncDirectory(_directory);
             LogFile.DeleteOrphanIndexes(_directory);
         }
         else if (!Directory.Exists(_directory) || LogFile.List(_directory).Count == 0)

@@ -9,6 +9,12 @@ internal static class DurableFile
     /// <summary>The most bytes that the disk gets at once, because an append to a log waits behind them.</summary>
     private const int MostBytesAtOnce = 1024 * 1024;
 
+    // EPERM, EACCES, EINVAL and EROFS.
+    private const int NotPermitted = 1;
+    private const int AccessDenied = 13;
+    private const int CannotSync = 22;
+    private const int ReadOnlyFileSystem = 30;
+
     /// <summary>
     /// Writes a file under a temporary name and makes it durable. Then gives it its final name and makes that durable,
     /// so that a file with this name is always complete.
@@ -76,23 +82,31 @@ internal static class DurableFile
     }
 
     /// <summary>Creates a directory and its missing parents, durably.</summary>
+    /// <remarks>
+    /// The name of an existing directory is synced too. Its creator may have been killed before the sync, or may be
+    /// another thread that has not got there yet.
+    /// </remarks>
     public static void CreateDirectory(string path)
     {
-        if (Directory.Exists(path))
+        if (Path.GetDirectoryName(path) is not { } parent)
         {
             return;
         }
 
-        var parent = Path.GetDirectoryName(path);
-        if (parent is not null)
+        var isNew = !Directory.Exists(path);
+        if (isNew)
         {
             CreateDirectory(parent);
+            Directory.CreateDirectory(path);
         }
 
-        Directory.CreateDirectory(path);
-        if (parent is not null)
+        try
         {
             Libc.SyncDirectory(parent);
+        }
+        catch (IOException error) when (!isNew && error.HResult is NotPermitted or AccessDenied or CannotSync or ReadOnlyFileSystem)
+        {
+            // The parent is not the broker's, as with a volume that is mounted into a read-only image.
         }
     }
 
