@@ -200,6 +200,12 @@ internal sealed class FileLogOpener(FileStoreContext context, string name)
         }
 
         var scan = LogFileScan.Read(path, handle, file.FirstNumber, withPayloads: false);
+        if (scan.Index.Count == 1)
+        {
+            // The only entry may have a whole head and a torn payload. Cutting it would leave the file empty.
+            scan = LogFileScan.Read(path, handle, file.FirstNumber, withPayloads: true);
+        }
+
         return scan.Index.Count > 0 || (scan.FileTail != FileTail.Zeros && scan.FindEntryAfterDamage(handle, file.FirstNumber) is not null);
     }
 
