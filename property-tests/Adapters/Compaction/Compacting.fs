@@ -31,7 +31,7 @@ let kept = {
 let private compactorBy (options: CompactorOptions) (rules: Cleanup ref) (one: Member) =
     Compactor(one.replica, one.reader, one.log, one.blobs, (fun _ -> ValueSome rules.Value), options)
 
-let private compactorWith options cleanup one = compactorBy options (ref cleanup) one
+let compactorWith options cleanup one = compactorBy options (ref cleanup) one
 
 let compactor cleanup one =
     compactorWith (CompactorOptions(Grace = TimeSpan.Zero)) cleanup one
@@ -66,7 +66,7 @@ let private offsetsOf (records: ReadOnlyMemory<byte>) =
     List.ofSeq offsets
 
 /// Reads a partition as a fetch does: from the record cache, or from the store if the cache has no room.
-let private readAll (one: Member) key =
+let readAll (one: Member) key =
     task {
         let state = stateOf one key
         let found = ResizeArray<byte[]>()
@@ -87,7 +87,7 @@ let private sourcesOf one key =
     (stateOf one key).Chunks |> Seq.map _.Source |> Seq.toList
 
 /// Appends one batch of this many bytes.
-let private appendLarge (one: Member) key bytes =
+let appendLarge (one: Member) key bytes =
     task {
         let batch = recordBatch 1 bytes
 

@@ -42,9 +42,8 @@ type Member = {
 }
 
 /// Opens a member whose object store is wrapped by `wrap`.
-let openThrough (wrap: IBlobStore -> IBlobStore) (options: ReplicaOptions) (cacheBytes: int64) (space: MemorySpace) =
+let openOn (store: IStore) (wrap: IBlobStore -> IBlobStore) (options: ReplicaOptions) (cacheBytes: int64) =
     task {
-        let store = new MemoryStore(space, StoreOptions.Default) :> IStore
         let blobs = wrap store.Blobs
         let! inner = store.OpenLogAsync("shard-0", CancellationToken.None)
         let log = ScriptedLog inner
@@ -65,6 +64,9 @@ let openThrough (wrap: IBlobStore -> IBlobStore) (options: ReplicaOptions) (cach
 
         return { log = log; replica = replica; reader = reader; cache = cache; waiters = waiters; blobs = blobs }
     }
+
+let openThrough wrap options cacheBytes (space: MemorySpace) =
+    openOn (new MemoryStore(space, StoreOptions.Default)) wrap options cacheBytes
 
 let openWith options cacheBytes space = openThrough id options cacheBytes space
 

@@ -23,5 +23,9 @@ let tests =
         CompactionCosts.tests
         StoredGroups.tests
         StoredTransactions.tests
+        StoredValues.tests
+        WithoutPower.tests
+        GarbageGrace.tests
+        ProducerIds.tests
         CompactingTransactions.tests
     ]

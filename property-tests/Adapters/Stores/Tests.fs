@@ -34,6 +34,7 @@ let tests =
             FileSpares.tests
             FileOwners.tests
             FileModel.tests
+            FileDurability.tests
         ]
         Postgres.tests
         PostgresUrls.tests

@@ -34,6 +34,17 @@ type internal FaultyDisk() =
                 else
                     None
 
+    /// Makes the sync fail that follows the write of a new entry.
+    member this.FailSyncsOfEntries() =
+        this.IsWritingEntry <- false
+
+        this.Decide <-
+            fun call ->
+                if call = Sync && this.IsWritingEntry then
+                    Some(errnoInputOutput, 0)
+                else
+                    None
+
     member val private IsWritingEntry = false with get, set
 
     member private this.FailIf call =

@@ -33,6 +33,7 @@ let tests =
         GroupTimes.tests
         GroupMarks.tests
         Transacting.tests
+        PartialFetches.tests
         TransactionFencing.tests
         TransactionLooking.tests
         TransactionStress.tests
