@@ -33,6 +33,10 @@ internal sealed class FileLogOpener(FileStoreContext context, string name)
         if (!context.Options.IsReadOnly)
         {
             DurableFile.CreateDirectory(_directory);
+
+            // A killed broker may have created or renamed a file without syncing the name. A power failure would then
+            // take the file away, with the entries that this broker acknowledges.
+            Libc.SyncDirectory(_directory);
             LogFile.DeleteOrphanIndexes(_directory);
         }
         else if (!Directory.Exists(_directory) || LogFile.List(_directory).Count == 0)
@@ -196,6 +200,12 @@ internal sealed class FileLogOpener(FileStoreContext context, string name)
         }
 
         var scan = LogFileScan.Read(path, handle, file.FirstNumber, withPayloads: false);
+        if (scan.Index.Count == 1)
+        {
+            // The only entry may have a whole head and a torn payload. Cutting it would leave the file empty.
+            scan = LogFileScan.Read(path, handle, file.FirstNumber, withPayloads: true);
+        }
+
         return scan.Index.Count > 0 || (scan.FileTail != FileTail.Zeros && scan.FindEntryAfterDamage(handle, file.FirstNumber) is not null);
     }
 
