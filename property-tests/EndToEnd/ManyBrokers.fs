@@ -94,10 +94,11 @@ let private consume bootstrap partition (last: Task<int>) =
         let isDone () =
             last.IsCompleted && offsets.Count >= last.Result
 
-        let deadline = DateTime.UtcNow + patience * 4.0
+        // Limit the time without a record, since a busy machine makes the whole run longer.
+        let sinceRecord = Diagnostics.Stopwatch.StartNew()
 
         while not (isDone ()) do
-            if DateTime.UtcNow > deadline then
+            if sinceRecord.Elapsed > patience * 2.0 then
                 failwith $"the consumer of partition {partition} stands still after {offsets.Count} records"
 
             match consumer.Consume(TimeSpan.FromMilliseconds 200.0) with
@@ -110,6 +111,7 @@ let private consume bootstrap partition (last: Task<int>) =
                         $"partition {partition}: record {number} at offset {record.Offset} instead of {offsets.Count}"
 
                 offsets.Add record.Offset.Value
+                sinceRecord.Restart()
 
         consumer.Close()
         offsets.ToArray())
@@ -171,7 +173,7 @@ let private survive name storageEngine environment (disturb: Random -> int -> Ta
             for partition in 0 .. partitions - 1 do
                 last[partition].SetResult sent[partition].Length
 
-            let! read = (Task.WhenAll consuming).WaitAsync(patience * 4.0)
+            let! read = Task.WhenAll consuming
 
             for partition in 0 .. partitions - 1 do
                 Expect.equal read[partition] sent[partition] "every record where it was acknowledged"

@@ -123,15 +123,21 @@ type RealBroker private (broker: Process, lines: ConcurrentQueue<string>, starte
         broker.BeginErrorReadLine()
         new RealBroker(broker, lines, started.Task)
 
-    /// Starts a broker, with `command` if it is given, and waits for its start line.
+    /// Starts a broker, with `command` if it is given, and waits for its start line. Fails if none comes.
     static member Start
         (directory: string, arguments: string list, ?environment: (string * string) list, ?command: string list)
         =
         let broker: RealBroker =
             RealBroker.Begin(directory, arguments, ?environment = environment, ?command = command)
 
-        broker.Started.Wait patience |> ignore
-        broker
+        try
+            if not (broker.Started.Wait patience) then
+                failwith $"the broker has not started within {patience}; it said:\n{broker.Log}"
+
+            broker
+        with _ ->
+            (broker :> IDisposable).Dispose()
+            reraise ()
 
     /// Returns the start line. The task fails if the broker ends without one.
     member _.Started: Task<string> = started
@@ -139,12 +145,12 @@ type RealBroker private (broker: Process, lines: ConcurrentQueue<string>, starte
     /// Address of the first listener for clients: `host:port`.
     member _.Bootstrap =
         let port =
-            Regex.Match(started.Result, @"listens on [^:]*://[^,\s]*:(\d+)").Groups[1].Value
+            Regex.Match(started.WaitAsync(patience).Result, @"listens on [^:]*://[^,\s]*:(\d+)").Groups[1].Value
 
         $"127.0.0.1:{port}"
 
     /// Output of the broker so far.
-    member _.Log = String.Join("\n", lines)
+    member _.Log: string = String.Join("\n", lines)
 
     member _.ProcessId = broker.Id
 

@@ -25,10 +25,12 @@ let private image (instruction: string) =
 let private user = image "USER"
 let private entryPoint = (image "ENTRYPOINT").Trim('[', ']', '"')
 
-/// Skips the test unless it runs as root: only root may use chroot and listen on port 53.
-let needsRoot () =
-    if Environment.UserName <> "root" then
-        skiptest "needs root"
+/// Makes a test that only root runs. For other users it is skipped, with the reason.
+let rootTest (name: string) (body: unit -> Threading.Tasks.Task<unit>) =
+    if Environment.IsPrivilegedProcess then
+        testCaseTask name body
+    else
+        testCase name (fun () -> skiptest "only root may use chroot and listen on port 53")
 
 /// Command that starts the program in another root directory, as the image's user.
 let commandIn (root: string) = [ "chroot"; $"--userspec={user}"; root; entryPoint ]

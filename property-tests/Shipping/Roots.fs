@@ -24,11 +24,10 @@ let private serves (broker: RealBroker) =
     }
 
 let private bare =
-    testCaseTask
+    Native.rootTest
         "in an empty root, as a user that is not root: keeps records in files, and has them after SIGKILL"
         (fun () ->
             task {
-                Native.needsRoot ()
                 use scratch = new Scratch()
                 let command = Native.commandIn (Native.bareRoot scratch.Path)
                 let arguments = [ "--storage-engine"; "file:///data/store" ] @ listener
@@ -55,7 +54,6 @@ let private onS3
     (test: TlsFront -> NameServer -> (unit -> RealBroker) -> Threading.Tasks.Task<unit>)
     =
     task {
-        Native.needsRoot ()
         use scratch = new Scratch()
         let! s3 = S3Server.endpoint ()
         use authority = new Authority()
@@ -92,7 +90,7 @@ let private onS3
     }
 
 let private byHosts =
-    testCaseTask "in the image's root: reaches S3 over TLS at a name of /etc/hosts" (fun () ->
+    Native.rootTest "in the image's root: reaches S3 over TLS at a name of /etc/hosts" (fun () ->
         onS3 true nameInHosts (fun front names start ->
             task {
                 use broker = start ()
@@ -102,7 +100,7 @@ let private byHosts =
             }))
 
 let private byDns =
-    testCaseTask
+    Native.rootTest
         "in the image's root: reaches S3 over TLS at a name that the server of /etc/resolv.conf knows"
         (fun () ->
             onS3 true nameInDns (fun front names start ->
@@ -114,7 +112,7 @@ let private byDns =
                 }))
 
 let private untrusted =
-    testCaseTask "in the image's root: a server of an unknown authority is refused" (fun () ->
+    Native.rootTest "in the image's root: a server of an unknown authority is refused" (fun () ->
         onS3 false nameInHosts (fun _ _ start ->
             task {
                 let ended =

@@ -1,4 +1,4 @@
-/// Every API in every version, with random requests: the broker answers or closes the connection, but never fails.
+/// Every API in every version, with random requests: the broker answers in the same version, and never fails.
 module Tansu.PropertyTests.Handlers.Everything
 
 open System
@@ -32,9 +32,44 @@ let isAnswered (desk: Desk) frame =
             return false
     }
 
+/// Reads a reply as a response of this API and version, to its last byte.
+let private expectReadable (name: string) (version: int) (reply: byte array) =
+    let response = MessagesModel.named $"{name}Response"
+    let _, _, _, firstFlexible = response.statics
+    // An empty list of tagged fields follows the correlation id in flexible versions, except in ApiVersions.
+    let hasTags = int16 version >= firstFlexible && name <> "ApiVersions"
+
+    let header =
+        Array.append [| 0uy; 0uy; 0uy; 1uy |] (if hasTags then [| 0uy |] else [||])
+
+    Expect.isNotNull reply $"{name} {version}: a reply"
+    Expect.equal (Array.truncate header.Length reply) header $"{name} {version}: the header"
+
+    response.read (ReadOnlyMemory(Array.skip header.Length reply)) (int16 version)
+    |> ignore
+
+/// Sends a random request. Only Produce with acks=0 gets no response, and may close the connection.
+let private expectResponse (desk: Desk) (seed: int) (name: string) (apiKey: int16) (version: int) =
+    let wantsResponse =
+        match MessagesModel.sample seed (MessagesModel.named $"{name}Request") version with
+        | :? Messages.ProduceRequest as produce -> produce.Acks <> 0s
+        | _ -> true
+
+    task {
+        try
+            let! reply = desk.Send(randomFrame seed name apiKey version).WaitAsync patience
+
+            if wantsResponse then
+                expectReadable name version reply
+            else
+                Expect.isNull reply "no reply with acks=0"
+        with :? KafkaFormatException as failure ->
+            Expect.isFalse wantsResponse $"{name} {version}: {failure.Message}"
+    }
+
 let tests =
     testList "every API" [
-        testCaseTask "in every version answers random requests, or closes the connection, and never fails" (fun () ->
+        testCaseTask "in every version answers random requests with a response that can be read" (fun () ->
             task {
                 let! desk = Desk.Open()
                 let! _ = desk.Create("a", 2, [])
@@ -45,10 +80,7 @@ let tests =
                 for handler in desk.Handlers.All do
                     for version in int handler.LowestVersion .. int handler.HighestVersion do
                         for _ in 1..10 do
-                            let! _ =
-                                isAnswered desk (randomFrame (random.Next()) handler.Name handler.ApiKey version)
-
-                            ()
+                            do! expectResponse desk (random.Next()) handler.Name handler.ApiKey version
 
                 do! (desk :> IAsyncDisposable).DisposeAsync()
             })
