@@ -1,5 +1,4 @@
-/// Backup of an S3 store, copied in the order that docs/operations.md gives while a broker writes: the copy must be a
-/// working cluster.
+/// Backups of each kind of store, made and restored as docs/operations.md says: the copy must be a working cluster.
 module Tansu.PropertyTests.EndToEnd.Backup
 
 open System
@@ -61,6 +60,42 @@ let private copy (client: AmazonS3Client) (source: string) (target: string) (isT
         return copied
     }
 
+let private untilAcknowledged (broker: RealBroker) (acknowledged: int ref) count =
+    SpinWait.SpinUntil(
+        (fun () ->
+            Thread.Sleep 1
+            Volatile.Read(&acknowledged.contents) >= count),
+        patience
+    )
+    |> fun isReached -> Expect.isTrue isReached $"records are acknowledged; the broker said:\n{broker.Log}"
+
+/// Checks that a restored cluster has the records that were acknowledged before the copy, and takes more.
+let private expectRestored (restored: RealBroker) (before: int) =
+    task {
+        // The copy lists the original's broker as live until that one's lease has run out.
+        let isAlone () =
+            let config = Clients.configure (AdminClientConfig()) restored.Bootstrap
+            use admin = AdminClientBuilder(config).SetLogHandler(fun _ _ -> ()).Build()
+            (admin.GetMetadata(topic, patience)).Brokers.Count = 1
+
+        Expect.isTrue (SpinWait.SpinUntil(isAlone, patience)) "clients are told of no other broker"
+        let records = Clients.readAll restored.Bootstrap topic 0
+        Expect.isGreaterThanOrEqual records.Length before "what was acknowledged before the copy"
+
+        records
+        |> List.iteri (fun index record ->
+            Expect.equal (Encoding.ASCII.GetString record.Message.Value) (string index) "in order, once"
+            Expect.equal record.Offset.Value (int64 index) "at its offset")
+
+        // The restored cluster accepts new records.
+        use producer = Clients.producer (ManyBrokers.producerConfig restored.Bootstrap)
+
+        let! next =
+            producer.ProduceAsync(topic, Message<byte array, byte array>(Value = [| 1uy |]))
+
+        Expect.equal next.Offset.Value (int64 records.Length) "the next offset"
+    }
+
 let private onS3 =
     testCaseTask "a copy made while a broker writes, compacts and trims has all that was acknowledged before" (fun () ->
         task {
@@ -95,15 +130,7 @@ let private onS3 =
             let producing =
                 ManyBrokers.produce (ManyBrokers.producerConfig broker.Bootstrap) topic 0 acknowledged stop.Token
 
-            let until count =
-                SpinWait.SpinUntil(
-                    (fun () ->
-                        Thread.Sleep 1
-                        Volatile.Read(&acknowledged.contents) >= count),
-                    patience
-                )
-                |> fun isReached -> Expect.isTrue isReached $"records are acknowledged; the broker said:\n{broker.Log}"
-
+            let until = untilAcknowledged broker acknowledged
             until 8_000
             let before = Volatile.Read(&acknowledged.contents)
 
@@ -128,28 +155,95 @@ let private onS3 =
 
             Expect.all copied (fun count -> count > 0) $"each step has something to copy: {List.ofSeq copied}"
             use restored = start target
-            // The copy lists the original's broker as live until that one's lease has run out.
-            let isAlone () =
-                let config = Clients.configure (AdminClientConfig()) restored.Bootstrap
-                use admin = AdminClientBuilder(config).SetLogHandler(fun _ _ -> ()).Build()
-                (admin.GetMetadata(topic, patience)).Brokers.Count = 1
-
-            Expect.isTrue (SpinWait.SpinUntil(isAlone, patience)) "clients are told of no other broker"
-            let records = Clients.readAll restored.Bootstrap topic 0
-            Expect.isGreaterThanOrEqual records.Length before "what was acknowledged before the copy"
-
-            records
-            |> List.iteri (fun index record ->
-                Expect.equal (Encoding.ASCII.GetString record.Message.Value) (string index) "in order, once"
-                Expect.equal record.Offset.Value (int64 index) "at its offset")
-
-            // The restored cluster accepts new records.
-            use producer = Clients.producer (ManyBrokers.producerConfig restored.Bootstrap)
-
-            let! next =
-                producer.ProduceAsync(topic, Message<byte array, byte array>(Value = [| 1uy |]))
-
-            Expect.equal next.Offset.Value (int64 records.Length) "the next offset"
+            do! expectRestored restored before
         })
 
-let tests = testList "backup" [ Lane.s3 onS3 ]
+let private startOn (scratch: Scratch) (storageEngine: string) =
+    RealBroker.Start(
+        scratch.Path,
+        [ "--listener-url"; "tcp://127.0.0.1:0"; "--storage-engine"; storageEngine ],
+        [ "COMPACTION_INTERVAL", "200"; "NODE_LEASE_MS", "1000" ]
+    )
+
+let private inGroup (broker: RealBroker) (action: IConsumer<Ignore, Ignore> -> unit) =
+    let config =
+        Clients.configure (ConsumerConfig(GroupId = "readers")) broker.Bootstrap
+
+    use consumer =
+        ConsumerBuilder<Ignore, Ignore>(config).SetLogHandler(fun _ _ -> ()).Build()
+
+    action consumer
+
+let private committed = TopicPartitionOffset(topic, Partition 0, Offset 7L)
+
+let private expectCommitted (restored: RealBroker) =
+    inGroup restored (fun consumer ->
+        Expect.sequenceEqual
+            (consumer.Committed([ committed.TopicPartition ], patience))
+            [ committed ]
+            "the group's offset")
+
+/// Fills a store with segments, newer records and a group's offset, and runs `meanwhile` while a producer goes on.
+/// Returns the number of records that were acknowledged before `meanwhile`, and the number of all.
+let private whileWriting (broker: RealBroker) (meanwhile: unit -> Task) =
+    task {
+        let acknowledged = ref 0
+        use stop = new CancellationTokenSource()
+
+        let producing =
+            ManyBrokers.produce (ManyBrokers.producerConfig broker.Bootstrap) topic 0 acknowledged stop.Token
+
+        let mutable before = 0
+
+        try
+            untilAcknowledged broker acknowledged 1_000
+            Expect.isTrue (SpinWait.SpinUntil((fun () -> broker.Log.Contains "compacted"), patience)) "a segment"
+            inGroup broker (fun consumer -> consumer.Commit [ committed ])
+            before <- Volatile.Read(&acknowledged.contents)
+            do! meanwhile ()
+        finally
+            stop.Cancel()
+
+        let! offsets = producing
+        return before, offsets.Length
+    }
+
+let private onPostgres =
+    testCaseTask "a pg_dump made while a broker writes has all that was acknowledged before" (fun () ->
+        task {
+            use scratch = new Scratch()
+            let server = PostgresServer.shared.Value
+            let! source = server.NewDatabase()
+            let! target = server.NewDatabase()
+            let dump = $"{scratch.Path}/dump"
+            use broker = startOn scratch (server.Url source)
+
+            let! before, _ =
+                whileWriting broker (fun () ->
+                    shell "pg_dump" [ "--format=custom"; "--file"; dump; server.Url source ] "")
+
+            broker.Kill()
+            let! _ = shell "pg_restore" [ "--dbname"; server.Url target; dump ] ""
+            use restored = startOn scratch (server.Url target)
+            do! expectRestored restored before
+            expectCommitted restored
+        })
+
+let private inDirectory =
+    testCaseTask "a copy of a stopped broker's directory is put back, and has everything" (fun () ->
+        task {
+            use scratch = new Scratch()
+            let store, backup = $"{scratch.Path}/store", $"{scratch.Path}/backup"
+            use broker = startOn scratch scratch.Store
+            let! _, all = whileWriting broker (fun () -> Task.CompletedTask)
+            Expect.equal (fst (broker.Terminate())) 0 "the broker stops in order"
+            let! _ = shell "cp" [ "-r"; store; backup ] ""
+            IO.Directory.Delete(store, true)
+            IO.Directory.Move(backup, store)
+            use restored = startOn scratch scratch.Store
+            do! expectRestored restored all
+            expectCommitted restored
+        })
+
+let tests =
+    testList "backup" [ Lane.s3 onS3; Lane.postgres onPostgres; Lane.file inDirectory ]
