@@ -29,7 +29,8 @@ let frame<'Request when 'Request :> IMessage<'Request>> (request: 'Request) (ver
     request.Write(writer, int16 version)
     [| for segment in writer.Frame() -> segment.ToArray() |] |> Array.concat
 
-let private decode<'Response when 'Response :> IMessage<'Response>> (bytes: ReadOnlyMemory<byte>) (version: int) =
+/// Reads a response that follows its length.
+let decode<'Response when 'Response :> IMessage<'Response>> (bytes: ReadOnlyMemory<byte>) (version: int) =
     let mutable reader = KafkaReader(bytes, KafkaReader.DefaultMaxElements)
     reader.ReadInt32() |> ignore
 

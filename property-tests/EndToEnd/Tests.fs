@@ -9,6 +9,7 @@ let tests =
     testSequenced (
         testList "end to end" [
             Process.tests
+            Flags.tests
             Credentials.tests
             Memory.tests
             Hostile.tests

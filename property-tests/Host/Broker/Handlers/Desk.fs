@@ -54,6 +54,10 @@ type Desk private (broker: Broker, handlers: ApiTable, stopping: CancellationTok
 
     let budget = RequestBudget(NetworkOptions())
 
+    /// Connects to a broker that has been started.
+    static member Of(broker: Broker) : Desk =
+        Desk(broker, HandlerList.Create broker, new CancellationTokenSource())
+
     static member Open
         (
             ?settings: BrokerSettings,
@@ -88,7 +92,7 @@ type Desk private (broker: Broker, handlers: ApiTable, stopping: CancellationTok
                         | None -> defaultArg authorizer (AllowEverything())
                 )
 
-            return Desk(broker, HandlerList.Create broker, new CancellationTokenSource())
+            return Desk.Of broker
         }
 
     member _.Broker = broker

@@ -6,6 +6,7 @@ open Expecto
 let tests =
     testList "handlers" [
         Everything.tests
+        ErrorCodes.tests
         Permissions.tests
         AclRequests.tests
         Strangers.tests

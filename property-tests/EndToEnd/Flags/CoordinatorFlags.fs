@@ -1,0 +1,119 @@
+/// Effects of the flags for consumer groups and transactions.
+module Tansu.PropertyTests.EndToEnd.CoordinatorFlags
+
+open System
+open System.Threading
+open Expecto
+open Tansu.Codec
+open Tansu.Codec.Messages
+open Tansu.Host
+open Tansu.Host.CommandLine
+open Tansu.Host.Memory
+open Tansu.PropertyTests.EndToEnd.FlagRig
+open Tansu.PropertyTests.Handlers.Desk
+open Tansu.PropertyTests.Handlers.GroupRig
+open Tansu.PropertyTests.Handlers.GroupRequests
+
+/// Joins a group as a new member, in a version that needs no member id first.
+let private joinWith (broker: FlaggedBroker) (sessionTimeoutMs: int) =
+    let request = joinRequest "g" ""
+    request.SessionTimeoutMs <- sessionTimeoutMs
+    request.RebalanceTimeoutMs <- 10_000
+    broker.Connect().Ask<JoinGroupResponse>(RawClients.frame request 3).ErrorCode
+
+let private initProducer (caller: Caller) (timeoutMs: int) =
+    let request =
+        InitProducerIdRequest(TransactionalId = "x", TransactionTimeoutMs = timeoutMs)
+
+    caller.Ask<InitProducerIdResponse>(RawClients.frame request 2).ErrorCode
+
+/// Starts a broker from flags as the program does, but in virtual time and without a network.
+let private startIn (rig: Rig) (flags: string list) =
+    let arguments = "broker" :: "--storage-engine" :: "memory://" :: flags
+
+    let options =
+        match CommandLine.Parse(Array.ofList arguments, "1", Func<string, string>(fun _ -> null), "") with
+        | RunBroker(options, _) -> options
+        | _ -> failtest "the flags are refused"
+
+    let owner = rig.Scheduler.NewProcess("broker", TimeSpan.Zero)
+    let memory = MemoryPlan.For(options, 1L <<< 30)
+    let log = Serilog.Core.Logger.None
+
+    let start () =
+        Broker.StartAsync(options, memory, options.Listeners, log, owner.Time, null, CancellationToken.None)
+
+    task {
+        let! broker = rig.Scheduler.Spawn(owner, start)
+        return Node(rig.Scheduler, owner, Desk.Of broker, Way())
+    }
+
+let private offsetsRetention =
+    let flag = "--offsets-retention-minutes"
+
+    let check (rig: Rig) =
+        task {
+            let! node = startIn rig [ flag; "3"; "--compaction-interval"; "5000" ]
+            let! _ = node.Do(fun desk -> desk.Create("t", 1, []))
+            let! _ = commit node (commitRequest "g" "t" [ 0, 7L ])
+            do! rig.Sleep(seconds 170.0)
+            let! before = committed node "g"
+            Expect.equal before [ ("t", 0), 7L ] "before its time"
+            do! rig.Sleep(seconds 20.0)
+            let! after = committed node "g"
+            Expect.isEmpty after "after its time"
+        }
+
+    { flag = flag; test = rigTest $"{flag} is how long an offset is kept" check }
+
+let rows = [
+    brokerRow "--group-initial-rebalance-delay-ms" "1000" [] "makes the first member wait"
+    <| fun broker -> takesAtLeast 1000 (fun () -> Expect.equal (joinWith broker 10_000) ErrorCode.None "joined")
+
+    brokerRow "--group-min-session-timeout-ms" "20000" [] "refuses a shorter session"
+    <| fun broker ->
+        Expect.equal (joinWith broker 19_999) ErrorCode.InvalidSessionTimeout "below the limit"
+        Expect.equal (joinWith broker 20_000) ErrorCode.None "at the limit"
+
+    brokerRow "--group-max-session-timeout-ms" "20000" [] "refuses a longer session"
+    <| fun broker ->
+        Expect.equal (joinWith broker 20_001) ErrorCode.InvalidSessionTimeout "above the limit"
+        Expect.equal (joinWith broker 20_000) ErrorCode.None "at the limit"
+
+    brokerRow "--group-max-size" "1" [] "refuses a further member"
+    <| fun broker ->
+        Expect.equal (joinWith broker 60_000) ErrorCode.None "the first member"
+        Expect.equal (joinWith broker 60_000) ErrorCode.GroupMaxSizeReached "the second member"
+
+    offsetsRetention
+
+    brokerRow "--offset-metadata-max-bytes" "10" [] "refuses a longer text"
+    <| fun broker ->
+        let caller = broker.Connect()
+        caller.Produce 1
+
+        let commitWith (length: int) =
+            let request = commitRequest "g" "t" [ 0, 1L ]
+            request.Topics[0].Partitions[0].CommittedMetadata <- String('x', length)
+            caller.Ask<OffsetCommitResponse>(RawClients.frame request 8).Topics[0].Partitions[0].ErrorCode
+
+        Expect.equal (commitWith 11) ErrorCode.OffsetMetadataTooLarge "above the limit"
+        Expect.equal (commitWith 10) ErrorCode.None "at the limit"
+
+    brokerRow "--transaction-max-timeout-ms" "5000" [] "refuses a longer timeout"
+    <| fun broker ->
+        let caller = broker.Connect()
+        Expect.equal (initProducer caller 5_001) ErrorCode.InvalidTransactionTimeout "above the limit"
+        Expect.equal (initProducer caller 5_000) ErrorCode.None "at the limit"
+
+    brokerRow "--transactional-id-expiration-ms" "1000" [ "COMPACTION_INTERVAL", "100" ] "forgets an idle id"
+    <| fun broker ->
+        let caller = broker.Connect()
+        let list = RawClients.frame (ListTransactionsRequest()) 0
+
+        takesAtLeast 1000 (fun () ->
+            Expect.equal (initProducer caller 5_000) ErrorCode.None "the id is made"
+
+            eventually "the id is gone" (fun () ->
+                caller.Ask<ListTransactionsResponse>(list).TransactionStates.Length = 0))
+]

@@ -1,0 +1,83 @@
+/// Effects of the flags for addresses, connections and the log.
+module Tansu.PropertyTests.EndToEnd.NetworkFlags
+
+open System.Net
+open Expecto
+open Tansu.PropertyTests
+open Tansu.PropertyTests.EndToEnd.FlagRig
+
+/// Connects from each of these addresses in turn. Returns which connections are served.
+let private served (broker: FlaggedBroker) (sources: string list) = [
+    for source in sources -> isServed (fun () -> Caller(broker.Open source).Metadata())
+]
+
+let rows = [
+    row "--listener-url" "is where clients are served"
+    <| fun given ->
+        let address = $"127.0.0.1:{Machine.freePort ()}"
+        use broker = new FlaggedBroker(given $"tcp://{address}")
+        Expect.equal broker.Process.Bootstrap address "the address"
+        Expect.isTrue (isServed (broker.Connect().Metadata)) "served"
+
+    brokerRow "--advertised-listener-url" "tcp://told.invalid:1234" [] "is told to clients"
+    <| fun broker ->
+        let told = Array.exactlyOne (broker.Connect().Metadata().Brokers)
+        Expect.equal (told.Host, told.Port) ("told.invalid", 1234) "the address"
+
+    row "--metrics-listener-url" "is where health is served"
+    <| fun given ->
+        let port = Machine.freePort ()
+        use broker = new FlaggedBroker(given $"tcp://127.0.0.1:{port}")
+        Expect.equal broker.MetricsPort port "the port"
+        Expect.equal (broker.Page "/health/ready") (HttpStatusCode.OK, "ok\n") "the page"
+
+    brokerRow "--metrics-auth" "metrics" [] "asks for a password"
+    <| fun broker ->
+        Expect.equal (fst (broker.Page "/metrics")) HttpStatusCode.Unauthorized "metrics"
+        Expect.equal (fst (broker.Page "/health/ready")) HttpStatusCode.OK "health"
+
+    brokerRow "--max-request-bytes" "4KiB" [] "closes the connection of a larger request"
+    <| fun broker ->
+        let caller = broker.Connect()
+        caller.Produce 3_900
+        Expect.isFalse (isServed (fun () -> caller.Produce 4_100)) "the larger request"
+
+    brokerRow "--max-connections" "2" [] "closes further connections of any address"
+    <| fun broker ->
+        Expect.equal (served broker [ "127.0.0.1"; "127.0.0.2"; "127.0.0.3" ]) [ true; true; false ] "served"
+
+    brokerRow "--max-connections-per-ip" "1" [] "closes further connections of the same address"
+    <| fun broker ->
+        Expect.equal (served broker [ "127.0.0.1"; "127.0.0.1"; "127.0.0.2" ]) [ true; false; true ] "served"
+
+    brokerRow "--connection-idle-ms" "1000" [] "closes a silent connection"
+    <| fun broker ->
+        takesAtLeast 1000 (fun () ->
+            let reading = (broker.Open "127.0.0.1").ReadAsync([| 0uy |], 0, 1)
+            eventually "the connection is closed" (fun () -> reading.IsCompleted))
+
+    brokerRow "--slow-client-ms" "1000" [] "closes a connection that takes no replies"
+    <| fun broker ->
+        let caller = broker.Connect()
+
+        // The reply must be larger than the buffers of both sockets.
+        for _ in 1..20 do
+            caller.Produce 1_000_000
+
+        takesAtLeast 1000 (fun () ->
+            caller.Send(RawClients.fetchFrame "t" 0 0L 30_000_000 0)
+            eventually "the client counts as slow" (fun () -> broker.Metric "tansu_slow_clients_total" = 1.0))
+
+        eventually "the connection is closed" (fun () -> broker.Metric "tansu_connections" = 0.0)
+
+    brokerRow "--log-level" "debug" [] "adds lines to the log"
+    <| fun broker -> eventually "a line for debugging" (fun () -> broker.Process.Log.Contains "The heap may grow")
+
+    brokerRow "--slow-request-ms" "50" [ "COMMIT_INTERVAL", "200" ] "logs a request that waits"
+    <| fun broker ->
+        let caller = broker.Connect()
+
+        eventually "the line" (fun () ->
+            caller.Produce 1
+            broker.Process.Log.Contains "Slow request: ")
+]
