@@ -16,6 +16,9 @@ internal static class ContentMetrics
     /// </summary>
     public const int MaxLags = 2_000;
 
+    /// <summary>The most topics whose size is reported: the largest.</summary>
+    public const int MaxTopicSizes = 2_000;
+
     /// <summary>Writes the metrics.</summary>
     public static void Write(PrometheusText text, Broker broker)
     {
@@ -26,12 +29,36 @@ internal static class ContentMetrics
         text.Gauge("tansu_topics", "Topics of the cluster.").Sample(cluster.Catalog.TopicsById.Count);
         text.Gauge("tansu_partitions", "Partitions with records, in the shards that this broker leads.")
             .Sample(led.Sum(static shard => shard.Replica.Current.State.Partitions.Count));
+        WriteSizes(text, cluster.Catalog, led);
         WriteGroups(text, broker, led);
         text.Gauge("tansu_transactional_ids", "Transactional ids, in the shards that this broker leads.")
             .Sample(led.Sum(static shard => shard.Replica.Current.State.Transactions.Count));
         text.Gauge("tansu_transactions_open", "Transactions that have begun and not ended, in the shards that this broker leads.")
             .Sample(led.Sum(static shard => shard.Replica.Current.State.Transactions.Values
                 .Count(static transaction => TransactionModule.isOngoing(transaction) || TransactionModule.isPrepared(transaction))));
+    }
+
+    private static void WriteSizes(PrometheusText text, CatalogState catalog, ClusterShard[] led)
+    {
+        var sizes = new Dictionary<string, long>(StringComparer.Ordinal);
+        foreach (var shard in led)
+        {
+            foreach (var (key, partition) in shard.Replica.Current.State.Partitions)
+            {
+                if (catalog.TopicsById.TryGetValue(key.TopicId, out var topic))
+                {
+                    sizes[topic.Name] = sizes.GetValueOrDefault(topic.Name) + PartitionModule.sizeBytes(partition);
+                }
+            }
+        }
+
+        text.Gauge("tansu_topic_bytes", $"Bytes of a topic's record batches, in the shards that this broker leads; the {MaxTopicSizes} largest are told.");
+        foreach (var topic in sizes.Keys.OrderByDescending(topic => sizes[topic]).Take(MaxTopicSizes))
+        {
+            text.Sample(sizes[topic], ("topic", topic));
+        }
+
+        text.Gauge("tansu_all_topics_bytes", "The same for all topics together, told or not.").Sample(sizes.Values.Sum());
     }
 
     private static void WriteGroups(PrometheusText text, Broker broker, ClusterShard[] led)
