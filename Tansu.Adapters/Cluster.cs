@@ -190,6 +190,25 @@ public sealed class Cluster : IAsyncDisposable
     /// </summary>
     public Task CatchUpCatalogAsync(TimeSpan timeout) => _catalog.CatchUpAsync(timeout);
 
+    /// <summary>Catches up with a log, and returns it as it is stored; null if no log has this name.</summary>
+    /// <exception cref="TimeoutException">The store did not answer in time.</exception>
+    public async Task<StoredLog?> FindLogAsync(string name, TimeSpan timeout)
+    {
+        if (name == CatalogName)
+        {
+            await _catalog.CatchUpAsync(timeout);
+            return _catalog.Stored;
+        }
+
+        if (Array.Find(_shards, shard => ClusterShard.LogName(shard.Index) == name) is not { } found)
+        {
+            return null;
+        }
+
+        await found.Replica.CatchUpAsync(timeout);
+        return found.Replica.Stored;
+    }
+
     /// <summary>
     /// Completes once <see cref="Catalog"/> and <see cref="Nodes"/> are at most this old. If the store does not answer,
     /// it completes soon anyway, and the request goes on with the known catalog.

@@ -1,5 +1,4 @@
 using System.Diagnostics;
-using System.Reflection;
 using Tansu.Host;
 using Tansu.Host.CommandLine;
 using Tansu.Host.Commands;
@@ -8,7 +7,7 @@ using Tansu.Host.Commands.Records;
 using Tansu.Host.Login;
 
 var startedAt = Stopwatch.GetTimestamp();
-var version = typeof(BrokerCommand).Assembly.GetCustomAttribute<AssemblyInformationalVersionAttribute>()?.InformationalVersion ?? "";
+var version = ProgramVersion.Text;
 var command = CommandLine.ParseHere(args, version, Environment.CurrentDirectory);
 ProcessSecrets.Erase(SettingModule.AdminPasswordVariable);
 switch (command)

@@ -97,6 +97,9 @@ public sealed partial class Replica<TState, TCommand, TEvent, TReply> : IAsyncDi
     /// </summary>
     public bool IsProbablyBehind => IsStale && HasCompany;
 
+    /// <summary>The log as it is stored, for a dump.</summary>
+    public StoredLog Stored => new(_log, StorePatience.None);
+
     /// <summary>Completes when no snapshot is being saved.</summary>
     internal Task LastSave => _fold.LastSave;
 

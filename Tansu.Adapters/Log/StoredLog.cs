@@ -50,7 +50,7 @@ public sealed class StoredSnapshot
 }
 
 /// <summary>
-/// Shows the content of a log from outside of the cluster, without writing anything or computing a state.
+/// Shows the content of a log, without writing anything or computing a state.
 /// </summary>
 /// <param name="log">The log.</param>
 /// <param name="patience">The time for which reads are tried again while the store fails.</param>
@@ -70,7 +70,13 @@ public sealed class StoredLog(IEventLog log, StorePatience patience)
     /// <exception cref="EntryMissingException">The first entry was trimmed.</exception>
     public async IAsyncEnumerable<StoredEntry> EntriesAsync(long from, [EnumeratorCancellation] CancellationToken cancellationToken)
     {
-        var after = (from > 0 ? from : await OldestAsync(cancellationToken).ConfigureAwait(false)) - 1;
+        if (from <= 0)
+        {
+            var known = (await LoadSnapshotAsync(long.MaxValue, cancellationToken).ConfigureAwait(false))?.Number ?? 0;
+            from = await OldestAsync(known, cancellationToken).ConfigureAwait(false);
+        }
+
+        var after = from - 1;
         while (true)
         {
             var heads = await ReadHeadsAsync(after, EntriesAtOnce, cancellationToken).ConfigureAwait(false);
@@ -90,7 +96,8 @@ public sealed class StoredLog(IEventLog log, StorePatience patience)
     /// <summary>Reads the snapshots in the store, the newest first.</summary>
     public async IAsyncEnumerable<StoredSnapshot> SnapshotsAsync([EnumeratorCancellation] CancellationToken cancellationToken)
     {
-        var below = long.MaxValue;
+        // With the highest limit a store expects a start, and reads the following entries in advance.
+        var below = long.MaxValue - 1;
         while (await LoadSnapshotAsync(below, cancellationToken).ConfigureAwait(false) is { } snapshot)
         {
             yield return Decode(snapshot);
@@ -98,12 +105,21 @@ public sealed class StoredLog(IEventLog log, StorePatience patience)
         }
     }
 
-    // Search by halves: trimming removes all entries below some number, and never one after the newest snapshot.
-    private async Task<long> OldestAsync(CancellationToken cancellationToken)
+    /// <summary>Reads some entries from a number on, at least one. Each is decoded when it is enumerated.</summary>
+    /// <exception cref="EntryMissingException">The first entry is not there.</exception>
+    public async Task<IEnumerable<StoredEntry>> ReadAsync(long from, int maxEntries, CancellationToken cancellationToken)
     {
-        var newest = await LoadSnapshotAsync(long.MaxValue, cancellationToken).ConfigureAwait(false);
+        var heads = await ReadHeadsAsync(from - 1, maxEntries, cancellationToken).ConfigureAwait(false);
+        return heads.Count > 0 ? heads.Select(head => Decode(head)) : throw new EntryMissingException(log.Name, from);
+    }
+
+    /// <summary>Finds the oldest entry by halves: trimming removes all entries below some number.</summary>
+    /// <param name="known">An entry after which none is trimmed, such as that of the newest snapshot; or 0.</param>
+    /// <param name="cancellationToken">Ends the search.</param>
+    public async Task<long> OldestAsync(long known, CancellationToken cancellationToken)
+    {
         var low = 1L;
-        var high = newest is null ? 1 : newest.Number + 1;
+        var high = known + 1;
         while (low < high)
         {
             var middle = low + ((high - low) / 2);

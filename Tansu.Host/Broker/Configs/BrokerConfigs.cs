@@ -13,6 +13,9 @@ internal static class BrokerConfigs
 {
     private const string Never = "9223372036854775807";
 
+    /// <summary>The version of Tansu, which Kafka has no configuration for.</summary>
+    public static DescribedConfig Version => Row(ProgramVersion.ConfigName, ConfigType.String, ProgramVersion.Text, null, "The version of Tansu.");
+
     /// <summary>Returns the configurations of this broker, or those that are set for all brokers.</summary>
     public static IEnumerable<DescribedConfig> Of(Broker broker, bool ofAllBrokers)
     {

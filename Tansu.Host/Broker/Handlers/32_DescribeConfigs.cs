@@ -2,13 +2,14 @@ using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
 using Tansu.Host.Configs;
+using Tansu.Host.Dumping;
 using Tansu.Host.Requests;
 
 namespace Tansu.Host.Handlers;
 
 /// <summary>
 /// DescribeConfigs (API key 32). Version 1 brought sources and synonyms (KIP-226), 3 types and documentation (KIP-569),
-/// 4 is flexible.
+/// 4 is flexible. `tansu dump` asks for its pages with a resource type of its own.
 /// </summary>
 internal sealed class DescribeConfigsHandler(BrokerAccess broker) : Handler<DescribeConfigsRequest, DescribeConfigsResponse>
 {
@@ -19,6 +20,11 @@ internal sealed class DescribeConfigsHandler(BrokerAccess broker) : Handler<Desc
     {
         // Tools read back what they have written, perhaps through another broker.
         await broker.CatchUpCatalogAsync();
+        if (request.Resources is [{ ResourceType: DumpQuery.ResourceType } log])
+        {
+            return new DescribeConfigsResponse { Results = [await DumpAnswer.MakeAsync(broker, context, log, cancellationToken)] };
+        }
+
         await broker.Messages.HoldResponseAsync(
             context, request.Resources.SelectMany(resource => Describe(context, request, resource).Configs).Select(BytesOf), cancellationToken);
 
@@ -102,6 +108,7 @@ internal sealed class DescribeConfigsHandler(BrokerAccess broker) : Handler<Desc
         var (whole, error) = broker.EnterCluster(context, Operation.DescribeConfigs);
         return whole is null ? Failed(error, null) : type switch
         {
+            ConfigResource.Broker when resource.ConfigurationKeys is [ProgramVersion.ConfigName] => Select(request, resource, [BrokerConfigs.Version]),
             ConfigResource.Broker => Select(request, resource, BrokerConfigs.Of(whole, ofAllBrokers: resource.ResourceName.Length == 0)),
             ConfigResource.BrokerLogger => Select(request, resource, [DescribedConfig.OfRootLogger(broker.Settings.LogLevel)]),
             _ => new DescribeConfigsResponse.DescribeConfigsResult(),

@@ -43,7 +43,9 @@ internal sealed class ApiPermissions
         ["DescribeAcls"] = Of(Cluster(Operation.Describe)),
         ["CreateAcls"] = Of(Cluster(Operation.Alter)),
         ["DeleteAcls"] = Of(Cluster(Operation.Alter)),
-        ["DescribeConfigs"] = Of(Topic(Operation.DescribeConfigs), Group(Operation.DescribeConfigs), Cluster(Operation.DescribeConfigs)),
+
+        // Only the pages of `tansu dump` need Alter.
+        ["DescribeConfigs"] = Of(Topic(Operation.DescribeConfigs), Group(Operation.DescribeConfigs), Cluster(Operation.DescribeConfigs), Cluster(Operation.Alter)),
         ["AlterConfigs"] = Of(Topic(Operation.AlterConfigs), Group(Operation.AlterConfigs), Cluster(Operation.AlterConfigs)),
         ["IncrementalAlterConfigs"] = Of(Topic(Operation.AlterConfigs), Group(Operation.AlterConfigs), Cluster(Operation.AlterConfigs)),
         ["AlterReplicaLogDirs"] = Of(Cluster(Operation.Alter)),

@@ -37,7 +37,7 @@ internal sealed class DirectoryLock : IDisposable
         catch (IOException error) when (IsHeld(error))
         {
             var advice = context.Options.IsReadOnly
-                ? "a file store can be looked at only while no broker runs on it: stop that broker first"
+                ? "a file store can be looked at only while no broker runs on it: stop that broker first, or ask it with tansu dump -b host:port"
                 : "stop that broker, or give this one a directory of its own";
             throw new StoreRefusedException($"Directory {directory} is in use by {DirectoryOwner.Describe(directory)}; {advice}.", error);
         }

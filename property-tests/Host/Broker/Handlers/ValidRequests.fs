@@ -475,6 +475,17 @@ let private clusterRequests = [
                     )
             |]
         ))
+    valid
+        4
+        (DescribeConfigsRequest(
+            Resources = [|
+                DescribeConfigsRequest.DescribeConfigsResource(
+                    ResourceType = Tansu.Host.Dumping.DumpQuery.ResourceType,
+                    ResourceName = "catalog",
+                    ConfigurationKeys = [| "entries text 0 10 0" |]
+                )
+            |]
+        ))
     valid 1 alterConfigs
     valid
         2

@@ -1,0 +1,14 @@
+using System.Reflection;
+
+namespace Tansu.Host;
+
+/// <summary>The version of this program.</summary>
+internal static class ProgramVersion
+{
+    /// <summary>The broker's configuration with the version. Only a request for this key alone gets it.</summary>
+    public const string ConfigName = "tansu.version";
+
+    /// <summary>The version, such as <c>0.1.0</c>.</summary>
+    public static string Text { get; } =
+        typeof(ProgramVersion).Assembly.GetCustomAttribute<AssemblyInformationalVersionAttribute>()?.InformationalVersion ?? "";
+}
