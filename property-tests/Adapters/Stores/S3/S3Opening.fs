@@ -168,6 +168,11 @@ let tests =
                 use! store = openWith (at place)
                 Expect.stringStarts store.Description $"s3 {place} at http://127.0.0.1:" "description"
 
+                Expect.stringContains
+                    Tansu.Host.CommandLine.Setting.commitInterval.Default
+                    $" {store.Limits.DefaultCommitInterval.TotalMilliseconds} for s3"
+                    "the help names the interval"
+
                 Expect.equal
                     (store.Limits.InlinePayloadBytes, store.Limits.DefaultCommitInterval.TotalMilliseconds)
                     (1048576, 30.0)
