@@ -157,7 +157,7 @@ let tests =
                             command, flag
             ]
 
-            Expect.equal (explained ()) flags "flags"
+            Expect.equal (List.sortBy fst (explained ())) (List.sortBy fst flags) "flags"
             let text = read "docs/command-line.md"
 
             for part in common @ CommandLine.Parsing.commands () do

@@ -234,7 +234,7 @@ let private unknownStore =
             let! refused =
                 run scratch.Path [ "STORAGE_ENGINE", "redis://user:secret@host" ] ([ "broker" ] @ listener)
 
-            Expect.equal refused.exitCode 1 "exit code"
+            Expect.equal refused.exitCode 2 "exit code"
             let said = refused.output + refused.error
             Expect.stringContains said "file://" "what is allowed"
             Expect.isFalse (said.Contains "secret") "no secret is said"

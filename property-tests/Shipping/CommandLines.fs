@@ -17,9 +17,13 @@ let private commandLines = [
     [ "broker"; "--nonsense" ], 2
     [ "--listener-url" ], 2
     [ "verify-store"; "--nonsense"; "1" ], 2
-    [ "--shards=0" ], 1
-    [ "broker"; "--shards"; "1"; "--log-level"; "loud" ], 1
-    [ "verify-store"; "--rounds"; "0" ], 1
+    [ "--shards=0" ], 2
+    [ "broker"; "--shards"; "1"; "--log-level"; "loud" ], 2
+    [ "verify-store"; "--rounds"; "0" ], 2
+    [ "--memory-limit"; "1.5M" ], 2
+    [ "topcis" ], 2
+    [ "cluster"; "--help" ], 0
+    [ "cluster"; "-b"; "x:0" ], 2
     [ "verify-store"; "--storage-engine"; "memory://"; "--rounds"; "3" ], 0
     [ "cat"; "produce"; "t"; "--acks"; "2" ], 2
     [ "perf"; "produce"; "--help" ], 0
@@ -38,14 +42,19 @@ let private administration = [
     "topic create t u --partitions 3 --config retention.ms=1000"
     "topic create t --if-not-exists"
     "topic list"
+    "topic list t*"
+    "cluster"
+    "topic delete-records t --older-than 7d --execute"
     "topic alter t --partitions 5 --delete-config retention.ms"
     "topic describe t"
-    "config set --topic t retention.ms=2000"
+    "config set --topic t retention.ms=2s"
     "config get --topic t --describe"
     "config get --broker 1 --all"
     "group reset-offsets g --topic t:0,1 --to-latest --execute"
     "group reset-offsets g --all-topics --by-duration PT1H"
     "group list"
+    "group list --lag"
+    "group describe g --members"
     "group describe g"
     "group delete-offsets g --topic t:0"
     "group delete g"
@@ -115,6 +124,17 @@ let tests =
                             Expect.isNotEmpty ran.output line
                         elif ran.exitCode = 0 then
                             Running.json ran.output |> ignore
+
+                for line, exitCode in
+                    [
+                        "dump --count 2 --json", 0
+                        "transaction list --json", 0
+                        "transaction abort x", 1
+                    ] do
+                    let arguments = words $"{line} -b {broker.Bootstrap}"
+                    let! expected = Running.runIn [] arguments
+                    let! ran = runBy [ Native.program.Value ] scratch.Path [] arguments
+                    Expect.equal (ran.exitCode, ran.output, ran.error) (exitCode, expected.Output, expected.Error) line
             })
 
         testCaseTask "every flag of the broker is taken" (fun () ->
@@ -131,6 +151,7 @@ let tests =
                 let! built = runBuilt scratch.Path [] ("broker" :: arguments)
                 let! native = runBy [ Native.program.Value ] scratch.Path [] ("broker" :: arguments)
                 Expect.equal native built "output and exit code"
-                Expect.equal native.exitCode 1 "a value is refused, not a flag"
+                Expect.equal native.exitCode 2 "exit code"
+                Expect.stringContains native.error "'x' is not allowed" "a value is refused, not a flag"
             })
     ]

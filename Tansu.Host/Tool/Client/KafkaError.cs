@@ -61,6 +61,7 @@ internal sealed record KafkaError(ErrorCode Code, string Message)
         ErrorCode.InvalidReplicaAssignment => "the replica assignment is not allowed",
         ErrorCode.InvalidConfig => "a configuration is not allowed",
         ErrorCode.GroupIdNotFound => "the group does not exist",
+        ErrorCode.TransactionalIdNotFound => "the transactional id does not exist",
         ErrorCode.NonEmptyGroup => "the group has members: stop them first",
         ErrorCode.GroupSubscribedToTopic => "the group is subscribed to the topic: stop its members first",
         ErrorCode.InvalidGroupId => "the name is not allowed for a group",

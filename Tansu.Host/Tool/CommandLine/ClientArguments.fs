@@ -12,7 +12,8 @@ type internal ClientArgument =
     | All_Topics
     | [<AltCommandLine("--replica-assignment")>] Assignment of brokers: string
     | Batch_Bytes of bytes: string
-    | Bootstrap_Server of host: string
+    | Before of position: string
+    | [<AltCommandLine("-b")>] Bootstrap_Server of host: string
     | Broker of id: string
     | By_Duration of duration: string
     | Cluster
@@ -43,9 +44,12 @@ type internal ClientArgument =
     | Json
     | Key of text: string
     | Key_Separator of text: string
+    | Lag
     | Linger_Ms of milliseconds: string
     | Log of name: string
+    | Members
     | Null_Value of text: string
+    | Older_Than of duration: string
     | Operation of name: string
     | Partition of number: string
     | Partitions of count: string
@@ -83,6 +87,7 @@ type internal ClientArgument =
         | All_Topics -> "--all-topics", ""
         | Assignment value -> "--assignment", value
         | Batch_Bytes value -> "--batch-bytes", value
+        | Before value -> "--before", value
         | Bootstrap_Server value -> "--bootstrap-server", value
         | Broker value -> "--broker", value
         | By_Duration value -> "--by-duration", value
@@ -114,9 +119,12 @@ type internal ClientArgument =
         | Json -> "--json", ""
         | Key value -> "--key", value
         | Key_Separator value -> "--key-separator", value
+        | Lag -> "--lag", ""
         | Linger_Ms value -> "--linger-ms", value
         | Log value -> "--log", value
+        | Members -> "--members", ""
         | Null_Value value -> "--null-value", value
+        | Older_Than value -> "--older-than", value
         | Operation value -> "--operation", value
         | Partition value -> "--partition", value
         | Partitions value -> "--partitions", value

@@ -26,12 +26,15 @@ module internal ClientCommands =
         flag
             BootstrapServer
             "host"
-            $"The brokers to ask for all others: host:port, several with commas between; tls://host:port, sasl+tcp:// and sasl+tls:// for encryption and login. [environment: {BootstrapVariable}; default: {DefaultBootstrapServer}]"
+            $"The brokers to ask for all others: host:port, several with commas between; tls://host:port, sasl+tcp:// and sasl+tls:// for encryption and login. -b is the same. [environment: {BootstrapVariable}; default: {DefaultBootstrapServer}]"
         flag
             CommandConfig
             "file"
             $"Kafka's client properties, which say how to encrypt and log in. Without them BOOTSTRAP_USER, BOOTSTRAP_PASSWORD, BOOTSTRAP_MECHANISM, BOOTSTRAP_TOKEN and BOOTSTRAP_CA do. [environment: {CommandConfigVariable}]"
-        flag "--timeout-ms" "milliseconds" $"How long to try, in milliseconds. [default: {DefaultTimeoutMs}]"
+        flag
+            "--timeout-ms"
+            "milliseconds"
+            $"How long to try, in milliseconds or with a unit such as 5s. [default: {DefaultTimeoutMs}]"
         flag "--json" "" "Print one JSON document instead of tables."
     ]
 
@@ -57,24 +60,26 @@ module internal ClientCommands =
             flag
                 "--config"
                 "name=value"
-                "A configuration of the topic, such as retention.ms=3600000; may be given several times."
+                "A configuration of the topic, such as retention.ms=7d; may be given several times."
             flag
                 "--assignment"
                 "brokers"
                 "The brokers of each partition, instead of their numbers: 0:1,1:0 is two partitions with two copies each. --replica-assignment is the same."
             flag "--if-not-exists" "" "A topic that is there already is left as it is, and is no failure."
         ]
-        command "topic list" "List the topics." []
+        command "topic list" "List the topics with their sizes." [
+            flag
+                ""
+                "pattern"
+                "A part of the name, or the whole with * and ?, such as 'orders-*'; may be given several times. [default: all]"
+        ]
         command "topic describe" "Show partitions, leaders, offsets and configurations of topics." [
             flag "" "name" "The topic to describe; may be given several times. [default: all]"
         ]
         command "topic alter" "Give topics more partitions or other configurations." [
             flag "" "name" "The topic to alter; may be given several times."
             flag "--partitions" "count" "How many partitions it is to have altogether: more than it has."
-            flag
-                "--config"
-                "name=value"
-                "A configuration to set, such as retention.ms=3600000; may be given several times."
+            flag "--config" "name=value" "A configuration to set, such as retention.ms=7d; may be given several times."
             flag
                 "--delete-config"
                 "name"
@@ -84,15 +89,27 @@ module internal ClientCommands =
             flag "" "name" "The topic to delete, with all its records; may be given several times."
             flag "--if-exists" "" "A topic that is not there is no failure."
         ]
+        command "topic delete-records" "Delete the oldest records of topics." [
+            flag
+                ""
+                "name:partitions"
+                "A topic, or some of its partitions, such as orders:0,2; may be given several times."
+            flag "--before" "position" "The records before this offset, or before a time such as 2026-01-31T12:00:00Z."
+            flag "--older-than" "duration" "The records that are older than this, such as 12h or 7d."
+            flag "--all" "" "All records."
+            flag "--execute" "" "Do it. Without this flag it is only shown."
+        ]
     ]
 
     let private groups = [
         command "group list" "List the consumer groups." [
             flag "--state" "name" "Only groups in this state, such as Stable or Empty; several with commas between."
             flag "--type" "name" "Only groups of this type, classic or consumer; several with commas between."
+            flag "--lag" "" "Show also the total lag of each group."
         ]
         command "group describe" "Show members, assignments, committed offsets and lag of consumer groups." [
             flag "" "name" "The group to describe; may be given several times. [default: all]"
+            flag "--members" "" "Show only the members, without offsets and lag."
         ]
         command "group reset-offsets" "Set the committed offsets of consumer groups that have no members." [
             flag "" "name" "The group, which may have no members; may be given several times."
@@ -110,7 +127,7 @@ module internal ClientCommands =
             flag
                 "--by-duration"
                 "duration"
-                "To the first record that is not older than this before now, such as PT1H30M or P7D."
+                "To the first record that is not older than this before now, such as 90m, 7d or PT1H30M."
             flag "--execute" "" "Do it. Without this flag it is only shown."
             flag "--dry-run" "" "Only show what would be done, as without --execute."
         ]
@@ -122,6 +139,18 @@ module internal ClientCommands =
             scope
         ]
     ]
+
+    let private transactions = [
+        command "transaction list" "List the transactional ids, and for how long their transactions are open." [
+            flag "--state" "name" "Only those in this state, such as Ongoing; several with commas between."
+        ]
+        command "transaction abort" "Abort open transactions, and fence their producers." [
+            flag "" "transactional-id" "The transactional id; may be given several times."
+        ]
+    ]
+
+    let private cluster =
+        command "cluster" "Show the brokers of a cluster with their versions and stores, the controller, and sizes." []
 
     let private configs = [
         command "config get" "Show configurations of a topic, a broker or a consumer group." [
@@ -181,8 +210,18 @@ module internal ClientCommands =
         ]
     ]
 
-    /// The flags of `tansu dump`, which opens a store and needs no cluster.
-    let dump = RecordCommands.dump
+    /// The flags with which `tansu dump` asks a broker instead of opening the store.
+    let private dumpThroughBroker = [
+        flag
+            BootstrapServer
+            "host"
+            "Ask this broker of Tansu instead of opening the store; needs the permission to alter the cluster. -b is the same."
+        yield!
+            common
+            |> List.filter (fun flag -> flag.Flag <> BootstrapServer && flag.Flag <> "--json")
+    ]
+
+    let private dump = { RecordCommands.dump with Flags = RecordCommands.dump.Flags @ dumpThroughBroker }
 
     let private records =
         let shared = common |> List.filter (fun flag -> flag.Flag <> "--json")
@@ -192,7 +231,15 @@ module internal ClientCommands =
 
     /// All commands, in the order of the help.
     let all: ClientCommand list =
-        topics @ groups @ configs @ users @ acls @ records @ [ dump ]
+        [ cluster ]
+        @ topics
+        @ groups
+        @ transactions
+        @ configs
+        @ users
+        @ acls
+        @ records
+        @ [ dump ]
 
     /// Finds a command by its name.
     let tryFind (name: string) =

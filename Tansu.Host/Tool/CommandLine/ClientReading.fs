@@ -31,10 +31,19 @@ module internal ClientReading =
         | Ok value -> value
         | Error allowed -> refuse $"{name}: '{text}' is not allowed: expected {allowed}"
 
+    let private optional flag parse (fallback: int) typed =
+        one flag typed |> Option.map (valued flag parse) |> Option.defaultValue fallback
+
     let number flag lowest highest fallback typed =
-        one flag typed
-        |> Option.map (valued flag (Value.wholeNumber lowest highest))
-        |> Option.defaultValue fallback
+        optional flag (Value.wholeNumber lowest highest) fallback typed
+
+    /// Reads a number of milliseconds, or a time with a unit.
+    let milliseconds flag lowest highest fallback typed =
+        optional flag (Units.milliseconds lowest highest) fallback typed
+
+    /// Reads a number of bytes, or a size with a unit.
+    let size flag (lowest: int) (highest: int) fallback typed =
+        optional flag (Units.bytes (int64 lowest) (int64 highest) >> Result.map int) fallback typed
 
     /// Returns the arguments without a flag. At least one is required.
     let private named (what: string) (typed: TypedFlags) =
@@ -136,14 +145,16 @@ module internal ClientReading =
         {
             BootstrapServers = Array.map fst servers
             HasBootstrapServers = given.IsSome
-            TimeoutMs = number "--timeout-ms" 1 Int32.MaxValue ClientCommands.DefaultTimeoutMs typed
+            TimeoutMs = milliseconds "--timeout-ms" 1 Int32.MaxValue ClientCommands.DefaultTimeoutMs typed
             Json = has "--json" typed
             Security = security variable protocol typed
         }
 
     let private change (flag: string) (text: string) : ConfigChange =
         match text.IndexOf '=' with
-        | equals when equals > 0 -> { Name = text.Substring(0, equals); Value = text.Substring(equals + 1) }
+        | equals when equals > 0 ->
+            let name = text.Substring(0, equals)
+            { Name = name; Value = Units.configValue name (text.Substring(equals + 1)) }
         | _ -> refuse $"""{(if flag = "" then "a change" else flag)}: '{text}' is not allowed: expected name=value"""
 
     let private deletion name : ConfigChange = { Name = name; Value = null }
@@ -192,18 +203,18 @@ module internal ClientReading =
         AlterTopics(topics, partitions, Array.ofList changes)
 
     // Examples: orders:0,2 or orders. Topic names have no colon.
-    let private scope (text: string) : TopicScope =
+    let private scope (name: string) (text: string) : TopicScope =
         match text.IndexOf ':' with
         | -1 when text <> "" -> { Topic = text; Partitions = [||] }
         | colon when colon > 0 ->
             let number (text: string) =
-                valued "--topic" (Value.wholeNumber 0 Int32.MaxValue) (text.Trim())
+                valued name (Value.wholeNumber 0 Int32.MaxValue) (text.Trim())
 
             {
                 Topic = text.Substring(0, colon)
                 Partitions = text.Substring(colon + 1).Split ',' |> Array.map number |> Array.distinct
             }
-        | _ -> refuse $"--topic: '{text}' is not allowed: expected a topic, or topic:partition,partition"
+        | _ -> refuse $"{name}: '{text}' is not allowed: expected a topic, or topic:partition,partition"
 
     let private split flag (typed: TypedFlags) =
         all flag typed
@@ -229,7 +240,7 @@ module internal ClientReading =
             Ok(value.ToUnixTimeMilliseconds())
         | _ -> Error "a time such as 2026-01-31T12:00:00.000Z or 2026-01-31T12:00:00+01:00"
 
-    let private duration (text: string) : Result<int64, string> =
+    let private isoDuration (text: string) : Result<int64, string> =
         let matched =
             Regex.Match(
                 text,
@@ -252,7 +263,28 @@ module internal ClientReading =
 
             Ok((((part 1 * 24L + part 2) * 60L + part 3) * 60L + part 4) * 1000L + fraction)
         else
-            Error "a duration such as PT30S, PT1H30M or P7D"
+            Error "a duration such as 30s, 90m, 7d or PT1H30M"
+
+    let private duration (text: string) =
+        match Units.tryTime text with
+        | Some durationMs -> Ok durationMs
+        | None -> isoDuration text
+
+    let private deleteRecords typed =
+        let topics = named "topic" typed |> Array.map (scope "topic")
+
+        let target =
+            match one "--before" typed, one "--older-than" typed, has "--all" typed with
+            | Some text, None, false ->
+                match offset text with
+                | Ok offset -> ToOffset offset
+                | Error _ ->
+                    ToTime(valued "--before" (time >> Result.mapError (fun allowed -> $"an offset, or {allowed}")) text)
+            | None, Some text, false -> ByDuration(valued "--older-than" duration text)
+            | None, None, true -> ToLatest
+            | _ -> refuse "exactly one of --before, --older-than and --all is needed"
+
+        DeleteRecordsBefore(topics, target, has "--execute" typed)
 
     let private target (typed: TypedFlags) =
         let given =
@@ -276,7 +308,7 @@ module internal ClientReading =
 
     let private resetOffsets typed =
         let groups = named "group" typed
-        let topics = all "--topic" typed |> List.map scope |> Array.ofList
+        let topics = all "--topic" typed |> List.map (scope "--topic") |> Array.ofList
 
         if (topics.Length > 0) = has "--all-topics" typed then
             refuse "either --topic or --all-topics is needed"
@@ -291,7 +323,7 @@ module internal ClientReading =
 
         match all "--topic" typed with
         | [] -> refuse "no --topic is given"
-        | topics -> DeleteOffsets(group, topics |> List.map scope |> Array.ofList)
+        | topics -> DeleteOffsets(group, topics |> List.map (scope "--topic") |> Array.ofList)
 
     let private owner (typed: TypedFlags) =
         match one "--topic" typed, one "--broker" typed, one "--group" typed with
@@ -428,16 +460,21 @@ module internal ClientReading =
     /// Makes the task of a command.
     let private task (other: string -> TypedFlags -> ClientTask) (command: string) (typed: TypedFlags) : ClientTask =
         match command with
+        | "cluster" -> ShowCluster
         | "topic create" -> OnTopics(createTopics typed)
-        | "topic list" -> OnTopics ListTopics
+        | "topic list" -> OnTopics(ListTopics(Array.ofList (all "" typed)))
         | "topic describe" -> OnTopics(DescribeTopics(Array.ofList (List.distinct (all "" typed))))
         | "topic alter" -> OnTopics(alterTopics typed)
         | "topic delete" -> OnTopics(DeleteTopics(named "topic" typed, has "--if-exists" typed))
-        | "group list" -> OnGroups(ListGroups(split "--state" typed, split "--type" typed))
-        | "group describe" -> OnGroups(DescribeGroups(Array.ofList (List.distinct (all "" typed))))
+        | "topic delete-records" -> OnTopics(deleteRecords typed)
+        | "group list" -> OnGroups(ListGroups(split "--state" typed, split "--type" typed, has "--lag" typed))
+        | "group describe" ->
+            OnGroups(DescribeGroups(Array.ofList (List.distinct (all "" typed)), has "--members" typed))
         | "group reset-offsets" -> OnGroups(resetOffsets typed)
         | "group delete" -> OnGroups(DeleteGroups(named "group" typed))
         | "group delete-offsets" -> OnGroups(deleteOffsets typed)
+        | "transaction list" -> OnTransactions(ListTransactionalIds(split "--state" typed))
+        | "transaction abort" -> OnTransactions(AbortTransactions(named "transactional id" typed))
         | "config get" -> OnConfigs(getConfigs typed)
         | "config set" -> OnConfigs(setConfigs typed)
         | "user create" -> OnUsers(CreateUser(theOnly "user" typed, one "--password-file" typed |> Option.toObj))

@@ -57,22 +57,11 @@ type NewTopicSettings = {
     IfNotExists: bool
 }
 
-/// The tasks of `tansu topic`.
-[<NoComparison>]
-type TopicTask =
-    | CreateTopics of topics: string array * settings: NewTopicSettings
-    | ListTopics
-    /// Describe topics; all of them if no name is given.
-    | DescribeTopics of topics: string array
-    /// Change topics. -1 partitions leave their number as it is.
-    | AlterTopics of topics: string array * partitions: int * configs: ConfigChange array
-    | DeleteTopics of topics: string array * ifExists: bool
-
 /// Partitions of a topic; all of them if no number is given.
 [<NoComparison>]
 type TopicScope = { Topic: string; Partitions: int array }
 
-/// The position to which a group's offsets are reset.
+/// The position to which a group's offsets are reset, or before which records are deleted.
 [<NoComparison>]
 type ResetTarget =
     | ToEarliest
@@ -87,13 +76,27 @@ type ResetTarget =
     /// The first record that is not older than a duration before now.
     | ByDuration of milliseconds: int64
 
+/// The tasks of `tansu topic`.
+[<NoComparison>]
+type TopicTask =
+    | CreateTopics of topics: string array * settings: NewTopicSettings
+    /// List the topics that fit one of the patterns; all of them if none is given.
+    | ListTopics of patterns: string array
+    /// Describe topics; all of them if no name is given.
+    | DescribeTopics of topics: string array
+    /// Change topics. -1 partitions leave their number as it is.
+    | AlterTopics of topics: string array * partitions: int * configs: ConfigChange array
+    | DeleteTopics of topics: string array * ifExists: bool
+    /// Delete the records before a position. Only prints the plan unless `execute` is set.
+    | DeleteRecordsBefore of topics: TopicScope array * target: ResetTarget * execute: bool
+
 /// The tasks of `tansu group`.
 [<NoComparison>]
 type GroupTask =
     /// List the groups with one of the states and one of the types; an empty array admits all.
-    | ListGroups of states: string array * types: string array
+    | ListGroups of states: string array * types: string array * withLag: bool
     /// Describe groups; all of them if no name is given.
-    | DescribeGroups of groups: string array
+    | DescribeGroups of groups: string array * onlyMembers: bool
     /// Reset offsets; without topics, those of all partitions with a committed offset. Only prints the plan unless
     /// `execute` is set.
     | ResetOffsets of groups: string array * topics: TopicScope array * target: ResetTarget * execute: bool
@@ -156,14 +159,25 @@ type AclTask =
     | ListAcls of AclChoice
     | DeleteAcls of AclChoice
 
+/// The tasks of `tansu transaction`.
+[<NoComparison>]
+type TransactionTask =
+    /// List the transactional ids with one of the states; an empty array admits all.
+    | ListTransactionalIds of states: string array
+    | AbortTransactions of transactionalIds: string array
+
 /// A task for a running cluster.
 [<NoComparison>]
 type ClientTask =
+    | ShowCluster
     | OnTopics of TopicTask
     | OnGroups of GroupTask
+    | OnTransactions of TransactionTask
     | OnConfigs of ConfigTask
     | OnUsers of UserTask
     | OnAcls of AclTask
     | ProduceRecords of ProduceTask
     | ConsumeRecords of ConsumeTask
     | Measure of PerfTask
+    /// Print a log of the store, which a broker of Tansu reads.
+    | DumpThroughBroker of DumpTask

@@ -19,7 +19,7 @@ type Command =
     | UseCluster of settings: ClientSettings * task: ClientTask
     /// Print a text to standard output, and exit with code 0.
     | Print of text: string
-    /// Print a text to standard error, and exit with a code: 2 for wrong usage, 1 for a value that is not allowed.
+    /// Print a text to standard error, and exit with a code: 2 for wrong usage or values, 1 for an unreadable `.env`.
     | Refuse of text: string * exitCode: int
 
 /// A command before its values are read.
@@ -103,6 +103,13 @@ module internal ArgumentParsing =
 
         Server(flags, Some(rounds, json))
 
+    /// Returns the flags that a command takes.
+    let flagsOf (command: string) =
+        match ClientCommands.tryFind command with
+        | Some command -> command.Flags |> List.map _.Flag
+        | None when command = "broker" -> "--help" :: "--version" :: (Setting.all |> List.map _.Flag)
+        | None -> [ Setting.storageEngine.Flag; "--rounds"; "--json" ]
+
     /// Splits the arguments of a command.
     let parse (command: string) (arguments: string array) =
         match command with
@@ -152,22 +159,32 @@ type CommandLine private () =
         else
             line
 
-    static let refuse (command: string) (line: string) =
+    static let refuseWith (hint: string) (command: string) (line: string) =
         let ended = if line.EndsWith '.' then line else line + "."
-        Refuse($"tansu: {ended} Try '{command} --help'.", 2)
+        Refuse($"tansu: {ended}{hint} Try '{command} --help'.", 2)
+
+    static let refuse command line = refuseWith "" command line
+
+    static let refuseArguments (command: string) (line: string) =
+        let hint =
+            match line.Split '\'' with
+            | [| "unrecognized argument: "; typed; _ |] -> Spelling.hint typed (ArgumentParsing.flagsOf command)
+            | _ -> ""
+
+        refuseWith hint $"tansu {command}" line
 
     // Argu is slow to start. A start without arguments must not load it, so no other method may inline this one.
     [<MethodImpl(MethodImplOptions.NoInlining)>]
     static let parseCommand (command: string) (arguments: string array) : Choice<ParsedArguments, Command> =
         try
             match ArgumentParsing.parse command arguments with
-            | WrongArguments line -> Choice2Of2(refuse $"tansu {command}" line)
+            | WrongArguments line -> Choice2Of2(refuseArguments command line)
             | parsed -> Choice1Of2 parsed
         with :? ArguParseException as refusal ->
             if refusal.ErrorCode = ErrorCode.HelpText then
                 Choice2Of2(Print refusal.Message)
             else
-                Choice2Of2(refuse $"tansu {command}" (firstLine refusal.Message))
+                Choice2Of2(refuseArguments command (firstLine refusal.Message))
 
     static let parseBroker (arguments: string array) =
         match BrokerFlags.trySplit (List.ofArray arguments) with
@@ -192,20 +209,21 @@ type CommandLine private () =
             parseBroker arguments[1..]
         elif first = "verify-store" then
             parseCommand first arguments[1..]
-        elif first = ClientCommands.dump.Name then
-            if Array.exists isHelp arguments[1..] then
-                Choice2Of2(Print(Help.ofCommand ClientCommands.dump))
-            else
-                parseCommand first arguments[1..]
         elif not (Help.isGroup first) then
-            Choice2Of2(refuse "tansu" $"there is no command '{first}'")
+            match ClientCommands.tryFind first with
+            | None -> Choice2Of2(refuseWith (Help.commandHint first) "tansu" $"there is no command '{first}'")
+            | Some command when Array.exists isHelp arguments[1..] -> Choice2Of2(Print(Help.ofCommand command))
+            | Some _ -> parseCommand first arguments[1..]
         elif arguments.Length = 1 then
-            Choice2Of2(refuse $"tansu {first}" $"'{first}' needs one of its commands: {Help.choices first}")
+            let choices = String.concat ", " (Help.choices first)
+            Choice2Of2(refuse $"tansu {first}" $"'{first}' needs one of its commands: {choices}")
         elif isHelp arguments[1] then
             Choice2Of2(Print(Help.ofGroup first))
         else
             match ClientCommands.tryFind $"{first} {arguments[1]}" with
-            | None -> Choice2Of2(refuse $"tansu {first}" $"there is no command '{first} {arguments[1]}'")
+            | None ->
+                let hint = Spelling.hint arguments[1] (Help.choices first)
+                Choice2Of2(refuseWith hint $"tansu {first}" $"there is no command '{first} {arguments[1]}'")
             | Some command when
                 arguments
                 |> Array.exists (fun argument -> argument = "--help" || argument = "-h")
@@ -227,8 +245,13 @@ type CommandLine private () =
 
         let withStore flags next =
             match Configuration.broker { Flag = flags; Variable = merged } with
-            | Error line -> Refuse($"tansu: {line}", 1)
+            | Error line -> Refuse($"tansu: {line}", 2)
             | Ok options -> next options
+
+        let withCluster readTask command typed =
+            match ClientReading.read readTask command merged typed with
+            | Ok(settings, task) -> UseCluster(settings, task)
+            | Error line -> refuse $"tansu {command}" line
 
         match parsed with
         | WrongArguments line -> refuse "tansu" line
@@ -237,13 +260,18 @@ type CommandLine private () =
                 typed
                 |> List.tryPick (fun (name, value) -> if name = flag then Some value else None)
 
+            // Only flags choose a broker: BOOTSTRAP_SERVER may be set for other commands while no broker runs.
+            let asksBroker =
+                ClientReading.has ClientCommands.BootstrapServer typed
+                || ClientReading.has ClientCommands.CommandConfig typed
+
             match RecordReading.dump typed with
+            | Ok _ when asksBroker && ClientReading.has Setting.storageEngine.Flag typed ->
+                refuse "tansu dump" "either --storage-engine or a broker may be given"
+            | Ok task when asksBroker -> withCluster (fun _ _ -> DumpThroughBroker task) "dump" typed
             | Ok task -> withStore engine (fun options -> DumpStore(options.StorageEngine, task, missing))
             | Error line -> refuse "tansu dump" line
-        | Client(command, typed) ->
-            match ClientReading.read RecordReading.task command merged typed with
-            | Ok(settings, task) -> UseCluster(settings, task)
-            | Error line -> refuse $"tansu {command}" line
+        | Client(command, typed) -> withCluster RecordReading.task command typed
         | Server(flags, rounds) ->
             withStore flags.TryFind (fun options ->
                 match rounds with
@@ -251,7 +279,7 @@ type CommandLine private () =
                 | Some(rounds, json) ->
                     match Value.wholeNumber 1 Verification.MaxRounds rounds with
                     | Ok rounds -> VerifyStore(options.StorageEngine, rounds, json, missing)
-                    | Error allowed -> Refuse($"tansu: --rounds: allowed is {allowed}", 1))
+                    | Error allowed -> Refuse($"tansu: --rounds: allowed is {allowed}", 2))
 
     /// Reads a command line. `variable` reads the process's environment, and returns null for a variable that is not
     /// set. `dotEnvText` is the text of the `.env` file; null if there is none.

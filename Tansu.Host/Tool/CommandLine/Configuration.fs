@@ -67,8 +67,6 @@ module internal Configuration =
             | Ok value -> value
             | Error line -> raise (Refused line)
 
-        let bytes lowest highest text = Value.bytes lowest highest text
-
         /// Reads the metrics address, and whether the broker must be able to listen there.
         let metrics text : Result<struct ((Endpoint | null) * bool), string> =
             if text = "none" then
@@ -131,8 +129,8 @@ module internal Configuration =
                 AdminPassword = sources.Variable Setting.AdminPasswordVariable |> Option.toObj
                 AdminPasswordFile = read Setting.adminPasswordFile Value.text null
                 Mechanisms = mechanisms
-                MaxReauthMs = read Setting.connectionsMaxReauthMs (Value.wholeNumber 0 2147483647) 0
-                FailureDelayMs = read Setting.failedAuthenticationDelayMs (Value.wholeNumber 0 60000) 100
+                MaxReauthMs = read Setting.connectionsMaxReauthMs (Units.milliseconds 0 2147483647) 0
+                FailureDelayMs = read Setting.failedAuthenticationDelayMs (Units.milliseconds 0 60000) 100
                 TokenKeysUrl = keys
                 TokenIssuer = read Setting.oauthIssuer Value.text null
                 TokenAudience = read Setting.oauthAudience Value.text null
@@ -140,7 +138,7 @@ module internal Configuration =
                     read Setting.oauthPrincipalClaim Value.text null
                     |> Option.ofObj
                     |> Option.defaultValue "sub"
-                TokenClockSkewSeconds = read Setting.oauthClockSkewSeconds (Value.wholeNumber 0 3600) 30
+                TokenClockSkewSeconds = read Setting.oauthClockSkewSeconds (Units.seconds 0 3600) 30
             }
 
         try
@@ -201,34 +199,34 @@ module internal Configuration =
                 Tls = tls
                 StorageEngine = read Setting.storageEngine Value.storageEngine "file://./tansu-data"
                 Shards = read Setting.shards (Value.wholeNumber 1 1024) 1
-                CommitIntervalMs = read Setting.commitInterval (Value.wholeNumber 0 60000) -1
-                NodeLeaseMs = read Setting.nodeLeaseMs (Value.wholeNumber 1000 3600000) -1
-                MemoryLimitBytes = read Setting.memoryLimit (bytes 201326592L 1125899906842624L) 0L
-                CacheBytes = read Setting.cacheBytes (bytes 0L 1099511627776L) -1L
-                CompactionIntervalMs = read Setting.compactionInterval (Value.wholeNumber 100 86400000) 300000
-                CompactionMemoryBytes = read Setting.compactionMemory (bytes 1048576L 17179869184L) -1L
-                GcGraceMs = read Setting.gcGrace (Value.wholeNumber 0 604800000) 3600000
-                MaxRequestBytes = read Setting.maxRequestBytes (bytes 1024L 1073741824L) -1L |> int
+                CommitIntervalMs = read Setting.commitInterval (Units.milliseconds 0 60000) -1
+                NodeLeaseMs = read Setting.nodeLeaseMs (Units.milliseconds 1000 3600000) -1
+                MemoryLimitBytes = read Setting.memoryLimit (Units.bytes 201326592L 1125899906842624L) 0L
+                CacheBytes = read Setting.cacheBytes (Units.bytes 0L 1099511627776L) -1L
+                CompactionIntervalMs = read Setting.compactionInterval (Units.milliseconds 100 86400000) 300000
+                CompactionMemoryBytes = read Setting.compactionMemory (Units.bytes 1048576L 17179869184L) -1L
+                GcGraceMs = read Setting.gcGrace (Units.milliseconds 0 604800000) 3600000
+                MaxRequestBytes = read Setting.maxRequestBytes (Units.bytes 1024L 1073741824L) -1L |> int
                 MaxConnections = read Setting.maxConnections (Value.wholeNumber 1 2147483647) -1
                 MaxConnectionsPerIp = read Setting.maxConnectionsPerIp (Value.wholeNumber 1 2147483647) 2147483647
-                ConnectionIdleMs = read Setting.connectionIdleMs (Value.wholeNumber 1000 604800000) 600000
-                SlowClientMs = read Setting.slowClientMs (Value.wholeNumber 1000 604800000) 60000
-                SlowRequestMs = read Setting.slowRequestMs (Value.wholeNumber 0 2147483647) 0
+                ConnectionIdleMs = read Setting.connectionIdleMs (Units.milliseconds 1000 604800000) 600000
+                SlowClientMs = read Setting.slowClientMs (Units.milliseconds 1000 604800000) 60000
+                SlowRequestMs = read Setting.slowRequestMs (Units.milliseconds 0 2147483647) 0
                 SuperUsers = read Setting.superUsers Value.users Set.empty
                 AllowsWithoutAcl =
                     read Setting.allowEveryoneIfNoAclFound (Value.boolean >> Result.map ValueSome) ValueNone
                 AutoCreateTopics = read Setting.autoCreateTopics Value.boolean true
                 DefaultPartitions = read Setting.defaultPartitions (Value.wholeNumber 1 10000) 1
                 GroupInitialRebalanceDelayMs =
-                    read Setting.groupInitialRebalanceDelayMs (Value.wholeNumber 0 300000) 200
-                GroupMinSessionTimeoutMs = read Setting.groupMinSessionTimeoutMs (Value.wholeNumber 1 86400000) 6000
-                GroupMaxSessionTimeoutMs = read Setting.groupMaxSessionTimeoutMs (Value.wholeNumber 1 86400000) 1800000
+                    read Setting.groupInitialRebalanceDelayMs (Units.milliseconds 0 300000) 200
+                GroupMinSessionTimeoutMs = read Setting.groupMinSessionTimeoutMs (Units.milliseconds 1 86400000) 6000
+                GroupMaxSessionTimeoutMs = read Setting.groupMaxSessionTimeoutMs (Units.milliseconds 1 86400000) 1800000
                 GroupMaxSize = read Setting.groupMaxSize (Value.wholeNumber 1 2147483647) 2147483647
-                OffsetsRetentionMinutes = read Setting.offsetsRetentionMinutes (Value.wholeNumber 1 2147483647) 10080
-                OffsetMetadataMaxBytes = read Setting.offsetMetadataMaxBytes (Value.wholeNumber 0 1048576) 4096
-                TransactionMaxTimeoutMs = read Setting.transactionMaxTimeoutMs (Value.wholeNumber 1 2147483647) 900000
+                OffsetsRetentionMinutes = read Setting.offsetsRetentionMinutes (Units.minutes 1 2147483647) 10080
+                OffsetMetadataMaxBytes = read Setting.offsetMetadataMaxBytes (Units.bytes 0L 1048576L) 4096L |> int
+                TransactionMaxTimeoutMs = read Setting.transactionMaxTimeoutMs (Units.milliseconds 1 2147483647) 900000
                 TransactionalIdExpirationMs =
-                    read Setting.transactionalIdExpirationMs (Value.wholeNumber 1000 2147483647) 604800000
+                    read Setting.transactionalIdExpirationMs (Units.milliseconds 1000 2147483647) 604800000
                 Login = login
                 LogLevel = read Setting.logLevel Value.logLevel LogLevel.Information
             }

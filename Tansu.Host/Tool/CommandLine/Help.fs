@@ -8,14 +8,27 @@ open System.Text
 module internal Help =
     let private width = 100
 
-    // The name and purpose of each command, in the order of the help. A name of two words, such as `topic create`, is a
-    // command in a group.
-    let private commands = [
-        "broker", "Run a broker. Without any command, `tansu` does the same."
-        "verify-store",
-        "Check that a store keeps what Tansu relies on: of several writers of one object exactly one wins."
-        for command in ClientCommands.all do
-            command.Name, command.Purpose
+    // The name and purpose of each command. A name of two words, such as `topic create`, is a command in a group.
+    let private commands = [ for command in ClientCommands.all -> command.Name, command.Purpose ]
+
+    // All commands by their jobs. The whole help has to fit 24 lines of 80 columns.
+    let private jobs = [
+        "broker", "run a broker; `tansu` alone does the same"
+        "cluster", "see brokers, versions, store and sizes"
+        "cat produce|consume", "write and read records"
+        "topic list|describe", "see topics, their sizes and offsets"
+        "topic create|alter|delete", "manage topics, add partitions"
+        "topic delete-records", "empty a topic, or drop its old records"
+        "group list|describe", "see consumer groups, their members and lag"
+        "group reset-offsets", "make a group read again, or skip records"
+        "group delete|delete-offsets", "forget a group, or its offsets"
+        "transaction list|abort", "find and end transactions that hang"
+        "config get|set", "see and change retention and other settings"
+        "user create|list|delete", "manage logins and passwords"
+        "acl create|list|delete", "manage permissions"
+        "perf produce|consume|latency", "measure speed"
+        "verify-store", "check that a store is safe for Tansu"
+        "dump", "print a log of the store, for support"
     ]
 
     let private exitCodes =
@@ -42,14 +55,23 @@ module internal Help =
     let choices (group: string) =
         ofGroupOf group
         |> List.map (fun (command, _) -> command.Substring(group.Length + 1))
-        |> String.concat ", "
+
+    /// Suggests a command or a group for a word that is neither.
+    let commandHint (typed: string) =
+        Spelling.hint typed [
+            for name, _ in jobs do
+                name.Split(' ')[0]
+            for name, _ in commands do
+                name
+        ]
 
     /// The text of `tansu --help`.
     let ofAll (version: string) =
-        $"tansu {version}, a broker that speaks the Kafka protocol, and its tools for any Kafka cluster\n\n\
+        $"tansu {version}: a Kafka-compatible broker, and tools for any Kafka cluster\n\n\
           USAGE: tansu [command] [flags]\n\n\
-          COMMANDS:\n{lines commands}\n\n\
-          `tansu <command> --help` explains the flags of a command, `tansu --version` prints the version.\n\n{exitCodes}"
+          {lines jobs}\n\n\
+          -b host:port names the cluster. `tansu <command> --help` explains all flags\n\
+          of a command, and `tansu --version` prints the version."
 
     /// The text of `tansu topic --help` and of other groups.
     let ofGroup (group: string) =

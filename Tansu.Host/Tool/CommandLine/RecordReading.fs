@@ -92,7 +92,7 @@ module internal RecordReading =
         oneOf "--compression" [ "none"; "gzip"; "snappy"; "lz4"; "zstd" ] "none"
 
     let private batchBytes fallback =
-        number "--batch-bytes" 1 mostBatchBytes fallback
+        size "--batch-bytes" 1 mostBatchBytes fallback
 
     let private isReadCommitted fallback typed =
         oneOf "--isolation" [ "read_committed"; "read_uncommitted" ] fallback typed = "read_committed"
@@ -139,7 +139,7 @@ module internal RecordReading =
             Compression = compression typed
             Acks = acks
             BatchBytes = batchBytes 131072 typed
-            LingerMs = number "--linger-ms" 0 600000 5 typed
+            LingerMs = milliseconds "--linger-ms" 0 600000 5 typed
             TransactionalId = text "--transactional-id" typed
         }
 
@@ -205,7 +205,7 @@ module internal RecordReading =
         }
 
     let private perf kind typed : PerfTask =
-        let recordSize = number "--record-size" 1 mostBatchBytes 100 typed
+        let recordSize = size "--record-size" 1 mostBatchBytes 100 typed
 
         if has "--throughput" typed && has "--target-mb" typed then
             refuse "either --throughput or --target-mb may be given"
@@ -234,10 +234,10 @@ module internal RecordReading =
             Partitions = number "--partitions" 1 Int32.MaxValue -1 typed
             Records = number64 "--records" 1L fallbackRecords typed
             DurationMs =
-                if has "--duration" typed then
-                    int64 (Math.Min(positive "--duration" 1.0 typed, 1e9) * 1000.0)
-                else
-                    -1L
+                match one "--duration" typed |> Option.map Units.tryTime with
+                | None -> -1L
+                | Some(Some durationMs) when durationMs > 0L -> min durationMs 1_000_000_000_000L
+                | Some _ -> int64 (Math.Min(positive "--duration" 1.0 typed, 1e9) * 1000.0)
             RecordSize = recordSize
             Clients =
                 match kind with
@@ -253,7 +253,7 @@ module internal RecordReading =
             Compression = compression typed
             Acks = acks
             BatchBytes = batchBytes 131072 typed
-            LingerMs = number "--linger-ms" 0 600000 5 typed
+            LingerMs = milliseconds "--linger-ms" 0 600000 5 typed
             InFlight = inFlight
             TransactionRecords = transactionRecords
             IsReadCommitted = isReadCommitted "read_uncommitted" typed

@@ -493,22 +493,6 @@ module internal Value =
         | true, value when value >= lowest && value <= highest -> Ok value
         | _ -> Error $"a whole number from {lowest} to {highest}"
 
-    let private units = [ "KiB", 1024L; "MiB", 1048576L; "GiB", 1073741824L; "B", 1L ]
-
-    let bytes (lowest: int64) (highest: int64) (text: string) : Result<int64, string> =
-        let unit =
-            units
-            |> List.tryFind (fun (name, _) -> text.EndsWith(name, StringComparison.OrdinalIgnoreCase))
-
-        let digits, factor =
-            match unit with
-            | Some(name, factor) -> text.Substring(0, text.Length - name.Length).TrimEnd(), factor
-            | None -> text, 1L
-
-        match Int64.TryParse(digits, NumberStyles.None, CultureInfo.InvariantCulture) with
-        | true, value when value <= highest / factor && value * factor >= lowest -> Ok(value * factor)
-        | _ -> Error $"a number of bytes from {lowest} to {highest}, with or without KiB, MiB or GiB"
-
     let boolean (text: string) : Result<bool, string> =
         match text.ToLowerInvariant() with
         | "true" -> Ok true

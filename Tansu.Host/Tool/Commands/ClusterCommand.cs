@@ -59,6 +59,9 @@ public static class ClusterCommand
             ClientTask.OnConfigs configs => new ConfigCommands(client, output).RunAsync(configs.Item, cancellationToken),
             ClientTask.OnUsers users => new UserCommands(client, output).RunAsync(users.Item, cancellationToken),
             ClientTask.OnAcls acls => new AclCommands(client, output).RunAsync(acls.Item, cancellationToken),
+            ClientTask.OnTransactions transactions => new TransactionCommands(client, output).RunAsync(transactions.Item, cancellationToken),
+            ClientTask.DumpThroughBroker dump => DumpCommand.AskBrokerAsync(client, dump.Item, output, cancellationToken),
+            { IsShowCluster: true } => new ClusterOverview(client, output).RunAsync(cancellationToken),
             _ => throw new ArgumentOutOfRangeException(nameof(task)),
         };
 }

@@ -28,10 +28,11 @@ internal sealed class CommandOutput(TextWriter output, TextWriter errors, bool j
 
     /// <summary>Reports a failure.</summary>
     /// <param name="what">The failure and its reason.</param>
-    public void Fail(string what)
+    /// <param name="hint">A further sentence, with a blank before it.</param>
+    public void Fail(string what, string hint = "")
     {
         HasFailed = true;
-        errors.WriteLine($"tansu: {what.ReplaceLineEndings(" ")}");
+        errors.WriteLine($"tansu: {what.ReplaceLineEndings(" ")}{(hint.Length > 0 ? "." : "")}{hint}");
     }
 
     /// <summary>Writes a line for people. Does nothing for JSON output.</summary>
@@ -42,6 +43,9 @@ internal sealed class CommandOutput(TextWriter output, TextWriter errors, bool j
             output.WriteLine(text);
         }
     }
+
+    /// <summary>Writes text that has the wanted form already.</summary>
+    public void Verbatim(string? text) => output.Write(text);
 
     /// <summary>Writes a table for people. Does nothing for JSON output, or if the table has no rows.</summary>
     public void Table(TextTable table)

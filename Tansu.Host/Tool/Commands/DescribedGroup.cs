@@ -13,6 +13,13 @@ internal sealed record GroupOffset(TopicPartition Partition, CommittedOffset? Co
 {
     /// <summary>The number of offsets between the committed one and the end; null if one of them is unknown.</summary>
     public long? Lag => End - Committed?.Offset is { } lag ? Math.Max(0, lag) : null;
+
+    /// <summary>Adds up the lags of committed offsets; null if there are none, or if an end is unknown.</summary>
+    public static long? TotalLag(GroupOffset[] offsets)
+    {
+        var committed = Array.FindAll(offsets, offset => offset.Committed is not null);
+        return committed.Length > 0 && Array.TrueForAll(committed, offset => offset.End is not null) ? committed.Sum(offset => offset.Lag ?? 0) : null;
+    }
 }
 
 /// <summary>A group with everything that `tansu group describe` shows.</summary>
@@ -44,6 +51,10 @@ internal sealed class DescribedGroup(GroupDescription group, GroupOffset[] offse
         }
 
         output.Table(table);
+        if (!table.IsEmpty)
+        {
+            output.Line($"total lag {Text(GroupOffset.TotalLag(offsets)) ?? "-"}");
+        }
     }
 
     /// <summary>Writes the group for programs, as the properties of a JSON object.</summary>
@@ -67,6 +78,7 @@ internal sealed class DescribedGroup(GroupDescription group, GroupOffset[] offse
                 json.WriteNumbers("partitions", topic.Value);
             });
         });
+        json.WriteNumberOrNull("totalLag", GroupOffset.TotalLag(offsets));
         json.WriteObjects("offsets", offsets, offset =>
         {
             json.WriteString("topic", offset.Partition.Topic);

@@ -1,11 +1,9 @@
-using System.Buffers;
-using System.Globalization;
-using System.Text;
-using System.Text.Encodings.Web;
-using System.Text.Json;
 using Tansu.Adapters.Log;
 using Tansu.Adapters.Stores;
+using Tansu.Codec;
+using Tansu.Host.Client;
 using Tansu.Host.CommandLine;
+using Tansu.Host.Dumping;
 
 namespace Tansu.Host.Commands;
 
@@ -15,8 +13,6 @@ namespace Tansu.Host.Commands;
 /// </summary>
 public static class DumpCommand
 {
-    private static readonly JsonWriterOptions Relaxed = new() { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping };
-
     /// <summary>Prints the entries or snapshots.</summary>
     /// <param name="storageEngine">The store's URL.</param>
     /// <param name="task">The log and the range to print, and the form of the output.</param>
@@ -62,6 +58,34 @@ public static class DumpCommand
         return problems > 0 ? 1 : 0;
     }
 
+    /// <summary>Prints the pages that a running broker makes of its store.</summary>
+    /// <exception cref="KafkaClientException">The broker does not answer, or cannot read the log.</exception>
+    internal static async Task AskBrokerAsync(KafkaClient client, DumpTask task, CommandOutput output, CancellationToken cancellationToken)
+    {
+        var admin = new KafkaAdmin(client);
+        var problems = 0;
+        string? query = new DumpQuery(task.Snapshots, task.Json, task.From, task.Count < 0 ? long.MaxValue : task.Count, Part: 0).ToString();
+        try
+        {
+            while (query is not null)
+            {
+                var page = (await admin.DescribeKeyAsync(DumpQuery.ResourceType, task.Log, query, cancellationToken).ConfigureAwait(false)).Configs;
+                output.Verbatim(string.Concat(page.Where(item => item.Name == DumpPage.TextName).Select(item => item.Value)));
+                problems += page.Count(item => item.Name == DumpPage.ProblemName);
+                query = Array.Find(page, item => item.Name == DumpPage.NextName)?.Value;
+            }
+        }
+        catch (KafkaClientException failure) when (failure.Code == ErrorCode.InvalidRequest)
+        {
+            output.Fail("the broker makes no dumps: it is not Tansu, or an older version");
+        }
+
+        if (problems > 0)
+        {
+            output.Fail($"{problems} could not be read whole");
+        }
+    }
+
     private static async Task<int> ShowAsync(StoredLog log, DumpTask task, TextWriter output, CancellationToken cancellationToken)
     {
         var problems = 0;
@@ -69,7 +93,7 @@ public static class DumpCommand
         {
             await foreach (var snapshot in log.SnapshotsAsync(cancellationToken).ConfigureAwait(false))
             {
-                await output.WriteLineAsync(task.Json ? JsonOf(json => Write(json, snapshot)) : TextOf(snapshot)).ConfigureAwait(false);
+                await output.WriteAsync(DumpText.Of(snapshot, task.Json)).ConfigureAwait(false);
                 problems += snapshot.Problem is null ? 0 : 1;
             }
 
@@ -84,7 +108,11 @@ public static class DumpCommand
 
         await foreach (var entry in log.EntriesAsync(task.From, cancellationToken).ConfigureAwait(false))
         {
-            await output.WriteLineAsync(task.Json ? JsonOf(json => Write(json, entry)) : TextOf(entry)).ConfigureAwait(false);
+            for (var part = 0; part < DumpText.PartCount(entry); part++)
+            {
+                await output.WriteAsync(DumpText.Of(entry, part, task.Json)).ConfigureAwait(false);
+            }
+
             problems += entry.Problem is null ? 0 : 1;
             if (--left == 0)
             {
@@ -94,81 +122,4 @@ public static class DumpCommand
 
         return problems;
     }
-
-    private static string TextOf(StoredEntry entry)
-    {
-        var text = new StringBuilder();
-        text.Append(
-            CultureInfo.InvariantCulture,
-            $"entry {entry.Number}, {TimeOf(entry.TimeMs)}, commit {entry.CommitId}, head {entry.HeadBytes} bytes, payload {entry.PayloadBytes} bytes");
-        foreach (var stored in entry.Events)
-        {
-            text.Append("\n    ").Append(NameOf(stored)).Append(' ').Append(JsonOf(stored.Fields.Describe));
-        }
-
-        if (entry.Problem is { } problem)
-        {
-            text.Append("\n    cannot be read further: ").Append(problem);
-        }
-
-        return text.ToString();
-    }
-
-    private static string TextOf(StoredSnapshot snapshot)
-    {
-        var counts = string.Concat(snapshot.Counts.Select(count => $", {count.Key} {count.Value.ToString(CultureInfo.InvariantCulture)}"));
-        var problem = snapshot.Problem is null ? "" : $", cannot be read: {snapshot.Problem}";
-        return string.Create(
-            CultureInfo.InvariantCulture,
-            $"snapshot after entry {snapshot.Number}, {TimeOf(snapshot.TimeMs)}, {snapshot.Bytes} bytes{counts}{problem}");
-    }
-
-    private static void Write(Utf8JsonWriter json, StoredEntry entry)
-    {
-        json.WriteNumber("entry", entry.Number);
-        json.WriteNumber("timeMs", entry.TimeMs);
-        json.WriteString("commit", entry.CommitId);
-        json.WriteNumber("headBytes", entry.HeadBytes);
-        json.WriteNumber("payloadBytes", entry.PayloadBytes);
-        json.WriteObjects("events", entry.Events, stored =>
-        {
-            json.WriteString("event", NameOf(stored));
-            stored.Fields.Describe(json);
-        });
-        json.WriteString("problem", entry.Problem);
-    }
-
-    private static void Write(Utf8JsonWriter json, StoredSnapshot snapshot)
-    {
-        json.WriteNumber("afterEntry", snapshot.Number);
-        json.WriteNumber("timeMs", snapshot.TimeMs);
-        json.WriteNumber("bytes", snapshot.Bytes);
-        foreach (var (name, count) in snapshot.Counts)
-        {
-            json.WriteNumber(name, count);
-        }
-
-        json.WriteString("problem", snapshot.Problem);
-    }
-
-    private static string JsonOf(Action<Utf8JsonWriter> write)
-    {
-        var buffer = new ArrayBufferWriter<byte>();
-        using (var json = new Utf8JsonWriter(buffer, Relaxed))
-        {
-            json.WriteStartObject();
-            write(json);
-            json.WriteEndObject();
-        }
-
-        return Encoding.UTF8.GetString(buffer.WrittenSpan);
-    }
-
-    // Leave out the suffix "Event" of the stored forms' names.
-    private static string NameOf(StoredEvent stored) =>
-        stored.Name.EndsWith("Event", StringComparison.Ordinal) ? stored.Name[..^"Event".Length] : stored.Name;
-
-    private static string TimeOf(long timeMs) => timeMs is >= 0 and < 253402300800000
-        ? DateTimeOffset.FromUnixTimeMilliseconds(timeMs).ToString("yyyy-MM-dd'T'HH:mm:ss.fff'Z'", CultureInfo.InvariantCulture)
-        : "no time";
 }

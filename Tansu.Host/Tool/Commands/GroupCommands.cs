@@ -13,8 +13,8 @@ internal sealed class GroupCommands(KafkaClient client, CommandOutput output)
     /// <exception cref="KafkaClientException">The task failed completely.</exception>
     public Task RunAsync(GroupTask task, CancellationToken cancellationToken) => task switch
     {
-        GroupTask.ListGroups list => ListAsync(list.states, list.types, cancellationToken),
-        GroupTask.DescribeGroups describe => DescribeAsync(describe.groups, cancellationToken),
+        GroupTask.ListGroups list => ListAsync(list.states, list.types, list.withLag, cancellationToken),
+        GroupTask.DescribeGroups describe => DescribeAsync(describe.groups, describe.onlyMembers, cancellationToken),
         GroupTask.ResetOffsets reset => new OffsetReset(client, output, reset.execute).RunAsync(
             reset.groups, reset.topics, reset.target, cancellationToken),
         GroupTask.DeleteGroups delete => DeleteAsync(delete.groups, cancellationToken),
@@ -22,13 +22,23 @@ internal sealed class GroupCommands(KafkaClient client, CommandOutput output)
         _ => throw new ArgumentOutOfRangeException(nameof(task)),
     };
 
-    private async Task ListAsync(string[] states, string[] types, CancellationToken cancellationToken)
+    private async Task ListAsync(string[] states, string[] types, bool withLag, CancellationToken cancellationToken)
     {
         var groups = await _admin.ListGroupsAsync(states, types, cancellationToken);
-        var table = new TextTable("GROUP", "TYPE", "STATE", "PROTOCOL");
+        string[] headings = ["GROUP", "TYPE", "STATE", "PROTOCOL"];
+        var table = new TextTable(withLag ? [.. headings, "LAG"] : headings);
+        var lags = new Dictionary<string, long>(StringComparer.Ordinal);
         foreach (var group in groups)
         {
-            table.Add(group.GroupId, group.GroupType, group.GroupState, group.ProtocolType);
+            string? lagText = null;
+            if (withLag && await TotalLagAsync(group.GroupId, cancellationToken) is { } lag)
+            {
+                lags[group.GroupId] = lag;
+                lagText = TopicCommands.Number(lag);
+            }
+
+            string?[] cells = [group.GroupId, group.GroupType, group.GroupState, group.ProtocolType];
+            table.Add(withLag ? [.. cells, lagText] : cells);
         }
 
         output.Table(table);
@@ -38,10 +48,27 @@ internal sealed class GroupCommands(KafkaClient client, CommandOutput output)
             json.WriteString("type", group.GroupType);
             json.WriteString("state", group.GroupState);
             json.WriteString("protocolType", group.ProtocolType);
+            if (withLag)
+            {
+                json.WriteNumberOrNull("totalLag", lags.TryGetValue(group.GroupId, out var lag) ? lag : null);
+            }
         }));
     }
 
-    private async Task DescribeAsync(string[] names, CancellationToken cancellationToken)
+    private async Task<long?> TotalLagAsync(string groupId, CancellationToken cancellationToken)
+    {
+        try
+        {
+            return GroupOffset.TotalLag(await OffsetsAsync(groupId, [], cancellationToken));
+        }
+        catch (KafkaClientException failure) when (failure.Error is not null)
+        {
+            output.Fail($"group {groupId}: {failure.Message}");
+            return null;
+        }
+    }
+
+    private async Task DescribeAsync(string[] names, bool onlyMembers, CancellationToken cancellationToken)
     {
         if (names.Length == 0)
         {
@@ -54,11 +81,12 @@ internal sealed class GroupCommands(KafkaClient client, CommandOutput output)
             try
             {
                 var group = await _admin.DescribeGroupAsync(name, cancellationToken);
-                described.Add(await WithOffsetsAsync(group, cancellationToken));
+                described.Add(new DescribedGroup(group, onlyMembers ? [] : await OffsetsAsync(name, group.Members, cancellationToken)));
             }
             catch (KafkaClientException failure) when (failure.Error is not null)
             {
-                output.Fail($"group {name}: {failure.Message}");
+                var hint = failure.Code == ErrorCode.GroupIdNotFound ? await NameHints.ForGroupAsync(client, name, cancellationToken) : "";
+                output.Fail($"group {name}: {failure.Message}", hint);
             }
         }
 
@@ -75,16 +103,16 @@ internal sealed class GroupCommands(KafkaClient client, CommandOutput output)
         output.Document(json => json.WriteObjects("groups", described, group => group.WriteJson(json)));
     }
 
-    private async Task<DescribedGroup> WithOffsetsAsync(GroupDescription group, CancellationToken cancellationToken)
+    private async Task<GroupOffset[]> OffsetsAsync(string groupId, IEnumerable<GroupMember> members, CancellationToken cancellationToken)
     {
-        var committed = await _admin.CommittedOffsetsAsync(group.GroupId, cancellationToken);
+        var committed = await _admin.CommittedOffsetsAsync(groupId, cancellationToken);
         var readers = new SortedDictionary<TopicPartition, GroupMember?>(TopicPartition.InOrder);
         foreach (var partition in committed.Keys)
         {
             readers[partition] = null;
         }
 
-        foreach (var member in group.Members)
+        foreach (var member in members)
         {
             foreach (var partition in member.Assignment)
             {
@@ -94,11 +122,11 @@ internal sealed class GroupCommands(KafkaClient client, CommandOutput output)
 
         TopicPartition[] partitions = [.. readers.Keys];
         var ends = await _admin.ListOffsetsAsync(partitions, KafkaAdmin.Latest, cancellationToken);
-        return new DescribedGroup(group, Array.ConvertAll(partitions, partition => new GroupOffset(
+        return Array.ConvertAll(partitions, partition => new GroupOffset(
             partition,
             committed.TryGetValue(partition, out var offset) ? offset : null,
             ends[partition] is { Error: null, Offset: var end } ? end : null,
-            readers[partition])));
+            readers[partition]));
     }
 
     private async Task DeleteAsync(string[] names, CancellationToken cancellationToken) =>

@@ -11,6 +11,7 @@ namespace Tansu.Host.Commands;
 internal sealed class OffsetReset(KafkaClient client, CommandOutput output, bool execute)
 {
     private readonly KafkaAdmin _admin = new(client);
+    private readonly PositionLookup _lookup = new(client);
 
     /// <summary>Resets groups. Each is reset as a whole, or not at all if there is a problem with it.</summary>
     /// <exception cref="KafkaClientException">The cluster does not answer.</exception>
@@ -21,8 +22,9 @@ internal sealed class OffsetReset(KafkaClient client, CommandOutput output, bool
         {
             try
             {
+                var exists = await ExistsWithoutMembersAsync(group, cancellationToken);
                 var rows = await PlanAsync(group, topics, target, cancellationToken);
-                done.Add(new Done(group, execute ? await CommitAsync(group, rows, cancellationToken) : rows));
+                done.Add(new Done(group, execute ? await CommitAsync(group, rows, cancellationToken) : rows, IsNew: !exists));
             }
             catch (KafkaClientException failure) when (failure.Error is not null)
             {
@@ -35,7 +37,7 @@ internal sealed class OffsetReset(KafkaClient client, CommandOutput output, bool
         }
 
         var table = new TextTable("GROUP", "TOPIC", "PARTITION", "COMMITTED", "NEW");
-        foreach (var (group, rows) in done)
+        foreach (var (group, rows, _) in done)
         {
             foreach (var row in Array.FindAll(rows, row => row.Error is null))
             {
@@ -45,6 +47,12 @@ internal sealed class OffsetReset(KafkaClient client, CommandOutput output, bool
         }
 
         output.Table(table);
+        foreach (var (group, _, _) in done.FindAll(group => group.IsNew && Array.Exists(group.Rows, row => row.Error is null)))
+        {
+            var news = execute ? "did not exist, and was created" : "does not exist, and would be created";
+            output.Line($"Group {group} {news}.{await NameHints.ForGroupAsync(client, group, cancellationToken)}");
+        }
+
         if (!execute && !table.IsEmpty)
         {
             output.Line("Nothing was changed: do it with --execute.");
@@ -56,6 +64,7 @@ internal sealed class OffsetReset(KafkaClient client, CommandOutput output, bool
             json.WriteObjects("groups", done, group =>
             {
                 json.WriteString("group", group.Group);
+                json.WriteBoolean("newGroup", group.IsNew);
                 json.WriteObjects("partitions", group.Rows, row =>
                 {
                     json.WriteString("topic", row.Partition.Topic);
@@ -70,19 +79,18 @@ internal sealed class OffsetReset(KafkaClient client, CommandOutput output, bool
 
     private async Task<Row[]> PlanAsync(string group, TopicScope[] topics, ResetTarget target, CancellationToken cancellationToken)
     {
-        await RequireNoMembersAsync(group, cancellationToken);
         var committed = await _admin.CommittedOffsetsAsync(group, cancellationToken);
         var partitions = topics.Length == 0
             ? new SortedSet<TopicPartition>(committed.Keys, TopicPartition.InOrder)
-            : await PartitionsOfAsync(topics, cancellationToken);
+            : await _lookup.PartitionsOfAsync(topics, cancellationToken);
         if (partitions.Count == 0)
         {
             throw new NotResettableException("nothing is committed");
         }
 
-        var earliest = await OffsetsAsync(partitions, KafkaAdmin.Earliest, cancellationToken);
-        var latest = await OffsetsAsync(partitions, KafkaAdmin.Latest, cancellationToken);
-        var found = TimeOf(target) is { } time ? await OffsetsAsync(partitions, time, cancellationToken) : latest;
+        var earliest = await _lookup.OffsetsAsync(partitions, KafkaAdmin.Earliest, cancellationToken);
+        var latest = await _lookup.OffsetsAsync(partitions, KafkaAdmin.Latest, cancellationToken);
+        var found = _lookup.TimeOf(target) is { } time ? await _lookup.OffsetsAsync(partitions, time, cancellationToken) : latest;
         var rows = new List<Row>();
         foreach (var partition in partitions)
         {
@@ -125,8 +133,8 @@ internal sealed class OffsetReset(KafkaClient client, CommandOutput output, bool
             Array.Find(rows, row => row.Partition == outcome.Key)! with { Error = outcome.Error });
     }
 
-    // A group that does not exist passes: committed offsets create it.
-    private async Task RequireNoMembersAsync(string groupId, CancellationToken cancellationToken)
+    // Throws for a group with members. A group that does not exist passes: committed offsets create it.
+    private async Task<bool> ExistsWithoutMembersAsync(string groupId, CancellationToken cancellationToken)
     {
         try
         {
@@ -135,65 +143,14 @@ internal sealed class OffsetReset(KafkaClient client, CommandOutput output, bool
             {
                 throw new NotResettableException($"it has {group.Members.Count} members and is in state {group.State}: stop them first");
             }
+
+            return true;
         }
         catch (KafkaClientException failure) when (failure.Code == ErrorCode.GroupIdNotFound)
         {
+            return false;
         }
     }
-
-    private async Task<SortedSet<TopicPartition>> PartitionsOfAsync(TopicScope[] topics, CancellationToken cancellationToken)
-    {
-        var names = Array.ConvertAll(topics, topic => topic.Topic);
-        var metadata = await client.RetryAsync(token => client.MetadataAsync(names, token), cancellationToken);
-        var partitions = new SortedSet<TopicPartition>(TopicPartition.InOrder);
-        foreach (var scope in topics)
-        {
-            var known = Known(metadata, scope.Topic);
-            foreach (var partition in scope.Partitions.Length == 0 ? known : scope.Partitions)
-            {
-                partitions.Add(Array.IndexOf(known, partition) >= 0
-                    ? new TopicPartition(scope.Topic, partition)
-                    : throw new NotResettableException($"topic {scope.Topic} has no partition {partition}"));
-            }
-        }
-
-        return partitions;
-    }
-
-    private static int[] Known(ClusterMetadata metadata, string topic)
-    {
-        try
-        {
-            return Array.ConvertAll(metadata.Topic(topic).Partitions, partition => partition.PartitionIndex);
-        }
-        catch (KafkaClientException failure) when (failure.Error is { } error)
-        {
-            throw new KafkaClientException(error with { Message = $"topic {topic}: {error.Message}" });
-        }
-    }
-
-    private async Task<Dictionary<TopicPartition, long>> OffsetsAsync(
-        SortedSet<TopicPartition> partitions, long time, CancellationToken cancellationToken)
-    {
-        var answers = await _admin.ListOffsetsAsync(partitions, time, cancellationToken);
-        var offsets = new Dictionary<TopicPartition, long>();
-        foreach (var (partition, found) in answers)
-        {
-            offsets[partition] = found.Error is not { } failure
-                ? found.Offset
-                : throw new KafkaClientException(
-                    failure with { Message = $"topic {partition.Topic}, partition {partition.Partition}: {failure.Message}" });
-        }
-
-        return offsets;
-    }
-
-    private long? TimeOf(ResetTarget target) => target switch
-    {
-        ResetTarget.ToTime to => to.timestampMs,
-        ResetTarget.ByDuration by => Math.Max(0, client.Options.TimeProvider.GetUtcNow().ToUnixTimeMilliseconds() - by.milliseconds),
-        _ => null,
-    };
 
     private static long RequireCommitted(TopicPartition partition, long? committed) => committed
         ?? throw new NotResettableException($"nothing is committed for topic {partition.Topic}, partition {partition.Partition}");
@@ -204,7 +161,7 @@ internal sealed class OffsetReset(KafkaClient client, CommandOutput output, bool
     /// <summary>A problem of a group that prevents its reset, and that no broker has reported.</summary>
     private sealed class NotResettableException(string message) : Exception(message);
 
-    private sealed record Done(string Group, Row[] Rows);
+    private sealed record Done(string Group, Row[] Rows, bool IsNew);
 
     private sealed record Row(TopicPartition Partition, long? Before, long After, KafkaError? Error);
 }

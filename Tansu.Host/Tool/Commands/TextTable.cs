@@ -57,8 +57,8 @@ internal sealed class TextTable(params string[] headings)
         }
     }
 
-    // Replace control characters, so that a name from a broker or client cannot break the table or the terminal.
-    private static string OnOneLine(string cell)
+    /// <summary>Replaces control characters, so that a name cannot break the table or the terminal.</summary>
+    public static string OnOneLine(string cell)
     {
         var characters = cell.ToCharArray();
         for (var i = 0; i < characters.Length; i++)

@@ -1,5 +1,6 @@
 using System.Buffers.Text;
 using System.Globalization;
+using System.IO.Enumeration;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Host.Client;
@@ -23,7 +24,9 @@ internal sealed class TopicCommands(KafkaClient client, CommandOutput output)
         TopicTask.DescribeTopics describe => DescribeAsync(describe.topics, cancellationToken),
         TopicTask.AlterTopics alter => AlterAsync(alter.topics, alter.partitions, alter.configs, cancellationToken),
         TopicTask.DeleteTopics delete => DeleteAsync(delete.topics, delete.ifExists, cancellationToken),
-        _ => ListAsync(cancellationToken),
+        TopicTask.DeleteRecordsBefore delete => new RecordDeletion(client, output).RunAsync(delete, cancellationToken),
+        TopicTask.ListTopics list => ListAsync(list.patterns, cancellationToken),
+        _ => throw new ArgumentOutOfRangeException(nameof(task)),
     };
 
     private async Task CreateAsync(string[] names, NewTopicSettings settings, CancellationToken cancellationToken)
@@ -81,15 +84,17 @@ internal sealed class TopicCommands(KafkaClient client, CommandOutput output)
         }
     }
 
-    private async Task ListAsync(CancellationToken cancellationToken)
+    private async Task ListAsync(string[] patterns, CancellationToken cancellationToken)
     {
         var metadata = await client.RetryAsync(token => client.MetadataAsync(null, token), cancellationToken);
-        MetadataTopic[] topics = [.. metadata.Topics.Values];
+        MetadataTopic[] topics = [.. metadata.Topics.Values.Where(topic => patterns.Length == 0 || Array.Exists(patterns, pattern => Fits(pattern, topic.Name)))];
+        var sizes = topics.Length == 0 ? [] : await _admin.TopicBytesAsync(metadata, cancellationToken);
+        long? BytesOf(MetadataTopic topic) => sizes.TryGetValue(topic.Name ?? "", out var bytes) ? bytes : null;
         Array.Sort(topics, (one, other) => string.CompareOrdinal(one.Name, other.Name));
-        var table = new TextTable("TOPIC", "PARTITIONS", "REPLICAS", "ID");
+        var table = new TextTable("TOPIC", "PARTITIONS", "REPLICAS", "ID", "SIZE");
         foreach (var topic in topics)
         {
-            table.Add(topic.Name, Number(topic.Partitions.Length), Number(ReplicasOf(topic)), IdOf(topic.TopicId));
+            table.Add(topic.Name, Number(topic.Partitions.Length), Number(ReplicasOf(topic)), IdOf(topic.TopicId), SizeOf(BytesOf(topic)));
         }
 
         output.Table(table);
@@ -100,8 +105,12 @@ internal sealed class TopicCommands(KafkaClient client, CommandOutput output)
             json.WriteNumber("partitions", topic.Partitions.Length);
             json.WriteNumber("replicationFactor", ReplicasOf(topic));
             json.WriteBoolean("internal", topic.IsInternal);
+            json.WriteNumberOrNull("bytes", BytesOf(topic));
         }));
     }
+
+    private static bool Fits(string pattern, string? name) =>
+        FileSystemName.MatchesSimpleExpression(pattern.AsSpan().ContainsAny('*', '?') ? pattern : $"*{pattern}*", name, ignoreCase: false);
 
     private async Task DescribeAsync(string[] names, CancellationToken cancellationToken)
     {
@@ -122,7 +131,8 @@ internal sealed class TopicCommands(KafkaClient client, CommandOutput output)
             }
             catch (KafkaClientException failure) when (failure.Code != ErrorCode.NetworkException)
             {
-                output.Fail($"topic {name}: {failure.Message}");
+                var hint = failure.Code == ErrorCode.UnknownTopicOrPartition ? await NameHints.ForTopicAsync(client, name, cancellationToken) : "";
+                output.Fail($"topic {name}: {failure.Message}", hint);
             }
         }
 
@@ -160,6 +170,20 @@ internal sealed class TopicCommands(KafkaClient client, CommandOutput output)
 
     /// <summary>Formats a number, in the same form everywhere.</summary>
     internal static string Number(long number) => number.ToString(CultureInfo.InvariantCulture);
+
+    /// <summary>Formats a size for people, such as `1.5MiB`; null if it is unknown.</summary>
+    internal static string? SizeOf(long? bytes)
+    {
+        if (bytes is not { } known)
+        {
+            return null;
+        }
+
+        var power = (int)long.Log2(Math.Max(1, known)) / 10;
+        return power == 0
+            ? $"{Number(known)}B"
+            : string.Create(CultureInfo.InvariantCulture, $"{known / Math.Pow(1024, power):F1}{"KMGTPE"[power - 1]}iB");
+    }
 
     /// <summary>Formats a topic id as Kafka's tools do, as URL-safe Base64; empty if there is none.</summary>
     internal static string IdOf(Guid id) => id == Guid.Empty ? "" : Base64Url.EncodeToString(id.ToByteArray(bigEndian: true));

@@ -15,6 +15,7 @@ let tests =
                 Logins.tests
                 Topics.tests
                 Groups.tests
+                DailyJobs.tests
                 Configs.tests
                 Users.tests
                 Acls.tests

@@ -85,6 +85,26 @@ internal sealed partial class KafkaAdmin
         }
     }
 
+    /// <summary>Asks any broker for one key of a resource.</summary>
+    public Task<DescribeConfigsResponse.DescribeConfigsResult> DescribeKeyAsync(
+        sbyte resourceType, string name, string key, CancellationToken cancellationToken)
+    {
+        return client.RetryAsync(DescribeAsync, cancellationToken);
+
+        async Task<DescribeConfigsResponse.DescribeConfigsResult> DescribeAsync(CancellationToken token)
+        {
+            var connection = await client.AnyAsync(token);
+            var response = await connection.AskAsync<DescribeConfigsRequest, DescribeConfigsResponse>(
+                ConfigRequest(resourceType, name, key), connection.VersionOf<DescribeConfigsRequest>(), token);
+            var result = Only(response.Results);
+            KafkaError.ThrowIf(result.ErrorCode, result.ErrorMessage);
+            return result;
+        }
+    }
+
+    private static DescribeConfigsRequest ConfigRequest(sbyte resourceType, string name, string key) =>
+        new() { Resources = [new() { ResourceType = resourceType, ResourceName = name, ConfigurationKeys = [key] }] };
+
     private Task<KafkaConnection> OwnerAsync(ConfigResource resource, string name, CancellationToken cancellationToken) =>
         resource == ConfigResource.Broker && int.TryParse(name, NumberStyles.None, CultureInfo.InvariantCulture, out var id)
             ? client.NodeAsync(id, cancellationToken)

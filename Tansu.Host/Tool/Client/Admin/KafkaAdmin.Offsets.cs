@@ -62,6 +62,45 @@ internal sealed partial class KafkaAdmin
         return ListOffsetsAsync(timestamps, cancellationToken);
     }
 
+    /// <summary>Deletes the records of each partition before an offset.</summary>
+    public Task<Outcome<TopicPartition>[]> DeleteRecordsAsync(
+        IReadOnlyDictionary<TopicPartition, long> offsets, CancellationToken cancellationToken)
+    {
+        return ForEachAsync<TopicPartition>([.. offsets.Keys], AskAsync, cancellationToken);
+
+        async Task<Outcome<TopicPartition>[]> AskAsync(TopicPartition[] left, CancellationToken token)
+        {
+            var metadata = await client.MetadataAsync(ByTopic(left, (topic, _) => topic), token);
+            var answers = new List<Outcome<TopicPartition>>();
+            foreach (var (leader, led) in LeadersOf(left, metadata, answers))
+            {
+                var request = new DeleteRecordsRequest
+                {
+                    TimeoutMs = TimeoutMs,
+                    Topics = ByTopic(led, (topic, partitions) => new DeleteRecordsRequest.DeleteRecordsTopic
+                    {
+                        Name = topic,
+                        Partitions = Array.ConvertAll(partitions, partition =>
+                            new DeleteRecordsRequest.DeleteRecordsPartition { PartitionIndex = partition.Partition, Offset = offsets[partition] }),
+                    }),
+                };
+                var connection = await client.NodeAsync(leader, token);
+                var response = await connection.AskAsync<DeleteRecordsRequest, DeleteRecordsResponse>(
+                    request, connection.VersionOf<DeleteRecordsRequest>(), token);
+                foreach (var topic in response.Topics)
+                {
+                    foreach (var answer in topic.Partitions)
+                    {
+                        var reason = answer.ErrorCode == ErrorCode.PolicyViolation ? "the topic's cleanup.policy does not have delete" : null;
+                        answers.Add(new(new TopicPartition(topic.Name, answer.PartitionIndex), KafkaError.Of(answer.ErrorCode, reason)));
+                    }
+                }
+            }
+
+            return [.. answers];
+        }
+    }
+
     /// <summary>Groups partitions by the id of the broker that leads them.</summary>
     /// <param name="partitions">The partitions.</param>
     /// <param name="metadata">The metadata with the leaders.</param>

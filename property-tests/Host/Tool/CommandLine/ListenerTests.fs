@@ -26,7 +26,7 @@ let private read listeners advertised =
 
 let private refusal listeners advertised =
     match parse listeners advertised with
-    | Refuse(text, 1) -> text
+    | Refuse(text, 2) -> text
     | other -> failtest $"{other}"
 
 let private two = "inside=tcp://[::]:9092,outside=tcp://[::]:9093"
@@ -113,7 +113,7 @@ let private halfTls =
     <| fun () ->
         let refused flags =
             match CommandLine.Parse([| "broker"; yield! flags |], "1.2.3", Func<_, _>(fun _ -> ""), null) with
-            | Refuse(text, 1) -> text
+            | Refuse(text, 2) -> text
             | other -> failtest $"{other}"
 
         Expect.stringContains

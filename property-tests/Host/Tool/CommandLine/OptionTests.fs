@@ -272,27 +272,30 @@ let private badValues = [
     "--tls-client-auth", "TLS_CLIENT_AUTH", [ "yes"; "optional" ], "none, wanted or required"
     "--storage-engine", "STORAGE_ENGINE", [ "file:"; "file://"; "ftp://x"; "tansu-data" ], "memory://"
     "--shards", "SHARDS", [ "0"; "-1"; "1.5"; "x"; "99999999999" ], "from 1 to"
-    "--commit-interval", "COMMIT_INTERVAL", [ "-1"; "60001"; "1s" ], "from 0 to 60000"
-    "--node-lease-ms", "NODE_LEASE_MS", [ "999"; "3600001"; "30s" ], "from 1000 to"
-    "--cache-bytes", "CACHE_BYTES", [ "-1"; "1TB"; "MiB"; "9223372036854775807GiB" ], "number of bytes"
-    "--compaction-interval", "COMPACTION_INTERVAL", [ "99"; "86400001"; "5m" ], "from 100 to"
+    "--commit-interval", "COMMIT_INTERVAL", [ "-1"; "60001"; "2m" ], "from 0 to 60000"
+    "--node-lease-ms", "NODE_LEASE_MS", [ "999"; "3600001"; "2h" ], "from 1000 to"
+    "--cache-bytes",
+    "CACHE_BYTES",
+    [ "-1"; "2TB"; "1.5"; "1,5G"; "1X"; "MiB"; "9223372036854775807GiB" ],
+    "number of bytes"
+    "--compaction-interval", "COMPACTION_INTERVAL", [ "99"; "86400001"; "5M" ], "from 100 to"
     "--compaction-memory", "COMPACTION_MEMORY", [ "1"; "1TB" ], "number of bytes"
-    "--gc-grace", "GC_GRACE", [ "-1"; "1h" ], "from 0 to"
+    "--gc-grace", "GC_GRACE", [ "-1"; "4w" ], "from 0 to"
     "--max-request-bytes", "MAX_REQUEST_BYTES", [ "0"; "2GiB" ], "number of bytes"
     "--max-connections", "MAX_CONNECTIONS", [ "0"; "-1"; "many" ], "from 1"
     "--max-connections-per-ip", "MAX_CONNECTIONS_PER_IP", [ "0"; "1.5" ], "from 1"
-    "--slow-client-ms", "SLOW_CLIENT_MS", [ "999"; "1m" ], "from 1000"
-    "--slow-request-ms", "SLOW_REQUEST_MS", [ "-1"; "1s" ], "from 0"
+    "--slow-client-ms", "SLOW_CLIENT_MS", [ "999"; "1ms" ], "from 1000"
+    "--slow-request-ms", "SLOW_REQUEST_MS", [ "-1"; "-1s" ], "from 0"
     "--connection-idle-ms", "CONNECTION_IDLE_MS", [ "999" ], "from 1000"
     "--super-users", "SUPER_USERS", [ "root"; ";"; ":a" ], "users such as User:alice"
     "--allow-everyone-if-no-acl-found", "ALLOW_EVERYONE_IF_NO_ACL_FOUND", [ "yes" ], "true or false"
     "--auto-create-topics", "AUTO_CREATE_TOPICS", [ "yes"; "1" ], "true or false"
     "--default-partitions", "DEFAULT_PARTITIONS", [ "0"; "10001" ], "from 1 to"
     "--sasl-enabled-mechanisms", "SASL_ENABLED_MECHANISMS", [ "GSSAPI"; "PLAIN," ], "OAUTHBEARER"
-    "--connections-max-reauth-ms", "CONNECTIONS_MAX_REAUTH_MS", [ "-1"; "1h" ], "from 0"
+    "--connections-max-reauth-ms", "CONNECTIONS_MAX_REAUTH_MS", [ "-1"; "4w" ], "from 0"
     "--failed-authentication-delay-ms", "FAILED_AUTHENTICATION_DELAY_MS", [ "-1"; "60001" ], "from 0"
     "--oauth-jwks-url", "OAUTH_JWKS_URL", [ "/a"; "a"; "ftp://a/b" ], "https://host/path"
-    "--oauth-clock-skew-seconds", "OAUTH_CLOCK_SKEW_SECONDS", [ "-1"; "1m" ], "from 0"
+    "--oauth-clock-skew-seconds", "OAUTH_CLOCK_SKEW_SECONDS", [ "-1"; "1500ms" ], "from 0"
     "--log-level", "LOG_LEVEL", [ "loud" ], "information"
 ]
 
@@ -307,7 +310,7 @@ let private refusals =
                             flag, refusal [ $"{flag}={value}" ] [] null
                             variable, refusal [] [ variable, value ] null
                         ] do
-                        Expect.equal exitCode 1 "exit code"
+                        Expect.equal exitCode 2 "exit code"
                         Expect.stringContains text name "name"
                         Expect.stringContains text $"'{value}'" "value"
                         Expect.stringContains text allowed "what is allowed"
@@ -465,4 +468,38 @@ let private files =
             parse (arguments |> List.filter (isNull >> not)) [] null |> ignore)
     ]
 
-let tests = testList "options" [ everySetting; refusals; files ]
+let private units =
+    testList "units" [
+        testCase "every size and time of the broker takes one"
+        <| fun () ->
+            for flag, _, value, expected in settings do
+                for ending, unit in
+                    [
+                        "-ms", "ms"
+                        "-interval", "ms"
+                        "-grace", "ms"
+                        "-seconds", "s"
+                        "-minutes", "m"
+                        "-bytes", "B"
+                    ] do
+                    if flag.EndsWith ending && Seq.forall Char.IsDigit value then
+                        Expect.equal (options [ flag; value + unit ] [] null) expected flag
+
+        for flag, text, number in
+            [
+                "--memory-limit", "512M", "536870912"
+                "--memory-limit", "512Mi", "536870912"
+                "--memory-limit", "1GB", "1000000000"
+                "--memory-limit", "1.5g", "1610612736"
+                "--cache-bytes", "2 kib", "2048"
+                "--gc-grace", "5m", "300000"
+                "--gc-grace", "0.1s", "100"
+                "--gc-grace", "7d", "604800000"
+                "--offsets-retention-minutes", "2w", "20160"
+                "--oauth-clock-skew-seconds", "1h", "3600"
+            ] do
+            testCase $"{flag} {text}"
+            <| fun () -> Expect.equal (options [ flag; text ] [] null) (options [ flag; number ] [] null) number
+    ]
+
+let tests = testList "options" [ everySetting; units; refusals; files ]

@@ -69,7 +69,28 @@ let private meanings: (string * ClientTask) list = [
     OnTopics(CreateTopics([| "a" |], { newTopic with Assignments = [| [| 1; 2 |]; [| 2; 1 |] |] }))
     "topic create --replica-assignment 0 a",
     OnTopics(CreateTopics([| "a" |], { newTopic with Assignments = [| [| 0 |] |] }))
-    "topic list", OnTopics ListTopics
+    "cluster", ShowCluster
+    "topic list", OnTopics(ListTopics [||])
+    "topic list a b*", OnTopics(ListTopics [| "a"; "b*" |])
+    "topic delete-records t:1 --before 5 --execute",
+    OnTopics(DeleteRecordsBefore([| { Topic = "t"; Partitions = [| 1 |] } |], ToOffset 5L, true))
+    "topic alter a --config retention.ms=7d --config retention.bytes=1GB --config segment.ms=6M --config k=5m",
+    OnTopics(
+        AlterTopics(
+            [| "a" |],
+            -1,
+            [|
+                change "retention.ms" "604800000"
+                change "retention.bytes" "1000000000"
+                change "segment.ms" "6M"
+                change "k" "5m"
+            |]
+        )
+    )
+    "config set --topic t retention.ms=-1 max.message.bytes=2M",
+    OnConfigs(SetConfigs(OfTopic "t", [| change "retention.ms" "-1"; change "max.message.bytes" "2097152" |]))
+    "transaction list --state Ongoing", OnTransactions(ListTransactionalIds [| "Ongoing" |])
+    "transaction abort a b", OnTransactions(AbortTransactions [| "a"; "b" |])
     "topic describe", OnTopics(DescribeTopics [||])
     "topic describe a b a", OnTopics(DescribeTopics [| "a"; "b" |])
     "topic alter a --partitions 5 --config k=v --delete-config l",
@@ -77,10 +98,10 @@ let private meanings: (string * ClientTask) list = [
     "topic alter a --config k=", OnTopics(AlterTopics([| "a" |], -1, [| change "k" "" |]))
     "topic delete a b --if-exists", OnTopics(DeleteTopics([| "a"; "b" |], true))
     "topic delete a", OnTopics(DeleteTopics([| "a" |], false))
-    "group list", OnGroups(ListGroups([||], [||]))
+    "group list", OnGroups(ListGroups([||], [||], false))
     "group list --state Stable,Empty --state Dead --type consumer",
-    OnGroups(ListGroups([| "Stable"; "Empty"; "Dead" |], [| "consumer" |]))
-    "group describe g h", OnGroups(DescribeGroups [| "g"; "h" |])
+    OnGroups(ListGroups([| "Stable"; "Empty"; "Dead" |], [| "consumer" |], false))
+    "group describe g h", OnGroups(DescribeGroups([| "g"; "h" |], false))
     "group reset-offsets g --topic t --to-earliest", OnGroups(reset ToEarliest)
     "group reset-offsets g --topic t --to-latest --dry-run", OnGroups(reset ToLatest)
     "group reset-offsets g --topic t --to-current", OnGroups(reset ToCurrent)
@@ -88,6 +109,7 @@ let private meanings: (string * ClientTask) list = [
     "group reset-offsets g --topic t --shift-by -5", OnGroups(reset (ShiftBy -5L))
     "group reset-offsets g --topic t --shift-by=5", OnGroups(reset (ShiftBy 5L))
     "group reset-offsets g --topic t --by-duration PT1H30M", OnGroups(reset (ByDuration 5400000L))
+    "group reset-offsets g --topic t --by-duration 90m", OnGroups(reset (ByDuration 5400000L))
     "group reset-offsets g --topic t --by-duration p2dt0.5s", OnGroups(reset (ByDuration 172800500L))
     "group reset-offsets g --topic t --to-datetime 1970-01-02", OnGroups(reset (ToTime 86400000L))
     "group reset-offsets g --topic t --to-datetime 1970-01-01T01:00:00.250+01:00", OnGroups(reset (ToTime 250L))
@@ -177,7 +199,22 @@ let private refusals = [
     "topic create a --assignment 1 --partitions 1", "--assignment"
     "topic create a --if-not-exists=true", "--if-not-exists takes no value"
     "topic create a --timeout-ms 0", "--timeout-ms"
-    "topic list a", "'a'"
+    "user list a", "'a'"
+    "topic delete-records t", "exactly one"
+    "topic delete-records t --all --before 1", "exactly one"
+    "topic delete-records t --before -1", "an offset, or a time"
+    "topic delete-records t --older-than 7", "7d"
+    "transaction abort", "no transactional id"
+    "dump -b h:1 --storage-engine memory://", "either --storage-engine"
+    "topcis", "Did you mean 'topic'?"
+    "consume t", "Did you mean 'cat consume'?"
+    "topic lsit", "Did you mean 'list'?"
+    "group reset g", "Did you mean 'reset-offsets'?"
+    "topic create a --partition 1", "Did you mean '--partitions'?"
+    "cluster --bootstrap-servers h", "Did you mean '--bootstrap-server'?"
+    "--memory 1G", "Did you mean '--memory-limit'?"
+    "verify-store --round 1", "Did you mean '--rounds'?"
+    "xylophone", "'xylophone'. Try"
     "topic create a --execute", "'--execute'"
     "topic alter a", "nothing to alter"
     "topic delete", "no topic"
@@ -194,7 +231,7 @@ let private refusals = [
     "group reset-offsets g --topic t:x --to-latest", "'x'"
     "group reset-offsets g --topic :1 --to-latest", "':1'"
     "group reset-offsets g --topic t --to-offset -1", "'-1'"
-    "group reset-offsets g --topic t --by-duration 1h", "PT1H30M"
+    "group reset-offsets g --topic t --by-duration 1", "PT1H30M"
     "group reset-offsets g --topic t --by-duration P", "'P'"
     "group reset-offsets g --topic t --by-duration PT", "'PT'"
     "group reset-offsets g --topic t --to-datetime yesterday", "'yesterday'"
@@ -339,8 +376,10 @@ let private common =
 let commands () =
     match parse [ "--help" ] with
     | Print text ->
-        Regex.Matches(text, @"^ {4}([a-z][a-z-]*(?: [a-z-]+)?) {2,}\S", RegexOptions.Multiline)
-        |> Seq.map _.Groups[1].Value
+        Regex.Matches(text, @"^ {4}([a-z]+ )?([a-z|-]+) {2,}\S", RegexOptions.Multiline)
+        |> Seq.collect (fun found ->
+            found.Groups[2].Value.Split '|'
+            |> Array.map (fun name -> found.Groups[1].Value + name))
         |> List.ofSeq
     | other -> failtest $"{other}"
 
@@ -358,7 +397,7 @@ let private help =
     testCase "every command is in the help, and explains itself, its flags and the exit codes"
     <| fun () ->
         let commands = commands ()
-        Expect.hasLength commands 26 "commands"
+        Expect.hasLength commands 30 "commands"
 
         for command in commands do
             Expect.isNonEmpty (flagsOf command) command
@@ -376,12 +415,66 @@ let private help =
                         Expect.stringContains text "EXIT CODES" "exit codes"
                 | other -> failtest $"{other}"
 
-        for group in [ "topic"; "group"; "config"; "user"; "acl" ] do
+        for group in [ "topic"; "group"; "config"; "user"; "acl"; "transaction"; "cat"; "perf" ] do
             match parse [ group; "--help" ] with
             | Print text ->
-                for command in commands do
-                    Expect.equal (text.Contains $"    {command} ") (command.StartsWith(group + " ")) command
+                Expect.equal
+                    (set [
+                        for found in Regex.Matches(text, @"(?m)^ {4}([a-z]+ [a-z-]+) ") -> found.Groups[1].Value
+                    ])
+                    (commands |> List.filter _.StartsWith(group + " ") |> set)
+                    group
             | other -> failtest $"{other}"
+
+let private screen =
+    testCase "the help fits a screen, and finds a command by its job"
+    <| fun () ->
+        match parse [ "--help" ] with
+        | Print text ->
+            let lines = text.Split '\n'
+            Expect.isLessThanOrEqual lines.Length 24 "lines"
+            Expect.all lines (fun line -> line.Length <= 80) "columns"
+
+            for job, command in
+                [
+                    "run a broker", "broker"
+                    "versions", "cluster"
+                    "read records", "cat"
+                    "add partitions", "topic"
+                    "empty a topic", "topic delete-records"
+                    "lag", "group"
+                    "read again", "group reset-offsets"
+                    "hang", "transaction"
+                    "retention", "config"
+                    "passwords", "user"
+                    "permissions", "acl"
+                    "speed", "perf"
+                    "safe", "verify-store"
+                    "support", "dump"
+                ] do
+                Expect.isMatch text $"(?m)^    {command} .*{job}" job
+        | other -> failtest $"{other}"
+
+let private shortForms =
+    testCase "every command takes -b, and sizes and times with units"
+    <| fun () ->
+        for line in
+            [ "cat produce t"; "cat consume t"; "perf latency t"; "dump" ]
+            @ List.map fst meanings do
+            let settings = settingsOf [] (words $"{line} -b h:1 --timeout-ms 2s")
+            Expect.equal (settings.BootstrapServers, settings.TimeoutMs) ([| endpoint "h" 1 |], 2000) line
+
+        for short, long in
+            [
+                "cat produce t --batch-bytes 1M --linger-ms 1s", "cat produce t --batch-bytes 1048576 --linger-ms 1000"
+                "perf produce t --record-size 1kB --duration 5m", "perf produce t --record-size 1000 --duration 300"
+            ] do
+            // Compare the printed fields, because tasks of `perf` are equal only to themselves.
+            Expect.equal $"%A{taskOf (words short)}" $"%A{taskOf (words long)}" short
+
+        Expect.isTrue
+            (parseIn [ "BOOTSTRAP_SERVER", "h:1" ] [ "dump" ]).IsDumpStore
+            "only a flag makes dump ask a broker"
 
 let tests =
     testList "parsing" [
@@ -402,6 +495,8 @@ let tests =
         dotEnv
         common
         help
+        screen
+        shortForms
         Check.property
             "any words after a command are understood or refused, never a crash"
             (fun (index: FsCheck.NonNegativeInt) (rest: string list) ->

@@ -93,7 +93,7 @@ let private files directory =
     |> Array.map (fun path -> path, Convert.ToHexString(SHA256.HashData(File.ReadAllBytes path)))
 
 let private ofFiles =
-    testCaseTask "a file store is shown, but not while a broker runs, and stays as it is" (fun () ->
+    testCaseTask "a file store is shown, by its broker while that runs, and stays as it is" (fun () ->
         task {
             use scratch = new Scratch()
             use broker = start scratch
@@ -101,13 +101,96 @@ let private ofFiles =
             let! ran = dump scratch.Store []
             Expect.equal ran.ExitCode 1 "a broker runs"
             Expect.stringContains ran.Error "only while no broker runs" "why"
+            Expect.stringContains ran.Error "tansu dump -b" "the way out"
+            let shard = [ "--log"; "shard-0"; "--count"; "4000" ]
+            let snapshots = [ "--log"; "shard-0"; "--snapshots" ]
+            let! toldEntries = Running.succeed "" ([ "dump"; "-b"; broker.Bootstrap ] @ shard)
+
+            let! toldSnapshots =
+                Running.succeed "" ([ "dump"; "-b"; broker.Bootstrap ] @ snapshots)
+
             broker.Terminate() |> ignore
+            let! stored = dump scratch.Store shard
+            Expect.equal toldEntries stored.Output "the broker has told the same entries"
+            let! stored = dump scratch.Store snapshots
+            Expect.stringStarts toldSnapshots "snapshot after entry" "a snapshot"
+            Expect.stringContains stored.Output toldSnapshots "the same snapshots"
             let before = files (Path.Combine(scratch.Path, "store"))
             do! check scratch.Store
             Expect.equal (files (Path.Combine(scratch.Path, "store"))) before "nothing is written"
             let! ran = dump $"file://{scratch.Path}/other" []
             Expect.equal ran.ExitCode 1 "nothing there"
             Expect.isFalse (Directory.Exists(Path.Combine(scratch.Path, "other"))) "nor is it made"
+        })
+
+let private guarded =
+    testCaseTask "a broker dumps only for users who may alter the cluster, in pages, and without secrets" (fun () ->
+        task {
+            use scratch = new Scratch()
+
+            use broker =
+                RealBroker.Start(
+                    scratch.Path,
+                    [
+                        "--listener-url"
+                        "sasl+tcp://127.0.0.1:0"
+                        "--storage-engine"
+                        scratch.Store
+                    ],
+                    [ "ADMIN_USER", "root"; "ADMIN_PASSWORD", "pass-word" ]
+                )
+
+            let expect exitCode user (line: string) =
+                task {
+                    let arguments =
+                        List.ofArray (line.Split ' ') @ [ "-b"; $"sasl+tcp://{broker.Bootstrap}" ]
+
+                    let! ran =
+                        runIn [ "BOOTSTRAP_USER", user; "BOOTSTRAP_PASSWORD", "pass-word" ] arguments
+
+                    Expect.equal ran.ExitCode exitCode ran.Error
+                    return ran.Output + ran.Error
+                }
+
+            File.WriteAllText($"{scratch.Path}/password", "pass-word")
+            let! _ = expect 0 "root" $"user create anna --password-file {scratch.Path}/password"
+            let names = [ for number in 1..900 -> (string number).PadLeft(240, 't') ]
+            let! _ = expect 0 "root" ("topic create " + String.concat " " names)
+
+            let! _ = expect 0 "root" "acl create anna --topic * --operation all"
+            let! listed = expect 0 "anna" "topic list t900"
+            Expect.stringEnds listed " -\n" "topics are listed without the permission for sizes"
+            let! shown = expect 0 "anna" "cluster"
+            Expect.isFalse (shown.Contains scratch.Path) "nor is the store shown"
+
+            let! _ =
+                expect 0 "root" "acl create anna --cluster --operation describe,describe-configs,alter-configs"
+
+            let! denied = expect 1 "anna" "dump"
+
+            Expect.equal
+                denied
+                "tansu: a dump needs the permission to alter the cluster (CLUSTER_AUTHORIZATION_FAILED)\n"
+                "denied"
+
+            let! stranger = runIn [] [ "dump"; "-b"; broker.Bootstrap ]
+            Expect.equal (stranger.ExitCode, stranger.Output) (1, "") "without a login"
+
+            let! _ = expect 0 "root" "acl create anna --cluster --operation alter"
+            let! told = expect 0 "anna" "dump --json"
+            Expect.exists (told.Split '\n') (fun line -> line.Length > 300_000) "an entry is longer than a page"
+            Expect.stringContains told "(hidden)" "the users' keys"
+
+            for secret in [ "salt="; "key="; "pass-word" ] do
+                Expect.isFalse (told.Contains secret) secret
+
+            let! behind = expect 0 "anna" $"dump --from {Int64.MaxValue}"
+            Expect.equal behind "" "behind the end"
+            let! unknown = expect 1 "anna" "dump --log shard-9"
+            Expect.stringContains unknown "no such log" "a log that is not there"
+            broker.Terminate() |> ignore
+            let! stored = dump scratch.Store [ "--json" ]
+            Expect.stringStarts stored.Output told "the pages add up to the store's own dump"
         })
 
 let private ofPostgres =
@@ -126,6 +209,15 @@ let private ofPostgres =
 
             do! fill 600 broker
             do! check engine
+            let! told = Running.succeed "" [ "dump"; "-b"; broker.Bootstrap; "--count"; "2" ]
+            let! stored = dump engine [ "--count"; "2" ]
+            Expect.equal told stored.Output "the broker tells the same"
+            let! cluster = succeedJson broker.Bootstrap [ "cluster" ]
+
+            Expect.isMatch
+                (text "brokers.0.store" cluster)
+                $"^postgres [^@ ]+/{database}$"
+                "the store, without its login"
         })
 
 /// Returns whether an event type is known. The event has no bytes after its type, so a known type fails too, but with
@@ -183,4 +275,4 @@ let private verifying =
             | other -> failtest $"{other}"
         })
 
-let tests = testList "dump" [ ofFiles; ofPostgres; everyType; verifying ]
+let tests = testList "dump" [ ofFiles; guarded; ofPostgres; everyType; verifying ]

@@ -92,6 +92,9 @@ let private withMember broker =
         let! output = succeed broker.Bootstrap [ "group"; "describe" ]
         Expect.contains (cells output |> List.map (List.truncate 5)) [ "t"; "0"; "1"; "3"; "2" ] "offsets"
         Expect.contains (cells output |> List.map List.last) "t:0,1" "partitions of the member"
+        Expect.stringEnds output "\ntotal lag 2\n" "only committed offsets count"
+        let! members = succeed broker.Bootstrap [ "group"; "describe"; "g"; "--members" ]
+        Expect.equal (cells members) (List.take 3 (cells output)) "the title and the members"
 
         let! said =
             fail [ "group"; "reset-offsets"; "g"; "--topic"; "t"; "--to-latest"; "--execute" ]

@@ -71,8 +71,8 @@ let private walk =
 
             let! output = succeed [ "topic"; "list" ]
             let table = cells output
-            Expect.equal table[0] [ "TOPIC"; "PARTITIONS"; "REPLICAS"; "ID" ] "headings"
-            Expect.equal table[1] [ "a"; "2"; "1"; text "topics.0.id" document ] "a row"
+            Expect.equal table[0] [ "TOPIC"; "PARTITIONS"; "REPLICAS"; "ID"; "SIZE" ] "headings"
+            Expect.equal table[1] [ "a"; "2"; "1"; text "topics.0.id" document; "0B" ] "a row"
             Expect.hasLength (text "topics.0.id" document) 22 "16 bytes in base64"
 
             let! _ =

@@ -1,0 +1,96 @@
+using Tansu.Host.Client;
+using static Tansu.Host.Commands.TopicCommands;
+
+namespace Tansu.Host.Commands;
+
+/// <summary>Runs `tansu cluster`.</summary>
+internal sealed class ClusterOverview(KafkaClient client, CommandOutput output)
+{
+    private readonly KafkaAdmin _admin = new(client);
+
+    /// <summary>Shows the cluster. Details that a broker does not tell this client are left out.</summary>
+    /// <exception cref="KafkaClientException">No broker answers.</exception>
+    public async Task RunAsync(CancellationToken cancellationToken)
+    {
+        var metadata = await client.RetryAsync(token => client.MetadataAsync(null, token), cancellationToken);
+        var partitions = metadata.Topics.Values.SelectMany(topic => topic.Partitions).ToArray();
+        var brokers = new List<Row>();
+        long? bytes = 0;
+        foreach (var id in new SortedSet<int>(metadata.Nodes.Keys))
+        {
+            var row = new Row(id, KafkaConnection.NameOf(metadata.Nodes[id]), partitions.Count(partition => partition.LeaderId == id));
+            brokers.Add(await WithDetailsAsync(row, cancellationToken));
+            bytes += brokers[^1].Bytes;
+        }
+
+        output.Line($"cluster {metadata.ClusterId ?? "-"}, controller {metadata.ControllerId}, topics {metadata.Topics.Count}, "
+            + $"partitions {partitions.Length}, size {SizeOf(bytes) ?? "-"}");
+        var table = new TextTable("BROKER", "ADDRESS", "TANSU", "KAFKA", "LEADS", "SIZE", "STORE");
+        foreach (var broker in brokers)
+        {
+            table.Add(Number(broker.Id), broker.Address, broker.Tansu, broker.Kafka, Number(broker.Leads), SizeOf(broker.Bytes), broker.Store);
+        }
+
+        output.Table(table);
+        output.Document(json =>
+        {
+            json.WriteString("clusterId", metadata.ClusterId);
+            json.WriteNumber("controller", metadata.ControllerId);
+            json.WriteNumber("topics", metadata.Topics.Count);
+            json.WriteNumber("partitions", partitions.Length);
+            json.WriteNumberOrNull("bytes", bytes);
+            json.WriteObjects("brokers", brokers, broker =>
+            {
+                json.WriteNumber("id", broker.Id);
+                json.WriteString("address", broker.Address);
+                json.WriteString("tansuVersion", broker.Tansu);
+                json.WriteString("kafkaVersion", broker.Kafka);
+                json.WriteNumber("leads", broker.Leads);
+                json.WriteNumberOrNull("bytes", broker.Bytes);
+                json.WriteString("store", broker.Store);
+            });
+        });
+    }
+
+    private async Task<Row> WithDetailsAsync(Row broker, CancellationToken cancellationToken)
+    {
+        try
+        {
+            broker = broker with { Kafka = ReleaseOf(await _admin.MetadataLevelAsync(broker.Id, cancellationToken)) };
+        }
+        catch (KafkaClientException failure)
+        {
+            output.Fail($"broker {broker.Id}: {failure.Message}");
+            return broker;
+        }
+
+        var directories = await _admin.TryDescribeLogDirsAsync(broker.Id, cancellationToken);
+        return broker with
+        {
+            Tansu = await _admin.TansuVersionAsync(broker.Id, cancellationToken),
+            Bytes = directories?.SelectMany(directory => directory.Topics).SelectMany(topic => topic.Partitions).Sum(replica => replica.PartitionSize),
+            Store = directories is null ? null : string.Join(',', Array.ConvertAll(directories, directory => directory.LogDir)),
+        };
+    }
+
+    // No API tells Kafka's version, but each release has brought new levels of metadata.version (KIP-778).
+    private static string? ReleaseOf(int metadataLevel) => metadataLevel switch
+    {
+        < 4 => null,
+        <= 7 => "3.3",
+        8 => "3.4",
+        <= 11 => "3.5",
+        <= 14 => "3.6",
+        <= 19 => "3.7",
+        20 => "3.8",
+        21 => "3.9",
+        <= 25 => "4.0",
+        <= 27 => "4.1",
+        <= 29 => "4.2",
+        30 => "4.3",
+        <= 33 => "4.4",
+        _ => ">4.4",
+    };
+
+    private sealed record Row(int Id, string Address, int Leads, string? Tansu = null, string? Kafka = null, long? Bytes = null, string? Store = null);
+}
