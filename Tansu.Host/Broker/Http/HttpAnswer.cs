@@ -17,7 +17,7 @@ internal sealed record HttpAnswer(string Status, string Body)
 
     private static readonly HttpAnswer NotFound = new("404 Not Found", "there are /metrics, /health/live and /health/ready\n");
 
-    private static readonly HttpAnswer NotAllowed = new("405 Method Not Allowed", "GET only\n") { Header = "Allow: GET\r\n" };
+    private static readonly HttpAnswer NotAllowed = new("405 Method Not Allowed", "GET and HEAD only\n") { Header = "Allow: GET, HEAD\r\n" };
 
     /// <summary>The body's media type.</summary>
     public string ContentType { get; init; } = "text/plain; charset=utf-8";
@@ -47,7 +47,7 @@ internal sealed record HttpAnswer(string Status, string Body)
             return NotFound;
         }
 
-        if (parts[0] != "GET")
+        if (parts[0] is not ("GET" or "HEAD"))
         {
             return NotAllowed;
         }
@@ -70,13 +70,14 @@ internal sealed record HttpAnswer(string Status, string Body)
     /// <summary>
     /// Encodes the response. Each connection carries a single request, which keeps the limits simple.
     /// </summary>
-    public byte[] ToBytes()
+    /// <param name="withBody">False for the method HEAD, which gets the headers of GET and no body.</param>
+    public byte[] ToBytes(bool withBody)
     {
         var body = Encoding.UTF8.GetBytes(Body);
         var head = string.Create(
             CultureInfo.InvariantCulture,
             $"HTTP/1.1 {Status}\r\n{Header}Content-Type: {ContentType}\r\nContent-Length: {body.Length}\r\nCache-Control: no-store\r\nConnection: close\r\n\r\n");
-        return [.. Encoding.ASCII.GetBytes(head), .. body];
+        return withBody ? [.. Encoding.ASCII.GetBytes(head), .. body] : Encoding.ASCII.GetBytes(head);
     }
 
     /// <summary>Finds the value of a header; null if the request has none.</summary>

@@ -119,7 +119,7 @@ internal sealed class MetricsListener : IAsyncDisposable
             var buffer = new byte[MaxRequestBytes];
             if (await ReadAsync(client, buffer, ending.Token) is { } answer)
             {
-                await SendAsync(client, answer.ToBytes(), ending.Token);
+                await SendAsync(client, answer.ToBytes(withBody: !buffer.AsSpan().StartsWith("HEAD "u8)), ending.Token);
                 client.Shutdown(SocketShutdown.Send);
                 await IgnoreRestAsync(client, buffer, ending.Token);
             }

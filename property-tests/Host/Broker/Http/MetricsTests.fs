@@ -481,7 +481,25 @@ let private hostile =
 
                     use! response = scene.Http.SendAsync request
                     Expect.equal response.StatusCode HttpStatusCode.MethodNotAllowed $"{method}"
-                    Expect.equal (List.ofSeq response.Content.Headers.Allow) [ "GET" ] "what is allowed"
+                    Expect.equal (List.ofSeq response.Content.Headers.Allow) [ "GET"; "HEAD" ] "what is allowed"
+            }
+
+        testCaseTask "HEAD gets the status and headers of GET, and no body"
+        <| fun () ->
+            task {
+                use scene = scene ()
+
+                let ask (line: string) =
+                    task {
+                        use client = scene.ConnectToMetrics()
+                        client.Send(Encoding.ASCII.GetBytes $"{line} HTTP/1.1\r\n\r\n") |> ignore
+                        return! receiveAll client
+                    }
+
+                for path in [ "/health/live"; "/health/ready"; "/none" ] do
+                    let! whole = ask $"GET {path}"
+                    let! head = ask $"HEAD {path}"
+                    Expect.equal head (whole.Substring(0, whole.IndexOf "\r\n\r\n" + 4)) path
             }
 
         testCaseTask "garbage is answered 400, too much 431, and a request cut off nothing"
