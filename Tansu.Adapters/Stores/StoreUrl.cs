@@ -73,6 +73,13 @@ public static class StoreUrl
         }
     }
 
+    /// <summary>Returns the directory that the URL of a file store names; null for any other URL.</summary>
+    public static string? DirectoryOf(string url)
+    {
+        ArgumentNullException.ThrowIfNull(url);
+        return url.Split("://", 2) is ["file", var rest] && IsDirectory(rest) ? Uri.UnescapeDataString(rest) : null;
+    }
+
     private static bool IsDirectory(string path) =>
         path is "." or ".."
         || path.StartsWith('/')

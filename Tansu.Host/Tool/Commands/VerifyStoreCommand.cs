@@ -26,15 +26,16 @@ public static class VerifyStoreCommand
         var done = 0;
         var description = "";
         string? problem = null;
+        using var scratch = new ScratchFolder(storageEngine, errors);
         try
         {
             var options = new StoreOptions { OnNotice = errors.WriteLine };
             var trouble = new TroubleNotice(errors.WriteLine, TimeProvider.System);
             var patience = StoreUrl.PatienceWith(storageEngine, StorePatience.OfCommand, trouble.Tell, TimeProvider.System);
-            var store = await patience.RunAsync(() => StoreUrl.OpenAsync(storageEngine, options, CancellationToken.None), CancellationToken.None)
+            var store = await patience.RunAsync(() => StoreUrl.OpenAsync(scratch.Url, options, CancellationToken.None), CancellationToken.None)
                 .ConfigureAwait(false);
             await using var scope = store.ConfigureAwait(false);
-            description = store.Description;
+            description = scratch.Hide(store.Description);
             answer.Line($"Checking {description}: {rounds} races of 32 writers each");
             while (done < rounds)
             {
@@ -48,7 +49,7 @@ public static class VerifyStoreCommand
         }
         catch (Exception failure) when (failure is StoreRefusedException or StoreUnavailableException)
         {
-            problem = failure.Message;
+            problem = scratch.Hide(failure.Message);
             answer.Fail(problem);
         }
 

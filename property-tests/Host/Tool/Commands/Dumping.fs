@@ -164,6 +164,23 @@ let private everyType =
         Expect.isFalse (knows readCatalog 100y) "an unknown one of the catalog"
         Expect.isFalse (knows readShard 100y) "an unknown one of a shard"
 
+let private tidying =
+    testCaseTask "verify-store leaves a directory as it was" (fun () ->
+        task {
+            use scratch = new Scratch()
+            let own = Path.Combine(scratch.Path, "own")
+            File.WriteAllText(own, "")
+
+            for directory in [ scratch.Path; $"{scratch.Path}/new/store" ] do
+                use output = new StringWriter()
+
+                let! exitCode =
+                    VerifyStoreCommand.RunAsync($"file://{directory}/", 2, true, output, output)
+
+                Expect.equal (exitCode, text "store" (json (string output))) (0, $"file {directory}") "checked"
+                Expect.equal (Directory.GetFileSystemEntries scratch.Path) [| own |] directory
+        })
+
 let private verifying =
     testCaseTask "verify-store answers in JSON" (fun () ->
         task {
@@ -183,4 +200,4 @@ let private verifying =
             | other -> failtest $"{other}"
         })
 
-let tests = testList "dump" [ ofFiles; ofPostgres; everyType; verifying ]
+let tests = testList "dump" [ ofFiles; ofPostgres; everyType; verifying; tidying ]
