@@ -15,6 +15,7 @@ internal sealed class KafkaClient(ClientOptions options) : IAsyncDisposable
 
     private readonly SemaphoreSlim _opening = new(1, 1);
     private readonly Dictionary<Endpoint, KafkaConnection> _connections = [];
+    private readonly AdvertisedAddresses _advertised = new(options.BootstrapServers);
     private volatile ClusterMetadata? _brokers;
     private int _closedUnserved;
 
@@ -60,7 +61,7 @@ internal sealed class KafkaClient(ClientOptions options) : IAsyncDisposable
         }
 
         return brokers.Nodes.TryGetValue(nodeId, out var address)
-            ? await ConnectAsync(address, cancellationToken)
+            ? await ConnectAdvertisedAsync(address, cancellationToken)
             : throw new KafkaClientException($"there is no broker {nodeId}", isRetriable: false);
     }
 
@@ -72,7 +73,7 @@ internal sealed class KafkaClient(ClientOptions options) : IAsyncDisposable
     {
         var brokers = await MetadataAsync([], cancellationToken);
         return brokers.Nodes.TryGetValue(brokers.ControllerId, out var address)
-            ? await ConnectAsync(address, cancellationToken)
+            ? await ConnectAdvertisedAsync(address, cancellationToken)
             : await AnyAsync(cancellationToken);
     }
 
@@ -95,14 +96,14 @@ internal sealed class KafkaClient(ClientOptions options) : IAsyncDisposable
         if (version < firstWithKeys)
         {
             KafkaError.ThrowIf(response.ErrorCode, response.ErrorMessage);
-            return await ConnectAsync(new Endpoint(response.Host, response.Port), cancellationToken);
+            return await ConnectAdvertisedAsync(new Endpoint(response.Host, response.Port), cancellationToken);
         }
 
         var coordinator = response.Coordinators.Length == 1
             ? response.Coordinators[0]
             : throw new KafkaClientException("FindCoordinator was not answered", isRetriable: false);
         KafkaError.ThrowIf(coordinator.ErrorCode, coordinator.ErrorMessage);
-        return await ConnectAsync(new Endpoint(coordinator.Host, coordinator.Port), cancellationToken);
+        return await ConnectAdvertisedAsync(new Endpoint(coordinator.Host, coordinator.Port), cancellationToken);
     }
 
     /// <summary>
@@ -225,6 +226,18 @@ internal sealed class KafkaClient(ClientOptions options) : IAsyncDisposable
         return new KafkaClientException($"not done within {Options.Timeout.TotalMilliseconds:F0} ms: {reason}", isRetriable: false, last);
     }
 
+    private async Task<KafkaConnection> ConnectAdvertisedAsync(Endpoint address, CancellationToken cancellationToken)
+    {
+        try
+        {
+            return await ConnectAsync(address, cancellationToken);
+        }
+        catch (KafkaClientException unreachable) when (unreachable is { IsRetriable: true, Error: null } && _advertised.MayBeWrong(address))
+        {
+            throw _advertised.Explain(address, isOnlyBroker: _brokers?.Nodes.Count == 1, unreachable);
+        }
+    }
+
     private async Task<KafkaConnection> ConnectAsync(Endpoint address, CancellationToken cancellationToken)
     {
         await _opening.WaitAsync(cancellationToken);
@@ -244,6 +257,7 @@ internal sealed class KafkaClient(ClientOptions options) : IAsyncDisposable
 
             connection = await KafkaConnection.ConnectAsync(address, Options, cancellationToken);
             _connections.Add(address, connection);
+            _advertised.MarkReached(address);
             if (_closedUnserved >= SuspiciousClosings)
             {
                 await connection.CheckNeedsNoLoginAsync(cancellationToken);
