@@ -287,7 +287,11 @@ type CommandLine private () =
             if file.Exists && file.Length > 4L * int64 DotEnv.MaxCharacters then
                 Refuse($"tansu: {path} has {file.Length} bytes, which is too many", 1)
             else
-                let text = if file.Exists then File.ReadAllText path else ""
+                let text =
+                    if file.Exists then
+                        DotEnv.decode (File.ReadAllBytes path)
+                    else
+                        ""
 
                 CommandLine.Parse(
                     arguments,

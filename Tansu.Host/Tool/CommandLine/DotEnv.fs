@@ -15,24 +15,42 @@ module DotEnv =
         && not (Char.IsAsciiDigit text[0])
         && text |> Seq.forall (fun c -> Char.IsAsciiLetterOrDigit c || c = '_')
 
-    let private valueOf (text: string) =
-        let isQuotedBy (quote: char) =
-            text.Length >= 2 && text[0] = quote && text[text.Length - 1] = quote
+    // Finds the `#` after a blank or tab, from a position on. Returns the length of the text if there is none.
+    let rec private commentFrom (position: int) (text: string) =
+        match text.IndexOf('#', position) with
+        | -1 -> text.Length
+        | mark when mark > 0 && Char.IsWhiteSpace text[mark - 1] -> mark
+        | mark -> commentFrom (mark + 1) text
 
-        if isQuotedBy '"' || isQuotedBy '\'' then
-            text.Substring(1, text.Length - 2)
-        else
-            match text.IndexOf(" #", StringComparison.Ordinal) with
-            | -1 -> text
-            | comment -> text.Substring(0, comment).TrimEnd()
+    let private valueOf (text: string) =
+        let hasQuote = text.StartsWith '"' || text.StartsWith '\''
+
+        let isQuoted (value: string) =
+            hasQuote && value.Length >= 2 && value.EndsWith text[0]
+
+        let afterQuotes = if hasQuote then text.IndexOf(text[0], 1) + 1 else 0
+        let bare = text.Substring(0, commentFrom afterQuotes text).TrimEnd()
+
+        if isQuoted text then text.Substring(1, text.Length - 2)
+        elif isQuoted bare then bare.Substring(1, bare.Length - 2)
+        else bare
+
+    /// Decodes the file. Bytes of another encoding become U+FFFD, which `parse` refuses in a value.
+    let decode (bytes: byte array) : string =
+        match WideText.EncodingOf bytes with
+        | null -> Encoding.UTF8.GetString bytes
+        | wide -> wide.GetString bytes
 
     /// Returns the variables of the file, or an error with the line. A later line replaces an earlier one.
     let parse (text: string) : Result<Map<string, string>, string> =
         let line (variables: Map<string, string>) (number: int, raw: string) =
-            let trimmed = raw.Trim()
+            let trimmed = raw.TrimStart('\uFEFF').Trim()
 
             let entry =
-                if trimmed.StartsWith("export ", StringComparison.Ordinal) then
+                if
+                    trimmed.StartsWith("export ", StringComparison.Ordinal)
+                    || trimmed.StartsWith("export\t", StringComparison.Ordinal)
+                then
                     trimmed.Substring(7).TrimStart()
                 else
                     trimmed
@@ -43,14 +61,21 @@ module DotEnv =
                 Ok variables
             elif equals > 0 && isName (entry.Substring(0, equals).TrimEnd()) then
                 let name = entry.Substring(0, equals).TrimEnd()
-                Ok(variables |> Map.add name (valueOf (entry.Substring(equals + 1).Trim())))
+                let value = valueOf (entry.Substring(equals + 1).Trim())
+
+                // A wrong guess of the encoding would name another store, or be another password.
+                if value.Contains '\uFFFD' then
+                    Error
+                        $".env line {number}: the value of {name} is not UTF-8, but perhaps Latin-1: save the file as UTF-8"
+                else
+                    Ok(variables |> Map.add name value)
             else
                 Error $".env line {number}: expected NAME=value"
 
         if text.Length > MaxCharacters then
             Error $".env has {text.Length} characters; at most {MaxCharacters} are allowed"
         else
-            text.Split '\n'
+            text.Split([| "\r\n"; "\n"; "\r" |], StringSplitOptions.None)
             |> Seq.indexed
             |> Seq.fold
                 (fun state (index, raw) -> state |> Result.bind (fun variables -> line variables (index + 1, raw)))
