@@ -33,7 +33,8 @@ type internal ClientArgument =
     | Follow
     | Format of format: string
     | From of position: string
-    | Group of name: string
+    | From_Beginning
+    | [<AltCommandLine("-g")>] Group of name: string
     | Header of ``name=value``: string
     | Host of address: string
     | If_Exists
@@ -41,18 +42,21 @@ type internal ClientArgument =
     | In_Flight of batches: string
     | Isolation of level: string
     | Json
+    | Keep_Partitions
     | Key of text: string
     | Key_Separator of text: string
     | Linger_Ms of milliseconds: string
     | Log of name: string
     | Null_Value of text: string
     | Operation of name: string
+    | Only_Lines of numbers: string
     | Partition of number: string
     | Partitions of count: string
     | Password_File of path: string
     | Prefixed
     | Producer
     | Producers of count: string
+    | Raw
     | Record_Size of bytes: string
     | Records of count: string
     | Replication_Factor of count: string
@@ -68,7 +72,7 @@ type internal ClientArgument =
     | To_Earliest
     | To_Latest
     | To_Offset of offset: string
-    | Topic of name: string
+    | [<AltCommandLine("-t")>] Topic of name: string
     | Transaction_Records of count: string
     | Transactional_Id of name: string
     | Type of name: string
@@ -104,6 +108,7 @@ type internal ClientArgument =
         | Follow -> "--follow", ""
         | Format value -> "--format", value
         | From value -> "--from", value
+        | From_Beginning -> "--from-beginning", ""
         | Group value -> "--group", value
         | Header value -> "--header", value
         | Host value -> "--host", value
@@ -112,18 +117,21 @@ type internal ClientArgument =
         | In_Flight value -> "--in-flight", value
         | Isolation value -> "--isolation", value
         | Json -> "--json", ""
+        | Keep_Partitions -> "--keep-partitions", ""
         | Key value -> "--key", value
         | Key_Separator value -> "--key-separator", value
         | Linger_Ms value -> "--linger-ms", value
         | Log value -> "--log", value
         | Null_Value value -> "--null-value", value
         | Operation value -> "--operation", value
+        | Only_Lines value -> "--only-lines", value
         | Partition value -> "--partition", value
         | Partitions value -> "--partitions", value
         | Password_File value -> "--password-file", value
         | Prefixed -> "--prefixed", ""
         | Producer -> "--producer", ""
         | Producers value -> "--producers", value
+        | Raw -> "--raw", ""
         | Record_Size value -> "--record-size", value
         | Records value -> "--records", value
         | Replication_Factor value -> "--replication-factor", value

@@ -49,10 +49,26 @@ module internal RecordCommands =
             "level"
             $"Whether records of open and aborted transactions are read: read_committed or read_uncommitted. [default: {fallback}]"
 
+    let private topic =
+        flag "--topic" "name" "Another way to name a topic. -t is the same."
+
+    let private topics = [
+        flag "" "topic" "The topics."
+        topic
+        flag
+            "--from-beginning"
+            ""
+            "Begin at the first record, as without this flag. In a group only where nothing is committed."
+    ]
+
     let private cat = [
         command "cat produce" "Write records to a topic: each line of standard input is one." [
             flag "" "topic" "The topic, which the broker creates if it does so for producers."
-            flag "--key-separator" "text" "What stands between key and value of a line; \\t is a tabulator."
+            topic
+            flag
+                "--key-separator"
+                "text"
+                "What stands between key and value of a line; \\t is a tabulator, and one blank is any run of blanks and tabulators."
             flag "--key" "text" "The key of every record."
             flag "--header" "name=value" "A header of every record; may be given several times."
             flag "--partition" "number" "The partition. [default: by the key, without one in turn]"
@@ -62,13 +78,16 @@ module internal RecordCommands =
                 "format"
                 "text, or json: each line is an object with key or keyBase64, value or valueBase64, headers, partition and timestamp, as 'cat consume' prints it. [default: text]"
             flag "--json" "" "The same as --format json."
+            flag "--keep-partitions" "" "Write each record of JSON to the partition that it names, whatever its key."
+            flag "--raw" "" "Keep bytes and timestamps as they are, also byte-order marks, \\r and UTF-16."
+            flag "--only-lines" "numbers" "Write only these lines, such as 3,7-9,120-. A run that fails prints them."
             compression
             acks
             yield! batching
             flag "--transactional-id" "name" "Write all records in one transaction, which counts if all were written."
         ]
-        command "cat consume" "Read records of a topic to standard output, in the order of each partition." [
-            flag "" "topic" "The topic."
+        command "cat consume" "Read records of topics to standard output, in the order of each partition." [
+            yield! topics
             flag
                 "--from"
                 "position"
@@ -80,7 +99,7 @@ module internal RecordCommands =
             flag
                 "--group"
                 "name"
-                "Read as a member of this group, which shares out the partitions and keeps the offsets."
+                "Read as a member of this group, which shares out the partitions and keeps the offsets. -g is the same."
             isolation "read_committed"
             flag
                 "--format"
@@ -112,6 +131,7 @@ module internal RecordCommands =
     let private perf = [
         command "perf produce" "Measure how fast records are written, and how long they take." [
             flag "" "topic" "The topic."
+            topic
             yield! load
             size 100
             flag "--producers" "count" "How many producers at once, with a connection each. [default: 1]"
@@ -126,7 +146,8 @@ module internal RecordCommands =
             json
         ]
         command "perf consume" "Measure how fast records are read, from the beginning." [
-            flag "" "topic" "The topic."
+            yield! topics
+            flag "--group" "name" "Begin at the offsets of this group, and commit them at the end. -g is the same."
             yield! load
             flag "--consumers" "count" "How many consumers at once, which share out the partitions. [default: 1]"
             isolation "read_uncommitted"
@@ -134,6 +155,7 @@ module internal RecordCommands =
         ]
         command "perf latency" "Measure how long one record takes, from producer to broker and on to a consumer." [
             flag "" "topic" "The topic."
+            topic
             yield! load
             size 100
             rate

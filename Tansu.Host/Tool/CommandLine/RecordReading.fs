@@ -102,6 +102,32 @@ module internal RecordReading =
         | equals when equals > 0 -> { Name = text.Substring(0, equals); Value = text.Substring(equals + 1) }
         | _ -> refuse $"--header: '{text}' is not allowed: expected name=value"
 
+    let private listed (texts: string list) =
+        texts
+        |> List.collect (fun text -> List.ofArray (text.Split(',', StringSplitOptions.TrimEntries)))
+
+    // Kafka allows no comma in the name of a topic.
+    let private topics typed =
+        match listed (all "" typed @ all "--topic" typed) with
+        | [] -> refuse "no topic is given"
+        | names -> names |> List.distinct |> Array.ofList
+
+    let private topic typed =
+        match topics typed with
+        | [| name |] -> name
+        | _ -> refuse "more than one topic is given"
+
+    let private lineRange (text: string) : LineRange =
+        let first, last =
+            match text.Split '-' with
+            | [| first; "" |] -> first, Ok Int64.MaxValue
+            | [| first; last |] -> first, wholeNumber64 last
+            | _ -> text, wholeNumber64 text
+
+        match wholeNumber64 first, last with
+        | Ok first, Ok last when 1L <= first && first <= last -> { First = first; Last = last }
+        | _ -> refuse $"--only-lines: '{text}' is not allowed: expected numbers of lines such as 3,7-9,120-"
+
     let private produce typed : ProduceTask =
         let isJson = has "--json" typed || one "--format" typed = Some "json"
 
@@ -120,6 +146,9 @@ module internal RecordReading =
         if has "--key-separator" typed && has "--key" typed then
             refuse "either --key or --key-separator may be given"
 
+        if has "--keep-partitions" typed && not isJson then
+            refuse "--keep-partitions needs --json"
+
         if one "--key-separator" typed = Some "" then
             refuse "--key-separator may not be empty"
 
@@ -129,13 +158,19 @@ module internal RecordReading =
             refuse "--transactional-id needs --acks all"
 
         {
-            Topic = theOnly "topic" typed
+            Topic = topic typed
             Partition = number "--partition" 0 Int32.MaxValue -1 typed
             Key = text "--key" typed
             KeySeparator = one "--key-separator" typed |> Option.map unescape |> Option.toObj
             Headers = all "--header" typed |> List.map header |> Array.ofList
             NullValue = text "--null-value" typed
             IsJson = isJson
+            IsRaw = has "--raw" typed
+            KeepsPartitions = has "--keep-partitions" typed
+            Lines =
+                match listed (all "--only-lines" typed) with
+                | [] -> [| { First = 1L; Last = Int64.MaxValue } |]
+                | ranges -> ranges |> List.map lineRange |> Array.ofList
             Compression = compression typed
             Acks = acks
             BatchBytes = batchBytes 131072 typed
@@ -169,6 +204,9 @@ module internal RecordReading =
         if has "--follow" typed && has "--until" typed then
             refuse "either --follow or --until may be given"
 
+        if has "--from" typed && has "--from-beginning" typed then
+            refuse "either --from or --from-beginning may be given"
+
         oneOf "--until" [ "end" ] "end" typed |> ignore
 
         if group.IsSome && has "--partition" typed then
@@ -180,7 +218,7 @@ module internal RecordReading =
         let isJson = has "--json" typed || format = Some "json"
 
         {
-            Topic = theOnly "topic" typed
+            Topics = topics typed
             Partitions =
                 all "--partition" typed
                 |> List.collect (fun text -> List.ofArray (text.Split ','))
@@ -229,7 +267,12 @@ module internal RecordReading =
 
         {
             Kind = kind
-            Topic = theOnly "topic" typed
+            Topics =
+                if kind = PerfConsume then
+                    topics typed
+                else
+                    [| topic typed |]
+            Group = text "--group" typed
             Creates = has "--create" typed
             Partitions = number "--partitions" 1 Int32.MaxValue -1 typed
             Records = number64 "--records" 1L fallbackRecords typed

@@ -4,6 +4,10 @@ namespace Tansu.Host.CommandLine
 [<NoComparison>]
 type RecordHeaderText = { Name: string; Value: string }
 
+/// Consecutive lines of an input, counted from 1. `Last` is the largest number for all lines up to the end.
+[<NoComparison>]
+type LineRange = { First: int64; Last: int64 }
+
 /// The settings of `tansu cat produce`.
 [<NoComparison>]
 type ProduceTask = {
@@ -19,6 +23,12 @@ type ProduceTask = {
     NullValue: string | null
     /// Whether each line is a JSON object with the key, the value and so on.
     IsJson: bool
+    /// Whether bytes and timestamps stay exactly as the input has them.
+    IsRaw: bool
+    /// Whether a record goes to the partition that its JSON object names, whatever its key is.
+    KeepsPartitions: bool
+    /// The lines to write.
+    Lines: LineRange array
     /// The codec: `none`, `gzip`, `snappy`, `lz4` or `zstd`.
     Compression: string
     /// The acknowledgement to wait for: 0, 1, or -1 for all.
@@ -44,8 +54,8 @@ type StartPosition =
 /// The settings of `tansu cat consume`.
 [<NoComparison>]
 type ConsumeTask = {
-    Topic: string
-    /// The partitions to read; empty for all.
+    Topics: string array
+    /// The partitions to read of each topic; empty for all.
     Partitions: int array
     /// The start position. In a group it applies only to partitions without a committed offset.
     From: StartPosition
@@ -75,7 +85,10 @@ type PerfKind =
 [<ReferenceEquality>]
 type PerfTask = {
     Kind: PerfKind
-    Topic: string
+    /// The topics. Only consumers may have more than one.
+    Topics: string array
+    /// The group that keeps the offsets of consumers; null for none.
+    Group: string | null
     /// Whether to create the topic if it does not exist. `Partitions` is then its number of partitions; -1 for the
     /// broker's default.
     Creates: bool
@@ -99,7 +112,10 @@ type PerfTask = {
     /// The number of records in each transaction of a client; 0 for no transactions.
     TransactionRecords: int64
     IsReadCommitted: bool
-}
+} with
+
+    /// The topic, or all topics with commas between.
+    member this.Topic = String.concat "," this.Topics
 
 /// The settings of `tansu dump`.
 [<NoComparison>]

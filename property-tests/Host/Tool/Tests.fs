@@ -8,6 +8,7 @@ let tests =
         Parsing.tests
         Output.tests
         RecordText.tests
+        SavedText.tests
         Properties.tests
         testSequenced (
             testList "against brokers" [
@@ -20,6 +21,7 @@ let tests =
                 Acls.tests
                 Failures.tests
                 Cats.tests
+                CatMishaps.tests
                 Measuring.tests
                 Dumping.tests
             ]

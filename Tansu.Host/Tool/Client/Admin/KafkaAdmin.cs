@@ -70,7 +70,7 @@ internal sealed partial class KafkaAdmin(KafkaClient client)
     /// <summary>Groups partitions by their topics, as most requests need them.</summary>
     /// <param name="partitions">The partitions.</param>
     /// <param name="make">Makes the request's element for a topic and its partitions.</param>
-    private static T[] ByTopic<T>(IEnumerable<TopicPartition> partitions, Func<string, TopicPartition[], T> make)
+    public static T[] ByTopic<T>(IEnumerable<TopicPartition> partitions, Func<string, TopicPartition[], T> make)
     {
         var byTopic = new Dictionary<string, List<TopicPartition>>(StringComparer.Ordinal);
         foreach (var partition in partitions)

@@ -1,15 +1,13 @@
-using System.Buffers.Binary;
-using System.Text;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 
 namespace Tansu.Host.Client;
 
 /// <summary>
-/// A member of a classic consumer group that reads one topic, with the assignor `range`. It has connections of its own,
+/// A member of a classic consumer group that reads topics, with the assignor `range`. It has connections of its own,
 /// because a broker answers no other request on a connection where a JoinGroup waits.
 /// </summary>
-internal sealed class ClassicMember(ClientOptions options, string groupId, string topic) : IAsyncDisposable
+internal sealed class ClassicMember(ClientOptions options, string groupId, string[] subscribed) : IAsyncDisposable
 {
     private const string ProtocolType = "consumer";
     private const string ProtocolName = "range";
@@ -26,9 +24,9 @@ internal sealed class ClassicMember(ClientOptions options, string groupId, strin
     private int _generation = -1;
 
     /// <summary>Joins the group, or joins it again, and waits for an assignment.</summary>
-    /// <returns>The partitions of the topic that the member gets.</returns>
+    /// <returns>The partitions that the member gets.</returns>
     /// <exception cref="KafkaClientException">The group refuses the member.</exception>
-    public Task<IReadOnlyList<int>> JoinAsync(CancellationToken cancellationToken) => _client.RetryAsync(
+    public Task<IReadOnlyList<TopicPartition>> JoinAsync(CancellationToken cancellationToken) => _client.RetryAsync(
         async token =>
         {
             try
@@ -77,7 +75,7 @@ internal sealed class ClassicMember(ClientOptions options, string groupId, strin
     /// <summary>Commits offsets.</summary>
     /// <returns>False if the group rebalances, or another member has got the partitions.</returns>
     /// <exception cref="KafkaClientException">The offsets could not be committed.</exception>
-    public Task<bool> CommitAsync(IReadOnlyDictionary<int, long> offsets, CancellationToken cancellationToken) => _client.RetryAsync(
+    public Task<bool> CommitAsync(IReadOnlyDictionary<TopicPartition, long> offsets, CancellationToken cancellationToken) => _client.RetryAsync(
         async token =>
         {
             var connection = await _client.CoordinatorAsync(CoordinatorType.Group, groupId, token);
@@ -86,18 +84,15 @@ internal sealed class ClassicMember(ClientOptions options, string groupId, strin
                 GroupId = groupId,
                 GenerationIdOrMemberEpoch = _generation,
                 MemberId = _memberId,
-                Topics =
-                [
-                    new OffsetCommitRequest.OffsetCommitRequestTopic
+                Topics = KafkaAdmin.ByTopic(offsets.Keys, (topic, partitions) => new OffsetCommitRequest.OffsetCommitRequestTopic
+                {
+                    Name = topic,
+                    Partitions = Array.ConvertAll(partitions, partition => new OffsetCommitRequest.OffsetCommitRequestPartition
                     {
-                        Name = topic,
-                        Partitions = Array.ConvertAll(offsets.Keys.ToArray(), partition => new OffsetCommitRequest.OffsetCommitRequestPartition
-                        {
-                            PartitionIndex = partition,
-                            CommittedOffset = offsets[partition],
-                        }),
-                    },
-                ],
+                        PartitionIndex = partition.Partition,
+                        CommittedOffset = offsets[partition],
+                    }),
+                }),
             };
             var response = await connection.AskAsync<OffsetCommitRequest, OffsetCommitResponse>(
                 request, connection.VersionOf<OffsetCommitRequest>(HighestCommit), token);
@@ -138,7 +133,7 @@ internal sealed class ClassicMember(ClientOptions options, string groupId, strin
     private static bool IsFenced(ErrorCode code) => code is ErrorCode.RebalanceInProgress or ErrorCode.IllegalGeneration
         or ErrorCode.UnknownMemberId or ErrorCode.FencedInstanceId or ErrorCode.MemberIdRequired;
 
-    private async Task<IReadOnlyList<int>> TryJoinAsync(CancellationToken cancellationToken)
+    private async Task<IReadOnlyList<TopicPartition>> TryJoinAsync(CancellationToken cancellationToken)
     {
         var connection = await _client.CoordinatorAsync(CoordinatorType.Group, groupId, cancellationToken);
         var joined = await JoinAsync(connection, cancellationToken);
@@ -164,16 +159,7 @@ internal sealed class ClassicMember(ClientOptions options, string groupId, strin
         var answer = await connection.AskAsync<SyncGroupRequest, SyncGroupResponse>(
             sync, connection.VersionOf<SyncGroupRequest>(), cancellationToken);
         KafkaError.ThrowIf(answer.ErrorCode);
-        var own = new List<int>();
-        foreach (var partition in ConsumerProtocol.ReadAssignment(answer.Assignment))
-        {
-            if (partition.Topic == topic)
-            {
-                own.Add(partition.Partition);
-            }
-        }
-
-        return own;
+        return ConsumerProtocol.ReadAssignment(answer.Assignment).Where(partition => subscribed.Contains(partition.Topic)).ToArray();
     }
 
     private Task<JoinGroupResponse> JoinAsync(KafkaConnection connection, CancellationToken cancellationToken)
@@ -185,7 +171,7 @@ internal sealed class ClassicMember(ClientOptions options, string groupId, strin
             RebalanceTimeoutMs = RebalanceTimeoutMs,
             MemberId = _memberId,
             ProtocolType = ProtocolType,
-            Protocols = [new JoinGroupRequest.JoinGroupRequestProtocol { Name = ProtocolName, Metadata = SubscriptionTo(topic) }],
+            Protocols = [new JoinGroupRequest.JoinGroupRequestProtocol { Name = ProtocolName, Metadata = SubscriptionTo(subscribed) }],
         };
         return connection.AskAsync<JoinGroupRequest, JoinGroupResponse>(
             request, connection.VersionOf<JoinGroupRequest>(), cancellationToken);
@@ -210,16 +196,19 @@ internal sealed class ClassicMember(ClientOptions options, string groupId, strin
         ];
     }
 
-    // Encodes the version 0, the topic, and no user data.
-    private static byte[] SubscriptionTo(string topic)
+    // Encodes the version 0, the topics, and no user data.
+    private static byte[] SubscriptionTo(string[] topics)
     {
-        var name = Encoding.UTF8.GetBytes(topic);
-        var bytes = new byte[sizeof(short) + sizeof(int) + sizeof(short) + name.Length + sizeof(int)];
-        BinaryPrimitives.WriteInt32BigEndian(bytes.AsSpan(sizeof(short)), 1);
-        BinaryPrimitives.WriteInt16BigEndian(bytes.AsSpan(sizeof(short) + sizeof(int)), (short)name.Length);
-        name.CopyTo(bytes, sizeof(short) + sizeof(int) + sizeof(short));
-        BinaryPrimitives.WriteInt32BigEndian(bytes.AsSpan(bytes.Length - sizeof(int)), -1);
-        return bytes;
+        using var writer = new KafkaWriter();
+        writer.WriteInt16(0);
+        writer.WriteCount(topics.Length, compact: false);
+        foreach (var topic in topics)
+        {
+            writer.WriteString(topic, compact: false);
+        }
+
+        writer.WriteInt32(-1);
+        return writer.ToArray();
     }
 
     private static byte[] AssignmentOf(IReadOnlyList<TopicPartition> partitions)

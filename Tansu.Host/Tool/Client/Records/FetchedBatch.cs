@@ -3,10 +3,10 @@ using Tansu.Codec.Records;
 namespace Tansu.Host.Client;
 
 /// <summary>A fetched batch that the consumer sees.</summary>
-internal sealed class FetchedBatch(int partition, in RecordBatchHeader header, ReadOnlyMemory<byte> bytes, long fromOffset)
+internal sealed class FetchedBatch(TopicPartition partition, in RecordBatchHeader header, ReadOnlyMemory<byte> bytes, long fromOffset)
 {
     /// <summary>The batch's partition.</summary>
-    public int Partition { get; } = partition;
+    public TopicPartition Partition { get; } = partition;
 
     /// <summary>The batch's header.</summary>
     public RecordBatchHeader Header { get; } = header;
@@ -41,10 +41,10 @@ internal sealed class FetchedBatches(IDisposable? reply) : IDisposable
 /// <summary>The position of a consumer in a partition.</summary>
 /// <param name="partition">The partition.</param>
 /// <param name="offset">The next offset to read.</param>
-internal sealed class FetchPosition(int partition, long offset)
+internal sealed class FetchPosition(TopicPartition partition, long offset)
 {
     /// <summary>The partition.</summary>
-    public int Partition { get; } = partition;
+    public TopicPartition Partition { get; } = partition;
 
     /// <summary>The next offset to read.</summary>
     public long Offset { get; } = offset;

@@ -1,11 +1,8 @@
 namespace Tansu.Host.Client;
 
-/// <summary>Settings for reading a topic.</summary>
+/// <summary>Settings for reading partitions.</summary>
 internal sealed class FetcherOptions
 {
-    /// <summary>The topic.</summary>
-    public required string Topic { get; init; }
-
     /// <summary>Whether to leave out records of open and aborted transactions.</summary>
     public bool IsReadCommitted { get; init; } = true;
 

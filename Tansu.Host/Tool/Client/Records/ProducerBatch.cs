@@ -21,6 +21,12 @@ internal sealed class ProducerBatch(CompressionCodec codec) : IDisposable
     /// <summary>Whether the producer has given up the batch.</summary>
     public bool IsLost { get; set; }
 
+    /// <summary>Whether a try has ended without a clear answer, so that even a lost batch may be written.</summary>
+    public bool IsInDoubt { get; set; }
+
+    /// <summary>The numbers of the lines that the records come from, if the input has lines.</summary>
+    public List<long> Lines { get; } = [];
+
     /// <summary>
     /// The time of the first record, by <see cref="System.Diagnostics.Stopwatch"/>. The code that fills the batch sets
     /// it.

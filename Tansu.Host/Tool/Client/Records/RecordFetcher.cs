@@ -9,19 +9,19 @@ using Tansu.Codec.Records;
 namespace Tansu.Host.Client;
 
 /// <summary>
-/// Reads partitions of one topic, with a loop for each broker that leads some of them. The result of a fetch waits
+/// Reads partitions of topics, with a loop for each broker that leads some of them. The result of a fetch waits
 /// while the next fetch is under way. Without <see cref="FetcherOptions.Follows"/> reading ends where a partition's end
 /// was at the first response.
 /// </summary>
-internal sealed class RecordFetcher(KafkaClient client, FetcherOptions options, IReadOnlyDictionary<int, long> from)
+internal sealed class RecordFetcher(KafkaClient client, FetcherOptions options, IReadOnlyDictionary<TopicPartition, long> from)
 {
     // Version 13 and later name topics by their ids.
     private const short HighestVersion = 12;
 
     private readonly Channel<FetchedBatches> _fetched = Channel.CreateBounded<FetchedBatches>(1);
-    private readonly Dictionary<int, long> _positions = new(from);
-    private readonly Dictionary<int, long> _ends = [];
-    private readonly Dictionary<int, AbortedTransactions> _aborted = [];
+    private readonly Dictionary<TopicPartition, long> _positions = new(from);
+    private readonly Dictionary<TopicPartition, long> _ends = [];
+    private readonly Dictionary<TopicPartition, AbortedTransactions> _aborted = [];
     private readonly Lock _lock = new();
     private long _lastProgress = Stopwatch.GetTimestamp();
 
@@ -80,11 +80,11 @@ internal sealed class RecordFetcher(KafkaClient client, FetcherOptions options, 
         }
     }
 
-    private List<int> Left()
+    private List<TopicPartition> Left()
     {
         lock (_lock)
         {
-            var left = new List<int>();
+            var left = new List<TopicPartition>();
             foreach (var (partition, position) in _positions)
             {
                 if (!IsAtEnd(partition, position))
@@ -97,18 +97,18 @@ internal sealed class RecordFetcher(KafkaClient client, FetcherOptions options, 
         }
     }
 
-    private bool IsAtEnd(int partition, long position) => !options.Follows && _ends.TryGetValue(partition, out var end) && position >= end;
+    private bool IsAtEnd(TopicPartition partition, long position) => !options.Follows && _ends.TryGetValue(partition, out var end) && position >= end;
 
     // Ends when all partitions have reached their ends, or when one loop fails. Then all loops start again with the new
     // leaders.
     private async Task ReadByLeaderAsync(CancellationToken cancellationToken)
     {
-        var metadata = await client.MetadataAsync([options.Topic], cancellationToken);
+        var metadata = await client.MetadataAsync([.. Left().Select(partition => partition.Topic).Distinct()], cancellationToken);
         using var stop = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
-        var byLeader = new Dictionary<int, List<int>>();
+        var byLeader = new Dictionary<int, List<TopicPartition>>();
         foreach (var partition in Left())
         {
-            var leader = metadata.LeaderOf(options.Topic, partition);
+            var leader = metadata.LeaderOf(partition.Topic, partition.Partition);
             if (!byLeader.TryGetValue(leader, out var led))
             {
                 byLeader.Add(leader, led = []);
@@ -145,35 +145,16 @@ internal sealed class RecordFetcher(KafkaClient client, FetcherOptions options, 
         }
     }
 
-    private async Task ReadLeaderAsync(int leader, List<int> partitions, CancellationToken cancellationToken)
+    private async Task ReadLeaderAsync(int leader, List<TopicPartition> partitions, CancellationToken cancellationToken)
     {
         while (true)
         {
-            var left = new List<FetchRequest.FetchPartition>();
-            lock (_lock)
-            {
-                foreach (var partition in partitions)
-                {
-                    if (!IsAtEnd(partition, _positions[partition]))
-                    {
-                        left.Add(new FetchRequest.FetchPartition
-                        {
-                            Partition = partition,
-                            FetchOffset = _positions[partition],
-                            PartitionMaxBytes = options.MaxPartitionBytes,
-                        });
-                    }
-                }
-            }
-
-            var asked = left.ToArray();
+            var asked = NextFetch(partitions);
             if (asked.Length == 0)
             {
                 return;
             }
 
-            // The first partition of a response gets the most bytes, so change the order each time.
-            Random.Shared.Shuffle(asked);
             var connection = await client.NodeAsync(leader, cancellationToken);
             var request = new FetchRequest
             {
@@ -181,7 +162,7 @@ internal sealed class RecordFetcher(KafkaClient client, FetcherOptions options, 
                 MinBytes = 1,
                 MaxBytes = options.MaxBytes,
                 IsolationLevel = options.IsReadCommitted ? (sbyte)1 : (sbyte)0,
-                Topics = [new FetchRequest.FetchTopic { Topic = options.Topic, Partitions = asked }],
+                Topics = asked,
             };
             var startedAt = Stopwatch.GetTimestamp();
             var reply = await connection.AskPooledAsync<FetchRequest, FetchResponse>(
@@ -194,9 +175,9 @@ internal sealed class RecordFetcher(KafkaClient client, FetcherOptions options, 
                 Interlocked.Exchange(ref _lastProgress, Stopwatch.GetTimestamp());
                 await _fetched.Writer.WriteAsync(fetched, cancellationToken);
                 fetched = null;
-                if (failure is not null)
+                if (failure is { Error: { } error })
                 {
-                    await RecoverAsync(failure.PartitionIndex, new KafkaError(failure.ErrorCode), cancellationToken);
+                    await RecoverAsync(failure.Key, error, cancellationToken);
                 }
             }
             finally
@@ -206,23 +187,44 @@ internal sealed class RecordFetcher(KafkaClient client, FetcherOptions options, 
         }
     }
 
-    // Takes the successful partitions. Returns a failed one, or null if there is none.
-    private FetchResponse.PartitionData? Take(FetchResponse response, FetchedBatches fetched)
+    private FetchRequest.FetchTopic[] NextFetch(List<TopicPartition> partitions)
     {
-        FetchResponse.PartitionData? failed = null;
+        lock (_lock)
+        {
+            var left = partitions.FindAll(partition => !IsAtEnd(partition, _positions[partition])).ToArray();
+            // The first partition of a response gets the most bytes, so change the order each time.
+            Random.Shared.Shuffle(left);
+            return KafkaAdmin.ByTopic(left, (topic, ofTopic) => new FetchRequest.FetchTopic
+            {
+                Topic = topic,
+                Partitions = Array.ConvertAll(ofTopic, partition => new FetchRequest.FetchPartition
+                {
+                    Partition = partition.Partition,
+                    FetchOffset = _positions[partition],
+                    PartitionMaxBytes = options.MaxPartitionBytes,
+                }),
+            });
+        }
+    }
+
+    // Takes the successful partitions. Returns a failed one, or null if there is none.
+    private Outcome<TopicPartition>? Take(FetchResponse response, FetchedBatches fetched)
+    {
+        Outcome<TopicPartition>? failed = null;
         foreach (var topic in response.Responses)
         {
             foreach (var answer in topic.Partitions)
             {
+                var partition = new TopicPartition(topic.Topic, answer.PartitionIndex);
                 if (answer.ErrorCode != ErrorCode.None)
                 {
-                    failed = answer;
+                    failed = new(partition, new KafkaError(answer.ErrorCode));
                     continue;
                 }
 
                 lock (_lock)
                 {
-                    Take(answer, fetched);
+                    Take(partition, answer, fetched);
                 }
             }
         }
@@ -230,9 +232,8 @@ internal sealed class RecordFetcher(KafkaClient client, FetcherOptions options, 
         return failed;
     }
 
-    private void Take(FetchResponse.PartitionData answer, FetchedBatches fetched)
+    private void Take(TopicPartition partition, FetchResponse.PartitionData answer, FetchedBatches fetched)
     {
-        var partition = answer.PartitionIndex;
         var end = options.IsReadCommitted && answer.LastStableOffset >= 0 ? answer.LastStableOffset : answer.HighWatermark;
         _ends.TryAdd(partition, end);
         if (!_aborted.TryGetValue(partition, out var aborted))
@@ -264,18 +265,17 @@ internal sealed class RecordFetcher(KafkaClient client, FetcherOptions options, 
         fetched.Positions.Add(new FetchPosition(partition, _positions[partition]));
     }
 
-    private async Task RecoverAsync(int partition, KafkaError error, CancellationToken cancellationToken)
+    private async Task RecoverAsync(TopicPartition partition, KafkaError error, CancellationToken cancellationToken)
     {
-        var named = error with { Message = $"topic {options.Topic}, partition {partition}: {error.Message}" };
+        var named = error with { Message = $"topic {partition.Topic}, partition {partition.Partition}: {error.Message}" };
         if (error.Code != ErrorCode.OffsetOutOfRange)
         {
             throw new KafkaClientException(named);
         }
 
         // Retention has deleted the records, or the user gave an offset outside the log.
-        var key = new TopicPartition(options.Topic, partition);
         var (earliest, failure) = (await new KafkaAdmin(client).ListOffsetsAsync(
-            new Dictionary<TopicPartition, long> { [key] = KafkaAdmin.Earliest }, cancellationToken))[key];
+            new Dictionary<TopicPartition, long> { [partition] = KafkaAdmin.Earliest }, cancellationToken))[partition];
         lock (_lock)
         {
             if (failure is not null || earliest <= _positions[partition])
@@ -284,7 +284,7 @@ internal sealed class RecordFetcher(KafkaClient client, FetcherOptions options, 
             }
 
             options.OnNotice?.Invoke(
-                $"topic {options.Topic}, partition {partition}: {earliest - _positions[partition]} records before offset {earliest} are gone");
+                $"topic {partition.Topic}, partition {partition.Partition}: {earliest - _positions[partition]} records before offset {earliest} are gone");
             _positions[partition] = earliest;
         }
     }

@@ -141,6 +141,7 @@ internal sealed partial class RecordProducer : IAsyncDisposable
             }
 
             batch.IsLost = false;
+            batch.IsInDoubt = false;
             batch.SentAt = Stopwatch.GetTimestamp();
             batch.Sealed = batch.Writer.Seal(
                 _producerId,
@@ -293,14 +294,22 @@ internal sealed partial class RecordProducer : IAsyncDisposable
                 },
             ],
         };
+        var wasInDoubt = batch.IsInDoubt;
+        batch.IsInDoubt = true;
         if (_options.Acks == 0)
         {
             await connection.SendWithoutReplyAsync(request, version, CancellationToken.None);
             return null;
         }
 
-        return await connection.AskAsync<ProduceRequest, ProduceResponse>(request, version, CancellationToken.None);
+        var response = await connection.AskAsync<ProduceRequest, ProduceResponse>(request, version, CancellationToken.None);
+        batch.IsInDoubt = wasInDoubt || !IsClear(response);
+        return response;
     }
+
+    // A broker may answer with a retriable error, such as a timeout, after it has written the batch.
+    private static bool IsClear(ProduceResponse response) =>
+        response.Responses is [{ PartitionResponses: [{ ErrorCode: var code }] }] && code != ErrorCode.UnknownServerError && !KafkaError.IsRetriable(code);
 
     private static async Task<KafkaClientException?> OutcomeAsync(ProducerBatch batch)
     {

@@ -7,17 +7,16 @@ internal static class StartPositions
 {
     /// <summary>Finds the start offset of each partition.</summary>
     /// <param name="client">The cluster.</param>
-    /// <param name="topic">The topic.</param>
-    /// <param name="partitions">The topic's partitions.</param>
+    /// <param name="partitions">The partitions.</param>
     /// <param name="start">The wanted position.</param>
     /// <param name="cancellationToken">Cancels the operation.</param>
     /// <exception cref="KafkaClientException">A broker does not answer the look-up.</exception>
-    public static async Task<IReadOnlyDictionary<int, long>> FindAsync(
-        KafkaClient client, string topic, IReadOnlyList<int> partitions, StartPosition start, CancellationToken cancellationToken)
+    public static async Task<Dictionary<TopicPartition, long>> FindAsync(
+        KafkaClient client, IReadOnlyList<TopicPartition> partitions, StartPosition start, CancellationToken cancellationToken)
     {
         if (partitions.Count == 0)
         {
-            return new Dictionary<int, long>();
+            return [];
         }
 
         var earliest = await OffsetsAsync(KafkaAdmin.Earliest);
@@ -28,7 +27,7 @@ internal static class StartPositions
 
         var latest = await OffsetsAsync(KafkaAdmin.Latest);
         var found = start is StartPosition.FromTime time ? await OffsetsAsync(time.timestampMs) : latest;
-        var positions = new Dictionary<int, long>();
+        var positions = new Dictionary<TopicPartition, long>();
         foreach (var partition in partitions)
         {
             var wanted = start switch
@@ -43,24 +42,34 @@ internal static class StartPositions
 
         return positions;
 
-        async Task<Dictionary<int, long>> OffsetsAsync(long time)
+        async Task<Dictionary<TopicPartition, long>> OffsetsAsync(long time)
         {
-            var asked = new Dictionary<TopicPartition, long>();
-            foreach (var partition in partitions)
+            var offsets = new Dictionary<TopicPartition, long>();
+            foreach (var (partition, (offset, error)) in await new KafkaAdmin(client).ListOffsetsAsync(partitions, time, cancellationToken))
             {
-                asked[new TopicPartition(topic, partition)] = time;
-            }
-
-            var offsets = new Dictionary<int, long>();
-            foreach (var (partition, (offset, error)) in await new KafkaAdmin(client).ListOffsetsAsync(asked, cancellationToken))
-            {
-                offsets[partition.Partition] = error is null
+                offsets[partition] = error is null
                     ? offset
                     : throw new KafkaClientException(
-                        error with { Message = $"topic {topic}, partition {partition.Partition}: {error.Message}" });
+                        error with { Message = $"topic {partition.Topic}, partition {partition.Partition}: {error.Message}" });
             }
 
             return offsets;
         }
+    }
+
+    /// <summary>Finds the offsets that a group has committed, and the wanted position where it has none.</summary>
+    /// <exception cref="KafkaClientException">A broker does not answer the look-up.</exception>
+    public static async Task<Dictionary<TopicPartition, long>> FindInGroupAsync(
+        KafkaClient client, string group, IReadOnlyList<TopicPartition> partitions, StartPosition start, CancellationToken cancellationToken)
+    {
+        var committed = await new KafkaAdmin(client).CommittedOffsetsAsync(group, cancellationToken);
+        var others = partitions.Where(partition => !committed.ContainsKey(partition)).ToArray();
+        var positions = await FindAsync(client, others, start, cancellationToken);
+        foreach (var partition in partitions.Where(committed.ContainsKey))
+        {
+            positions[partition] = committed[partition].Offset;
+        }
+
+        return positions;
     }
 }

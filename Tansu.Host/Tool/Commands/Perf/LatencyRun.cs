@@ -37,7 +37,7 @@ internal sealed class LatencyRun(KafkaClient client, PerfTask task)
         await using var producer = await RecordProducer.OpenAsync(
             client, options, batch => _acknowledged.TrySetResult(Stopwatch.GetTimestamp()), stop.Token);
         await using var reading = new KafkaClient(client.Options);
-        var from = await StartPositions.FindAsync(reading, task.Topic, [Partition], StartPosition.FromEnd, stop.Token);
+        var from = await StartPositions.FindAsync(reading, [new TopicPartition(task.Topic, Partition)], StartPosition.FromEnd, stop.Token);
         using var done = new CancellationTokenSource();
         var consuming = ConsumeAsync(reading, from, done.Token);
         Task reporting = Task.CompletedTask;
@@ -126,9 +126,9 @@ internal sealed class LatencyRun(KafkaClient client, PerfTask task)
         _endToEndTicks = await received.Task - startedAt;
     }
 
-    private async Task ConsumeAsync(KafkaClient reading, IReadOnlyDictionary<int, long> from, CancellationToken cancellationToken)
+    private async Task ConsumeAsync(KafkaClient reading, IReadOnlyDictionary<TopicPartition, long> from, CancellationToken cancellationToken)
     {
-        var options = new FetcherOptions { Topic = task.Topic, IsReadCommitted = false, Follows = true };
+        var options = new FetcherOptions { IsReadCommitted = false, Follows = true };
         try
         {
             await foreach (var fetched in new RecordFetcher(reading, options, from).ReadAsync(cancellationToken))

@@ -4,6 +4,7 @@ using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Host.Client;
 using Tansu.Host.CommandLine;
+using Tansu.Host.Commands.Records;
 
 namespace Tansu.Host.Commands.Perf;
 
@@ -49,6 +50,7 @@ public static class PerfCommand
     {
         if (task.Kind.IsPerfLatency)
         {
+            await new TypedNames(client, errors).CreateIfNewTopicAsync(task.Topic, stop.Token).ConfigureAwait(false);
             await new LatencyRun(client, task).RunAsync(answer, errors, stop).ConfigureAwait(false);
             return;
         }
@@ -62,11 +64,12 @@ public static class PerfCommand
         {
             if (task.Kind.IsPerfProduce)
             {
+                await new TypedNames(client, errors).CreateIfNewTopicAsync(task.Topic, stop.Token).ConfigureAwait(false);
                 lost = await new ProduceRun(client.Options, task, meter).RunAsync(stop).ConfigureAwait(false);
             }
             else
             {
-                await new ConsumeRun(client.Options, task, meter).RunAsync(stop).ConfigureAwait(false);
+                await new ConsumeRun(client.Options, task, meter, errors).RunAsync(stop).ConfigureAwait(false);
             }
         }
         catch (KafkaClientException cause)
@@ -80,7 +83,8 @@ public static class PerfCommand
         Summarize(task, answer, meter, lost);
         if (failure is not null)
         {
-            answer.Fail($"topic {task.Topic}: {failure.Message}");
+            // The failures of consumers name their topic themselves.
+            answer.Fail(task.Kind.IsPerfConsume ? failure.Message : $"topic {task.Topic}: {failure.Message}");
         }
         else if (lost > 0)
         {

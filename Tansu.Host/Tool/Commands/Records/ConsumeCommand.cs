@@ -11,8 +11,8 @@ internal sealed class ConsumeCommand(KafkaClient client, ConsumeTask task, Strea
     private static readonly TimeSpan CommitInterval = TimeSpan.FromSeconds(1);
 
     private readonly OutputBuffer _buffer = new(output);
-    private readonly Dictionary<int, long> _toCommit = [];
-    private readonly Dictionary<int, long> _passed = [];
+    private readonly Dictionary<TopicPartition, long> _toCommit = [];
+    private readonly Dictionary<TopicPartition, long> _passed = [];
     private RecordPrinter? _printer;
     private long _left = task.Count < 0 ? long.MaxValue : task.Count;
 
@@ -24,14 +24,16 @@ internal sealed class ConsumeCommand(KafkaClient client, ConsumeTask task, Strea
         _printer = new RecordPrinter(task, _buffer);
         try
         {
+            var names = new TypedNames(client, errors);
+            var partitions = await names.PartitionsAsync(task.Topics, task.Partitions, cancellationToken);
             if (task.Group is { } group)
             {
+                await names.TellIfNewGroupAsync(group, cancellationToken);
                 await RunInGroupAsync(group, cancellationToken);
             }
             else
             {
-                var partitions = await PartitionsAsync(cancellationToken);
-                await PrintAsync(await StartPositions.FindAsync(client, task.Topic, partitions, task.From, cancellationToken), null, cancellationToken);
+                await PrintAsync(await StartPositions.FindAsync(client, partitions, task.From, cancellationToken), null, cancellationToken);
             }
         }
         catch (OperationCanceledException) when (cancellationToken.IsCancellationRequested)
@@ -42,32 +44,9 @@ internal sealed class ConsumeCommand(KafkaClient client, ConsumeTask task, Strea
         await _buffer.FlushAsync(CancellationToken.None);
     }
 
-    private async Task<int[]> PartitionsAsync(CancellationToken cancellationToken)
-    {
-        var metadata = await client.RetryAsync(token => client.MetadataAsync([task.Topic], token), cancellationToken);
-        try
-        {
-            var known = metadata.PartitionsOf(task.Topic);
-            foreach (var partition in task.Partitions)
-            {
-                if (Array.IndexOf(known, partition) < 0)
-                {
-                    throw new KafkaClientException($"topic {task.Topic} has no partition {partition}", isRetriable: false);
-                }
-            }
-
-            return task.Partitions.Length > 0 ? task.Partitions : known;
-        }
-        catch (KafkaClientException failure) when (failure.Error is { } error)
-        {
-            throw new KafkaClientException(error with { Message = $"topic {task.Topic}: {error.Message}" });
-        }
-    }
-
     private async Task RunInGroupAsync(string group, CancellationToken cancellationToken)
     {
-        await PartitionsAsync(cancellationToken);
-        await using var member = new ClassicMember(client.Options, group, task.Topic);
+        await using var member = new ClassicMember(client.Options, group, task.Topics);
         try
         {
             while (true)
@@ -88,7 +67,7 @@ internal sealed class ConsumeCommand(KafkaClient client, ConsumeTask task, Strea
     }
 
     // Returns true if the group rebalances.
-    private async Task<bool> PrintGenerationAsync(ClassicMember member, IReadOnlyDictionary<int, long> from, CancellationToken cancellationToken)
+    private async Task<bool> PrintGenerationAsync(ClassicMember member, IReadOnlyDictionary<TopicPartition, long> from, CancellationToken cancellationToken)
     {
         using var generation = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
         var heartbeats = SendHeartbeatsAsync(member, generation);
@@ -164,28 +143,10 @@ internal sealed class ConsumeCommand(KafkaClient client, ConsumeTask task, Strea
         }
     }
 
-    private async Task<IReadOnlyDictionary<int, long>> CommittedOrStartAsync(
-        string group, IReadOnlyList<int> partitions, CancellationToken cancellationToken)
+    private async Task<IReadOnlyDictionary<TopicPartition, long>> CommittedOrStartAsync(
+        string group, IReadOnlyList<TopicPartition> partitions, CancellationToken cancellationToken)
     {
-        var committed = await new KafkaAdmin(client).CommittedOffsetsAsync(group, cancellationToken);
-        var others = new List<int>();
-        foreach (var partition in partitions)
-        {
-            if (!committed.ContainsKey(new TopicPartition(task.Topic, partition)))
-            {
-                others.Add(partition);
-            }
-        }
-
-        var from = new Dictionary<int, long>(await StartPositions.FindAsync(client, task.Topic, others, task.From, cancellationToken));
-        foreach (var partition in partitions)
-        {
-            if (committed.TryGetValue(new TopicPartition(task.Topic, partition), out var offset))
-            {
-                from[partition] = offset.Offset;
-            }
-        }
-
+        var from = await StartPositions.FindInGroupAsync(client, group, partitions, task.From, cancellationToken);
         // Skip records that were printed, but could not be committed while the group rebalanced.
         foreach (var partition in partitions)
         {
@@ -198,7 +159,7 @@ internal sealed class ConsumeCommand(KafkaClient client, ConsumeTask task, Strea
         return from;
     }
 
-    private async Task PrintAsync(IReadOnlyDictionary<int, long> from, ClassicMember? member, CancellationToken cancellationToken)
+    private async Task PrintAsync(IReadOnlyDictionary<TopicPartition, long> from, ClassicMember? member, CancellationToken cancellationToken)
     {
         if (_left == 0 || from.Count == 0)
         {
@@ -207,7 +168,6 @@ internal sealed class ConsumeCommand(KafkaClient client, ConsumeTask task, Strea
 
         var options = new FetcherOptions
         {
-            Topic = task.Topic,
             IsReadCommitted = task.IsReadCommitted,
             Follows = task.Follows,
             OnNotice = notice => errors.WriteLine($"tansu: {notice}"),
@@ -248,6 +208,7 @@ internal sealed class ConsumeCommand(KafkaClient client, ConsumeTask task, Strea
 
     private void Print(FetchedBatch batch)
     {
+        var next = -1L;
         try
         {
             using var records = new RecordReader(batch.Bytes);
@@ -259,7 +220,7 @@ internal sealed class ConsumeCommand(KafkaClient client, ConsumeTask task, Strea
                 }
 
                 _printer!.Print(batch.Partition, record);
-                _toCommit[batch.Partition] = _passed[batch.Partition] = record.Offset + 1;
+                next = record.Offset + 1;
                 if (--_left == 0)
                 {
                     return;
@@ -269,12 +230,19 @@ internal sealed class ConsumeCommand(KafkaClient client, ConsumeTask task, Strea
         catch (RecordFormatException malformed)
         {
             throw new KafkaClientException(
-                $"topic {task.Topic}, partition {batch.Partition}, offset {batch.Header.BaseOffset}: {malformed.Message.TrimEnd('.')}", isRetriable: false);
+                $"topic {batch.Partition.Topic}, partition {batch.Partition.Partition}, offset {batch.Header.BaseOffset}: {malformed.Message.TrimEnd('.')}", isRetriable: false);
+        }
+        finally
+        {
+            if (next >= 0)
+            {
+                _toCommit[batch.Partition] = _passed[batch.Partition] = next;
+            }
         }
     }
 
     // Advance the position past markers and aborted records at the end as well.
-    private void AdvancePosition(int partition, long offset, IReadOnlyDictionary<int, long> from)
+    private void AdvancePosition(TopicPartition partition, long offset, IReadOnlyDictionary<TopicPartition, long> from)
     {
         if (offset > from[partition])
         {

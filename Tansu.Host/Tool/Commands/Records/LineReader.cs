@@ -6,7 +6,7 @@ namespace Tansu.Host.Commands.Records;
 /// </summary>
 /// <param name="input">The stream.</param>
 /// <param name="maxLineBytes">The longest line, in bytes.</param>
-internal sealed class LineReader(Stream input, int maxLineBytes)
+internal sealed class LineReader(TextInput input, int maxLineBytes)
 {
     private const int FirstBytes = 256 * 1024;
 
@@ -19,9 +19,6 @@ internal sealed class LineReader(Stream input, int maxLineBytes)
     /// <summary>Whether the stream has ended and all of its lines have been taken.</summary>
     public bool IsAtEnd { get; private set; }
 
-    /// <summary>The number of the last taken line, from 1.</summary>
-    public long Number { get; private set; }
-
     /// <summary>Takes the next complete line in the buffer.</summary>
     /// <returns>False at the end, or if more of the stream has to be read first.</returns>
     public bool TryNext(out ReadOnlyMemory<byte> line)
@@ -33,7 +30,6 @@ internal sealed class LineReader(Stream input, int maxLineBytes)
             line = _buffer.AsMemory(_start, length);
             _start += length + 1;
             _searched = _start;
-            Number++;
             return true;
         }
 
@@ -46,13 +42,7 @@ internal sealed class LineReader(Stream input, int maxLineBytes)
 
         IsAtEnd = true;
         _start = _end;
-        if (line.Length == 0)
-        {
-            return false;
-        }
-
-        Number++;
-        return true;
+        return line.Length > 0;
     }
 
     /// <summary>Reads more of the stream.</summary>
@@ -70,7 +60,7 @@ internal sealed class LineReader(Stream input, int maxLineBytes)
 
         if (left > maxLineBytes)
         {
-            throw new InvalidDataException($"line {Number + 1} has more than {maxLineBytes} bytes");
+            throw new InvalidDataException($"the line has more than {maxLineBytes} bytes");
         }
 
         if (_end == _buffer.Length)

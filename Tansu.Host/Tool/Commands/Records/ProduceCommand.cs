@@ -1,9 +1,11 @@
 using System.Collections.Concurrent;
 using System.Diagnostics;
+using System.Globalization;
 using System.Runtime.InteropServices;
 using Tansu.Codec.Records;
 using Tansu.Host.Client;
 using Tansu.Host.CommandLine;
+using Tansu.Host.Configs;
 
 namespace Tansu.Host.Commands.Records;
 
@@ -11,14 +13,17 @@ namespace Tansu.Host.Commands.Records;
 internal sealed class ProduceCommand(KafkaClient client, ProduceTask task, Stream input, TextWriter errors)
 {
     private const int MaxLineBytes = 256 * 1024 * 1024;
-    private const int MaxReportedMistakes = 10;
 
     private readonly ConcurrentQueue<ProducerBatch> _free = [];
     private readonly Dictionary<int, ProducerBatch> _open = [];
     private readonly CompressionCodec _codec = Codecs.Named(task.Compression);
+    private readonly LineReport _report = new(task.Lines, errors);
     private long _oldestOpen;
-    private long _mistakes;
+    private int _maxMessageBytes;
     private int _inTurn;
+
+    // Stay well below the topic's limit, because compression makes some batches larger.
+    private int BatchBytes => Math.Min(task.BatchBytes, _maxMessageBytes / 2);
 
     /// <summary>Writes all lines, and reports their number.</summary>
     /// <returns>Whether all lines were written.</returns>
@@ -27,6 +32,7 @@ internal sealed class ProduceCommand(KafkaClient client, ProduceTask task, Strea
     /// </exception>
     public async Task<bool> RunAsync(CancellationToken cancellationToken)
     {
+        await new TypedNames(client, errors).CreateIfNewTopicAsync(task.Topic, cancellationToken);
         var options = new ProducerOptions { Topic = task.Topic, Acks = (short)task.Acks, Codec = _codec, TransactionalId = task.TransactionalId };
         await using var producer = await RecordProducer.OpenAsync(client, options, Recycle, cancellationToken);
         _inTurn = Random.Shared.Next(producer.PartitionCount);
@@ -35,32 +41,56 @@ internal sealed class ProduceCommand(KafkaClient client, ProduceTask task, Strea
             throw new KafkaClientException($"topic {task.Topic} has no partition {task.Partition}", isRetriable: false);
         }
 
+        _maxMessageBytes = await MaxMessageBytesAsync(cancellationToken);
         var isWhole = false;
+        KafkaClientException? failure = null;
         try
         {
             isWhole = await SendLinesAsync(producer, cancellationToken);
             await SendOpenAsync(producer);
         }
-        catch (KafkaClientException)
+        catch (KafkaClientException refusal)
         {
             // Report the failure below, when the outcome of the other batches is known.
+            failure = refusal;
         }
 
         await producer.FlushAsync(CancellationToken.None);
-        var isWritten = producer.Failure is null && _mistakes == 0;
+        failure ??= producer.Failure;
+        if (failure is not null)
+        {
+            await errors.WriteLineAsync($"tansu: topic {task.Topic}: {failure.Message}");
+        }
+
+        var isWritten = failure is null && !_report.HasMistakes;
         if (task.TransactionalId is not null)
         {
             return await EndTransactionAsync(producer, isWritten && isWhole);
         }
 
-        await errors.WriteLineAsync($"{Records(producer.Written)} written");
-        if (producer.Failure is { } failure)
+        await errors.WriteLineAsync($"{Records(producer.Written)} written{(isWritten && !isWhole ? $", stopped before line {_report.Line}" : "")}");
+        if (!isWritten)
         {
-            var lost = producer.Lost + _open.Values.Sum(batch => batch.Writer.RecordCount);
-            await errors.WriteLineAsync($"tansu: topic {task.Topic}: {failure.Message}; {lost} records and what follows them were not written");
+            _open.Values.ToList().ForEach(_report.GiveUp);
+            _report.Summarize(isWhole);
         }
 
         return isWritten;
+    }
+
+    private async Task<int> MaxMessageBytesAsync(CancellationToken cancellationToken)
+    {
+        try
+        {
+            var configs = await new KafkaAdmin(client).DescribeConfigsAsync(ConfigResource.Topic, task.Topic, cancellationToken);
+            var text = Array.Find(configs, config => config.Name == "max.message.bytes")?.Value;
+            return int.TryParse(text, CultureInfo.InvariantCulture, out var bytes) ? bytes : int.MaxValue;
+        }
+        catch (KafkaClientException)
+        {
+            // A producer need not be allowed to read configurations. Then only the broker judges sizes.
+            return int.MaxValue;
+        }
     }
 
     private async Task<bool> EndTransactionAsync(RecordProducer producer, bool isCommit)
@@ -77,19 +107,14 @@ internal sealed class ProduceCommand(KafkaClient client, ProduceTask task, Strea
         }
 
         await errors.WriteLineAsync(isCommit ? $"{Records(producer.Written)} written in a transaction" : "0 records written: the transaction was aborted");
-        if (producer.Failure is { } cause)
-        {
-            await errors.WriteLineAsync($"tansu: topic {task.Topic}: {cause.Message}");
-        }
-
         return isCommit;
     }
 
     // Returns false if it was stopped before the end.
     private async Task<bool> SendLinesAsync(RecordProducer producer, CancellationToken cancellationToken)
     {
-        var lines = new LineReader(input, MaxLineBytes);
-        var parser = new RecordLines(task);
+        var lines = new LineReader(new TextInput(input, task.IsRaw, _report.Note), MaxLineBytes);
+        var parser = new RecordLines(task, _report.Note);
         var record = new ParsedRecord();
         while (true)
         {
@@ -97,15 +122,17 @@ internal sealed class ProduceCommand(KafkaClient client, ProduceTask task, Strea
             {
                 try
                 {
-                    parser.Read(line, record);
+                    if (_report.IsWanted && parser.Read(line, record))
+                    {
+                        await AppendAsync(producer, record);
+                    }
                 }
                 catch (FormatException mistake)
                 {
-                    Tell($"line {lines.Number}: {mistake.Message}");
-                    continue;
+                    _report.Refuse(mistake.Message);
                 }
 
-                await AppendAsync(producer, record, lines.Number);
+                _report.Advance();
             }
 
             if (lines.IsAtEnd)
@@ -120,9 +147,9 @@ internal sealed class ProduceCommand(KafkaClient client, ProduceTask task, Strea
                     return false;
                 }
             }
-            catch (InvalidDataException mistake)
+            catch (Exception mistake) when (mistake is InvalidDataException or IOException)
             {
-                Tell(mistake.Message);
+                _report.Refuse(mistake.Message);
                 return false;
             }
             catch (OperationCanceledException)
@@ -164,18 +191,18 @@ internal sealed class ProduceCommand(KafkaClient client, ProduceTask task, Strea
         return true;
     }
 
-    private async ValueTask AppendAsync(RecordProducer producer, ParsedRecord record, long lineNumber)
+    private async ValueTask AppendAsync(RecordProducer producer, ParsedRecord record)
     {
         var partition = PartitionOf(record, producer.PartitionCount);
         if (partition >= producer.PartitionCount)
         {
-            Tell($"line {lineNumber}: topic {task.Topic} has no partition {partition}");
+            _report.Refuse($"topic {task.Topic} has no partition {partition}");
             return;
         }
 
         var bytes = RecordBatchWriter.MostBytesOf(
             record.Key?.Length ?? 0, record.Value?.Length ?? 0, CollectionsMarshal.AsSpan(record.Headers));
-        if (_open.TryGetValue(partition, out var batch) && batch.Writer.UncompressedBytes + bytes > task.BatchBytes)
+        if (_open.TryGetValue(partition, out var batch) && batch.Writer.UncompressedBytes + bytes > BatchBytes)
         {
             await SendAsync(producer, batch);
             batch = null;
@@ -184,25 +211,45 @@ internal sealed class ProduceCommand(KafkaClient client, ProduceTask task, Strea
         batch ??= Open(partition);
         var timestampMs = record.TimestampMs >= 0 ? record.TimestampMs : client.Options.TimeProvider.GetUtcNow().ToUnixTimeMilliseconds();
         batch.Writer.Append(timestampMs, record.Key, record.Value, CollectionsMarshal.AsSpan(record.Headers));
-        if (batch.Writer.UncompressedBytes >= task.BatchBytes)
+        batch.Lines.Add(_report.Line);
+        if (batch.Writer.UncompressedBytes >= BatchBytes && !RefuseIfTooLarge(batch))
         {
             await SendAsync(producer, batch);
         }
     }
 
+    // A large record is alone in its batch. The topic's limit applies to that batch after compression.
+    private bool RefuseIfTooLarge(ProducerBatch batch)
+    {
+        var bytes = batch.Writer.RecordCount == 1 ? batch.Writer.Seal(0, 0, 0, isTransactional: false).Length : 0;
+        if (bytes <= _maxMessageBytes)
+        {
+            return false;
+        }
+
+        _report.Refuse($"the record takes {bytes} bytes, but max.message.bytes of topic {task.Topic} is {_maxMessageBytes} (MESSAGE_TOO_LARGE)");
+        _open.Remove(batch.Partition);
+        batch.Dispose();
+        return true;
+    }
+
     private int PartitionOf(ParsedRecord record, int partitionCount)
     {
-        if (record.Partition >= 0)
+        var partition = record switch
         {
-            return record.Partition;
+            { Partition: >= 0 } when task.KeepsPartitions => record.Partition,
+            _ when task.Partition >= 0 => task.Partition,
+            { Key: { } key } => Murmur2.PartitionOf(key.Span, partitionCount),
+            // Records of one partition stay together, and so keep their order.
+            { Partition: >= 0 } => record.Partition % partitionCount,
+            _ => _inTurn % partitionCount,
+        };
+        if (record.Partition >= 0 && record.Partition != partition)
+        {
+            _report.Note("records go to other partitions than they name; --keep-partitions keeps the numbers, in a topic with enough partitions");
         }
 
-        if (task.Partition >= 0)
-        {
-            return task.Partition;
-        }
-
-        return record.Key is { } key ? Murmur2.PartitionOf(key.Span, partitionCount) : _inTurn % partitionCount;
+        return partition;
     }
 
     private ProducerBatch Open(int partition)
@@ -243,15 +290,14 @@ internal sealed class ProduceCommand(KafkaClient client, ProduceTask task, Strea
 
     private void Recycle(ProducerBatch batch)
     {
+        if (batch.IsLost)
+        {
+            _report.GiveUp(batch);
+        }
+
+        batch.IsInDoubt = false;
+        batch.Lines.Clear();
         batch.Writer.Reset();
         _free.Enqueue(batch);
-    }
-
-    private void Tell(string mistake)
-    {
-        if (++_mistakes <= MaxReportedMistakes)
-        {
-            errors.WriteLine($"tansu: {mistake}");
-        }
     }
 }

@@ -1,4 +1,6 @@
 using System.Buffers;
+using System.Globalization;
+using System.Text;
 using System.Text.Json;
 using Tansu.Codec.Records;
 
@@ -7,10 +9,10 @@ namespace Tansu.Host.Commands.Records;
 /// <summary>
 /// Reads a record from a JSON object, one line at a time. `key` and `value` are texts; any other JSON there becomes the
 /// record's bytes as it is. `keyBase64` and `valueBase64` are bytes. `headers` is an array of objects with `key` and
-/// `value`. `partition` and `timestamp` are numbers. `topic` and `offset`, which `tansu cat consume` prints, are
-/// ignored.
+/// `value`. `partition` is a number, and `timestamp` a number or a time. `topic` and `offset`, which
+/// `tansu cat consume` prints, are ignored.
 /// </summary>
-internal sealed class RecordJsonReader
+internal sealed class RecordJsonReader(RecordTimes times)
 {
     private readonly ArrayBufferWriter<byte> _texts = new();
 
@@ -23,7 +25,7 @@ internal sealed class RecordJsonReader
         try
         {
             var reader = new Utf8JsonReader(line.Span);
-            Require(reader.Read() && reader.TokenType == JsonTokenType.StartObject, "an object is expected");
+            Require(reader.Read() && reader.TokenType == JsonTokenType.StartObject, "an object is expected, one in each line (jq -c '.[]' splits an array)");
             while (reader.Read() && reader.TokenType == JsonTokenType.PropertyName)
             {
                 ReadProperty(ref reader, line, record);
@@ -33,11 +35,12 @@ internal sealed class RecordJsonReader
         }
         catch (JsonException malformed)
         {
-            throw new FormatException($"not JSON: {malformed.Message}", malformed);
+            var place = malformed.BytePositionInLine < line.Length ? $"at byte {malformed.BytePositionInLine + 1}" : "at its end";
+            throw new FormatException($"not JSON {place}: each line must be one whole object, as jq -c prints it", malformed);
         }
         catch (InvalidOperationException malformed)
         {
-            throw new FormatException($"not text in UTF-8: {malformed.Message}", malformed);
+            throw new FormatException("a text is not Unicode: other bytes belong in keyBase64 and valueBase64", malformed);
         }
     }
 
@@ -65,15 +68,11 @@ internal sealed class RecordJsonReader
         }
         else if (reader.ValueTextEquals("partition"u8))
         {
-            reader.Read();
-            Require(reader.TokenType == JsonTokenType.Number && reader.TryGetInt32(out var partition) && partition >= 0, "partition is not a number of one");
-            record.Partition = reader.GetInt32();
+            record.Partition = ReadPartition(ref reader);
         }
         else if (reader.ValueTextEquals("timestamp"u8))
         {
-            reader.Read();
-            Require(reader.TokenType == JsonTokenType.Number && reader.TryGetInt64(out _), "timestamp is not a number of milliseconds");
-            record.TimestampMs = reader.GetInt64();
+            record.TimestampMs = ReadTimestamp(ref reader);
         }
         else if (reader.ValueTextEquals("topic"u8) || reader.ValueTextEquals("offset"u8))
         {
@@ -82,9 +81,41 @@ internal sealed class RecordJsonReader
         }
         else
         {
-            throw new FormatException($"'{reader.GetString()}' is not known");
+            throw new FormatException($"'{reader.GetString()}' is not known: expected key, value, headers, partition or timestamp. Without --json the whole line is the value");
         }
     }
+
+    private static int ReadPartition(ref Utf8JsonReader reader)
+    {
+        reader.Read();
+        if (reader.TokenType == JsonTokenType.Number && reader.TryGetInt32(out var partition) && partition >= 0)
+        {
+            return partition;
+        }
+
+        // Spreadsheets write 2.0 or "2".
+        return TextOf(ref reader) switch
+        {
+            "" => ParsedRecord.NotGiven,
+            var text when int.TryParse(text, NumberStyles.AllowDecimalPoint, CultureInfo.InvariantCulture, out partition) => partition,
+            var text => throw new FormatException($"partition '{text}' is not a whole number from 0"),
+        };
+    }
+
+    private long ReadTimestamp(ref Utf8JsonReader reader)
+    {
+        reader.Read();
+        if (reader.TokenType == JsonTokenType.Number && reader.TryGetInt64(out var number))
+        {
+            return times.Read(number);
+        }
+
+        return TextOf(ref reader) is { Length: > 0 } text ? times.Read(text) : ParsedRecord.NotGiven;
+    }
+
+    private static string TextOf(ref Utf8JsonReader reader) => reader.TokenType is JsonTokenType.String or JsonTokenType.Null
+        ? reader.GetString()?.Trim() ?? ""
+        : Encoding.UTF8.GetString(reader.ValueSpan);
 
     private void ReadHeaders(ref Utf8JsonReader reader, ReadOnlyMemory<byte> line, ParsedRecord record)
     {

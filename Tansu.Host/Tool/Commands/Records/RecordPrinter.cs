@@ -3,6 +3,7 @@ using System.Text.Encodings.Web;
 using System.Text.Json;
 using System.Text.Unicode;
 using Tansu.Codec.Records;
+using Tansu.Host.Client;
 using Tansu.Host.CommandLine;
 
 namespace Tansu.Host.Commands.Records;
@@ -16,7 +17,6 @@ internal sealed class RecordPrinter
     private static readonly JsonWriterOptions Relaxed = new() { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping, SkipValidation = true };
 
     private readonly OutputBuffer _output;
-    private readonly byte[] _topic;
     private readonly byte[] _null;
     private readonly List<Part>? _format;
     private readonly Utf8JsonWriter? _json;
@@ -25,14 +25,13 @@ internal sealed class RecordPrinter
     public RecordPrinter(ConsumeTask task, OutputBuffer output)
     {
         _output = output;
-        _topic = Encoding.UTF8.GetBytes(task.Topic);
         _null = Encoding.UTF8.GetBytes(task.NullValue);
         _format = task.Format is { } format ? Split(format) : null;
         _json = task.IsJson ? new Utf8JsonWriter(output, Relaxed) : null;
     }
 
     /// <summary>Prints a record.</summary>
-    public void Print(int partition, in Record record)
+    public void Print(TopicPartition partition, in Record record)
     {
         if (_json is not null)
         {
@@ -81,7 +80,7 @@ internal sealed class RecordPrinter
         return parts;
     }
 
-    private void PrintPart(Part part, int partition, in Record record)
+    private void PrintPart(Part part, TopicPartition partition, in Record record)
     {
         switch (part.Letter)
         {
@@ -98,10 +97,10 @@ internal sealed class RecordPrinter
                 _output.Add(record.Value?.Length ?? -1L);
                 break;
             case 't':
-                _output.Add(_topic);
+                Encoding.UTF8.GetBytes(partition.Topic, _output);
                 break;
             case 'p':
-                _output.Add(partition);
+                _output.Add(partition.Partition);
                 break;
             case 'o':
                 _output.Add(record.Offset);
@@ -137,11 +136,11 @@ internal sealed class RecordPrinter
 
     private void PrintBytes(ReadOnlyMemory<byte>? bytes) => _output.Add(bytes is { } some ? some.Span : _null);
 
-    private void PrintJson(Utf8JsonWriter json, int partition, in Record record)
+    private void PrintJson(Utf8JsonWriter json, TopicPartition partition, in Record record)
     {
         json.WriteStartObject();
-        json.WriteString("topic"u8, _topic);
-        json.WriteNumber("partition"u8, partition);
+        json.WriteString("topic"u8, partition.Topic);
+        json.WriteNumber("partition"u8, partition.Partition);
         json.WriteNumber("offset"u8, record.Offset);
         json.WriteNumber("timestamp"u8, record.TimestampMs);
         WriteBytes(json, "key"u8, "keyBase64"u8, record.Key);

@@ -40,6 +40,10 @@ type private Lines() =
         changed.Release() |> ignore
         ValueTask.CompletedTask
 
+/// Leaves out the notes, such as that of a new topic. CatMishaps.fs and SavedText.fs test those.
+let private withoutNotes (error: string) =
+    RegularExpressions.Regex.Replace(error, "(?m)^note: .*\n", "")
+
 /// Runs `tansu cat` with these streams, until it ends or is stopped.
 let private catWith (stop: CancellationToken) (input: Stream) (output: Stream) bootstrap arguments =
     task {
@@ -56,7 +60,7 @@ let private catWith (stop: CancellationToken) (input: Stream) (output: Stream) b
     }
 
 /// Runs `tansu cat` with a text as its input.
-let private cat bootstrap (input: string) arguments =
+let cat bootstrap (input: string) arguments =
     task {
         use input = new MemoryStream(Encoding.UTF8.GetBytes input)
         use output = new MemoryStream()
@@ -81,27 +85,27 @@ let private produce bootstrap topic (lines: string seq) arguments =
                 $"{lines.Length} records"
 
         Expect.equal ran.ExitCode 0 ran.Error
-        Expect.stringStarts ran.Error $"{records} written" "the count"
+        Expect.stringStarts (withoutNotes ran.Error) $"{records} written" "the count"
     }
 
-/// Reads lines with `tansu cat consume`, which must print nothing to standard error.
-let private consume bootstrap topic arguments =
+/// Reads lines with `tansu cat consume`, which must print nothing but notes to standard error.
+let consume bootstrap topic arguments =
     task {
         let! ran = cat bootstrap "" ("consume" :: topic :: arguments)
-        Expect.equal (ran.ExitCode, ran.Error) (0, "") "consume"
+        Expect.equal (ran.ExitCode, withoutNotes ran.Error) (0, "") "consume"
         return ran.Output.Split('\n', StringSplitOptions.RemoveEmptyEntries) |> List.ofArray
     }
 
 let private kcat (broker: RealBroker) topic arguments input =
     shell "kcat" ([ "-b"; broker.Bootstrap; "-t"; topic; "-q" ] @ arguments) input
 
-let private create (broker: RealBroker) topic arguments =
+let create (broker: RealBroker) topic arguments =
     task {
         let! _ = succeed broker.Bootstrap ([ "topic"; "create"; topic ] @ arguments)
         return ()
     }
 
-let private withBroker name (check: RealBroker -> Task<unit>) =
+let withBroker name (check: RealBroker -> Task<unit>) =
     testCaseTask name (fun () ->
         task {
             use scratch = new Scratch()
@@ -159,7 +163,7 @@ let private fromKcat (broker: RealBroker) =
         let! ran =
             cat broker.Bootstrap (String.concat "\n" read) [ "produce"; "copy"; "--json" ]
 
-        Expect.equal (ran.ExitCode, ran.Error.Trim()) (0, "2 records written") "copied"
+        Expect.equal (ran.ExitCode, withoutNotes ran.Error) (0, "2 records written\n") "copied"
         let! again = consume broker.Bootstrap "copy" [ "--format"; "json" ]
         let said (line: string) = line.Replace("\"copy\"", "\"t\"")
         Expect.equal (List.map said again) read "as it was, timestamps too"
@@ -251,6 +255,25 @@ let private resuming (broker: RealBroker) =
         Expect.equal (text "groups.0.state" document) "Empty" "it has left"
     }
 
+let private severalTopics (broker: RealBroker) =
+    task {
+        do! produce broker.Bootstrap "a" [ "1"; "2" ] []
+        do! produce broker.Bootstrap "b" [ "3" ] []
+
+        let expect arguments expected =
+            task {
+                let! read = consume broker.Bootstrap "a" (arguments @ [ "--format"; @"%t%v\n" ])
+                Expect.equal (List.sort read) expected $"{arguments}"
+            }
+
+        let inGroup = [ "-t"; "b"; "-g"; "g"; "--from-beginning" ]
+        do! expect [ "b" ] [ "a1"; "a2"; "b3" ]
+        do! expect [ "-t"; "a,b"; "--from"; "-1" ] [ "a2"; "b3" ]
+        do! expect inGroup [ "a1"; "a2"; "b3" ]
+        do! produce broker.Bootstrap "b" [ "4" ] []
+        do! expect inGroup [ "b4" ]
+    }
+
 let private sharing (broker: RealBroker) =
     task {
         do! create broker "t" [ "--partitions"; "4" ]
@@ -288,7 +311,7 @@ let private sharing (broker: RealBroker) =
 
         do! stop.CancelAsync()
         let! ended = Task.WhenAll [ runFirst; runSecond ]
-        Expect.equal ended [| 0, ""; 0, "" |] "quiet ends"
+        Expect.equal ended [| 0, "note: group g did not exist, and is created\n"; 0, "" |] "quiet ends"
 
         let expected = [
             for partition in 0..3 do
@@ -360,7 +383,7 @@ let private interrupted =
                     "500"
                 ]
 
-            Expect.equal ended (0, $"{count} records written\n") "all are written"
+            Expect.equal (fst ended, withoutNotes (snd ended)) (0, $"{count} records written\n") "all are written"
             let! read = consume $"127.0.0.1:{port}" "t" []
             Expect.equal read [ for number in 0 .. count - 1 -> string number ] "each once, in order"
             (broker :> IDisposable).Dispose()
@@ -427,6 +450,7 @@ let tests =
         withBroker "following goes on until it is told to stop" following
         withBroker "a transaction counts if all of it was written" transactions
         withBroker "a group goes on where it was" resuming
+        withBroker "several topics are read at once, also by a group" severalTopics
         withBroker "two members of a group share out the partitions" sharing
         interrupted
         withBroker "what cannot be done is said, and ends with 1" failing

@@ -79,6 +79,23 @@ let tests =
                         latencies "latencyMs" document
                 })
 
+        testCaseTask "consume reads several topics and goes on where its group was, and new names are told" (fun () ->
+            task {
+                use scratch = new Scratch()
+                use broker = start scratch
+
+                for topic in [ "a"; "b" ] do
+                    let! ran = perf broker.Bootstrap [ "produce"; "-t"; topic; "--records"; "5" ]
+                    Expect.stringContains ran.Error $"topic {topic} did not exist" "a new topic"
+
+                for records, isNew in [ 10, true; 0, false ] do
+                    let! ran =
+                        perf broker.Bootstrap [ "consume"; "-t"; "a"; "-t"; "b"; "-g"; "g"; "--from-beginning" ]
+
+                    Expect.stringStarts ran.Output $"{records} records read" ran.Error
+                    Expect.equal (ran.ExitCode, ran.Error.Contains "group g did not exist") (0, isNew) ran.Error
+            })
+
         testCaseTask "latency measures each record twice, and a duration ends it" (fun () ->
             task {
                 use scratch = new Scratch()

@@ -128,7 +128,7 @@ let private sealing =
     ]
 
 let private consuming format isJson nullValue : ConsumeTask = {
-    Topic = "t"
+    Topics = [| "t" |]
     Partitions = [||]
     From = FromBeginning
     Follows = false
@@ -148,6 +148,9 @@ let private producing: ProduceTask = {
     Headers = [||]
     NullValue = null
     IsJson = false
+    IsRaw = false
+    KeepsPartitions = false
+    Lines = [| { First = 1L; Last = Int64.MaxValue } |]
     Compression = "none"
     Acks = -1
     BatchBytes = 1000
@@ -162,14 +165,15 @@ let private print asked (all: Said list) =
     use reader = new RecordReader(ReadOnlyMemory(seal CompressionCodec.None all))
 
     for record in reader do
-        printer.Print(3, &record)
+        printer.Print(TopicPartition("t", 3), &record)
 
     buffer.FlushAsync(CancellationToken.None).AsTask().Wait()
     output.ToArray()
 
 let private readBack (line: byte array) =
     let record = ParsedRecord()
-    RecordLines({ producing with IsJson = true }).Read(ReadOnlyMemory line, record)
+    let parser = RecordLines({ producing with IsJson = true; IsRaw = true }, ignore)
+    Expect.isTrue (parser.Read(ReadOnlyMemory line, record)) "a record"
 
     record.Partition,
     {
@@ -185,7 +189,8 @@ let private splitLines (bytes: byte array) =
     |> List.ofArray
 
 let private mistakes = [
-    "", "not JSON"
+    "{", "not JSON at its end"
+    "{'value':1}", "not JSON at byte 2"
     "5", "an object is expected"
     "{\"value\":\"a\"", "not JSON"
     "{\"value\":\"a\"} 1", "not JSON"
@@ -242,7 +247,7 @@ let private lines (chunk: int) (bytes: byte array) =
                 base.ReadAsync(buffer.Slice(0, min chunk buffer.Length), cancellationToken)
     }
 
-    let reader = LineReader(input, 1000)
+    let reader = LineReader(TextInput(input, false, ignore), 1000)
 
     [
         while not reader.IsAtEnd do
@@ -283,11 +288,13 @@ let private reading =
 
         testCase "keys, null and what stands for it"
         <| fun () ->
-            let parser = RecordLines { producing with KeySeparator = "\t"; NullValue = "-" }
+            let parser =
+                RecordLines({ producing with KeySeparator = "\t"; NullValue = "-" }, ignore)
+
             let record = ParsedRecord()
 
             let parse (line: string) =
-                parser.Read(ReadOnlyMemory(Encoding.UTF8.GetBytes line), record)
+                parser.Read(ReadOnlyMemory(Encoding.UTF8.GetBytes line), record) |> ignore
 
                 let text memory =
                     bytesOf memory
@@ -381,6 +388,10 @@ let private parsing =
         [ "cat"; "produce"; "t"; "--header"; "=v" ], "--header"
         [ "cat"; "produce"; "t"; "--json"; "--key"; "k" ], "--key"
         [ "cat"; "produce"; "t"; "--acks"; "1"; "--transactional-id"; "x" ], "--acks all"
+        [ "cat"; "produce"; "a"; "-t"; "b" ], "more than one topic"
+        [ "cat"; "produce"; "t"; "--keep-partitions" ], "--json"
+        [ "cat"; "produce"; "t"; "--only-lines"; "5-3" ], "--only-lines"
+        [ "cat"; "consume"; "t"; "--from"; "end"; "--from-beginning" ], "--from-beginning"
         [ "cat"; "consume"; "t"; "--from"; "soon" ], "--from"
         [ "cat"; "consume"; "t"; "--group"; "g"; "--partition"; "0" ], "--group"
         [ "cat"; "consume"; "t"; "--follow"; "--until"; "end" ], "--until"
