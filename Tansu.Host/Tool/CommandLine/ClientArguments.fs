@@ -34,7 +34,8 @@ type internal ClientArgument =
     | Follow
     | Format of format: string
     | From of position: string
-    | Group of name: string
+    | From_Beginning
+    | [<AltCommandLine("-g")>] Group of name: string
     | Header of ``name=value``: string
     | Host of address: string
     | If_Exists
@@ -42,6 +43,7 @@ type internal ClientArgument =
     | In_Flight of batches: string
     | Isolation of level: string
     | Json
+    | Keep_Partitions
     | Key of text: string
     | Key_Separator of text: string
     | Lag
@@ -51,12 +53,14 @@ type internal ClientArgument =
     | Null_Value of text: string
     | Older_Than of duration: string
     | Operation of name: string
+    | Only_Lines of numbers: string
     | Partition of number: string
     | Partitions of count: string
     | Password_File of path: string
     | Prefixed
     | Producer
     | Producers of count: string
+    | Raw
     | Record_Size of bytes: string
     | Records of count: string
     | Replication_Factor of count: string
@@ -72,7 +76,7 @@ type internal ClientArgument =
     | To_Earliest
     | To_Latest
     | To_Offset of offset: string
-    | Topic of name: string
+    | [<AltCommandLine("-t")>] Topic of name: string
     | Transaction_Records of count: string
     | Transactional_Id of name: string
     | Type of name: string
@@ -109,6 +113,7 @@ type internal ClientArgument =
         | Follow -> "--follow", ""
         | Format value -> "--format", value
         | From value -> "--from", value
+        | From_Beginning -> "--from-beginning", ""
         | Group value -> "--group", value
         | Header value -> "--header", value
         | Host value -> "--host", value
@@ -117,6 +122,7 @@ type internal ClientArgument =
         | In_Flight value -> "--in-flight", value
         | Isolation value -> "--isolation", value
         | Json -> "--json", ""
+        | Keep_Partitions -> "--keep-partitions", ""
         | Key value -> "--key", value
         | Key_Separator value -> "--key-separator", value
         | Lag -> "--lag", ""
@@ -126,12 +132,14 @@ type internal ClientArgument =
         | Null_Value value -> "--null-value", value
         | Older_Than value -> "--older-than", value
         | Operation value -> "--operation", value
+        | Only_Lines value -> "--only-lines", value
         | Partition value -> "--partition", value
         | Partitions value -> "--partitions", value
         | Password_File value -> "--password-file", value
         | Prefixed -> "--prefixed", ""
         | Producer -> "--producer", ""
         | Producers value -> "--producers", value
+        | Raw -> "--raw", ""
         | Record_Size value -> "--record-size", value
         | Records value -> "--records", value
         | Replication_Factor value -> "--replication-factor", value
