@@ -28,7 +28,8 @@ let private steps: (string -> bool) list = [
     fun name -> name.StartsWith("blobs/", StringComparison.Ordinal)
 ]
 
-/// Copies the objects of one step from one prefix of the bucket `test` to another. Returns their number.
+/// Copies the objects of one step from one prefix of the bucket `test` to another. Returns their number, and
+/// whether a snapshot was deleted before its turn.
 let private copy (client: AmazonS3Client) (source: string) (target: string) (isTaken: string -> bool) =
     task {
         let request = ListObjectsV2Request(BucketName = "test", Prefix = source + "/")
@@ -45,6 +46,7 @@ let private copy (client: AmazonS3Client) (source: string) (target: string) (isT
             isMore <- page.IsTruncated.GetValueOrDefault()
 
         let mutable copied = 0
+        let mutable missesSnapshot = false
 
         for name in names do
             if isTaken name then
@@ -55,9 +57,9 @@ let private copy (client: AmazonS3Client) (source: string) (target: string) (isT
                     copied <- copied + 1
                 with :? AmazonS3Exception as failure when failure.StatusCode = HttpStatusCode.NotFound ->
                     // The object was deleted meanwhile, as old snapshots are.
-                    ()
+                    missesSnapshot <- missesSnapshot || name.Contains "/snapshots/"
 
-        return copied
+        return copied, missesSnapshot
     }
 
 let private untilAcknowledged (broker: RealBroker) (acknowledged: int ref) count =
@@ -145,8 +147,14 @@ let private onS3 =
             let copied = List<int>()
 
             for step in steps do
-                let! count = copy client (within source) (within target) step
-                copied.Add count
+                let mutable triesLeft = 30
+
+                while triesLeft > 0 do
+                    let! count, missesSnapshot = copy client (within source) (within target) step
+                    triesLeft <- if missesSnapshot then triesLeft - 1 else 0
+
+                    if triesLeft = 0 then
+                        copied.Add count
 
             until (before + 100)
             stop.Cancel()
