@@ -42,7 +42,7 @@ internal sealed record HttpAnswer(string Status, string Body)
         }
 
         var path = parts[1].Split('?')[0];
-        if (path is not ("/metrics" or "/health/live" or "/health/ready"))
+        if (path is not ("/metrics" or "/health" or "/health/live" or "/health/ready"))
         {
             return NotFound;
         }
@@ -62,7 +62,7 @@ internal sealed record HttpAnswer(string Status, string Body)
             return new HttpAnswer("200 OK", metrics.Write()) { ContentType = PrometheusText.ContentType };
         }
 
-        return path == "/health/ready" && await metrics.ProblemAsync() is { } problem
+        return path != "/health/live" && await metrics.ProblemAsync() is { } problem
             ? new HttpAnswer("503 Service Unavailable", $"not ready: {problem}\n")
             : new HttpAnswer("200 OK", "ok\n");
     }

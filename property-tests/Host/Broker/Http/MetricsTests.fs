@@ -399,7 +399,7 @@ let private logins =
                 Expect.stringContains text "basic_auth" "what to do"
                 Expect.stringStarts header "Basic realm=" "browsers ask for a password"
 
-                for path in [ "/health/live"; "/health/ready" ] do
+                for path in [ "/health"; "/health/live"; "/health/ready" ] do
                     let! status = scene.Status path
                     Expect.equal status 200 path
 
@@ -419,7 +419,7 @@ let private logins =
                 do! scene.Open()
                 do! scene.SetPassword("root", "secret")
 
-                for path in [ "/metrics"; "/health/live"; "/health/ready" ] do
+                for path in [ "/metrics"; "/health"; "/health/live"; "/health/ready" ] do
                     let! status = scene.Status path
                     Expect.equal status 401 path
                     let! status, _, _ = scene.Ask(path, "root", "secret")
@@ -467,7 +467,7 @@ let private hostile =
             task {
                 use scene = scene ()
 
-                for path in [ "/"; "/metrics/"; "/health"; "/health/readyz"; "/../metrics%00" ] do
+                for path in [ "/"; "/metrics/"; "/health/"; "/health/readyz"; "/../metrics%00" ] do
                     let! status = scene.Status path
                     Expect.equal status 404 path
 
@@ -496,7 +496,7 @@ let private hostile =
                         return! receiveAll client
                     }
 
-                for path in [ "/health/live"; "/health/ready"; "/none" ] do
+                for path in [ "/health"; "/health/live"; "/health/ready"; "/none" ] do
                     let! whole = ask $"GET {path}"
                     let! head = ask $"HEAD {path}"
                     Expect.equal head (whole.Substring(0, whole.IndexOf "\r\n\r\n" + 4)) path
