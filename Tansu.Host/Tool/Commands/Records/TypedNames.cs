@@ -56,7 +56,8 @@ internal sealed class TypedNames(KafkaClient client, TextWriter errors)
             }
             catch (KafkaClientException failure) when (failure.Error is { } error)
             {
-                throw new KafkaClientException(error with { Message = $"topic {topic}: {error.Message}" });
+                var hint = error.Code == ErrorCode.UnknownTopicOrPartition ? await NameHints.ForTopicAsync(client, topic, cancellationToken) : "";
+                throw new KafkaClientException(error with { Message = $"topic {topic}: {error.Message}{hint}" });
             }
         }
 
