@@ -56,7 +56,8 @@ let private prepare (command: string list) =
     prepared.GetOrAdd(command, lazy (run ())).Value
 
 /// Installs a server or a client that `servers/install.sh` knows, unless it is there.
-let need (name: string) = prepare [ "property-tests/servers/install.sh"; name ]
+let need (name: string) =
+    prepare [ "property-tests/servers/install.sh"; name ]
 
 /// Installs a program if it is one of the clients that tests run.
 let needClient (program: string) =

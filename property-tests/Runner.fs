@@ -21,10 +21,16 @@ let private isWanted (names: string list) (path: string list) =
 
     List.isEmpty names
     || names
-       |> List.exists (fun name -> 
-        // `domain.TEXT` finds the text anywhere in the names of the domain's tests.
-        let parts = if name.StartsWith "domain." then [ ".domain."; name.Substring "domain.".Length ] else [ name ]
-        parts |> List.forall (fun part -> full.Contains(part, StringComparison.OrdinalIgnoreCase)))
+       |> List.exists (fun name ->
+           // `domain.TEXT` finds the text anywhere in the names of the domain's tests.
+           let parts =
+               if name.StartsWith "domain." then
+                   [ ".domain."; name.Substring "domain.".Length ]
+               else
+                   [ name ]
+
+           parts
+           |> List.forall (fun part -> full.Contains(part, StringComparison.OrdinalIgnoreCase)))
 
 let private report countsFile (passed: int) (failed: int) =
     let line = $"{passed} passed, {failed} failed"

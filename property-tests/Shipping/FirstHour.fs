@@ -38,7 +38,9 @@ let private walk =
 
             let sh directory (commands: string) =
                 task {
-                    let! ended = runBy [ "bash"; "-euo"; "pipefail"; "-c"; commands ] directory environment []
+                    let! ended =
+                        runBy [ "bash"; "-euo"; "pipefail"; "-c"; commands ] directory environment []
+
                     Expect.equal ended.exitCode 0 $"{commands} said: {ended.error}"
                     return ended
                 }
@@ -50,7 +52,10 @@ let private walk =
             File.Copy(Path.Combine(Machine.repository, "tansu"), Path.Combine(clone, "tansu"), true)
 
             let impatient = sh clone "./tansu --version"
-            use broker = RealBroker.Start(clone, [], environment, [ "bash"; "-c"; $"exec {firstTerminal[1]}" ])
+
+            use broker =
+                RealBroker.Start(clone, [], environment, [ "bash"; "-c"; $"exec {firstTerminal[1]}" ])
+
             let! impatient = impatient
             Expect.isMatch (broker.Log + impatient.error) "(?s)minutes.*Tansu.Host is compiled.*Built in" "progress"
 
@@ -60,6 +65,7 @@ let private walk =
             let! group = sh clone (List.exactlyOne (GroupHelloWorld.commands "A group with lag"))
             Expect.stringStarts group.output "hello\nworld\n" "the group's records"
             Expect.isMatch group.output @"greetings +0 +2 +3 +1\b" "partition, committed offset, end and lag"
+            Expect.stringContains group.output "total lag 1\n" "the sum"
             Expect.hasLength (File.ReadAllLines builds) 1 "builds"
         })
 

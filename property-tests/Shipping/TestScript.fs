@@ -15,16 +15,33 @@ let tests =
         testCaseTask "fails for a name that no test has" (fun () ->
             task {
                 let runner = Path.Combine(AppContext.BaseDirectory, "Tansu.PropertyTests.dll")
-                let! ended = runBy [ "dotnet"; runner ] Machine.repository [] [ "lint"; "zebra crossing" ]
+
+                let! ended =
+                    runBy [ "dotnet"; runner ] Machine.repository [] [ "lint"; "zebra crossing" ]
+
                 Expect.equal ended.exitCode 1 "exit code"
-                Expect.equal ended.output "FAILED  no test has 'zebra crossing' in its name\n0 passed, 1 failed\n" "output"
+
+                Expect.equal
+                    ended.output
+                    "FAILED  no test has 'zebra crossing' in its name\n0 passed, 1 failed\n"
+                    "output"
             })
 
-        for names, runner in [ [ "domain.appends" ], "Tansu.DomainTests.dll"; [ "lint"; "domain" ], "Tansu.PropertyTests.dll" ] do
+        for names, runner in
+            [
+                [ "domain.appends" ], "Tansu.DomainTests.dll"
+                [ "lint"; "domain" ], "Tansu.PropertyTests.dll"
+            ] do
             testCaseTask $"installs nothing for {names.Length} chosen names, and starts {runner}" (fun () ->
                 task {
                     use scratch = new Scratch()
-                    let path = Launching.pathWith scratch "dotnet" "[ $1 = build ] || { basename $1; echo 3 passed, 0 failed >$3; }"
+
+                    let path =
+                        Launching.pathWith
+                            scratch
+                            "dotnet"
+                            "[ $1 = build ] || { basename $1; echo 3 passed, 0 failed >$3; }"
+
                     let! ended = runBy [ script ] scratch.Path [ "PATH", path ] names
                     Expect.isMatch ended.output $"^ok [^\n]* build\n{runner}\n\n4 passed, 0 failed\n$" "output"
                 })
@@ -33,7 +50,10 @@ let tests =
         <| fun () ->
             use scratch = new Scratch()
             let info = ProcessStartInfo(script, [ "lint" ], RedirectStandardOutput = true)
-            info.Environment["PATH"] <- Launching.pathWith scratch "dotnet" "[ $1 = build ] || { sleep 100 & sleep 1; echo started; wait; }"
+
+            info.Environment["PATH"] <-
+                Launching.pathWith scratch "dotnet" "[ $1 = build ] || { sleep 100 & sleep 1; echo started; wait; }"
+
             info.Environment["TMPDIR"] <- scratch.Path
             use running = Process.Start info
             running.StandardOutput.ReadLine() |> ignore

@@ -16,7 +16,8 @@ open Tansu.PropertyTests
 /// Password with characters that a URL must escape.
 let private password = "p@ss:w/rd#1"
 
-let private pathOf (script: string) = Path.Combine(Machine.repository, "property-tests", "servers", script)
+let private pathOf (script: string) =
+    Path.Combine(Machine.repository, "property-tests", "servers", script)
 
 let private runScript (name: string) (environment: (string * string) list) (command: string) =
     let info = ProcessStartInfo(pathOf name, command, RedirectStandardError = true)
@@ -50,7 +51,11 @@ let stopAll () =
 
 /// Starts a server in a new directory on a free port. Tries five times, because another process may take the port
 /// first.
-let private startOn (script: string) (environmentOf: string -> int -> (string * string) list) (make: string -> int -> 'server) =
+let private startOn
+    (script: string)
+    (environmentOf: string -> int -> (string * string) list)
+    (make: string -> int -> 'server)
+    =
     Machine.need (Path.GetFileNameWithoutExtension script)
 
     let rec start attempts =
@@ -62,7 +67,8 @@ let private startOn (script: string) (environmentOf: string -> int -> (string * 
         running[directory] <- fun () -> runScript script environment "wipe" |> ignore
 
         // Stop the server also if this process is killed.
-        runScript "when-ended.sh" environment $"{Environment.ProcessId} \"{pathOf script}\" wipe" |> required
+        runScript "when-ended.sh" environment $"{Environment.ProcessId} \"{pathOf script}\" wipe"
+        |> required
 
         match runScript script environment "start" with
         | Ok() -> make directory port

@@ -120,7 +120,10 @@ let tests =
                     task {
                         for _ in 1..3 do
                             replica.WantSnapshot()
-                            let! _ = replica.SubmitAsync(ClaimCompaction(1L, 0L), Tansu.Adapters.Log.Payload.None, patience)
+
+                            let! _ =
+                                replica.SubmitAsync(ClaimCompaction(1L, 0L), Tansu.Adapters.Log.Payload.None, patience)
+
                             do! replica.LastSave
 
                         return replica.TrimBelow > 1L

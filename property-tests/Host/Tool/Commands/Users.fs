@@ -29,7 +29,7 @@ let private managing =
                         environment
                     )
 
-                broker.Started.Wait patience |> ignore
+                Expect.isTrue (broker.Started.Wait patience) $"the broker starts; it said:\n{broker.Log}"
                 broker
 
             let first = [ "ADMIN_USER", "root"; "ADMIN_PASSWORD", "hidden-1" ]
