@@ -114,7 +114,7 @@ let private merged (history: History) (chunks: Chunk list) =
     })
 
 let private newPage (history: History) (chunks: Chunk list) =
-    let page = Compacting.page (history.NewName "p") chunks
+    let page = Domain.Compacting.page (history.NewName "p") chunks
     history.Contents[page.ObjectName] <- chunks
     page
 

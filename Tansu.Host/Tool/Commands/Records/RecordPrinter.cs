@@ -136,7 +136,7 @@ internal sealed class RecordPrinter
 
     private void PrintBytes(ReadOnlyMemory<byte>? bytes) => _output.Add(bytes is { } some ? some.Span : _null);
 
-    private void PrintJson(Utf8JsonWriter json, TopicPartition partition, in Record record)
+    private static void PrintJson(Utf8JsonWriter json, TopicPartition partition, in Record record)
     {
         json.WriteStartObject();
         json.WriteString("topic"u8, partition.Topic);
