@@ -22,6 +22,7 @@ internal sealed class JoinGroupHandler(BrokerAccess broker) : Handler<JoinGroupR
         JoinGroupRequest request,
         CancellationToken cancellationToken)
     {
+        broker.Messages.CheckGroupData(context);
         var (shard, denied) = broker.FindGroup(context, Operation.Read, request.GroupId);
         if (shard is null)
         {

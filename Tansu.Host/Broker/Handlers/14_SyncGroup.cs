@@ -18,6 +18,8 @@ internal sealed class SyncGroupHandler(BrokerAccess broker) : Handler<SyncGroupR
         SyncGroupRequest request,
         CancellationToken cancellationToken)
     {
+        broker.Messages.CheckGroupData(context);
+
         // Clients of these versions must fill in both fields.
         if (context.Version >= FirstVersionWithProtocol && (request.ProtocolType is null || request.ProtocolName is null))
         {

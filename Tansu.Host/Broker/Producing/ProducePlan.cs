@@ -202,7 +202,8 @@ internal sealed class ProducePlan(BrokerAccess broker, RequestContext context, b
             Refuse(answer, Errors.Of(validation.Outcome), Errors.Describe(validation.Outcome));
             if (validation.Faults.Count > 0)
             {
-                answer.RecordErrors = [.. validation.Faults.Select(static fault => new ProduceResponse.BatchIndexAndErrorMessage
+                var named = broker.Messages.TryHoldItems(context, validation.Faults.Count) ? validation.Faults.Count : 1;
+                answer.RecordErrors = [.. validation.Faults.Take(named).Select(static fault => new ProduceResponse.BatchIndexAndErrorMessage
                 {
                     BatchIndex = fault.Index,
                     BatchIndexErrorMessage = Errors.Describe(fault.Outcome),

@@ -20,6 +20,9 @@ internal sealed class MessageBudget(long limitBytes)
     /// <summary>The memory that an item of a response is counted with: its object and its bytes in the reply.</summary>
     public const int ItemBytes = 128;
 
+    /// <summary>A member's data is in its request, the state, an entry, a snapshot, and several replies.</summary>
+    private const int GroupDataCopies = 8;
+
     private readonly ByteBudget _wide = new(limitBytes);
     private readonly ByteBudget _narrow = new(limitBytes / 4);
 
@@ -82,6 +85,29 @@ internal sealed class MessageBudget(long limitBytes)
         {
             context.ResponseMemory = await HoldResponseAsync(bytes, cancellationToken);
             context.DisposeAfterReply(context.ResponseMemory);
+        }
+    }
+
+    /// <summary>Holds memory for items that a response can do without; false if the memory is not free now.</summary>
+    public bool TryHoldItems(RequestContext context, int items)
+    {
+        var bytes = (long)items * ItemBytes;
+        if (!_responses.TryHold(bytes))
+        {
+            return false;
+        }
+
+        context.DisposeAfterReply(new HeldMemory(_responses, bytes));
+        return true;
+    }
+
+    /// <summary>Refuses a member's metadata or assignments if their copies would take too much memory.</summary>
+    /// <exception cref="KafkaFormatException">The request is too long.</exception>
+    public void CheckGroupData(RequestContext context)
+    {
+        if ((long)context.Length * GroupDataCopies > limitBytes)
+        {
+            throw Refusal("the data for its group");
         }
     }
 

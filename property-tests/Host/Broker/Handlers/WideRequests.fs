@@ -190,5 +190,28 @@ let private verdicts =
 
         Expect.equal (fills 10, fills 249) (false, true) "short and long names")
 
+let private badRecords =
+    smallTest "bad records are all named as long as there is memory, and then the first of each batch" (fun desk ->
+        task {
+            let! _ = desk.Create("a", 1, [ "cleanup.policy", "compact" ])
+            let builder = Tansu.Codec.Records.RecordBatchBuilder()
+
+            for _ in 1..10_000 do
+                builder.Append(DateTimeOffset.UtcNow.ToUnixTimeMilliseconds(), Nullable(), Nullable())
+
+            let! answers = desk.Produce("a", List.replicate 20 (0, builder.Build()))
+            Expect.equal (answers |> List.countBy _.RecordErrors.Length) [ 10_000, 13; 1, 7 ] "named records"
+        })
+
+let private groupData =
+    smallTest "a member's data of many megabytes is refused before it is copied" (fun desk ->
+        task {
+            let bytes = ReadOnlyMemory(Array.zeroCreate<byte> 5_000_000)
+            let protocol = JoinGroupRequest.JoinGroupRequestProtocol(Metadata = bytes)
+            do! expectRefusal (desk.Send(frameOf (JoinGroupRequest(GroupId = "g", Protocols = [| protocol |])) 5))
+            let assignment = SyncGroupRequest.SyncGroupRequestAssignment(Assignment = bytes)
+            do! expectRefusal (desk.Send(frameOf (SyncGroupRequest(GroupId = "g", Assignments = [| assignment |])) 3))
+        })
+
 let tests =
-    testList "wide requests" [ refused; waiting; polls; smallChunks; responses; sessions; verdicts ]
+    testList "wide requests" [ refused; waiting; polls; smallChunks; responses; sessions; verdicts; badRecords; groupData ]
