@@ -4,8 +4,7 @@
 module Tansu.Domain.CatalogSize
 
 /// A partition in the reply to Metadata, which a broker must be able to make for all topics.
-[<Literal>]
-let private PartitionBytes = 48L
+let private ofPartition (topic: Topic) = 40L + 8L * int64 topic.ReplicationFactor
 
 let private ofConfigs (configs: Map<string, string>) =
     configs
@@ -16,7 +15,7 @@ let private ofTopic (topic: Topic) =
     + 72L
     + 2L * HeapBytes.ofText topic.Name
     + ofConfigs topic.Configs
-    + int64 topic.PartitionCount * PartitionBytes
+    + int64 topic.PartitionCount * ofPartition topic
 
 let private ofOwner (state: CatalogState) (owner: ConfigOwner) =
     match ofConfigs (Catalog.ownerConfigs state owner), owner with
@@ -53,18 +52,17 @@ let growth (event: CatalogEvent) (before: CatalogState) (after: CatalogState) =
     | NodeRegistered _
     | NodeLeaseCut _ -> 0L
 
-/// The precedence of a command when memory is short. Configurations and permissions count as running work, since an
-/// operator needs them to stop the client that fills the memory.
+/// The precedence of a command when memory is short.
 let precedence (command: CatalogCommand) =
     match command with
     | AlterOwnerConfigs({ Owner = OneSubject(NodeListeners, _) }, _) -> Precedence.Upkeep
     | CreateTopics _
+    | ChangeReplicationFactors _
     | CreatePartitions _ -> Precedence.NewWork
     | AlterTopicConfigs _
-    | AlterOwnerConfigs _ -> Precedence.RunningWork
+    | AlterOwnerConfigs _ -> Precedence.Settings
     | DeleteTopics _
     | ConfirmTopicRemoved _
-    | ChangeReplicationFactors _
     | StoreFirstFacts _
     | AllocateProducerIds _
     | RegisterNode _

@@ -92,7 +92,8 @@ type CompactionLimits = {
     }
 
     /// The same sizes for a broker that is short of memory: it rewrites more, so that fewer chunks stay in the state.
-    member this.Tight = { this with MergeWidth = 2; PagedAtChunks = 2; UnpagedChunks = 1 }
+    /// A page of fewer chunks would save no memory. Pages stay short, because retention removes only whole ones.
+    member this.Tight = { this with MergeWidth = 2; PagedAtChunks = 7; UnpagedChunks = 1; PageChunks = 32 }
 
 /// Reads a topic's configuration.
 [<RequireQualifiedAccess>]

@@ -60,14 +60,19 @@ type StateSize = {
         LastingBytes = left.LastingBytes - right.LastingBytes
     }
 
-/// The order in which a broker refuses commands that need more memory than the state has left.
+/// The order in which a broker refuses commands when the state's memory runs short. The number says how many eighths
+/// of that memory the lasting part may take after the command.
 type Precedence =
-    /// The command adds a topic, partitions, a group or a transactional id. A broker refuses these first.
-    | NewWork = 0
-    /// The command appends records, changes configurations, or goes to a group or a transactional id that exists.
-    | RunningWork = 1
+    /// The command adds a topic, partitions, a group or a transactional id.
+    | NewWork = 5
+    /// The command may add producers to partitions, or members and offsets to a group that exists.
+    | NewClients = 6
+    /// The command comes from a producer, a transactional id or a group's leader that the state knows.
+    | RunningWork = 7
+    /// The command changes configurations, quotas or permissions, with which an operator stops a client.
+    | Settings = 8
     /// The command ends work, frees memory, or keeps the cluster running. A broker never refuses these.
-    | Upkeep = 2
+    | Upkeep = 9
 
 /// The rules of one log. Both functions are total: `Decide` refuses by its reply, and `Evolve` only applies events.
 type IDecider<'State, 'Command, 'Event, 'Reply> =

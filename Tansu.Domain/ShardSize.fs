@@ -91,6 +91,11 @@ let growth (event: ShardEvent) (before: ShardState) (after: ShardState) =
     | GarbageForgotten _
     | CompactionClaimed _ -> counted
 
+let private isKnown (state: ShardState) (batch: BatchToAppend) =
+    match state.Partitions.TryGetValue batch.Partition with
+    | true, partition -> batch.ProducerId = Absent.ProducerId || partition.Producers.ContainsKey batch.ProducerId
+    | _ -> false
+
 /// The precedence of a command when memory is short.
 let precedence (state: ShardState) (command: ShardCommand) =
     match command with
@@ -98,11 +103,14 @@ let precedence (state: ShardState) (command: ShardCommand) =
     | AskTransaction(_, (EndTransaction _ | FenceTransaction _ | CompleteTransaction _)) -> Precedence.Upkeep
     | AskGroup(groupId, _) when not (state.Groups.ContainsKey groupId) -> Precedence.NewWork
     | AskTransaction(id, _) when not (state.Transactions.ContainsKey id) -> Precedence.NewWork
-    | AskGroup _
+    | AppendBatches batches
+    | AppendInTransaction(_, _, batches) when not (Array.forall (isKnown state) batches) -> Precedence.NewClients
+    | AskGroup(_, (Sync _ | CommitInTransaction _))
     | AskTransaction _
     | AppendBatches _
     | AppendInTransaction _
     | CommitInGroupAndTransaction _ -> Precedence.RunningWork
+    | AskGroup _ -> Precedence.NewClients
     | DeleteRecords _
     | RemoveTopics _
     | ForgetExpired

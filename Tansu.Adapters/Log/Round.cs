@@ -80,7 +80,7 @@ internal sealed class Round<TState, TCommand, TEvent, TReply>(
             var isPlaced = pending.IsPlaced;
             var decision = decider.Decide(State, pending.Command, new DecideContext(nowMs, pending.DataObject?.Name, pending.Positions));
             var (after, growth) = decider.Evolve(State, decision.Events, here);
-            if (budget.Judge(decider.PrecedenceOf(State, pending.Command), growth, Growth) is { } refusal)
+            if (!budget.IsAmpleFor(Growth + growth) && budget.Judge(decider.PrecedenceOf(State, pending.Command), growth, Growth) is { } refusal)
             {
                 pending.Refuse(refusal);
                 isAnyRefused = true;

@@ -81,6 +81,10 @@ public sealed class StateBudget(long capacityBytes, TimeProvider timeProvider, A
         }
     }
 
+    /// <summary>Whether the states may grow by this much whatever the precedence of their commands.</summary>
+    internal bool IsAmpleFor(StateSize growth) =>
+        Size + growth is var after && after.LastingBytes <= MostLastingBytes(Precedence.NewWork) && IndexShare(after) <= 1;
+
     /// <summary>Returns the refusal of a command that does not fit, and reports it; null if the command fits.</summary>
     /// <param name="precedence">The command's precedence.</param>
     /// <param name="growth">The memory that the command adds.</param>
@@ -93,7 +97,7 @@ public sealed class StateBudget(long capacityBytes, TimeProvider timeProvider, A
         }
 
         var after = Size + unpublished + growth;
-        var mostLasting = capacityBytes / 8 * (precedence == Precedence.NewWork ? 5 : 6);
+        var mostLasting = MostLastingBytes(precedence);
         if (growth.LastingBytes > 0 && after.LastingBytes > mostLasting)
         {
             return Refuse($"Topics, partitions, producers and groups would take more than {mostLasting >> 20} MiB of the broker's memory. "
@@ -107,9 +111,11 @@ public sealed class StateBudget(long capacityBytes, TimeProvider timeProvider, A
 
     /// <summary>
     /// The share of its room that the index takes. The room is what the rest of the state leaves, but at least a
-    /// quarter: a broker with more memory may have accepted that rest.
+    /// quarter of the budget, so that producers can go on.
     /// </summary>
     private double IndexShare(StateSize size) => (double)size.IndexBytes / Math.Max(capacityBytes - size.LastingBytes, capacityBytes / 4);
+
+    private long MostLastingBytes(Precedence precedence) => capacityBytes / 8 * (int)precedence;
 
     private StateFullException Refuse(string reason)
     {

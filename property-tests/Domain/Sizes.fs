@@ -138,6 +138,12 @@ let tests =
 
             expectNear (StateSize.Lasting(CatalogSize.whole state)) state
 
+        testCase "a producer that a partition knows is refused later than a new one"
+        <| fun () ->
+            let precedenceIn state = ShardSize.precedence state (AppendBatches [| idempotent 0s 1 1 |])
+            Expect.equal (precedenceIn (appended [ idempotent 0s 0 1 ])) Precedence.RunningWork "known"
+            Expect.equal (precedenceIn (appended [ batch (partition 0) 1 ])) Precedence.NewClients "new"
+
         testCase "ten times as many topics with records and offsets take about ten times the work to remove"
         <| fun () -> Expect.isLessThan (allocatedToRemove 2000) (20L * allocatedToRemove 200) "allocated bytes"
 

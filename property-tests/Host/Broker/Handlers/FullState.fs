@@ -188,6 +188,19 @@ let tests =
                 Expect.equal again ErrorCode.None "a new group"
             })
 
+        smallTest "an operator can change settings when clients have taken all that they may" (fun desk _ ->
+            task {
+                let! _ = desk.Create("t", 1, [])
+                let! _ = desk.Produce("t", [ 0, batch 1 ])
+                desk.Broker.Cluster.StateBudget.Add(StateSize.Lasting(capacity / 8L * 7L))
+                let! known = desk.Produce("t", [ 0, batch 1 ])
+                let! unknown = desk.Produce("t", [ 0, idempotent 0 ])
+                Expect.equal (known.Head.ErrorCode, unknown.Head.ErrorCode) (ErrorCode.None, ErrorCode.KafkaStorageError) "producers"
+                let change: TopicConfigChanges = { Topic = "t"; ReplacesAll = false; Changes = [| SetConfig("retention.ms", "1") |] }
+                let! _ = desk.Broker.Cluster.SubmitAsync(AlterTopicConfigs([| change |], false), patience)
+                Expect.equal desk.Broker.Cluster.Catalog.TopicsByName["t"].Configs.Count 1 "the setting"
+            })
+
         smallTest "a refused batch is not stored, and its producer's next batch does not take its place" (fun desk _ ->
             task {
                 let! _ = desk.Create("t", 3000, [])
