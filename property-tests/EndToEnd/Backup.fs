@@ -253,5 +253,6 @@ let private inDirectory =
             expectCommitted restored
         })
 
+/// The copy on S3 runs outside the lanes, since it has to be faster than three snapshots.
 let tests =
-    testList "backup" [ Lane.s3 onS3; Lane.postgres onPostgres; Lane.file inDirectory ]
+    testList "backup" [ onS3; Lane.postgres onPostgres; Lane.file inDirectory ]

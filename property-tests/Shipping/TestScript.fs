@@ -1,7 +1,6 @@
 /// The script `./test` and its runner: names without a test, what is built, and what is left after a kill.
 module Tansu.PropertyTests.Shipping.TestScript
 
-open System
 open System.Diagnostics
 open System.IO
 open Expecto
@@ -14,10 +13,8 @@ let tests =
     testList "./test" [
         testCaseTask "fails for a name that no test has" (fun () ->
             task {
-                let runner = Path.Combine(AppContext.BaseDirectory, "Tansu.PropertyTests.dll")
-
                 let! ended =
-                    runBy [ "dotnet"; runner ] Machine.repository [] [ "lint"; "zebra crossing" ]
+                    runBy [ "dotnet"; Machine.runner ] Machine.repository [] [ "lint"; "zebra crossing" ]
 
                 Expect.equal ended.exitCode 1 "exit code"
 

@@ -78,8 +78,8 @@ let private historyIs = "hash of all that happened: "
 let private historyElsewhere (first: int) (count: int) =
     let start =
         ProcessStartInfo(
-            Environment.ProcessPath,
-            [ "simulate"; "--seeds"; string count; "--first"; string first ],
+            "dotnet",
+            [ Machine.runner; "simulate"; "--seeds"; string count; "--first"; string first ],
             RedirectStandardOutput = true
         )
 

@@ -85,7 +85,7 @@ let private commandLine family bootstrap group topic name =
     | ConfluentKafka ->
         "dotnet",
         [
-            Path.Combine(AppContext.BaseDirectory, "Tansu.PropertyTests.dll")
+            Machine.runner
             "consume-in-group"
             bootstrap
             group

@@ -10,6 +10,7 @@ open System.IO
 open System.Runtime.InteropServices
 open System.Threading
 open Confluent.Kafka
+open Tansu.PropertyTests
 open Tansu.PropertyTests.EndToEnd.RealBroker
 
 let input = "input"
@@ -259,7 +260,7 @@ type Worker(bootstrap: string, transactionalId: string, instance: string option,
 
         for argument in
             [
-                Path.Combine(AppContext.BaseDirectory, "Tansu.PropertyTests.dll")
+                Machine.runner
                 "copy-exactly-once"
                 bootstrap
                 transactionalId
