@@ -23,6 +23,9 @@ internal sealed class MessageBudget(long limitBytes)
     /// <summary>A member's data is in its request, the state, an entry, a snapshot, and several replies.</summary>
     private const int GroupDataCopies = 8;
 
+    /// <summary>Counting a response leaves its thread to other clients after this many parts.</summary>
+    private const int PartsAtOnce = 2048;
+
     private readonly ByteBudget _wide = new(limitBytes);
     private readonly ByteBudget _narrow = new(limitBytes / 4);
 
@@ -76,9 +79,14 @@ internal sealed class MessageBudget(long limitBytes)
     public async ValueTask HoldResponseAsync(RequestContext context, IEnumerable<long> partBytes, CancellationToken cancellationToken)
     {
         long bytes = 0;
+        var parts = 0;
         foreach (var part in partBytes.TakeWhile(_ => bytes <= limitBytes))
         {
             bytes += part;
+            if (++parts % PartsAtOnce == 0)
+            {
+                await Task.Yield();
+            }
         }
 
         if (bytes > FreeBytes)
