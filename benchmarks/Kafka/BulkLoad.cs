@@ -24,7 +24,7 @@ internal static class BulkLoad
         var message = new Message<Null, byte[]> { Value = new byte[recordBytes] };
         Random.Shared.NextBytes(message.Value);
 
-        // The first record waits for the connection and for metadata, in both directions, and is not timed.
+        // The first record waits for the connection and for metadata, and is not timed.
         producer.Produce(topic.Name, message);
         producer.Flush(Patience);
         var count = 0L;
@@ -44,9 +44,15 @@ internal static class BulkLoad
             FetchWaitMaxMs = 10,
             ConsumeResultFields = "none",
         }).Build();
-        consumer.Assign(from.Select((offset, partition) => new TopicPartitionOffset(topic.Name, partition, offset)));
-        Read(consumer, 1);
-        return [.. written, .. Measure(topic.Broker, $"read {what}", () => Read(consumer, count) * recordBytes)];
+
+        // Connect before the clock starts, but fetch nothing: a first fetch could bring most of the records.
+        consumer.QueryWatermarkOffsets(new TopicPartition(topic.Name, 0), Patience);
+        var read = Measure(topic.Broker, $"read {what}", () =>
+        {
+            consumer.Assign(from.Select((offset, partition) => new TopicPartitionOffset(topic.Name, partition, offset)));
+            return Read(consumer, count + 1) * recordBytes;
+        });
+        return [.. written, .. read];
     }
 
     /// <summary>Writes to the partitions in turn, as keys would, and returns the number of records.</summary>
