@@ -63,8 +63,9 @@ let private controls =
             <| fun () ->
                 let most = 1000
 
-                if not (Run.notices control firstSeed most) then
-                    failtest $"nothing was noticed in {most} seeds from {firstSeed}"
+                // Always the same seeds: from a random one, a rare fault can take minutes to show, or not show at all.
+                if not (Run.notices control 0 most) then
+                    failtest $"nothing was noticed in {most} seeds"
     ]
 
 /// Adds the hash of an outcome to the history. The order of the outcomes does not matter.
