@@ -8,7 +8,7 @@ WORKDIR /tansu
 COPY . .
 # To use another package feed: docker build --build-arg NUGET_SOURCE=…
 ARG NUGET_SOURCE
-RUN ./publish
+RUN ./publish program
 RUN .ci/image-root /image
 
 FROM scratch

@@ -68,7 +68,7 @@ let needClient (program: string) =
 
 /// Publishes the native program if it is older than its sources. Returns its path.
 let nativeProgram () =
-    prepare [ "publish" ]
+    prepare [ "publish"; "program" ]
     Path.Combine(repository, "artifacts", "tansu")
 
 /// Returns a free port. Another process may take it before the caller does.
