@@ -15,5 +15,6 @@ let tests =
             Launching.tests
             TestScript.tests
             FirstHour.tests
+            testList "packages" [ Packages.Publishing.tests; Packages.Installing.tests; Packages.Debian.tests ]
         ]
     )

@@ -1,0 +1,74 @@
+/// Files that ./publish leaves, and what it says about those that it cannot make.
+module Tansu.PropertyTests.Shipping.Packages.Publishing
+
+open System.IO
+open Expecto
+open Tansu.PropertyTests.EndToEnd.RealBroker
+open Tansu.PropertyTests.Shipping
+open Tansu.PropertyTests.Shipping.Packages.Release
+
+let private filesIn (folder: string) =
+    Directory.GetFiles(folder, "*", SearchOption.AllDirectories)
+    |> Seq.map (fun path -> Path.GetRelativePath(folder, path))
+    |> Set
+
+let private packagesOf (processors: string list) =
+    set [
+        $"Tansu.{version}.nupkg"
+        $"Tansu.Testing.{version}.nupkg"
+
+        for processor in processors do
+            tarball processor
+            image processor
+            deb processor
+            $"Tansu.linux-{processor}.{version}.nupkg"
+    ]
+
+let private summed (folder: string) =
+    set ((bash folder "sha256sum --check SHA256SUMS | cut -d : -f 1").Split '\n')
+
+let tests =
+    testList "./publish" [
+        testCase "names what the other processor lacks, leaves nothing outdated, and makes the rest"
+        <| fun () ->
+            let folder, ended = made.Value
+            Expect.equal (filesIn folder) (packagesOf [ own ] + set [ "tansu"; "SHA256SUMS" ]) "files"
+            Expect.equal (summed folder) (packagesOf [ own ]) "checksums"
+            Expect.isMatch ended.error $"not made: .* for {other}.*libssl.a" "the missing library"
+            Expect.stringContains ended.error $"libssl-dev:{architecture other}" "its package"
+
+        testCase "packs the program of each processor under that processor's name"
+        <| fun () ->
+            use scratch = new Scratch()
+            let folder = Path.Combine(clone scratch, "artifacts")
+            // Small programs are packed much faster.
+            File.WriteAllText($"{folder}/tansu", $"#!/bin/sh\nexec '{Native.program.Value}' \"$@\"\n")
+            let sh = bash folder
+
+            sh $"echo other >linux-{other}/tansu && touch -d tomorrow tansu linux-{other}/tansu"
+            |> ignore
+
+            let ended = publish scratch []
+            Expect.equal (ended.exitCode, ended.error) (0, "") "nothing is left out"
+            Expect.equal (summed folder) (packagesOf [ own; other ]) "packages"
+            Expect.equal (sh $"tar -xOf {tarball other} --wildcards '*/tansu'") "other" "the tarball"
+            Expect.equal (sh $"tar -xOf {image other} layer.tar | tar -xO tansu") "other" "the image"
+            Expect.equal (sh $"dpkg-deb --fsys-tarfile {deb other} | tar -xO ./usr/bin/tansu") "other" "Debian's"
+            Expect.equal (sh $"dpkg-deb --field {deb other} Architecture") (architecture other) "its processor"
+
+            use tool =
+                Compression.ZipFile.OpenRead $"{folder}/Tansu.linux-{other}.{version}.nupkg"
+
+            use program =
+                new StreamReader(tool.GetEntry($"tools/any/linux-{other}/tansu").Open())
+
+            Expect.equal (program.ReadToEnd()) "other\n" "the tool"
+
+        testCase "packs nothing for the word 'program', and refuses other words"
+        <| fun () ->
+            use scratch = new Scratch()
+            let folder = Path.Combine(clone scratch, "artifacts")
+            Expect.equal (publish scratch [ "program" ]).exitCode 0 "program"
+            Expect.equal (publish scratch [ "programs" ]).exitCode 2 "another word"
+            Expect.equal (filesIn folder) (set [ "tansu" ]) "files"
+    ]
