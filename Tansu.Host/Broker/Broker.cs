@@ -103,6 +103,7 @@ internal sealed class Broker(Cluster cluster, BrokerSettings settings, ILogger l
     /// <param name="onSnapshot">Gets the size of snapshots before they are read
     /// (<see cref="ClusterOptions.OnSnapshot"/>).</param>
     /// <param name="cancellationToken">Gives up the start.</param>
+    /// <param name="openStore">Opens a store in place of the one that the options name.</param>
     /// <exception cref="StoreRefusedException">The store cannot be used; the message says why and what to
     /// do.</exception>
     /// <exception cref="StoreUnavailableException">The store has not answered for as long as a start may take
@@ -114,7 +115,8 @@ internal sealed class Broker(Cluster cluster, BrokerSettings settings, ILogger l
         ILogger log,
         TimeProvider timeProvider,
         Action<long>? onSnapshot,
-        CancellationToken cancellationToken)
+        CancellationToken cancellationToken,
+        Func<StoreOptions, Task<IStore>>? openStore = null)
     {
         void Notice(string text) => log.Warning("{Notice:l}", text);
         var trouble = new TroubleNotice(Notice, timeProvider);
@@ -125,7 +127,8 @@ internal sealed class Broker(Cluster cluster, BrokerSettings settings, ILogger l
             TimeProvider = timeProvider,
             S3TrimGrace = TimeSpan.FromMilliseconds(Math.Max(options.GcGraceMs, LeastTrimGraceMs)),
         };
-        var store = await patience.RunAsync(() => StoreUrl.OpenAsync(options.StorageEngine, storeOptions, cancellationToken), cancellationToken);
+        var store = await patience.RunAsync(
+            () => openStore?.Invoke(storeOptions) ?? StoreUrl.OpenAsync(options.StorageEngine, storeOptions, cancellationToken), cancellationToken);
         try
         {
             var settings = BrokerSettings.From(options, memory, listeners);

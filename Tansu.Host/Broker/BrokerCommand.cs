@@ -6,7 +6,6 @@ using Tansu.Adapters.Stores;
 using Tansu.Host.CommandLine;
 using Tansu.Host.Handlers;
 using Tansu.Host.Http;
-using Tansu.Host.Login;
 using Tansu.Host.Memory;
 using Tansu.Host.Network;
 using Tansu.Host.Requests;
@@ -67,19 +66,7 @@ public static class BrokerCommand
         using var outOfMemory = new OutOfMemoryExit(heapBytes);
         var memory = MemoryPlan.For(options, heapBytes);
         using var tls = ServerTls.From(options.Tls, options.Listeners.Where(static listener => listener.Encrypts).Select(static listener => listener.Told.Host), log, TimeProvider.System);
-        var network = new NetworkOptions
-        {
-            Tls = tls,
-            MaxRequestBytes = memory.MaxRequestBytes,
-            MaxSmallRequestBytes = memory.SmallRequestBytes,
-            MaxBeginningBytes = memory.BeginningBytes,
-            MaxLargeRequestBytes = memory.LargeRequestBytes,
-            MaxConnections = memory.MaxConnections,
-            MaxConnectionsPerAddress = options.MaxConnectionsPerIp,
-            MaxRequestBytesBeforeLogin = options.Login.TokenKeysUrl is null ? 8 * 1024 : FrameBuffer.FirstBytes,
-            SlowClientTimeout = TimeSpan.FromMilliseconds(options.SlowClientMs),
-            IdleTimeout = TimeSpan.FromMilliseconds(options.ConnectionIdleMs),
-        };
+        var network = BrokerWiring.NetworkOf(options, memory) with { Tls = tls };
         // Bind the addresses first, so that a second broker started by mistake fails before it touches the store.
         var listeners = new KafkaListeners(network, log);
         await using var listenersScope = listeners.ConfigureAwait(false);
@@ -90,23 +77,10 @@ public static class BrokerCommand
         var broker = await StartAsync(options, heapBytes, memory, bound, log, signalled).ConfigureAwait(false);
         outOfMemory.OnStarted();
         WarnIfOpen(broker, options, log);
-        await FirstUser.CreateAsync(broker, options.Login).ConfigureAwait(false);
-        if (broker.Settings.Acls.HasLogin)
-        {
-            await DecoySecret.CreateAsync(broker).ConfigureAwait(false);
-            broker.Settings.Login.Warn(log);
-        }
+        await BrokerWiring.PrepareLoginsAsync(broker, options).ConfigureAwait(false);
 
         var apis = HandlerList.Create(broker);
-        var slowRequests = options.SlowRequestMs > 0
-            ? new SlowRequestLog(TimeSpan.FromMilliseconds(options.SlowRequestMs), new RateLimitedLog(log, TimeProvider.System))
-            : null;
-        listeners.Start(new RequestDispatcher(apis, log)
-        {
-            ReplyBudget = broker.FetchBudget,
-            SlowRequests = slowRequests,
-            Quotas = broker.Quotas,
-        });
+        listeners.Start(BrokerWiring.DispatcherOf(broker, apis, options));
         metrics.Open(broker, apis);
         log.Information(
             "Tansu {Version} listens on {Listener}, advertised as {Advertised}, store {Store}, cluster {ClusterId}, started in {ElapsedMs} ms",

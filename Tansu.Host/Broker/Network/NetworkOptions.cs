@@ -97,6 +97,9 @@ public sealed record NetworkOptions
     /// <summary>The most connections that the operating system holds until they are accepted.</summary>
     public int Backlog { get; init; } = 512;
 
+    /// <summary>Whether <see cref="ReceiverThreads"/> wait for clients. Otherwise .NET does.</summary>
+    public bool HasReceiverThreads { get; init; } = true;
+
     /// <summary>The clock of the timeouts.</summary>
     public TimeProvider TimeProvider { get; init; } = TimeProvider.System;
 }

@@ -47,7 +47,7 @@ internal sealed class NetworkResources(NetworkOptions options) : IDisposable
         // Use as many threads as the pool, which includes one for each log whose appends block a thread
         // (BlockedWorkers).
         ThreadPool.GetMinThreads(out var workers, out _);
-        Threads ??= ReceiverThreads.TryStart(workers);
+        Threads ??= options.HasReceiverThreads ? ReceiverThreads.TryStart(workers) : null;
     }
 
     /// <summary>Ends the threads. All connections must be closed before.</summary>

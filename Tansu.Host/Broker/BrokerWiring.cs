@@ -1,0 +1,49 @@
+using Tansu.Host.CommandLine;
+using Tansu.Host.Login;
+using Tansu.Host.Memory;
+using Tansu.Host.Network;
+using Tansu.Host.Requests;
+
+namespace Tansu.Host;
+
+/// <summary>
+/// Connects a broker with its network, for <see cref="BrokerCommand"/> and for Tansu.Testing. These steps leave the
+/// process alone, which may be that of a user's tests.
+/// </summary>
+internal static class BrokerWiring
+{
+    /// <summary>The limits of connections and requests, without TLS.</summary>
+    public static NetworkOptions NetworkOf(BrokerOptions options, MemoryPlan memory) => new()
+    {
+        MaxRequestBytes = memory.MaxRequestBytes,
+        MaxSmallRequestBytes = memory.SmallRequestBytes,
+        MaxBeginningBytes = memory.BeginningBytes,
+        MaxLargeRequestBytes = memory.LargeRequestBytes,
+        MaxConnections = memory.MaxConnections,
+        MaxConnectionsPerAddress = options.MaxConnectionsPerIp,
+        MaxRequestBytesBeforeLogin = options.Login.TokenKeysUrl is null ? 8 * 1024 : FrameBuffer.FirstBytes,
+        SlowClientTimeout = TimeSpan.FromMilliseconds(options.SlowClientMs),
+        IdleTimeout = TimeSpan.FromMilliseconds(options.ConnectionIdleMs),
+    };
+
+    /// <summary>Stores what logins need. To be called before the broker serves clients.</summary>
+    public static async Task PrepareLoginsAsync(Broker broker, BrokerOptions options)
+    {
+        await FirstUser.CreateAsync(broker, options.Login).ConfigureAwait(false);
+        if (broker.Settings.Acls.HasLogin)
+        {
+            await DecoySecret.CreateAsync(broker).ConfigureAwait(false);
+            broker.Settings.Login.Warn(broker.Log);
+        }
+    }
+
+    /// <summary>Creates the dispatcher to which the listeners give their requests.</summary>
+    public static RequestDispatcher DispatcherOf(Broker broker, ApiTable apis, BrokerOptions options) => new(apis, broker.Log)
+    {
+        ReplyBudget = broker.FetchBudget,
+        SlowRequests = options.SlowRequestMs > 0
+            ? new SlowRequestLog(TimeSpan.FromMilliseconds(options.SlowRequestMs), new RateLimitedLog(broker.Log, broker.TimeProvider))
+            : null,
+        Quotas = broker.Quotas,
+    };
+}
