@@ -288,6 +288,17 @@ public sealed class Cluster : IAsyncDisposable
     /// <summary>Runs one pass of the housekeeping, which otherwise runs in the background.</summary>
     internal Task HousekeepAsync() => _housekeeping.DoAsync();
 
+    /// <summary>
+    /// Does what is due after a test has moved the clock's date by this time. Sessions and transactions have to be
+    /// told, because they ignore the date.
+    /// </summary>
+    internal async Task SkipTimeAsync(TimeSpan time)
+    {
+        await Task.WhenAll(_shards.Select(shard => shard.Groups.SkipTimeAsync(time)));
+        await Transactions.SkipTimeAsync(time);
+        await HousekeepAsync();
+    }
+
     /// <summary>Updates the nodes from the newest known catalog.</summary>
     internal void LearnNodes()
     {

@@ -21,6 +21,9 @@ internal sealed class GroupClocks(GroupCoordinatorOptions options)
     /// <summary>Number of requests of each member that wait at this broker.</summary>
     private readonly Dictionary<(string GroupId, string MemberId), int> _holds = [];
 
+    /// <summary>The sum of all skipped time, in ticks of the clock's timestamps.</summary>
+    private long _skippedTicks;
+
     /// <summary>Updates a group from its newest state.</summary>
     /// <param name="groupId">The group.</param>
     /// <param name="group">The group's state; null if the group does not exist.</param>
@@ -99,6 +102,15 @@ internal sealed class GroupClocks(GroupCoordinatorOptions options)
     /// Restarts the time of every phase and session, because this broker was suspended and received no heartbeats.
     /// </summary>
     public void Restart() => GiveTime(isWhole: true, isOnce: false);
+
+    /// <summary>Makes every phase and every sign of life older by this time.</summary>
+    public void Skip(TimeSpan time)
+    {
+        lock (_lock)
+        {
+            _skippedTicks += Ticks(time);
+        }
+    }
 
     /// <summary>
     /// Gives phases and members more time, because the store did not answer. Other brokers could not commit the signs
@@ -381,7 +393,7 @@ internal sealed class GroupClocks(GroupCoordinatorOptions options)
 
     private TimeSpan Elapsed(long since, long now) => options.TimeProvider.GetElapsedTime(since, now);
 
-    private long Now() => options.TimeProvider.GetTimestamp();
+    private long Now() => options.TimeProvider.GetTimestamp() + _skippedTicks;
 
     private void Release(string groupId, string memberId)
     {

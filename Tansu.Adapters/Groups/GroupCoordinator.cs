@@ -255,6 +255,14 @@ public sealed class GroupCoordinator : IAsyncDisposable
         _wakeSignal.Wake();
     }
 
+    /// <summary>Ends the sessions and phases that would have ended during this time without any request.</summary>
+    internal async Task SkipTimeAsync(TimeSpan time)
+    {
+        _clocks.Skip(time);
+        await ActAsync();
+        _wakeSignal.Wake();
+    }
+
     private void Hear(string groupId, string memberId)
     {
         if (_clocks.Hear(groupId, memberId))

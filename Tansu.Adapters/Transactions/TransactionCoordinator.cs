@@ -269,6 +269,9 @@ public sealed class TransactionCoordinator : IAsyncDisposable
     /// </summary>
     internal Task LookAsync() => _watch.LookAsync();
 
+    /// <inheritdoc cref="TransactionWatch.SkipTimeAsync"/>
+    internal Task SkipTimeAsync(TimeSpan time) => _watch.SkipTimeAsync(time);
+
     private long NowMs => _options.TimeProvider.GetUtcNow().ToUnixTimeMilliseconds();
 
     private ShardReplica ReplicaOf(string transactionalId) => _shards[ShardOf(transactionalId)];

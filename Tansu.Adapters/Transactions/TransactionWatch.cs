@@ -19,6 +19,9 @@ internal sealed class TransactionWatch : IAsyncDisposable
     private readonly CancellationTokenSource _stopping = new();
     private readonly Task _loop;
 
+    /// <summary>Keeps the loop's search apart from that of <see cref="SkipTimeAsync"/>.</summary>
+    private readonly Lock _searching = new();
+
     /// <summary>For each shard, its transactions as last searched; null if one of them has to end.</summary>
     private readonly ImmutableDictionary<string, Transaction>?[] _idle;
 
@@ -38,6 +41,9 @@ internal sealed class TransactionWatch : IAsyncDisposable
     /// knows. The value is when that was found, or when the logs were last read because of it.
     /// </summary>
     private Dictionary<(long ProducerId, long Number), long> _unknown = [];
+
+    /// <summary>The sum of all skipped time, in ticks of the clock's timestamps.</summary>
+    private long _skippedTicks;
 
     public TransactionWatch(
         TransactionCoordinator coordinator,
@@ -70,14 +76,7 @@ internal sealed class TransactionWatch : IAsyncDisposable
             await LearnAsync();
         }
 
-        var now = _options.TimeProvider.GetTimestamp();
-        var seen = new Dictionary<string, Seen>();
-        for (var shard = 0; shard < _shards.Count; shard++)
-        {
-            Look(shard, now, seen);
-        }
-
-        _seen = seen;
+        var (now, seen) = Search();
 
         // End the longest overdue ones first, in an order that is the same in every process. A failure must not keep
         // the others waiting.
@@ -106,6 +105,35 @@ internal sealed class TransactionWatch : IAsyncDisposable
         }
 
         first?.Throw();
+    }
+
+    /// <summary>Makes every open transaction older by this time, and ends what has to end.</summary>
+    public Task SkipTimeAsync(TimeSpan time)
+    {
+        lock (_searching)
+        {
+            // The time of a transaction counts from the first search that finds it.
+            Search();
+            _skippedTicks += (long)(time.TotalSeconds * _options.TimeProvider.TimestampFrequency);
+        }
+
+        return LookAsync();
+    }
+
+    private (long Now, Dictionary<string, Seen> Seen) Search()
+    {
+        lock (_searching)
+        {
+            var now = _options.TimeProvider.GetTimestamp() + _skippedTicks;
+            var seen = new Dictionary<string, Seen>();
+            for (var shard = 0; shard < _shards.Count; shard++)
+            {
+                Look(shard, now, seen);
+            }
+
+            _seen = seen;
+            return (now, seen);
+        }
     }
 
     private async Task RunAsync()

@@ -34,7 +34,7 @@ public sealed class MemoryStore : IStore
     public string Description => "memory (nothing is kept)";
 
     /// <inheritdoc/>
-    public StoreLimits Limits { get; } = new(8 * 1024 * 1024, TimeSpan.Zero);
+    public StoreLimits Limits { get; init; } = new(8 * 1024 * 1024, TimeSpan.Zero);
 
     /// <inheritdoc/>
     public IBlobStore Blobs { get; }
