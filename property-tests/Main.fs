@@ -18,6 +18,7 @@ let private all: Test list = [
     Documentation.tests
     CommandLine.Tests.tests
     EndToEnd.Tests.tests
+    Testing.Tests.tests
     StoredData.Opening.tests
     Shipping.Tests.tests
 ]

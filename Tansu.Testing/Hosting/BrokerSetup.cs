@@ -1,0 +1,81 @@
+using Serilog;
+using Serilog.Events;
+using Tansu.Adapters.Stores;
+using Tansu.Host;
+using Tansu.Host.CommandLine;
+
+namespace Tansu.Testing.Hosting;
+
+/// <summary>The parts of a test's broker that outlast a restart: options, data, clock, faults and log.</summary>
+internal sealed class BrokerSetup
+{
+    /// <summary>The name and the password of the user who may do everything.</summary>
+    public const string Admin = "admin";
+
+    /// <summary>The beginnings of the settings that this package decides, or that would have no effect.</summary>
+    private static readonly string[] Fixed = ["STORAGE_", "LISTENER_", "ADVERTISED_", "METRICS_", "TLS_", "ADMIN_", "MEMORY_LIMIT"];
+
+    /// <summary>The broker is alone on its memory, and so never waits for other brokers to act first.</summary>
+    private static readonly StoreLimits MemoryLimits = new MemoryStore().Limits with { IsShared = false };
+
+    private readonly MemorySpace _memory = new();
+    private readonly string? _directory;
+
+    /// <exception cref="ArgumentException">A setting is unknown, or its value is not allowed.</exception>
+    public BrokerSetup(TansuBrokerOptions options)
+    {
+        _directory = options.DataDirectory is { } directory ? Path.GetFullPath(directory) : null;
+        RequiresLogin = options.RequiresLogin;
+        var variables = VariablesOf(options);
+        var command = CommandLine.Parse([], ProgramVersion.Text, name => variables.GetValueOrDefault(name), null);
+        Options = command is Command.RunBroker broker ? broker.options : throw new ArgumentException(((Command.Refuse)command).text, nameof(options));
+        Log = options.Log is { } write
+            ? new LoggerConfiguration().MinimumLevel.Is((LogEventLevel)(int)Options.LogLevel).WriteTo.Sink(new LineSink(write)).CreateLogger()
+            : Serilog.Core.Logger.None;
+    }
+
+    /// <summary>The options. The first listener is for the relay, and the second for this package's client.</summary>
+    public BrokerOptions Options { get; }
+
+    /// <summary>Whether the test's clients must log in.</summary>
+    public bool RequiresLogin { get; }
+
+    /// <summary>The broker's log.</summary>
+    public ILogger Log { get; }
+
+    /// <summary>The broker's clock.</summary>
+    public MovedClock Clock { get; } = new();
+
+    /// <summary>The faults that are switched on.</summary>
+    public Faults Faults { get; } = new();
+
+    /// <summary>Opens the store, with the data of earlier starts.</summary>
+    public async Task<IStore> OpenStoreAsync(StoreOptions options) => _directory is null
+        ? new MemoryStore(_memory, options) { Limits = MemoryLimits }
+        : await FileStore.OpenAsync(_directory, options, CancellationToken.None);
+
+    private static Dictionary<string, string> VariablesOf(TansuBrokerOptions options)
+    {
+        var variables = new Dictionary<string, string>(options.Settings);
+        var allowed = SettingModule.all.Select(static setting => setting.Variable)
+            .Where(static name => !Array.Exists(Fixed, beginning => name.StartsWith(beginning, StringComparison.Ordinal)))
+            .ToArray();
+        if (variables.Keys.Except(allowed).FirstOrDefault() is { } unknown)
+        {
+            throw new ArgumentException($"A test's broker has no setting '{unknown}'. It has {string.Join(", ", allowed)}.", nameof(options));
+        }
+
+        variables.TryAdd("GROUP_INITIAL_REBALANCE_DELAY_MS", "0");
+        variables["STORAGE_ENGINE"] = "memory://";
+        variables["LISTENER_URL"] = $"clients={(options.RequiresLogin ? "sasl+tcp" : "tcp")}://127.0.0.1:0,control=tcp://127.0.0.1:0";
+        if (options.RequiresLogin)
+        {
+            variables["ADMIN_USER"] = variables["ADMIN_PASSWORD"] = Admin;
+
+            // Only this package's client is anonymous. So it works whatever a test does to users and mechanisms.
+            variables["SUPER_USERS"] = $"User:ANONYMOUS;{variables.GetValueOrDefault("SUPER_USERS")}";
+        }
+
+        return variables;
+    }
+}

@@ -1,0 +1,54 @@
+using Tansu.Codec;
+using Tansu.Codec.Messages;
+using Tansu.Host.Requests;
+
+namespace Tansu.Testing.Hosting;
+
+/// <summary>Answers Produce with the test's error while there is one, and otherwise by the broker's handler.</summary>
+internal sealed class RefusingProduceHandler(Handler<ProduceRequest, ProduceResponse> real, Faults faults)
+    : Handler<ProduceRequest, ProduceResponse>
+{
+    private const string Reason = "the test has called RefuseWrites";
+
+    /// <inheritdoc/>
+    public override bool IsPipelined => real.IsPipelined;
+
+    /// <summary>Returns the APIs with this handler in front of the one for Produce.</summary>
+    public static ApiTable Into(ApiTable apis, Faults faults) =>
+        new(apis.All.Select(handler => handler is Handler<ProduceRequest, ProduceResponse> produce ? new RefusingProduceHandler(produce, faults) : handler))
+        {
+            Messages = apis.Messages,
+        };
+
+    /// <inheritdoc/>
+    public override ValueTask<ProduceResponse?> HandleAsync(RequestContext context, ProduceRequest request, CancellationToken cancellationToken)
+    {
+        var error = faults.WriteError;
+        if (error == ErrorCode.None)
+        {
+            return real.HandleAsync(context, request, cancellationToken);
+        }
+
+        if (request.Acks == 0)
+        {
+            // No reply can carry the error, so close the connection, as Kafka does.
+            throw new KafkaFormatException(Reason);
+        }
+
+        return new(new ProduceResponse
+        {
+            Responses = Array.ConvertAll(request.TopicData, topic => new ProduceResponse.TopicProduceResponse
+            {
+                Name = topic.Name,
+                TopicId = topic.TopicId,
+                PartitionResponses = Array.ConvertAll(topic.PartitionData, partition => new ProduceResponse.PartitionProduceResponse
+                {
+                    Index = partition.Index,
+                    ErrorCode = error,
+                    ErrorMessage = Reason,
+                    BaseOffset = -1,
+                }),
+            }),
+        });
+    }
+}

@@ -1,0 +1,68 @@
+using Tansu.Adapters;
+using Tansu.Host;
+using Tansu.Host.Client;
+using Tansu.Host.CommandLine;
+using Tansu.Host.Handlers;
+using Tansu.Host.Memory;
+using Tansu.Host.Network;
+
+namespace Tansu.Testing.Hosting;
+
+/// <summary>A broker with its listeners, from a start to the next stop.</summary>
+internal sealed class RunningBroker(Broker broker, KafkaListeners listeners) : IAsyncDisposable
+{
+    /// <summary>The heap from which the broker's limits follow. The broker reserves none of it.</summary>
+    private const long HeapBytes = 1024 * 1024 * 1024;
+
+    /// <summary>The port to which the relay leads clients.</summary>
+    public int Port => listeners.All[0].Endpoint.Port;
+
+    /// <summary>The store's contents.</summary>
+    public Cluster Cluster => broker.Cluster;
+
+    /// <summary>A client that goes around the relay and its faults, and needs no login.</summary>
+    public KafkaClient Client { get; } = new(new ClientOptions { BootstrapServers = [listeners.All[1].Endpoint] });
+
+    /// <summary>Starts a broker that tells the test's clients the relay's address.</summary>
+    public static async Task<RunningBroker> StartAsync(BrokerSetup setup, Endpoint relay)
+    {
+        var options = setup.Options;
+        var memory = MemoryPlan.For(options, HeapBytes);
+
+        // Receiver threads would cost each broker a thread for each processor.
+        var listeners = new KafkaListeners(BrokerWiring.NetworkOf(options, memory) with { HasReceiverThreads = false }, setup.Log);
+        Broker? broker = null;
+        try
+        {
+            listeners.Bind(options.Listeners);
+            var (clients, control) = (listeners.All[0].Listener, listeners.All[1].Listener);
+            Listener[] told = [Advertise(clients, relay), Advertise(control, control.Address)];
+            broker = await Broker.StartAsync(options, memory, told, setup.Log, setup.Clock, null, CancellationToken.None, setup.OpenStoreAsync);
+            await BrokerWiring.PrepareLoginsAsync(broker, options);
+            listeners.Start(BrokerWiring.DispatcherOf(broker, RefusingProduceHandler.Into(HandlerList.Create(broker), setup.Faults), options));
+            setup.Log.Information("Tansu {Version} listens on {Address}, store {Store}", ProgramVersion.Text, relay.Text, broker.StoreDescription);
+            return new RunningBroker(broker, listeners);
+        }
+        catch
+        {
+            await listeners.DisposeAsync();
+            if (broker is not null)
+            {
+                await broker.DisposeAsync();
+            }
+
+            throw;
+        }
+    }
+
+    /// <summary>Stops the listeners and the broker, and closes the store.</summary>
+    public async ValueTask DisposeAsync()
+    {
+        await Client.DisposeAsync();
+        await listeners.StopAsync(BrokerCommand.Grace);
+        await listeners.DisposeAsync();
+        await broker.DisposeAsync();
+    }
+
+    private static Listener Advertise(Listener listener, Endpoint address) => new(listener.Name, listener.Protocol, listener.Address, address);
+}

@@ -1,0 +1,7 @@
+/// Tests of the package Tansu.Testing.
+module Tansu.PropertyTests.Testing.Tests
+
+open Expecto
+
+let tests =
+    testList "testing package" [ Basics.tests; Faults.tests; Clock.tests; testSequenced Samples.tests ]
