@@ -81,6 +81,8 @@ type ChunksToReplace = {
 type ShardCommand =
     /// Append record batches; each one is judged by itself (Produce).
     | AppendBatches of batches: BatchToAppend[]
+    /// Append records of another cluster at their own offsets, all or none (`tansu mirror`).
+    | AppendCopy of copy: CopyToAppend
     /// Advance log start offsets (DeleteRecords).
     | DeleteRecords of requests: RecordsToDelete[]
     /// Drop all records of deleted topics.
@@ -156,7 +158,7 @@ type DeleteRecordsReply =
 
 /// A shard's reply. Results are in the order of the command.
 type ShardReply =
-    /// The reply to AppendBatches.
+    /// The reply to AppendBatches, and with one result to AppendCopy.
     | BatchesJudged of replies: AppendReply[]
     /// The reply to DeleteRecords.
     | RecordsDeleted of replies: DeleteRecordsReply[]
@@ -493,6 +495,29 @@ module Shard =
 
         { Events = events.ToArray(); Reply = BatchesJudged replies }
 
+    let private appendCopy (state: ShardState) (context: DecideContext) (copy: CopyToAppend) =
+        let current = partition copy.CopiedTo state
+
+        match Copy.judge copy current with
+        | _ when state.RemovedTopics.ContainsKey copy.CopiedTo.TopicId -> {
+            Events = [||]
+            Reply = BatchesJudged [| Refused UnknownTopicId |]
+          }
+        | Error refusal -> { Events = [||]; Reply = BatchesJudged [| Refused refusal |] }
+        | Ok endOffset ->
+            let startOffset =
+                copy.SourceStartOffset |> min endOffset |> max current.LogStartOffset
+
+            let events = [|
+                for index in 0 .. copy.Runs.Length - 1 do
+                    BatchAppended(Copy.appended context copy index)
+
+                if startOffset > current.LogStartOffset then
+                    LogStartOffsetAdvanced(copy.CopiedTo, startOffset)
+            |]
+
+            { Events = events; Reply = BatchesJudged [| Appended(current.HighWatermark, startOffset) |] }
+
     let private deleteRecords (state: ShardState) (requests: RecordsToDelete[]) =
         let here = { EntryNumber = 0L; TimeMs = 0L }
 
@@ -764,6 +789,7 @@ module Shard =
     let decide (settings: ShardSettings) (state: ShardState) (command: ShardCommand) (context: DecideContext) =
         match command with
         | AppendBatches batches -> appendBatches settings state context batches
+        | AppendCopy copy -> appendCopy state context copy
         | DeleteRecords requests -> deleteRecords state requests
         | RemoveTopics topicIds ->
             let unknown = topicIds |> Array.filter (state.RemovedTopics.ContainsKey >> not)

@@ -101,6 +101,7 @@ let precedence (state: ShardState) (command: ShardCommand) =
     | AskGroup _
     | AskTransaction _
     | AppendBatches _
+    | AppendCopy _
     | AppendInTransaction _
     | CommitInGroupAndTransaction _ -> Precedence.RunningWork
     | DeleteRecords _

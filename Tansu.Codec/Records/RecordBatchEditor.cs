@@ -37,6 +37,21 @@ public static class RecordBatchEditor
     public static void SetMaxTimestamp(Span<byte> batch, long maxTimestampMs) =>
         SetTimestamp(batch, TimestampType.CreateTime, maxTimestampMs);
 
+    /// <summary>Gives a batch to another producer, outside any transaction, and sets the CRC.</summary>
+    /// <param name="batch">Exactly one valid batch.</param>
+    /// <param name="producerId">The producer's id.</param>
+    /// <param name="producerEpoch">The producer's epoch.</param>
+    /// <param name="baseSequence">The sequence number of the first record, or -1.</param>
+    public static void SetProducer(Span<byte> batch, long producerId, short producerEpoch, int baseSequence)
+    {
+        var attributes = BinaryPrimitives.ReadInt16BigEndian(batch[RecordBatchLayout.Attributes..]);
+        BinaryPrimitives.WriteInt16BigEndian(batch[RecordBatchLayout.Attributes..], (short)(attributes & ~RecordBatchLayout.TransactionalBit));
+        BinaryPrimitives.WriteInt64BigEndian(batch[RecordBatchLayout.ProducerId..], producerId);
+        BinaryPrimitives.WriteInt16BigEndian(batch[RecordBatchLayout.ProducerEpoch..], producerEpoch);
+        BinaryPrimitives.WriteInt32BigEndian(batch[RecordBatchLayout.BaseSequence..], baseSequence);
+        SetCrc(batch);
+    }
+
     private static void SetTimestamp(Span<byte> batch, TimestampType type, long maxTimestampMs)
     {
         if (!RecordBatchHeader.TryRead(batch, out var header) || header.TotalLength > batch.Length)

@@ -1,5 +1,6 @@
 using Tansu.Codec;
 using Tansu.Codec.Messages;
+using Tansu.Codec.Records;
 using Tansu.Host.Producing;
 using Tansu.Host.Requests;
 
@@ -39,6 +40,11 @@ internal sealed class ProduceHandler(BrokerAccess broker) : Handler<ProduceReque
     {
         // The client is held back from here on, so that its next requests do not take up memory.
         context.Use(context.Quotas?.Produced, context.Length);
+        if (request.Acks == CopiedBatches.Acks)
+        {
+            return AppendCopiesAsync(context, request);
+        }
+
         var mustWait = NamesUnknown(context, request) || !AreSettingsKnown() || broker.StateBudget.MustWait(BatchesOf(request));
         var plan = mustWait ? null : Judge(context, request);
         return plan is { MustEnterTransaction: false }
@@ -74,6 +80,17 @@ internal sealed class ProduceHandler(BrokerAccess broker) : Handler<ProduceReque
             }
 
             return await AppendAsync(context, request, plan, submitted);
+        });
+
+    /// <summary>Appends the batches of `tansu mirror`. Later requests wait until this one is submitted.</summary>
+    private ValueTask<ProduceResponse?> AppendCopiesAsync(RequestContext context, ProduceRequest request) =>
+        context.HoldFollowingAsync<ProduceResponse?>(async submitted =>
+        {
+            await broker.StateBudget.WaitAsync(BatchesOf(request), TimeoutOf(request) / 2, context.Stopping);
+            await (NamesUnknown(context, request) ? broker.CatchUpCatalogAsync() : broker.RenewTopicConfigsAsync());
+            var appending = new CopyPlan(broker, context, context.Version >= FirstVersionWithTopicIds, TimeoutOf(request)).AppendAsync(request);
+            submitted.TrySetResult();
+            return await appending;
         });
 
     private static int BatchesOf(ProduceRequest request)

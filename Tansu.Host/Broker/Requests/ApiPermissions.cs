@@ -11,7 +11,8 @@ internal sealed class ApiPermissions
 
     private static readonly Dictionary<string, ApiPermissions> All = new(StringComparer.Ordinal)
     {
-        ["Produce"] = Of(Topic(Operation.Write), TransactionalId(Operation.Write)),
+        // Only the copies of `tansu mirror` need Alter.
+        ["Produce"] = Of(Topic(Operation.Write), TransactionalId(Operation.Write), Cluster(Operation.Alter)),
         ["Fetch"] = Of(Topic(Operation.Read)),
         ["ListOffsets"] = Of(Topic(Operation.Describe)),
         ["Metadata"] = Of(Topic(Operation.Describe), Topic(Operation.Create) with { OrOnCluster = Operation.Create }),

@@ -11,6 +11,7 @@ let tests =
         AclRequests.tests
         Strangers.tests
         Producing.tests
+        Copies.tests
         Fetching.tests
         Looking.tests
         Administering.tests

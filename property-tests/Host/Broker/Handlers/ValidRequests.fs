@@ -59,6 +59,12 @@ let private produce (topicId: Guid) transactionalId batch =
         |]
     )
 
+/// The question of `tansu mirror` whether the broker takes copies.
+let private copy () =
+    let request = produce Guid.Empty null RecordBytes.Empty
+    request.Acks <- CopiedBatches.Acks
+    request
+
 let private fetchOf (topicId: Guid) =
     FetchRequest(
         MinBytes = 1,
@@ -261,6 +267,7 @@ let private recordRequests things = [
     valid 9 (produce Guid.Empty null (records None))
     valid 13 (produce things.TopicId null (records None))
     valid 9 (produce Guid.Empty transaction (records (Some things)))
+    valid 9 (copy ())
     valid 12 (fetchOf Guid.Empty)
     valid 18 (fetchOf things.TopicId)
     valid
