@@ -13,6 +13,7 @@ let tests =
         testSequenced (
             testList "against brokers" [
                 Clients.tests
+                Fetchers.tests
                 Logins.tests
                 Topics.tests
                 Groups.tests

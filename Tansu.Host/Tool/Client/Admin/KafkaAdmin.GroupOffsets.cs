@@ -31,7 +31,12 @@ internal sealed partial class KafkaAdmin
 
     /// <summary>Commits offsets for a group that has no members.</summary>
     public Task<Outcome<TopicPartition>[]> CommitOffsetsAsync(
-        string groupId, IReadOnlyDictionary<TopicPartition, long> offsets, CancellationToken cancellationToken)
+        string groupId, IReadOnlyDictionary<TopicPartition, long> offsets, CancellationToken cancellationToken) =>
+        CommitWithMetadataAsync(groupId, offsets.Keys.ToDictionary(key => key, key => new CommittedOffset(offsets[key], -1, "")), cancellationToken);
+
+    /// <summary>Commits offsets with their metadata, but no leader epochs, for a group that has no members.</summary>
+    public Task<Outcome<TopicPartition>[]> CommitWithMetadataAsync(
+        string groupId, IReadOnlyDictionary<TopicPartition, CommittedOffset> offsets, CancellationToken cancellationToken)
     {
         return ForEachAsync<TopicPartition>([.. offsets.Keys], AskAsync, cancellationToken);
 
@@ -48,7 +53,8 @@ internal sealed partial class KafkaAdmin
                     Partitions = Array.ConvertAll(partitions, partition => new OffsetCommitRequest.OffsetCommitRequestPartition
                     {
                         PartitionIndex = partition.Partition,
-                        CommittedOffset = offsets[partition],
+                        CommittedOffset = offsets[partition].Offset,
+                        CommittedMetadata = offsets[partition].Metadata,
                     }),
                 }),
             };

@@ -15,6 +15,9 @@ internal sealed partial class KafkaAdmin
 
     private const int NoReplica = -1;
 
+    /// <summary>Whether look-ups end at the last stable offset instead of the high watermark.</summary>
+    public bool IsReadCommitted { get; init; }
+
     /// <summary>Looks up an offset of each partition.</summary>
     /// <param name="partitions">
     /// For each partition <see cref="Earliest"/>, <see cref="Latest"/>, or a time in milliseconds since 1970, which
@@ -130,7 +133,7 @@ internal sealed partial class KafkaAdmin
         return byLeader;
     }
 
-    private static async Task<List<Outcome<TopicPartition>>> ListOffsetsAsync(
+    private async Task<List<Outcome<TopicPartition>>> ListOffsetsAsync(
         KafkaConnection connection,
         List<TopicPartition> asked,
         IReadOnlyDictionary<TopicPartition, long> timestamps,
@@ -140,6 +143,7 @@ internal sealed partial class KafkaAdmin
         var request = new ListOffsetsRequest
         {
             ReplicaId = NoReplica,
+            IsolationLevel = IsReadCommitted ? (sbyte)1 : (sbyte)0,
             Topics = ByTopic(asked, (topic, partitions) => new ListOffsetsRequest.ListOffsetsTopic
             {
                 Name = topic,

@@ -31,6 +31,9 @@ internal sealed class FetchedBatches(IDisposable? reply) : IDisposable
     /// <summary>The number of fetched bytes of records, including those that the consumer does not see.</summary>
     public long Bytes { get; set; }
 
+    /// <summary>The number of offsets by which the positions have moved.</summary>
+    public long Offsets { get; set; }
+
     /// <summary>The time that the broker took, in ticks of <see cref="System.Diagnostics.Stopwatch"/>.</summary>
     public long Ticks { get; set; }
 

@@ -9,6 +9,12 @@ internal sealed class FetcherOptions
     /// <summary>Whether to wait for more records at the end.</summary>
     public bool Follows { get; init; }
 
+    /// <summary>The exclusive end of each partition; null for its end at the first response.</summary>
+    public IReadOnlyDictionary<TopicPartition, long>? Until { get; init; }
+
+    /// <summary>Whether to return markers and other batches that a consumer does not see.</summary>
+    public bool ShowsEveryBatch { get; init; }
+
     /// <summary>The most bytes of records that a fetch asks for.</summary>
     public int MaxBytes { get; init; } = 16 * 1024 * 1024;
 

@@ -18,9 +18,12 @@ internal sealed class RecordFetcher(KafkaClient client, FetcherOptions options, 
     // Version 13 and later name topics by their ids.
     private const short HighestVersion = 12;
 
+    // Records of all formats have their magic at this byte.
+    private const int MagicPosition = 16;
+
     private readonly Channel<FetchedBatches> _fetched = Channel.CreateBounded<FetchedBatches>(1);
     private readonly Dictionary<TopicPartition, long> _positions = new(from);
-    private readonly Dictionary<TopicPartition, long> _ends = [];
+    private readonly Dictionary<TopicPartition, long> _ends = options.Until is { } until ? new(until) : [];
     private readonly Dictionary<TopicPartition, AbortedTransactions> _aborted = [];
     private readonly Lock _lock = new();
     private long _lastProgress = Stopwatch.GetTimestamp();
@@ -120,7 +123,7 @@ internal sealed class RecordFetcher(KafkaClient client, FetcherOptions options, 
         var loops = new List<Task>();
         foreach (var (leader, led) in byLeader)
         {
-            loops.Add(ReadLeaderAsync(leader, led, stop.Token));
+            loops.Add(ReadLeaderAsync(leader, led, cancellationToken, stop.Token));
         }
 
         Exception? failure = null;
@@ -145,7 +148,7 @@ internal sealed class RecordFetcher(KafkaClient client, FetcherOptions options, 
         }
     }
 
-    private async Task ReadLeaderAsync(int leader, List<TopicPartition> partitions, CancellationToken cancellationToken)
+    private async Task ReadLeaderAsync(int leader, List<TopicPartition> partitions, CancellationToken readerGone, CancellationToken cancellationToken)
     {
         while (true)
         {
@@ -173,7 +176,9 @@ internal sealed class RecordFetcher(KafkaClient client, FetcherOptions options, 
                 KafkaError.ThrowIf(reply.Message.ErrorCode);
                 var failure = Take(reply.Message, fetched);
                 Interlocked.Exchange(ref _lastProgress, Stopwatch.GetTimestamp());
-                await _fetched.Writer.WriteAsync(fetched, cancellationToken);
+
+                // The positions have moved, so the batches must arrive even if another broker's loop has failed.
+                await _fetched.Writer.WriteAsync(fetched, readerGone);
                 fetched = null;
                 if (failure is { Error: { } error })
                 {
@@ -244,6 +249,12 @@ internal sealed class RecordFetcher(KafkaClient client, FetcherOptions options, 
         aborted.Begin(options.IsReadCommitted ? answer.AbortedTransactions : null);
         var from = _positions[partition];
         var records = answer.Records.Joined();
+        if (records.Length > MagicPosition && records.Span[MagicPosition] < RecordBatchHeader.CurrentMagic)
+        {
+            throw new KafkaClientException(
+                $"topic {partition.Topic}, partition {partition.Partition}: the records at offset {from} have a format from before Kafka 0.11", isRetriable: false);
+        }
+
         foreach (var entry in new RecordBatches(records))
         {
             var header = entry.Header;
@@ -254,7 +265,7 @@ internal sealed class RecordFetcher(KafkaClient client, FetcherOptions options, 
 
             var batch = records.Slice(entry.Position, entry.TotalLength);
             fetched.Bytes += batch.Length;
-            if (aborted.IsSeen(header, batch) && header.RecordCount > 0 && !IsAtEnd(partition, header.BaseOffset))
+            if ((options.ShowsEveryBatch || (aborted.IsSeen(header, batch) && header.RecordCount > 0)) && !IsAtEnd(partition, header.BaseOffset))
             {
                 fetched.Batches.Add(new FetchedBatch(partition, header, batch, from));
             }
@@ -262,6 +273,7 @@ internal sealed class RecordFetcher(KafkaClient client, FetcherOptions options, 
             _positions[partition] = header.LastOffset + 1;
         }
 
+        fetched.Offsets += _positions[partition] - from;
         fetched.Positions.Add(new FetchPosition(partition, _positions[partition]));
     }
 
