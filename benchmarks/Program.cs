@@ -9,6 +9,7 @@ var benchmarks = new Dictionary<string, Func<string[], Task<int>>>(StringCompare
     ["hostile"] = HostileBenchmark.RunAsync,
     ["limits"] = LimitsBenchmark.RunAsync,
     ["kafka"] = KafkaBenchmark.RunAsync,
+    ["mirror"] = MirrorBenchmark.RunAsync,
     ["footprint"] = FootprintBenchmark.RunAsync,
     ["group-join"] = GroupJoinBenchmark.RunAsync,
     ["scale"] = ScaleBenchmark.RunAsync,

@@ -152,7 +152,7 @@ let tests =
 
             let flags = [
                 for command in CommandLine.Parsing.commands () do
-                    if command.Contains ' ' then
+                    if command.Contains ' ' || command = "mirror" then
                         for flag in CommandLine.Parsing.flagsOf command |> List.except common do
                             command, flag
             ]

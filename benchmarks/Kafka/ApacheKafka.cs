@@ -9,6 +9,18 @@ internal static class ApacheKafka
     private static readonly string[] JavaOptions =
         ["-Xmx1G", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20", "-XX:InitiatingHeapOccupancyPercent=35", "-XX:MaxInlineLevel=15"];
 
+    /// <summary>Finds the folder of the release. Without one, says what is needed and returns null.</summary>
+    public static string? FindHome()
+    {
+        if (Environment.GetEnvironmentVariable("KAFKA_HOME") is { } home && Directory.Exists(Path.Combine(home, "libs")))
+        {
+            return home;
+        }
+
+        Console.Error.WriteLine("Set KAFKA_HOME to an unpacked release of Apache Kafka 4: the folder that holds libs. Kafka needs Java 17.");
+        return null;
+    }
+
     /// <summary>Formats a directory, which is not part of a start. Returns the function that starts the node.</summary>
     /// <param name="home">The folder of the release.</param>
     /// <param name="directory">An empty directory.</param>

@@ -13,9 +13,8 @@ internal static class KafkaBenchmark
 
     public static async Task<int> RunAsync(string[] arguments)
     {
-        if (Environment.GetEnvironmentVariable("KAFKA_HOME") is not { } home || !Directory.Exists(Path.Combine(home, "libs")))
+        if (ApacheKafka.FindHome() is not { } home)
         {
-            await Console.Error.WriteLineAsync("Set KAFKA_HOME to an unpacked release of Apache Kafka 4: the folder that holds libs. Kafka needs Java 17.");
             return 2;
         }
 
@@ -78,7 +77,7 @@ internal static class KafkaBenchmark
     }
 
     /// <summary>Writes all dirty pages to the disk, so that no load pays for the one before it.</summary>
-    private static void Sync()
+    public static void Sync()
     {
         using var sync = Process.Start("sync");
         sync.WaitForExit();

@@ -32,6 +32,7 @@ let tests =
             ManyBrokers.tests
             OnAzure.tests
             Backup.tests
+            Mirroring.tests
             Operating.tests
             Lane.clients GroupHelloWorld.tests
             GroupFeatures.tests

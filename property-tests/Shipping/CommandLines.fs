@@ -28,6 +28,7 @@ let private commandLines = [
     [ "cat"; "produce"; "t"; "--acks"; "2" ], 2
     [ "perf"; "produce"; "--help" ], 0
     [ "dump"; "--storage-engine"; "file:///nowhere" ], 1
+    [ "mirror"; "a"; "b"; "--rename"; "x" ], 2
     [ "topic"; "--help" ], 0
     [ "topic" ], 2
     [ "topic"; "nonsense" ], 2
@@ -93,7 +94,9 @@ let tests =
                     Expect.equal native.exitCode exitCode "exit code"
                 })
 
-        for command in Parsing.commands () |> List.filter (fun command -> command.Contains ' ') do
+        for command in
+            Parsing.commands ()
+            |> List.filter (fun command -> command.Contains ' ' || command = "mirror") do
             testCaseTask $"every flag of {command} is taken" (fun () ->
                 task {
                     use scratch = new Scratch()

@@ -35,6 +35,7 @@ type internal ClientArgument =
     | Format of format: string
     | From of position: string
     | From_Beginning
+    | From_Config of file: string
     | [<AltCommandLine("-g")>] Group of name: string
     | Header of ``name=value``: string
     | Host of address: string
@@ -50,6 +51,7 @@ type internal ClientArgument =
     | Linger_Ms of milliseconds: string
     | Log of name: string
     | Members
+    | No_Check
     | Null_Value of text: string
     | Older_Than of duration: string
     | Operation of name: string
@@ -63,6 +65,8 @@ type internal ClientArgument =
     | Raw
     | Record_Size of bytes: string
     | Records of count: string
+    | Rename of ``old=new``: string
+    | Renumber
     | Replication_Factor of count: string
     | Shift_By of records: string
     | Snapshots
@@ -71,6 +75,7 @@ type internal ClientArgument =
     | Target_Mb of megabytes: string
     | Throughput of records: string
     | Timeout_Ms of milliseconds: string
+    | To_Config of file: string
     | To_Current
     | To_Datetime of time: string
     | To_Earliest
@@ -114,6 +119,7 @@ type internal ClientArgument =
         | Format value -> "--format", value
         | From value -> "--from", value
         | From_Beginning -> "--from-beginning", ""
+        | From_Config value -> "--from-config", value
         | Group value -> "--group", value
         | Header value -> "--header", value
         | Host value -> "--host", value
@@ -129,6 +135,7 @@ type internal ClientArgument =
         | Linger_Ms value -> "--linger-ms", value
         | Log value -> "--log", value
         | Members -> "--members", ""
+        | No_Check -> "--no-check", ""
         | Null_Value value -> "--null-value", value
         | Older_Than value -> "--older-than", value
         | Operation value -> "--operation", value
@@ -142,6 +149,8 @@ type internal ClientArgument =
         | Raw -> "--raw", ""
         | Record_Size value -> "--record-size", value
         | Records value -> "--records", value
+        | Rename value -> "--rename", value
+        | Renumber -> "--renumber", ""
         | Replication_Factor value -> "--replication-factor", value
         | Shift_By value -> "--shift-by", value
         | Snapshots -> "--snapshots", ""
@@ -150,6 +159,7 @@ type internal ClientArgument =
         | Target_Mb value -> "--target-mb", value
         | Throughput value -> "--throughput", value
         | Timeout_Ms value -> "--timeout-ms", value
+        | To_Config value -> "--to-config", value
         | To_Current -> "--to-current", ""
         | To_Datetime value -> "--to-datetime", value
         | To_Earliest -> "--to-earliest", ""

@@ -229,6 +229,44 @@ module internal ClientCommands =
         RecordCommands.all
         |> List.map (fun given -> { given with Flags = given.Flags @ shared })
 
+    let private mirror: ClientCommand = {
+        Name = "mirror"
+        Purpose = "Copy topics, records and the offsets of groups to another cluster. Tansu keeps all offsets."
+        Flags = [
+            flag
+                ""
+                "from"
+                "The source: host:port, several with commas between; tls://, sasl+tcp:// and sasl+tls:// for encryption and login."
+            flag "" "to" "The target, in the same form."
+            flag
+                "--topic"
+                "pattern"
+                "A topic, or a name with * and ?; may be given several times. -t is the same. [default: all]"
+            flag
+                "--rename"
+                "old=new"
+                "Another name at the target, also for many: 'shop.*=eu.*'; may be given several times."
+            flag
+                "--config"
+                "name=value"
+                "A configuration that the topics get instead of the source's; may be given several times."
+            flag "--follow" "" "Go on copying until Ctrl+C, then copy the rest and check."
+            flag "--no-check" "" "Do not read the copy back to compare it."
+            flag "--renumber" "" "Let the target choose new offsets, as Kafka always does."
+            flag
+                "--from-config"
+                "file"
+                "Kafka's client properties for the source. Without them FROM_BOOTSTRAP_USER, FROM_BOOTSTRAP_PASSWORD and so on count. [environment: FROM_COMMAND_CONFIG]"
+            flag
+                "--to-config"
+                "file"
+                "The same for the target, with TO_BOOTSTRAP_USER and so on. [environment: TO_COMMAND_CONFIG]"
+            yield!
+                common
+                |> List.filter (fun flag -> flag.Flag <> BootstrapServer && flag.Flag <> CommandConfig)
+        ]
+    }
+
     /// All commands, in the order of the help.
     let all: ClientCommand list =
         [ cluster ]
@@ -239,7 +277,7 @@ module internal ClientCommands =
         @ users
         @ acls
         @ records
-        @ [ dump ]
+        @ [ mirror; dump ]
 
     /// Finds a command by its name.
     let tryFind (name: string) =

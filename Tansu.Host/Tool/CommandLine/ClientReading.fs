@@ -94,18 +94,25 @@ module internal ClientReading =
         | Ok text -> text
         | Error reason -> refuse $"{name}: '{text}' is not allowed: {reason}"
 
-    let private security (variable: string -> string option) (protocol: string option) typed : ClientSecurity =
+    let private security
+        (prefix: string)
+        (fileFlag: string)
+        (variable: string -> string option)
+        (protocol: string option)
+        typed
+        : ClientSecurity =
         let path name =
-            variable name |> Option.map (expanded variable name)
+            variable (prefix + name) |> Option.map (expanded variable (prefix + name))
 
         let file =
-            match one ClientCommands.CommandConfig typed with
-            | Some "" -> refuse $"{ClientCommands.CommandConfig} needs a file"
+            match one fileFlag typed with
+            | Some "" -> refuse $"{fileFlag} needs a file"
             | Some file -> Some file
             | None -> path ClientCommands.CommandConfigVariable
 
         // Secrets stay as they are, whatever characters they have.
-        let value name = variable name |> Option.toObj
+        let value name =
+            variable (prefix + name) |> Option.toObj
 
         {
             PropertiesFile = Option.toObj file
@@ -117,20 +124,23 @@ module internal ClientReading =
             AuthorityFile = path "BOOTSTRAP_CA" |> Option.toObj
         }
 
-    let private settings (variable: string -> string option) (typed: TypedFlags) : ClientSettings =
-        let given =
-            match one ClientCommands.BootstrapServer typed, variable ClientCommands.BootstrapVariable with
-            | Some text, _ -> Some(ClientCommands.BootstrapServer, text)
-            | None, Some text -> Some(ClientCommands.BootstrapVariable, text)
-            | None, None -> None
-
+    /// Reads the settings of a cluster. `prefix` begins the names of its variables, and `fileFlag` names its
+    /// properties. `given` has the name and the text of its addresses.
+    let settingsOf
+        (prefix: string)
+        fileFlag
+        (given: (string * string) option)
+        variable
+        (typed: TypedFlags)
+        : ClientSettings =
         let name, text =
             given
             |> Option.defaultValue (ClientCommands.BootstrapServer, ClientCommands.DefaultBootstrapServer)
 
         // Never repeat such an address: it may have a password.
         if text.Contains '@' then
-            refuse $"{name}: the user and the password belong into BOOTSTRAP_USER and BOOTSTRAP_PASSWORD"
+            refuse
+                $"{name}: the user and the password belong into {prefix}BOOTSTRAP_USER and {prefix}BOOTSTRAP_PASSWORD"
 
         let text = expanded variable name text
 
@@ -147,8 +157,17 @@ module internal ClientReading =
             HasBootstrapServers = given.IsSome
             TimeoutMs = milliseconds "--timeout-ms" 1 Int32.MaxValue ClientCommands.DefaultTimeoutMs typed
             Json = has "--json" typed
-            Security = security variable protocol typed
+            Security = security prefix fileFlag variable protocol typed
         }
+
+    let private settings (variable: string -> string option) (typed: TypedFlags) : ClientSettings =
+        let given =
+            match one ClientCommands.BootstrapServer typed, variable ClientCommands.BootstrapVariable with
+            | Some text, _ -> Some(ClientCommands.BootstrapServer, text)
+            | None, Some text -> Some(ClientCommands.BootstrapVariable, text)
+            | None, None -> None
+
+        settingsOf "" ClientCommands.CommandConfig given variable typed
 
     let private change (flag: string) (text: string) : ConfigChange =
         match text.IndexOf '=' with
@@ -159,7 +178,7 @@ module internal ClientReading =
 
     let private deletion name : ConfigChange = { Name = name; Value = null }
 
-    let private sets typed =
+    let sets typed =
         all "--config" typed |> List.map (change "--config")
 
     // Example: 0:1,1:0 means two partitions with two replicas each.
@@ -216,7 +235,7 @@ module internal ClientReading =
             }
         | _ -> refuse $"{name}: '{text}' is not allowed: expected a topic, or topic:partition,partition"
 
-    let private split flag (typed: TypedFlags) =
+    let split flag (typed: TypedFlags) =
         all flag typed
         |> List.collect (fun text ->
             List.ofArray (text.Split(',', StringSplitOptions.TrimEntries ||| StringSplitOptions.RemoveEmptyEntries)))

@@ -166,6 +166,43 @@ type TransactionTask =
     | ListTransactionalIds of states: string array
     | AbortTransactions of transactionalIds: string array
 
+/// Another name for a topic. If the old name ends with `*`, the rest of a topic's name replaces `*` in the new one.
+[<NoComparison; NoEquality>]
+type TopicRenaming = { OldName: string; NewName: string }
+
+/// The settings of `tansu mirror`.
+[<ReferenceEquality>]
+type MirrorTask = {
+    TargetCluster: ClientSettings
+    /// The names of the topics, with `*` and `?`; empty for all.
+    Patterns: string array
+    Renamings: TopicRenaming array
+    /// Configurations that the topics get instead of the source's.
+    Overrides: ConfigChange array
+    /// Whether to go on copying until the user stops the command.
+    KeepsFollowing: bool
+    /// Whether the target chooses the offsets, even if it could keep them.
+    Renumbers: bool
+    /// Whether to compare both clusters at the end.
+    Checks: bool
+} with
+
+    /// The name of a topic at the target, by the first renaming that fits.
+    member this.TargetNameOf(topic: string) =
+        this.Renamings
+        |> Array.tryPick (fun renaming ->
+            let prefix = renaming.OldName.TrimEnd '*'
+
+            if
+                topic = prefix
+                || (prefix <> renaming.OldName
+                    && topic.StartsWith(prefix, System.StringComparison.Ordinal))
+            then
+                Some(renaming.NewName.Replace("*", topic.Substring prefix.Length))
+            else
+                None)
+        |> Option.defaultValue topic
+
 /// A task for a running cluster.
 [<NoComparison>]
 type ClientTask =
@@ -179,5 +216,7 @@ type ClientTask =
     | ProduceRecords of ProduceTask
     | ConsumeRecords of ConsumeTask
     | Measure of PerfTask
+    /// Copy topics and groups to another cluster.
+    | MirrorTo of MirrorTask
     /// Print a log of the store, which a broker of Tansu reads.
     | DumpThroughBroker of DumpTask

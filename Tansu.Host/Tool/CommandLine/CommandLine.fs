@@ -271,6 +271,10 @@ type CommandLine private () =
             | Ok task when asksBroker -> withCluster (fun _ _ -> DumpThroughBroker task) "dump" typed
             | Ok task -> withStore engine (fun options -> DumpStore(options.StorageEngine, task, missing))
             | Error line -> refuse "tansu dump" line
+        | Client("mirror", typed) ->
+            match MirrorReading.read merged typed with
+            | Ok(settings, task) -> UseCluster(settings, task)
+            | Error line -> refuse "tansu mirror" line
         | Client(command, typed) -> withCluster RecordReading.task command typed
         | Server(flags, rounds) ->
             withStore flags.TryFind (fun options ->

@@ -26,6 +26,7 @@ module internal Help =
         "config get|set", "see and change retention and other settings"
         "user create|list|delete", "manage logins and passwords"
         "acl create|list|delete", "manage permissions"
+        "mirror", "move topics and groups from or to Kafka"
         "perf produce|consume|latency", "measure speed"
         "verify-store", "check that a store is safe for Tansu"
         "dump", "print a log of the store, for support"
@@ -112,10 +113,9 @@ module internal Help =
             $"    {(form flag).PadRight(column - 6)}  {wrapped column flag.Purpose}"
 
         let alone =
-            command.Flags
-            |> List.filter (fun flag -> flag.Flag = "")
-            |> List.map (fun flag -> $" <{flag.Value}>...")
-            |> String.concat ""
+            match command.Flags |> List.filter (fun flag -> flag.Flag = "") with
+            | [ repeated ] -> $" <{repeated.Value}>..."
+            | each -> each |> List.map (fun flag -> $" <{flag.Value}>") |> String.concat ""
 
         $"{command.Purpose}\n\n\
           USAGE: tansu {command.Name}{alone} [flags]\n\n\

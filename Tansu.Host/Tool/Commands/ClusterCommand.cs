@@ -1,5 +1,6 @@
 using Tansu.Host.Client;
 using Tansu.Host.CommandLine;
+using Tansu.Host.Commands.Mirror;
 
 namespace Tansu.Host.Commands;
 
@@ -23,9 +24,16 @@ public static class ClusterCommand
         var answer = new CommandOutput(output, errors, settings.Json);
         try
         {
-            var client = ClientOf(settings, version);
-            await using var _ = client.ConfigureAwait(false);
-            await RunAsync(client, task, answer, CancellationToken.None).ConfigureAwait(false);
+            if (task is ClientTask.MirrorTo mirror)
+            {
+                await MirrorCommand.RunAsync(settings, mirror.Item, version, answer).ConfigureAwait(false);
+            }
+            else
+            {
+                var client = ClientOf(settings, version);
+                await using var _ = client.ConfigureAwait(false);
+                await RunAsync(client, task, answer, CancellationToken.None).ConfigureAwait(false);
+            }
         }
         catch (KafkaClientException failure)
         {
@@ -37,10 +45,14 @@ public static class ClusterCommand
 
     /// <summary>Creates a client for the cluster in the settings.</summary>
     /// <exception cref="KafkaClientException">The settings for encryption or login are wrong.</exception>
-    internal static KafkaClient ClientOf(ClientSettings settings, string version)
+    internal static KafkaClient ClientOf(ClientSettings settings, string version) => new(OptionsOf(settings, version));
+
+    /// <summary>Makes the options of clients for the cluster in the settings.</summary>
+    /// <exception cref="KafkaClientException">The settings for encryption or login are wrong.</exception>
+    internal static ClientOptions OptionsOf(ClientSettings settings, string version)
     {
         var protection = ClientProtection.Read(settings.Security, PasswordPrompt.Ask);
-        return new(new ClientOptions
+        return new ClientOptions
         {
             BootstrapServers = settings.HasBootstrapServers ? settings.BootstrapServers : protection.BootstrapServers ?? settings.BootstrapServers,
             Timeout = TimeSpan.FromMilliseconds(settings.TimeoutMs),
@@ -48,7 +60,7 @@ public static class ClusterCommand
             Login = protection.Login,
             ClientId = protection.ClientId ?? "tansu",
             SoftwareVersion = version,
-        });
+        };
     }
 
     private static Task RunAsync(KafkaClient client, ClientTask task, CommandOutput output, CancellationToken cancellationToken) =>

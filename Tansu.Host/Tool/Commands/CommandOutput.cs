@@ -20,6 +20,8 @@ internal sealed class CommandOutput(TextWriter output, TextWriter errors, bool j
         Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping,
     };
 
+    private readonly Lock _noticing = new();
+
     /// <summary>Whether the output is JSON.</summary>
     public bool IsJson => json;
 
@@ -33,6 +35,15 @@ internal sealed class CommandOutput(TextWriter output, TextWriter errors, bool j
     {
         HasFailed = true;
         errors.WriteLine($"tansu: {what.ReplaceLineEndings(" ")}{(hint.Length > 0 ? "." : "")}{hint}");
+    }
+
+    /// <summary>Writes a line that is no failure to standard error. Safe for several threads.</summary>
+    public void Notice(string text)
+    {
+        lock (_noticing)
+        {
+            errors.WriteLine($"tansu: {TextTable.OnOneLine(text)}");
+        }
     }
 
     /// <summary>Writes a line for people. Does nothing for JSON output.</summary>

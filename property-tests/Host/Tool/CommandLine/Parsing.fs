@@ -397,7 +397,7 @@ let private help =
     testCase "every command is in the help, and explains itself, its flags and the exit codes"
     <| fun () ->
         let commands = commands ()
-        Expect.hasLength commands 30 "commands"
+        Expect.hasLength commands 31 "commands"
 
         for command in commands do
             Expect.isNonEmpty (flagsOf command) command
@@ -448,6 +448,7 @@ let private screen =
                     "retention", "config"
                     "passwords", "user"
                     "permissions", "acl"
+                    "move", "mirror"
                     "speed", "perf"
                     "safe", "verify-store"
                     "support", "dump"

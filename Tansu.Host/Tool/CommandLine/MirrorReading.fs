@@ -1,0 +1,38 @@
+namespace Tansu.Host.CommandLine
+
+open Tansu.Host.CommandLine.ClientReading
+
+/// Turns the arguments of `tansu mirror` into the settings of the source, and a task.
+module internal MirrorReading =
+    let private renaming (text: string) : Result<TopicRenaming, string> =
+        match text.Split '=' with
+        | [| before; after |] when
+            before <> ""
+            && after <> ""
+            && not (before.Substring(0, before.Length - 1).Contains '*')
+            && before.EndsWith '*' = after.Contains '*'
+            ->
+            Ok { OldName = before; NewName = after }
+        | _ -> Error "old=new, or old*=new* for all names that begin alike"
+
+    /// Reads the arguments, or returns one line with the error.
+    let read (variable: string -> string option) (typed: TypedFlags) : Result<ClientSettings * ClientTask, string> =
+        // Each side has variables of its own, so that no password goes to the wrong cluster.
+        let side (name: string) flag address =
+            settingsOf (name + "_") flag (Some(name, address)) variable typed
+
+        typed
+        |> readBy (fun typed ->
+            match all "" typed with
+            | [ source; target ] ->
+                side "FROM" "--from-config" source,
+                MirrorTo {
+                    TargetCluster = side "TO" "--to-config" target
+                    Patterns = split "--topic" typed
+                    Renamings = all "--rename" typed |> List.map (valued "--rename" renaming) |> Array.ofList
+                    Overrides = Array.ofList (sets typed)
+                    KeepsFollowing = has "--follow" typed
+                    Renumbers = has "--renumber" typed
+                    Checks = not (has "--no-check" typed)
+                }
+            | _ -> refuse "two addresses are needed: FROM and TO")

@@ -1,0 +1,117 @@
+using Tansu.Codec;
+using Tansu.Host.Client;
+
+namespace Tansu.Host.Commands.Mirror;
+
+/// <summary>A group of the source with its committed offsets.</summary>
+internal sealed class MirroredGroup(string name, bool hasMembers, IReadOnlyDictionary<TopicPartition, CommittedOffset> offsets)
+{
+    public string Name => name;
+
+    public bool HasMembers => hasMembers;
+
+    public IReadOnlyDictionary<TopicPartition, CommittedOffset> Offsets => offsets;
+
+    /// <summary>The outcome in words; null if the group has no offsets of the chosen topics.</summary>
+    public string? Result { get; set; }
+}
+
+/// <summary>Copies committed offsets. An offset at the target never goes back, and never beyond the copy.</summary>
+internal sealed class GroupMirror(MirrorSide source, MirrorSide target, CommandOutput output)
+{
+    private const string Failed = "failed";
+
+    private readonly Dictionary<string, string?> _lastResults = [];
+
+    /// <summary>The groups of the last round.</summary>
+    public List<MirroredGroup> Groups { get; } = [];
+
+    /// <summary>Whether each change of a group's result is told at once.</summary>
+    public bool TellsChanges { get; set; }
+
+    /// <summary>
+    /// Reads the offsets at the source. A group that is listed without members has made its last commit.
+    /// </summary>
+    public async Task ReadAsync()
+    {
+        Groups.Clear();
+        foreach (var listed in await source.Admin.ListGroupsAsync([], [], CancellationToken.None))
+        {
+            try
+            {
+                if (listed.GroupId != RenumberingCopier.NotesGroup)
+                {
+                    Groups.Add(new(listed.GroupId, listed.GroupState != "Empty", await source.Admin.CommittedOffsetsAsync(listed.GroupId, CancellationToken.None)));
+                }
+            }
+            catch (KafkaClientException failure) when (failure.Error is not null)
+            {
+                Fail(listed.GroupId, $"at the source: {failure.Message}");
+            }
+        }
+    }
+
+    /// <summary>Commits the offsets that were read at the target.</summary>
+    public async Task WriteAsync(List<MirroredPartition> partitions, IRecordCopier copier)
+    {
+        var byName = partitions.ToDictionary(partition => partition.Source.Name);
+        foreach (var group in Groups.Where(group => group.Offsets.Keys.Any(byName.ContainsKey)))
+        {
+            try
+            {
+                group.Result = await WriteAsync(group, [.. group.Offsets.Keys.Where(byName.ContainsKey).Select(name => byName[name])], copier);
+            }
+            catch (KafkaClientException failure) when (failure.Error is not null)
+            {
+                group.Result = Failed;
+                Fail(group.Name, $"at the target: {failure.Message}");
+            }
+
+            if (TellsChanges && _lastResults.GetValueOrDefault(group.Name) != group.Result)
+            {
+                _lastResults[group.Name] = group.Result;
+                output.Notice($"group {group.Name}: {group.Result}");
+            }
+        }
+    }
+
+    private void Fail(string group, string reason)
+    {
+        if (_lastResults.GetValueOrDefault(group) != Failed)
+        {
+            _lastResults[group] = Failed;
+            output.Fail($"group {group} {reason}");
+        }
+    }
+
+    private async Task<string> WriteAsync(MirroredGroup group, List<MirroredPartition> partitions, IRecordCopier copier)
+    {
+        var present = await target.Admin.CommittedOffsetsAsync(group.Name, CancellationToken.None);
+        var commits = new Dictionary<TopicPartition, CommittedOffset>();
+        var (isAheadOfCopy, isAheadAtTarget) = (false, false);
+        foreach (var partition in partitions)
+        {
+            var original = group.Offsets[partition.Source.Name];
+            var offset = await copier.TranslateAsync(partition, Math.Min(original.Offset, partition.Source.Copied));
+            var old = present.GetValueOrDefault(partition.Target.Name);
+            isAheadOfCopy |= original.Offset > partition.Next;
+            isAheadAtTarget |= old?.Offset > offset;
+            if (old is null || old.Offset < offset || (old.Offset == offset && old.Metadata != original.Metadata))
+            {
+                commits[partition.Target.Name] = original with { Offset = offset };
+            }
+        }
+
+        foreach (var (_, error) in await target.Admin.CommitWithMetadataAsync(group.Name, commits, CancellationToken.None))
+        {
+            if (error?.Code is ErrorCode.UnknownMemberId or ErrorCode.IllegalGeneration or ErrorCode.RebalanceInProgress)
+            {
+                return "active at the target";
+            }
+
+            KafkaError.ThrowIf(error?.Code ?? ErrorCode.None, error?.Message);
+        }
+
+        return isAheadAtTarget ? "ahead at the target" : isAheadOfCopy ? "ahead of the copy" : group.HasMembers ? "active at the source" : "ready to move";
+    }
+}

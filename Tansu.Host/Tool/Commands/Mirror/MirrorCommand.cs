@@ -1,0 +1,170 @@
+using System.Diagnostics;
+using Tansu.Codec;
+using Tansu.Host.Client;
+using Tansu.Host.CommandLine;
+
+namespace Tansu.Host.Commands.Mirror;
+
+/// <summary>
+/// Runs `tansu mirror`. A round copies topics, then records up to the source's present ends, then committed offsets.
+/// Each round begins with what the target has, so the process may be killed at any moment.
+/// </summary>
+internal sealed class MirrorCommand(MirrorSide source, MirrorSide target, MirrorTask task, CommandOutput output)
+{
+    private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(250);
+
+    private readonly TopicMirror _topics = new(source, target, task, output);
+    private readonly GroupMirror _groups = new(source, target, output);
+    private IRecordCopier? _copier;
+
+    /// <exception cref="KafkaClientException">A cluster refuses, or does not answer within the timeout.</exception>
+    public static async Task RunAsync(ClientSettings settings, MirrorTask task, string version, CommandOutput output)
+    {
+        await using var source = new MirrorSide(OptionsOf(settings, version, "FROM_", "--from-config"), isSource: true, output);
+        await using var target = new MirrorSide(OptionsOf(task.TargetCluster, version, "TO_", "--to-config"), isSource: false, output);
+        await new MirrorCommand(source, target, task, output).RunAsync();
+    }
+
+    private static ClientOptions OptionsOf(ClientSettings settings, string version, string prefix, string flag)
+    {
+        try
+        {
+            return ClusterCommand.OptionsOf(settings, version);
+        }
+        catch (KafkaClientException wrong)
+        {
+            // Name the variables and the flag of this side.
+            throw ClientProtection.Refuse(
+                wrong.Message.Replace("BOOTSTRAP_", $"{prefix}BOOTSTRAP_", StringComparison.Ordinal).Replace("--command-config", flag, StringComparison.Ordinal), wrong);
+        }
+    }
+
+    private async Task RunAsync()
+    {
+        await CompleteRoundAsync();
+        if (task.KeepsFollowing)
+        {
+            await Interruption.RunUntilStoppedAsync(FollowAsync);
+            _topics.ForgetConfigs();
+            await CompleteRoundAsync();
+        }
+
+        _topics.ReportUnusedPatterns();
+        var partitions = _topics.Partitions;
+        var keepsOffsets = _copier is not RenumberingCopier;
+        var checks = task.Checks ? await new MirrorCheck(source, target, keepsOffsets).RunAsync(partitions) : [];
+        await target.LookAsync(partitions);
+        await TellRestAsync(partitions);
+        MirrorReport.Write(output, keepsOffsets, partitions, checks, _groups.Groups);
+    }
+
+    private async Task<int> FollowAsync(CancellationToken stop)
+    {
+        output.Notice("following the source: press Ctrl+C when the clients have moved");
+        _groups.TellsChanges = true;
+        while (!stop.IsCancellationRequested)
+        {
+            await CompleteRoundAsync();
+            await Task.Delay(Pause, CancellationToken.None);
+        }
+
+        return 0;
+    }
+
+    /// <summary>Repeats a round until it succeeds, or until the target has not grown for the timeout.</summary>
+    private async Task CompleteRoundAsync()
+    {
+        var stalled = new Stopwatch();
+        var reached = -1L;
+        while (true)
+        {
+            try
+            {
+                await RoundAsync();
+                return;
+            }
+            catch (KafkaClientException failure) when (failure.IsRetriable || failure.Code == ErrorCode.UnknownTopicOrPartition)
+            {
+                var ends = 0L;
+                foreach (var partition in _topics.Partitions)
+                {
+                    partition.IsLocated = false;
+                    ends += partition.Target.End;
+                }
+
+                if (ends != reached)
+                {
+                    reached = ends;
+                    stalled.Restart();
+                }
+                else if (stalled.Elapsed > target.Client.Options.Timeout)
+                {
+                    throw;
+                }
+
+                await Task.Delay(Pause);
+            }
+        }
+    }
+
+    private async Task RoundAsync()
+    {
+        await _topics.DiscoverAsync();
+        if (_topics.Partitions.Count == 0)
+        {
+            return;
+        }
+
+        // Read committed offsets before the ends, so that this round copies the records before those offsets.
+        await _groups.ReadAsync();
+        var copier = _copier ??= await ChooseCopierAsync(_topics.Partitions[0]);
+        await LocateAsync(copier, _topics.Partitions);
+        await _topics.AdjustAsync();
+        await LocateAsync(copier, _topics.Partitions.FindAll(partition => !partition.IsLocated));
+
+        var ranges = _topics.Partitions
+            .FindAll(partition => !partition.HasOwnRecords && (partition.Source.Copied < partition.Source.End || partition.Target.Start < partition.Source.Start))
+            .ConvertAll(partition => new OffsetRange(partition, partition.Next, partition.Source.End));
+        var progress = new MirrorProgress("copying", ranges, output);
+        await MirrorSide.InLanesAsync(ranges, (lane, share) => copier.CopyAsync(lane, share, progress));
+        await _groups.WriteAsync(_topics.Partitions, copier);
+    }
+
+    private async Task<IRecordCopier> ChooseCopierAsync(MirroredPartition any)
+    {
+        if (!task.Renumbers && await ExactCopier.IsTakenAsync(target, any.Target.Name))
+        {
+            return new ExactCopier(source, target, output);
+        }
+
+        output.Notice("offsets change: the target numbers the records anew, and the offsets of groups are translated");
+        return new RenumberingCopier(source, target);
+    }
+
+    private async Task LocateAsync(IRecordCopier copier, List<MirroredPartition> partitions)
+    {
+        // Look at the target first. A second mirror could otherwise make the target seem longer than the source.
+        await target.LookAsync(partitions);
+        await source.LookAsync(partitions);
+        var changed = partitions.FindAll(partition => !partition.IsLocated || (!partition.HasOwnRecords && partition.Target.End != partition.Target.Copied));
+        if (changed.Count > 0)
+        {
+            await copier.LocateAsync(changed);
+            changed.ForEach(partition => partition.IsLocated = true);
+        }
+
+        foreach (var partition in partitions.Where(partition => partition.HasOwnRecords && partition.Source.Copied < partition.Source.End))
+        {
+            partition.Topic.Fail(output, $"partition {partition.Index} of the target has records of its own, so the source's records cannot follow there");
+        }
+    }
+
+    private async Task TellRestAsync(List<MirroredPartition> partitions)
+    {
+        var ends = await source.Admin.ListOffsetsAsync(partitions.ConvertAll(partition => partition.Source.Name), KafkaAdmin.Latest, CancellationToken.None);
+        foreach (var topic in partitions.Where(partition => ends[partition.Source.Name].Offset > partition.Next).Select(partition => partition.Topic).Distinct())
+        {
+            output.Notice($"topic {topic.Name}: the source has newer records or an open transaction, which a later run copies");
+        }
+    }
+}
