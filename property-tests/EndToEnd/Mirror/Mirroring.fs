@@ -67,6 +67,10 @@ let private kinds =
         tool $"topic alter {empty} --partitions 2 -b {at.Other}" |> ignore
         tool $"topic delete-records {cut} --before 70 --execute -b {at.Other}" |> ignore
         send plain emptied [ 1..5 ]
+
+        until "the source shows the new partition" (fun () ->
+            (tool $"topic describe {empty} -b {at.Other}" |> Running.at "topics.0.partitions").GetArrayLength() = 2)
+
         let again = tool $"{line} --config retention.bytes=123456789"
         Expect.equal (each "partitions" "target.start" again) [ "70"; "50"; "0"; "0"; "0" ] "starts"
         Expect.equal (each "partitions" "target.end" again) [ "100"; "55"; "0"; "0"; "50" ] "ends"

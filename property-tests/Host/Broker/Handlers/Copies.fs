@@ -83,8 +83,8 @@ let tests =
             task {
                 for denied, error in
                     [
-                        Operation.Alter, ErrorCode.ClusterAuthorizationFailed
-                        Operation.Write, ErrorCode.TopicAuthorizationFailed
+                        Tansu.Domain.Operation.Alter, ErrorCode.ClusterAuthorizationFailed
+                        Tansu.Domain.Operation.Write, ErrorCode.TopicAuthorizationFailed
                     ] do
                     let authorizer = {
                         new IAuthorizer with
