@@ -108,6 +108,7 @@ let precedence (state: ShardState) (command: ShardCommand) =
     | AskGroup(_, (Sync _ | CommitInTransaction _))
     | AskTransaction _
     | AppendBatches _
+    | AppendCopy _
     | AppendInTransaction _
     | CommitInGroupAndTransaction _ -> Precedence.RunningWork
     | AskGroup _ -> Precedence.NewClients
