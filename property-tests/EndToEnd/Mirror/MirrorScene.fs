@@ -99,10 +99,12 @@ type Copying(line: string) =
         use kill = Process.Start("kill", $"-TERM {running.Id}")
         kill.WaitForExit()
 
-    member this.Succeed() =
+    member this.EndWith(exitCode: int) =
         Expect.isTrue (running.WaitForExit patience) "the mirror ends"
         running.WaitForExit()
-        Expect.equal running.ExitCode 0 this.Said
+        Expect.equal running.ExitCode exitCode this.Said
+
+    member this.Succeed() = this.EndWith 0
 
     interface IDisposable with
         member _.Dispose() =

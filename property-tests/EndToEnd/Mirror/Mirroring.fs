@@ -255,6 +255,33 @@ let private mistakes =
         until "the check fails" (fun () ->
             (attempt $"{line} -t {one} --rename {one}={two}").Error.Contains "5 records with the sum"))
 
+let private losses =
+    scene "a run fails if moving on would lose records" (fun at ->
+        let one, two, group = at.Name "one", at.Name "two", at.Name "group"
+        let line = $"mirror {at.Other} {at.Tansu} -t {one} -t {two}"
+        create at.Other $"{one} {two}" ""
+        use plain = writer at.Other (ProducerConfig())
+        send plain one [ 1..10 ]
+        commit at.Other group one 2
+        commit at.Other group two 0
+        use transactional = transact at.Other two
+        transactional.BeginTransaction()
+        send transactional two [ 1 ]
+        use following = new Copying($"{line} --follow")
+        following.Await "following"
+        following.Stop()
+        following.EndWith 1
+        Expect.stringContains following.Said "before producers write to the target" "an open transaction"
+
+        tool $"topic delete-records {one} --before 5 --execute -b {at.Tansu}" |> ignore
+        refused line "has not read records that the target has deleted"
+
+        send plain one [ 1..10 ]
+        tool $"topic delete-records {one} --before 15 --execute -b {at.Other}" |> ignore
+        refused line "ends before the source begins"
+        refused line "reads a topic that is not copied"
+        Expect.hasLength (recordsOf at.Tansu one 1) 5 "the earlier copies stay")
+
 let private logins =
     testCaseTask "each cluster has a login of its own" (fun () ->
         task {
@@ -305,4 +332,4 @@ let private usage =
         Expect.equal progress "25%, 6000 MB, 100 MB/s, about 3 min left" "progress")
 
 let tests =
-    testSequenced (testList "mirror" [ kinds; transactions; compacted; moving; back; mistakes; logins; usage ])
+    testSequenced (testList "mirror" [ kinds; transactions; compacted; moving; back; mistakes; losses; logins; usage ])

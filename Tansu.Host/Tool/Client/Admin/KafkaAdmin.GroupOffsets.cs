@@ -10,6 +10,7 @@ internal sealed partial class KafkaAdmin
     // Version 10 and later name topics by their ids.
     private const short LastWithTopicNames = 9;
     private const short FirstWithGroups = 8;
+    private const short FirstWithStableOffsets = 7;
 
     /// <summary>Fetches all offsets that a group has committed; none for a group that does not exist.</summary>
     public Task<IReadOnlyDictionary<TopicPartition, CommittedOffset>> CommittedOffsetsAsync(
@@ -24,6 +25,7 @@ internal sealed partial class KafkaAdmin
             var request = version >= FirstWithGroups
                 ? new OffsetFetchRequest { Groups = [new OffsetFetchRequest.OffsetFetchRequestGroup { GroupId = groupId, Topics = null }] }
                 : new OffsetFetchRequest { GroupId = groupId, Topics = null };
+            request.RequireStable = IsReadCommitted && version >= FirstWithStableOffsets;
             var response = await connection.AskAsync<OffsetFetchRequest, OffsetFetchResponse>(request, version, token);
             return version >= FirstWithGroups ? CommittedOf(Only(response.Groups)) : CommittedOf(response);
         }

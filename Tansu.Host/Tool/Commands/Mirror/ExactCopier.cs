@@ -54,6 +54,14 @@ internal sealed class ExactCopier(MirrorSide source, MirrorSide target, CommandO
             partition.Topic.Fail(output, $"partition {partition.Index} of the target has other records than the source: delete the topic there, or use --rename");
         }
 
+        // Copies before the source's start cannot be compared, so they may be those of another source.
+        foreach (var partition in partitions.Where(partition =>
+            !partition.HasOwnRecords && partition.Target.Start < partition.Target.End && partition.Target.End < partition.Source.Start))
+        {
+            partition.Topic.Fail(
+                output, $"partition {partition.Index} of the target ends before the source begins, so copying would delete its records: empty it with `tansu topic delete-records`, or use --rename");
+        }
+
         // A longer partition without any records has had its own.
         partitions.ForEach(partition => partition.HasOwnRecords |= partition.Target.End > partition.Source.End);
     }

@@ -41,7 +41,10 @@ internal sealed class GroupMirror(MirrorSide source, MirrorSide target, CommandO
             {
                 if (listed.GroupId != RenumberingCopier.NotesGroup)
                 {
-                    Groups.Add(new(listed.GroupId, listed.GroupState != "Empty", await source.Admin.CommittedOffsetsAsync(listed.GroupId, CancellationToken.None)));
+                    // The last commit of a group without members may still wait for its transaction.
+                    var isEmpty = listed.GroupState == "Empty";
+                    var admin = new KafkaAdmin(source.Client) { IsReadCommitted = isEmpty };
+                    Groups.Add(new(listed.GroupId, !isEmpty, await admin.CommittedOffsetsAsync(listed.GroupId, CancellationToken.None)));
                 }
             }
             catch (KafkaClientException failure) when (failure.Error is not null)
@@ -52,7 +55,7 @@ internal sealed class GroupMirror(MirrorSide source, MirrorSide target, CommandO
     }
 
     /// <summary>Commits the offsets that were read at the target.</summary>
-    public async Task WriteAsync(List<MirroredPartition> partitions, IRecordCopier copier)
+    public async Task WriteAsync(List<MirroredPartition> partitions, HashSet<string> failedTopics, IRecordCopier copier)
     {
         var byName = partitions.ToDictionary(partition => partition.Source.Name);
         foreach (var group in Groups.Where(group => group.Offsets.Keys.Any(byName.ContainsKey)))
@@ -60,6 +63,11 @@ internal sealed class GroupMirror(MirrorSide source, MirrorSide target, CommandO
             try
             {
                 group.Result = await WriteAsync(group, [.. group.Offsets.Keys.Where(byName.ContainsKey).Select(name => byName[name])], copier);
+                if (group.Offsets.Keys.Any(name => failedTopics.Contains(name.Topic)))
+                {
+                    group.Result = Failed;
+                    Fail(group.Name, "reads a topic that is not copied");
+                }
             }
             catch (KafkaClientException failure) when (failure.Error is not null)
             {
@@ -88,7 +96,7 @@ internal sealed class GroupMirror(MirrorSide source, MirrorSide target, CommandO
     {
         var present = await target.Admin.CommittedOffsetsAsync(group.Name, CancellationToken.None);
         var commits = new Dictionary<TopicPartition, CommittedOffset>();
-        var (isAheadOfCopy, isAheadAtTarget) = (false, false);
+        var (isAheadOfCopy, isAheadAtTarget, missesRecords) = (false, false, false);
         foreach (var partition in partitions)
         {
             var original = group.Offsets[partition.Source.Name];
@@ -96,6 +104,8 @@ internal sealed class GroupMirror(MirrorSide source, MirrorSide target, CommandO
             var old = present.GetValueOrDefault(partition.Target.Name);
             isAheadOfCopy |= original.Offset > partition.Next;
             isAheadAtTarget |= old?.Offset > offset;
+            missesRecords |= copier is ExactCopier
+                && Math.Max(Math.Max(offset, old?.Offset ?? 0), partition.Source.Start) < partition.Target.Start;
             if (old is null || old.Offset < offset || (old.Offset == offset && old.Metadata != original.Metadata))
             {
                 commits[partition.Target.Name] = original with { Offset = offset };
@@ -110,6 +120,12 @@ internal sealed class GroupMirror(MirrorSide source, MirrorSide target, CommandO
             }
 
             KafkaError.ThrowIf(error?.Code ?? ErrorCode.None, error?.Message);
+        }
+
+        if (missesRecords)
+        {
+            Fail(group.Name, "has not read records that the target has deleted: copy anew, with --config retention.ms=-1");
+            return Failed;
         }
 
         return isAheadAtTarget ? "ahead at the target" : isAheadOfCopy ? "ahead of the copy" : group.HasMembers ? "active at the source" : "ready to move";

@@ -47,6 +47,9 @@ internal sealed class MirrorCommand(MirrorSide source, MirrorSide target, Mirror
             await Interruption.RunUntilStoppedAsync(FollowAsync);
             _topics.ForgetConfigs();
             await CompleteRoundAsync();
+
+            // The source may have replaced records since they were sent, so the check reads it again.
+            _topics.Partitions.ForEach(partition => partition.Sent = null);
         }
 
         _topics.ReportUnusedPatterns();
@@ -127,7 +130,7 @@ internal sealed class MirrorCommand(MirrorSide source, MirrorSide target, Mirror
             .ConvertAll(partition => new OffsetRange(partition, partition.Next, partition.Source.End));
         var progress = new MirrorProgress("copying", ranges, output);
         await MirrorSide.InLanesAsync(ranges, (lane, share) => copier.CopyAsync(lane, share, progress));
-        await _groups.WriteAsync(_topics.Partitions, copier);
+        await _groups.WriteAsync(_topics.Partitions, _topics.Failed, copier);
     }
 
     private async Task<IRecordCopier> ChooseCopierAsync(MirroredPartition any)
@@ -146,7 +149,8 @@ internal sealed class MirrorCommand(MirrorSide source, MirrorSide target, Mirror
         // Look at the target first. A second mirror could otherwise make the target seem longer than the source.
         await target.LookAsync(partitions);
         await source.LookAsync(partitions);
-        var changed = partitions.FindAll(partition => !partition.IsLocated || (!partition.HasOwnRecords && partition.Target.End != partition.Target.Copied));
+        var changed = partitions.FindAll(partition =>
+            !partition.IsLocated || partition.Source.End < partition.Source.Copied || (!partition.HasOwnRecords && partition.Target.End != partition.Target.Copied));
         if (changed.Count > 0)
         {
             await copier.LocateAsync(changed);
@@ -164,7 +168,9 @@ internal sealed class MirrorCommand(MirrorSide source, MirrorSide target, Mirror
         var ends = await source.Admin.ListOffsetsAsync(partitions.ConvertAll(partition => partition.Source.Name), KafkaAdmin.Latest, CancellationToken.None);
         foreach (var topic in partitions.Where(partition => ends[partition.Source.Name].Offset > partition.Next).Select(partition => partition.Topic).Distinct())
         {
-            output.Notice($"topic {topic.Name}: the source has newer records or an open transaction, which a later run copies");
+            // After following, the user is about to move the producers. No run could copy the rest then.
+            Action<string> tell = task.KeepsFollowing ? output.Fail : output.Notice;
+            tell($"topic {topic.Name}: the source has newer records or an open transaction: run again before producers write to the target");
         }
     }
 }

@@ -23,6 +23,9 @@ internal sealed class TopicMirror(MirrorSide source, MirrorSide target, MirrorTa
     /// <summary>The partitions of the topics that have not failed, in order.</summary>
     public List<MirroredPartition> Partitions => [.. _topics.Where(topic => !topic.HasFailed).SelectMany(topic => topic.Partitions)];
 
+    /// <summary>The names of the topics that have failed.</summary>
+    public HashSet<string> Failed => [.. _topics.Where(topic => topic.HasFailed).Select(topic => topic.Name)];
+
     /// <summary>Finds new topics and partitions at the source, and creates missing topics at the target.</summary>
     public async Task DiscoverAsync()
     {
