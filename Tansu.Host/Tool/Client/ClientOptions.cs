@@ -1,3 +1,4 @@
+using Tansu.Codec;
 using Tansu.Host.CommandLine;
 
 namespace Tansu.Host.Client;
@@ -24,6 +25,9 @@ internal sealed class ClientOptions
 
     /// <summary>The login on all connections; null for none.</summary>
     public SaslLogin? Login { get; init; }
+
+    /// <summary>Answers the requests for all addresses in this process; null to use sockets.</summary>
+    public Func<Endpoint, KafkaWriter, CancellationToken, Task<ReplyFrame>>? InProcess { get; init; }
 
     /// <summary>The client id in each request.</summary>
     public string ClientId { get; init; } = "tansu";

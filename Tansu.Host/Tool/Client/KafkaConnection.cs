@@ -18,7 +18,7 @@ internal sealed partial class KafkaConnection : IAsyncDisposable
     private const int CorrelationIdBytes = 4;
 
     private readonly ClientOptions _options;
-    private readonly Socket _socket;
+    private readonly Socket? _socket;
     private readonly SemaphoreSlim _sending = new(1, 1);
     private readonly Dictionary<int, TaskCompletionSource<ReplyFrame>> _pending = [];
     private readonly Lock _lock = new();
@@ -29,7 +29,7 @@ internal sealed partial class KafkaConnection : IAsyncDisposable
     private long _answers;
     private long _answersToVersions;
 
-    private KafkaConnection(Endpoint address, ClientOptions options, Socket socket)
+    private KafkaConnection(Endpoint address, ClientOptions options, Socket? socket)
     {
         Address = address;
         _options = options;
@@ -60,6 +60,13 @@ internal sealed partial class KafkaConnection : IAsyncDisposable
     /// </exception>
     public static async Task<KafkaConnection> ConnectAsync(Endpoint address, ClientOptions options, CancellationToken cancellationToken)
     {
+        if (options.InProcess is not null)
+        {
+            var local = new KafkaConnection(address, options, socket: null);
+            local.Served = new ServedVersions(await local.AskVersionsAsync(cancellationToken));
+            return local;
+        }
+
         var login = options.Login?.Preferred;
         try
         {
@@ -187,6 +194,12 @@ internal sealed partial class KafkaConnection : IAsyncDisposable
 
     private async Task<ReplyFrame> ExchangeAsync((KafkaWriter Frame, int CorrelationId) request, CancellationToken cancellationToken)
     {
+        if (_options.InProcess is { } exchange)
+        {
+            using var frame = request.Frame;
+            return await exchange(Address, frame, cancellationToken);
+        }
+
         // No other code may run inside the receive loop.
         var answer = new TaskCompletionSource<ReplyFrame>(TaskCreationOptions.RunContinuationsAsynchronously);
         try
@@ -274,8 +287,8 @@ internal sealed partial class KafkaConnection : IAsyncDisposable
         for (var left = pieces; left.Count > 0;)
         {
             var sent = left.Count == 1
-                ? await _socket.SendAsync(left[0], SocketFlags.None)
-                : await _socket.SendAsync(left, SocketFlags.None);
+                ? await _socket!.SendAsync(left[0], SocketFlags.None)
+                : await _socket!.SendAsync(left, SocketFlags.None);
             left = After(left, sent);
         }
     }
@@ -298,7 +311,7 @@ internal sealed partial class KafkaConnection : IAsyncDisposable
 
     private async Task ReceiveAllAsync()
     {
-        using var reader = new ReplyReader(_socket, _tls, _options.MaxReplyBytes);
+        using var reader = new ReplyReader(_socket!, _tls, _options.MaxReplyBytes);
         try
         {
             while (true)
@@ -360,7 +373,7 @@ internal sealed partial class KafkaConnection : IAsyncDisposable
             _pending.Clear();
         }
 
-        _socket.Dispose();
+        _socket?.Dispose();
         foreach (var answer in waiting)
         {
             answer.TrySetException(failure);

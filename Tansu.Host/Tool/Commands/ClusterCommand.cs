@@ -51,7 +51,8 @@ public static class ClusterCommand
         });
     }
 
-    private static Task RunAsync(KafkaClient client, ClientTask task, CommandOutput output, CancellationToken cancellationToken) =>
+    /// <summary>Runs a task with a client that the caller keeps.</summary>
+    internal static Task RunAsync(KafkaClient client, ClientTask task, CommandOutput output, CancellationToken cancellationToken) =>
         task switch
         {
             ClientTask.OnTopics topics => new TopicCommands(client, output).RunAsync(topics.Item, cancellationToken),

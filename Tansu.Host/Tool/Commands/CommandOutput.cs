@@ -23,6 +23,9 @@ internal sealed class CommandOutput(TextWriter output, TextWriter errors, bool j
     /// <summary>Whether the output is JSON.</summary>
     public bool IsJson => json;
 
+    /// <summary>An open object that gets the document's properties; null to print the document.</summary>
+    public Utf8JsonWriter? Into { get; init; }
+
     /// <summary>Whether any failure was reported.</summary>
     public bool HasFailed { get; private set; }
 
@@ -62,6 +65,12 @@ internal sealed class CommandOutput(TextWriter output, TextWriter errors, bool j
     {
         if (!json)
         {
+            return;
+        }
+
+        if (Into is not null)
+        {
+            write(Into);
             return;
         }
 

@@ -21,7 +21,7 @@ internal sealed class TextTable(params string[] headings)
     public void Add(params string?[] cells)
     {
         ArgumentOutOfRangeException.ThrowIfNotEqual(cells.Length, headings.Length);
-        _rows.Add(Array.ConvertAll(cells, cell => string.IsNullOrEmpty(cell) ? Nothing : OnOneLine(cell)));
+        _rows.Add(Array.ConvertAll(cells, cell => string.IsNullOrEmpty(cell) ? Nothing : cell));
     }
 
     /// <summary>Formats the table. Each line ends with a line break and has no blanks before it.</summary>
@@ -53,7 +53,7 @@ internal sealed class TextTable(params string[] headings)
                 line.Append(isNumeric[column] ? row[column].PadLeft(widths[column]) : row[column].PadRight(widths[column])).Append(Gap);
             }
 
-            text.Append(line.ToString().TrimEnd()).Append('\n');
+            text.Append(OnOneLine(line.ToString()).TrimEnd()).Append('\n');
         }
     }
 
