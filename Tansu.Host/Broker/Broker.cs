@@ -82,6 +82,12 @@ internal sealed class Broker(Cluster cluster, BrokerSettings settings, ILogger l
     /// <summary>The quotas of clients, and what was used of them.</summary>
     public QuotaManager Quotas { get; } = new(() => cluster.Catalog, settings.Quotas, timeProvider);
 
+    /// <summary>The records that this broker has acknowledged to producers.</summary>
+    public RecordTraffic Produced { get; } = new();
+
+    /// <summary>The records that this broker has read for consumers.</summary>
+    public RecordTraffic Fetched { get; } = new();
+
     /// <summary>A description of the store for the start line and DescribeLogDirs, without secrets.</summary>
     public string StoreDescription => _store?.Description ?? "memory";
 

@@ -10,6 +10,7 @@ using Tansu.Host.Login;
 using Tansu.Host.Memory;
 using Tansu.Host.Network;
 using Tansu.Host.Requests;
+using Tansu.Host.WebConsole;
 
 namespace Tansu.Host;
 
@@ -107,6 +108,8 @@ public static class BrokerCommand
             SlowRequests = slowRequests,
             Quotas = broker.Quotas,
         });
+        using var console = new ConsoleSite(broker, apis, listeners.Budget, metrics, options, heapBytes);
+        metricsListener?.Serve(console);
         metrics.Open(broker, apis);
         log.Information(
             "Tansu {Version} listens on {Listener}, advertised as {Advertised}, store {Store}, cluster {ClusterId}, started in {ElapsedMs} ms",

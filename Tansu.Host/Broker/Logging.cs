@@ -2,6 +2,7 @@ using System.Globalization;
 using Serilog;
 using Serilog.Core;
 using Serilog.Events;
+using Tansu.Host.WebConsole;
 using LogLevel = Tansu.Host.CommandLine.LogLevel;
 
 namespace Tansu.Host;
@@ -11,10 +12,14 @@ public static class Logging
 {
     private const string Template = "{Timestamp:yyyy-MM-dd HH:mm:ss.fff} {Level:u3} {Message:lj}{NewLine}{Exception}";
 
+    /// <summary>The last warnings of this process.</summary>
+    internal static RecentWarnings Warnings { get; } = new();
+
     /// <summary>Creates a logger that leaves out events below a level. The caller disposes it.</summary>
     public static Logger Create(LogLevel level) =>
         new LoggerConfiguration()
             .MinimumLevel.Is((LogEventLevel)(int)level)
             .WriteTo.Console(outputTemplate: Template, formatProvider: CultureInfo.InvariantCulture)
+            .WriteTo.Sink(Warnings, LogEventLevel.Warning)
             .CreateLogger();
 }

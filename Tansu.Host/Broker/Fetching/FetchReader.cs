@@ -221,6 +221,7 @@ internal sealed class FetchReader(BrokerAccess broker, RequestContext context, F
         var answer = new FetchAnswer(scope);
         for (var index = 0; index < data.Length; index++)
         {
+            broker.Fetched.Add(data[index].Records);
             answer.Add(scope.Partitions[index], data[index]);
         }
 

@@ -18,7 +18,7 @@ internal sealed class ListGroupsHandler(BrokerAccess broker) : Handler<ListGroup
         ListGroupsRequest request,
         CancellationToken cancellationToken)
     {
-        var shards = broker.CoordinatedShards();
+        var shards = broker.CoordinatedShards(context);
         var error = await broker.CatchUpCoordinatorsAsync(shards);
         if (error != ErrorCode.None)
         {

@@ -40,7 +40,7 @@ internal sealed class DescribeLogDirsHandler(BrokerAccess access) : Handler<Desc
         var topics = new List<DescribeLogDirsResponse.DescribeLogDirsTopic>();
         foreach (var (topic, partitions) in wanted)
         {
-            if (topic is not null && Describe(topic, partitions, leaders) is { Partitions.Length: > 0 } described)
+            if (topic is not null && Describe(topic, partitions, leaders, access.ListedNodeId(context)) is { Partitions.Length: > 0 } described)
             {
                 topics.Add(described);
             }
@@ -50,11 +50,11 @@ internal sealed class DescribeLogDirsHandler(BrokerAccess access) : Handler<Desc
         return new DescribeLogDirsResponse { Results = [directory] };
     }
 
-    private DescribeLogDirsResponse.DescribeLogDirsTopic Describe(Topic topic, IEnumerable<int> partitions, PartitionLeaders leaders) => new()
+    private DescribeLogDirsResponse.DescribeLogDirsTopic Describe(Topic topic, IEnumerable<int> partitions, PartitionLeaders leaders, int nodeId) => new()
     {
         Name = topic.Name,
         Partitions = [.. partitions
-            .Where(partition => topic.Has(partition) && leaders.Of(topic, partition) == access.Self.Id)
+            .Where(partition => topic.Has(partition) && leaders.Of(topic, partition) == nodeId)
             .Select(partition => new DescribeLogDirsResponse.DescribeLogDirsPartition
             {
                 PartitionIndex = partition,

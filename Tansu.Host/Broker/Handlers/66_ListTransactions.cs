@@ -21,7 +21,7 @@ internal sealed class ListTransactionsHandler(BrokerAccess broker) : Handler<Lis
         ListTransactionsRequest request,
         CancellationToken cancellationToken)
     {
-        var shards = broker.CoordinatedShards();
+        var shards = broker.CoordinatedShards(context);
         var error = await broker.CatchUpCoordinatorsAsync(shards);
         if (error != ErrorCode.None)
         {

@@ -1,4 +1,3 @@
-using System.Net;
 using System.Text;
 using Tansu.Codec;
 using Tansu.Domain;
@@ -24,14 +23,13 @@ internal sealed class HttpLogin(MetricsAuth auth, BrokerMetrics metrics)
     private static readonly HttpAnswer WrongLogin = Unauthorized("wrong user or password (`tansu user create` makes a user, or gives one a new password)\n");
 
     /// <summary>Judges a request for a page.</summary>
-    /// <param name="path">The path of the page.</param>
-    /// <param name="authorization">The header <c>Authorization</c>; null if there is none.</param>
-    /// <param name="client">The client's address.</param>
+    /// <param name="request">The request.</param>
     /// <param name="cancellationToken">Ends the waiting.</param>
     /// <returns>The refusal; null if the client may read the page.</returns>
-    public async ValueTask<HttpAnswer?> RefuseAsync(string path, string? authorization, IPEndPoint client, CancellationToken cancellationToken)
+    public async ValueTask<HttpAnswer?> RefuseAsync(HttpRequest request, CancellationToken cancellationToken)
     {
-        var isMetrics = path == "/metrics";
+        var client = request.Client;
+        var isMetrics = request.Path == "/metrics";
         if (auth == MetricsAuth.None || (auth == MetricsAuth.Metrics && !isMetrics))
         {
             return null;
@@ -43,7 +41,7 @@ internal sealed class HttpLogin(MetricsAuth auth, BrokerMetrics metrics)
             return isMetrics ? Starting : null;
         }
 
-        if (Read(authorization) is not var (user, password))
+        if (Read(request) is not var (user, password))
         {
             return NoLogin;
         }
@@ -74,9 +72,10 @@ internal sealed class HttpLogin(MetricsAuth auth, BrokerMetrics metrics)
         Header = "WWW-Authenticate: Basic realm=\"Tansu\", charset=\"UTF-8\"\r\n",
     };
 
-    /// <summary>Reads user and password; null if the header has none.</summary>
-    private static (string User, string Password)? Read(string? authorization)
+    /// <summary>Reads user and password; null if the request has none.</summary>
+    public static (string User, string Password)? Read(HttpRequest request)
     {
+        var authorization = request.Header("Authorization");
         if (authorization?.StartsWith(Scheme, StringComparison.OrdinalIgnoreCase) != true)
         {
             return null;

@@ -1,3 +1,4 @@
+using System.Globalization;
 using System.Net;
 using System.Net.Sockets;
 using System.Text;
@@ -5,12 +6,13 @@ using Serilog;
 using Serilog.Events;
 using Tansu.Host.CommandLine;
 using Tansu.Host.Network;
+using Tansu.Host.WebConsole;
 
 namespace Tansu.Host.Http;
 
 /// <summary>
-/// Serves metrics and health checks over HTTP/1.1, one request for each connection. It cannot hinder the broker: it has
-/// a few workers with one connection each, and limits on the size of a request and the time of a connection.
+/// Serves metrics, health checks and the console over HTTP/1.1, one request for each connection. It cannot hinder the
+/// broker: it has a few workers with one connection each, and limits on a request's size and a connection's time.
 /// </summary>
 internal sealed class MetricsListener : IAsyncDisposable
 {
@@ -22,6 +24,8 @@ internal sealed class MetricsListener : IAsyncDisposable
 
     /// <summary>The longest time for a connection.</summary>
     public static readonly TimeSpan ConnectionTimeout = TimeSpan.FromSeconds(5);
+
+    private const int MaxBodyBytes = 64 * 1024;
 
     private const int Backlog = 32;
 
@@ -40,6 +44,7 @@ internal sealed class MetricsListener : IAsyncDisposable
     private readonly TimeProvider _timeProvider;
     private readonly CancellationTokenSource _stopping = new();
     private readonly Task _workers;
+    private volatile ConsoleSite? _console;
 
     private MetricsListener(Socket socket, string host, BrokerMetrics metrics, HttpLogin login, ILogger log, TimeProvider timeProvider)
     {
@@ -73,9 +78,13 @@ internal sealed class MetricsListener : IAsyncDisposable
 
         var socket = ListenSocket.Bind(endpoint, Backlog, "--metrics-listener-url");
         var listener = new MetricsListener(socket, endpoint.Host, metrics, new HttpLogin(auth, metrics), log, timeProvider);
-        log.Information("Metrics and health on {MetricsListener}", listener.Endpoint.Url);
+        var browsed = new Endpoint(endpoint.Host is "::" or "0.0.0.0" ? "localhost" : endpoint.Host, listener.Endpoint.Port);
+        log.Information("Metrics and health on {MetricsListener} and the console at http://{Console:l}/", listener.Endpoint.Url, browsed.Text);
         return listener;
     }
+
+    /// <summary>Serves the console from now on.</summary>
+    public void Serve(ConsoleSite console) => _console = console;
 
     /// <summary>Stops serving at once.</summary>
     public async ValueTask DisposeAsync()
@@ -117,14 +126,14 @@ internal sealed class MetricsListener : IAsyncDisposable
             using var deadline = new CancellationTokenSource(ConnectionTimeout, _timeProvider);
             using var ending = CancellationTokenSource.CreateLinkedTokenSource(deadline.Token, _stopping.Token);
             var buffer = new byte[MaxRequestBytes];
-            if (await ReadAsync(client, buffer, ending.Token) is { } answer)
+            if (await ReadAsync(client, buffer, deadline, ending.Token) is { } answer)
             {
-                await SendAsync(client, answer.ToBytes(withBody: !buffer.AsSpan().StartsWith("HEAD "u8)), ending.Token);
+                await SendAsync(client, answer, withBody: !buffer.AsSpan().StartsWith("HEAD "u8), ending.Token);
                 client.Shutdown(SocketShutdown.Send);
                 await IgnoreRestAsync(client, buffer, ending.Token);
             }
         }
-        catch (Exception error) when (error is SocketException or OperationCanceledException or ObjectDisposedException)
+        catch (Exception error) when (error is SocketException or IOException or OperationCanceledException or ObjectDisposedException)
         {
             // The client has gone or was too slow, or the broker stops.
         }
@@ -136,28 +145,51 @@ internal sealed class MetricsListener : IAsyncDisposable
         }
     }
 
-    /// <summary>Reads the head of a request; returns null if the client closes the connection before its end.</summary>
-    private async Task<HttpAnswer?> ReadAsync(Socket client, byte[] buffer, CancellationToken cancellationToken)
+    /// <summary>Reads and answers a request; returns null if the client closes the connection before its end.</summary>
+    private async Task<HttpAnswer?> ReadAsync(Socket client, byte[] buffer, CancellationTokenSource deadline, CancellationToken cancellationToken)
     {
         var filled = 0;
-        while (filled < buffer.Length)
+        int headBytes;
+        while ((headBytes = buffer.AsSpan(0, filled).IndexOf("\r\n\r\n"u8)) < 0)
         {
+            if (filled == buffer.Length)
+            {
+                return HttpAnswer.TooLarge;
+            }
+
             var received = await client.ReceiveAsync(buffer.AsMemory(filled), SocketFlags.None, cancellationToken);
             if (received == 0)
             {
                 return null;
             }
 
-            var searched = Math.Max(0, filled - 3);
             filled += received;
-            if (buffer.AsSpan(searched, filled - searched).IndexOf("\r\n\r\n"u8) >= 0)
-            {
-                var head = Encoding.Latin1.GetString(buffer, 0, buffer.AsSpan().IndexOf("\r\n\r\n"u8));
-                return await HttpAnswer.ToAsync(head, AddressOf(client), _metrics, _login, cancellationToken);
-            }
         }
 
-        return HttpAnswer.TooLarge;
+        if (HttpRequest.Parse(Encoding.Latin1.GetString(buffer, 0, headBytes), AddressOf(client)) is not { } request)
+        {
+            return HttpAnswer.BadRequest;
+        }
+
+        if (_console is not { } console || !ConsoleSite.Has(request.Path))
+        {
+            return await HttpAnswer.ToAsync(request, _metrics, _login, cancellationToken);
+        }
+
+        if (request.Header("Transfer-Encoding") is not null
+            || !int.TryParse(request.Header("Content-Length") ?? "0", NumberStyles.None, CultureInfo.InvariantCulture, out var bodyBytes)
+            || bodyBytes > MaxBodyBytes)
+        {
+            return JsonAnswer.Failure("413 Content Too Large", $"a body needs a Content-Length of at most {MaxBodyBytes} bytes");
+        }
+
+        request.Body = new byte[bodyBytes];
+        var arrived = Math.Min(bodyBytes, filled - headBytes - 4);
+        buffer.AsSpan(headBytes + 4, arrived).CopyTo(request.Body);
+        using var stream = new NetworkStream(client, ownsSocket: false);
+        await stream.ReadExactlyAsync(request.Body.AsMemory(arrived), cancellationToken);
+        deadline.CancelAfter(ConsoleSite.Timeout + ConnectionTimeout);
+        return await console.AnswerAsync(request, cancellationToken);
     }
 
     /// <summary>The client's address as permissions have it, never an IPv4 address in the form of IPv6.</summary>
@@ -165,6 +197,20 @@ internal sealed class MetricsListener : IAsyncDisposable
     {
         var endpoint = (IPEndPoint)client.RemoteEndPoint!;
         return endpoint.Address.IsIPv4MappedToIPv6 ? new IPEndPoint(endpoint.Address.MapToIPv4(), endpoint.Port) : endpoint;
+    }
+
+    private static async Task SendAsync(Socket client, HttpAnswer answer, bool withBody, CancellationToken cancellationToken)
+    {
+        try
+        {
+            client.NoDelay = true;
+            await SendAsync(client, answer.EncodeHead(), cancellationToken);
+            await SendAsync(client, withBody ? answer.Body : [], cancellationToken);
+        }
+        finally
+        {
+            answer.OnEnd?.Invoke();
+        }
     }
 
     private static async Task SendAsync(Socket client, ReadOnlyMemory<byte> bytes, CancellationToken cancellationToken)

@@ -26,6 +26,12 @@ public sealed record ConnectionInfo(long Id, string RemoteAddress, string Listen
     /// <summary>The client's address; never an IPv4 address in the form of an IPv6 one.</summary>
     public IPAddress Address { get; init; } = IPAddress.Loopback;
 
+    /// <summary>
+    /// The node whose groups, transactions and partitions the client wants listed; null for this broker's. The console
+    /// sets it, and so needs no connection to other brokers.
+    /// </summary>
+    public int? ListedNodeId { get; set; }
+
     /// <summary>Whether the client must log in before other requests, because its listener asks for it.</summary>
     public bool RequiresLogin
     {

@@ -1,5 +1,6 @@
 using Serilog;
 using Tansu.Host.CommandLine;
+using Tansu.Host.Memory;
 
 namespace Tansu.Host.Network;
 
@@ -11,6 +12,9 @@ internal sealed class KafkaListeners(NetworkOptions options, ILogger log) : IAsy
 
     /// <summary>The listeners, in the order of the flag <c>--listener-url</c>.</summary>
     public IReadOnlyList<KafkaListener> All => _all;
+
+    /// <inheritdoc cref="NetworkResources.Budget"/>
+    public RequestBudget Budget => _resources.Budget;
 
     /// <summary>Claims the address of each listener.</summary>
     /// <exception cref="ListenException">An address is in use, not of this machine, or not allowed.</exception>

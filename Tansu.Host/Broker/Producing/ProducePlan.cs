@@ -355,6 +355,7 @@ internal sealed class ProducePlan(BrokerAccess broker, RequestContext context, b
         var answer = batch.Answer;
         if (reply.IsAppended)
         {
+            broker.Produced.Add(batch.LastOffsetDelta + 1L, batch.Records.Length);
             answer.BaseOffset = reply.baseOffset;
             answer.LogStartOffset = reply.logStartOffset;
         }

@@ -61,6 +61,15 @@ internal sealed partial class BrokerAccess
     /// <inheritdoc cref="Cluster.Self"/>
     public Node Self => broker.Cluster.Self;
 
+    /// <summary>The node whose groups, transactions and partitions a request lists.</summary>
+    public int ListedNodeId(RequestContext context) => context.Connection.ListedNodeId ?? Self.Id;
+
+    /// <inheritdoc cref="Broker.Produced"/>
+    public RecordTraffic Produced => broker.Produced;
+
+    /// <inheritdoc cref="Broker.Fetched"/>
+    public RecordTraffic Fetched => broker.Fetched;
+
     /// <inheritdoc cref="Cluster.Nodes"/>
     public LiveNodes Nodes => broker.Cluster.Nodes;
 
@@ -190,10 +199,10 @@ internal sealed partial class BrokerAccess
     public Node CoordinatorOf(LiveNodes nodes, string key) => nodes.LeaderOf(broker.Cluster.ShardOf(key).Index);
 
     /// <summary>The shards of the groups and transactional ids for which this broker is named as coordinator.</summary>
-    public ClusterShard[] CoordinatedShards()
+    public ClusterShard[] CoordinatedShards(RequestContext context)
     {
         var nodes = broker.Cluster.Nodes;
-        return [.. broker.Cluster.Shards.Where(shard => nodes.LeaderOf(shard.Index).Id == broker.Cluster.Self.Id)];
+        return [.. broker.Cluster.Shards.Where(shard => nodes.LeaderOf(shard.Index).Id == ListedNodeId(context))];
     }
 
     /// <summary>Learns what other brokers have done to these groups or transactional ids.</summary>

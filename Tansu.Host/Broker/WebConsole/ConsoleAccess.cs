@@ -1,0 +1,147 @@
+using System.Net;
+using System.Security.Cryptography;
+using System.Text;
+using System.Text.Json;
+using Tansu.Codec;
+using Tansu.Host.CommandLine;
+using Tansu.Host.Commands;
+using Tansu.Host.Http;
+using Tansu.Host.Login;
+using Tansu.Host.Network;
+using Tansu.Host.Requests;
+
+namespace Tansu.Host.WebConsole;
+
+/// <summary>The sender of a request to the console.</summary>
+/// <param name="User">The principal and address for the broker's handlers; null if only metrics may be shown.</param>
+internal sealed record Visitor(ConnectionInfo? User)
+{
+    /// <summary>The reason why a visitor has no user.</summary>
+    public const string NotLocal = "without a login the console shows topics, records and groups only at http://localhost on the broker's own machine, "
+        + "and not through a proxy or a container's published port. Use an SSH tunnel, or give the broker a login (docs/console.md)";
+
+    /// <summary>Returns the user, or refuses the request.</summary>
+    public ConnectionInfo RequireUser() => User ?? throw new ConsoleException(ConsoleException.Forbidden, NotLocal);
+}
+
+/// <summary>Decides who may use the console's API, and as which principal. docs/console.md has the reasons.</summary>
+internal sealed class ConsoleAccess(Broker broker, BrokerOptions options)
+{
+    private const string Unauthorized = "401 Unauthorized";
+
+    private static readonly string[] ProxyHeaders = ["Forwarded:", "Via:", "X-Forwarded-", "X-Real-IP:", "X-Envoy-", "CF-Connecting-IP:", "Fly-Client-IP:"];
+
+    private readonly byte[] _secret = RandomNumberGenerator.GetBytes(32);
+
+    /// <summary>Finds the sender of a request.</summary>
+    /// <exception cref="ConsoleException">The request is refused.</exception>
+    public async Task<Visitor> AdmitAsync(HttpRequest request, CancellationToken cancellationToken)
+    {
+        if (!IsSameOrigin(request))
+        {
+            throw new ConsoleException(ConsoleException.Forbidden, "the request comes from a page of another site, or a proxy has changed its Host");
+        }
+
+        var principal = TakesPasswordsFrom(request.Client.Address) ? await LogInAsync(request, cancellationToken) : PrincipalWithoutLogin(request);
+        var visitor = new Visitor(principal is null
+            ? null
+            : new ConnectionInfo(0, request.Client.ToString(), broker.Settings.Listeners[0].Name, cancellationToken)
+            {
+                Principal = principal,
+                Address = request.Client.Address,
+            });
+        return request.Method == "GET" || HasToken(request, visitor.RequireUser())
+            ? visitor
+            : throw new ConsoleException(ConsoleException.Forbidden, "a change needs the token of /api/session in the header X-Tansu-Token");
+    }
+
+    /// <summary>Writes the visitor's principal, token and listeners, or the reason why there are none.</summary>
+    public void WriteSession(Utf8JsonWriter json, Visitor visitor)
+    {
+        json.WriteString("principal", visitor.User?.Principal);
+        json.WriteString("token", visitor.User is { } user ? TokenOf(user) : null);
+        json.WriteString("limited", visitor.User is null ? Visitor.NotLocal : null);
+        json.WriteObjects("listeners", visitor.User is null ? [] : broker.Settings.Listeners, listener =>
+        {
+            json.WriteString("protocol", Listener.SchemeOf(listener.Protocol));
+            json.WriteString("address", listener.Told.Text);
+        });
+    }
+
+    /// <summary>Refuses a visitor who may not read <c>/metrics</c>.</summary>
+    public void RequireMetrics(Visitor visitor)
+    {
+        if (options.MetricsAuth != MetricsAuth.None)
+        {
+            Require(visitor, Operation.Describe);
+        }
+    }
+
+    /// <summary>Refuses a visitor who lacks a permission for the cluster.</summary>
+    public void Require(Visitor visitor, Operation operation)
+    {
+        var user = visitor.RequireUser();
+        if (!broker.Authorizer.Allows(new RequestContext(user, 0, 0, null), operation, ResourceType.Cluster, null))
+        {
+            throw new ConsoleException(ConsoleException.Forbidden, $"{user.Principal} needs the permission {operation} for the cluster");
+        }
+    }
+
+    /// <summary>Whether a request comes straight from this machine, and is meant for it.</summary>
+    internal static bool IsLocal(HttpRequest request) =>
+        IPAddress.IsLoopback(request.Client.Address)
+        // A foreign page can have its own name resolve to this machine (DNS rebinding), but cannot change the header.
+        && WithoutPort(request.Header("Host") ?? "") is "localhost" or "127.0.0.1" or "[::1]"
+        // Browsers never speak HTTP/1.0. Many versions of nginx do by default, and add no header.
+        && request.Version != "HTTP/1.0"
+        && !Array.Exists(request.Headers, static line => Array.Exists(ProxyHeaders, name => line.StartsWith(name, StringComparison.OrdinalIgnoreCase)));
+
+    // Programs other than browsers send neither header.
+    private static bool IsSameOrigin(HttpRequest request) =>
+        request.Header("Sec-Fetch-Site") is null or "same-origin" or "none"
+        && (request.Header("Origin") is not { } origin || origin == $"http://{request.Header("Host")}" || origin == $"https://{request.Header("Host")}");
+
+    private static string WithoutPort(string host) => host.LastIndexOf(':') is var colon && colon > host.LastIndexOf(']') ? host[..colon] : host;
+
+    private static bool IsLoopback(string host) => host == "localhost" || (IPAddress.TryParse(host, out var address) && IPAddress.IsLoopback(address));
+
+    // A password must open no more here than at a listener. Beside client certificates a user may exist only for
+    // /metrics, while the cluster has no permissions that would hold that user back.
+    private bool TakesPasswordsFrom(IPAddress client) =>
+        broker.Settings.Login.Mechanisms.Any(static mechanism => mechanism != BearerExchange.Name)
+        && broker.Settings.Listeners.Any(listener => listener.RequiresLogin && (IPAddress.IsLoopback(client) || !IsLoopback(listener.Address.Host)));
+
+    private string? PrincipalWithoutLogin(HttpRequest request)
+    {
+        if (broker.Settings.Acls.HasLogin
+            || options.Tls.ClientAuth != TlsClientAuth.None
+            || options.MetricsAuth != MetricsAuth.None
+            || broker.Authorizer is not AclAuthorizer { IsOpenToAll: true })
+        {
+            throw new ConsoleException(
+                ConsoleException.Forbidden,
+                "the console is shut: this broker is protected, and has no listener at which you could log in with a password (docs/console.md)");
+        }
+
+        return IsLocal(request) ? ConnectionInfo.Anonymous : null;
+    }
+
+    private async Task<string> LogInAsync(HttpRequest request, CancellationToken cancellationToken)
+    {
+        var (user, password) = HttpLogin.Read(request) ?? throw new ConsoleException(Unauthorized, "log in as a user of the cluster");
+        try
+        {
+            return await broker.Logins.CheckAsync(request.Client, user, password, cancellationToken)
+                ?? throw new ConsoleException(Unauthorized, "wrong user or password");
+        }
+        catch (KafkaFormatException busy)
+        {
+            throw new ConsoleException(ConsoleException.TooMany, busy.Message);
+        }
+    }
+
+    private bool HasToken(HttpRequest request, ConnectionInfo user) =>
+        CryptographicOperations.FixedTimeEquals(Encoding.UTF8.GetBytes(request.Header("X-Tansu-Token") ?? ""), Encoding.UTF8.GetBytes(TokenOf(user)));
+
+    private string TokenOf(ConnectionInfo user) => Convert.ToHexString(HMACSHA256.HashData(_secret, Encoding.UTF8.GetBytes(user.Principal)));
+}

@@ -1,0 +1,24 @@
+namespace Tansu.Host.WebConsole;
+
+/// <summary>A request of the console's API that fails. The client gets the status and the message.</summary>
+internal sealed class ConsoleException(string status, string message) : Exception(message)
+{
+    /// <summary>The console is shut for this request.</summary>
+    public const string Forbidden = "403 Forbidden";
+
+    /// <summary>The cluster refuses the request, or the answer would be too large.</summary>
+    public const string Refused = "422 Unprocessable Content";
+
+    /// <summary>The request has not begun, and the client may repeat it.</summary>
+    public const string TooMany = "429 Too Many Requests";
+
+    /// <summary>The broker has no answer in time.</summary>
+    public const string Unavailable = "503 Service Unavailable";
+
+    /// <summary>The code and text of the status line.</summary>
+    public string Status => status;
+
+    /// <summary>Refuses a request that needs more than the console's share of the memory.</summary>
+    public static ConsoleException TooLarge() =>
+        new(Refused, "this is too large for the console's share of the broker's memory: use the command line, or raise --memory-limit");
+}

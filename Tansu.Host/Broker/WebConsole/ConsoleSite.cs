@@ -1,0 +1,109 @@
+using Tansu.Host.CommandLine;
+using Tansu.Host.Http;
+using Tansu.Host.Memory;
+using Tansu.Host.Requests;
+
+namespace Tansu.Host.WebConsole;
+
+/// <summary>The console: the files of its page, and the JSON API of docs/console.md. Safe for any thread.</summary>
+internal sealed class ConsoleSite : IDisposable
+{
+    /// <summary>The longest time for an answer.</summary>
+    public static readonly TimeSpan Timeout = TimeSpan.FromSeconds(12);
+
+    /// <summary>
+    /// The most requests of the API that wait, run or send. Health checks keep the port's other connections.
+    /// </summary>
+    private const int MaxRequests = 12;
+
+    private const int MiB = 1024 * 1024;
+
+    private readonly ConsoleAccess _access;
+    private readonly History _history;
+    private readonly Overview _overview;
+    private readonly ConsoleTurns _turns;
+    private readonly int _maxBytes;
+    private int _requestCount;
+
+    /// <summary>Begins to keep the history. All other work waits for a request.</summary>
+    public ConsoleSite(Broker broker, ApiTable apis, RequestBudget budget, BrokerMetrics metrics, BrokerOptions options, long heapBytes)
+    {
+        var dispatcher = new RequestDispatcher(apis, broker.Log) { Quotas = broker.Quotas };
+        _maxBytes = (int)Math.Clamp(heapBytes / 128, MiB, 16 * MiB);
+        _access = new ConsoleAccess(broker, options);
+        _history = new History(broker, apis);
+        _overview = new Overview(broker, metrics, _history);
+        _turns = new ConsoleTurns(user => new LocalConnection(broker, dispatcher, budget, user, _maxBytes), broker.TimeProvider);
+    }
+
+    /// <summary>Whether a path belongs to the console.</summary>
+    public static bool Has(string path) => path == "/" || path.StartsWith("/console/", StringComparison.Ordinal) || IsOfApi(path);
+
+    /// <summary>Answers a request. The caller calls <see cref="HttpAnswer.OnEnd"/>.</summary>
+    public async Task<HttpAnswer> AnswerAsync(HttpRequest request, CancellationToken cancellationToken)
+    {
+        if (!IsOfApi(request.Path))
+        {
+            return PageFiles.Answer(request);
+        }
+
+        try
+        {
+            var visitor = await _access.AdmitAsync(request, cancellationToken);
+            try
+            {
+                return Interlocked.Increment(ref _requestCount) > MaxRequests
+                    ? throw new ConsoleException(ConsoleException.TooMany, "the console is busy: try again")
+                    : (await CallAsync(request, visitor, cancellationToken).WaitAsync(Timeout, cancellationToken)) with { OnEnd = Leave };
+            }
+            catch
+            {
+                Leave();
+                throw;
+            }
+        }
+        catch (ConsoleException refusal)
+        {
+            return JsonAnswer.Failure(refusal.Status, refusal.Message);
+        }
+        catch (FormatException malformed)
+        {
+            return JsonAnswer.Failure("400 Bad Request", malformed.Message);
+        }
+        catch (TimeoutException)
+        {
+            return JsonAnswer.Failure(ConsoleException.Unavailable, "the store did not answer in time; a change may still take effect");
+        }
+    }
+
+    /// <summary>Stops keeping the history.</summary>
+    public void Dispose() => _history.Dispose();
+
+    private static bool IsOfApi(string path) => path.StartsWith("/api/", StringComparison.Ordinal);
+
+    private void Leave() => Interlocked.Decrement(ref _requestCount);
+
+    private async Task<HttpAnswer> CallAsync(HttpRequest request, Visitor visitor, CancellationToken cancellationToken)
+    {
+        using var answer = new JsonAnswer(_maxBytes);
+        switch (request.Method, request.Path)
+        {
+            case ("GET", "/api/session"):
+                _access.WriteSession(answer.Json, visitor);
+                break;
+            case ("GET", "/api/overview"):
+                _access.RequireMetrics(visitor);
+                await _overview.WriteAsync(answer.Json, withAddresses: visitor.User is not null);
+                break;
+            case ("GET", "/api/warnings"):
+                _access.Require(visitor, Operation.Alter);
+                Logging.Warnings.Write(answer.Json);
+                break;
+            default:
+                await _turns.RunAsync(visitor.RequireUser(), ClusterCalls.Find(request, answer, _maxBytes), cancellationToken);
+                break;
+        }
+
+        return answer.Finish();
+    }
+}

@@ -1,0 +1,87 @@
+using Tansu.Host.Client;
+using Tansu.Host.Network;
+
+namespace Tansu.Host.WebConsole;
+
+/// <summary>
+/// Lets the console's calls to the cluster take turns, with rests between them, so that clients keep the processor and
+/// the memory. Safe for any thread.
+/// </summary>
+#pragma warning disable CA1001 // The semaphore has no handle, and calls may outlive the console.
+internal sealed class ConsoleTurns(Func<ConnectionInfo, LocalConnection> connect, TimeProvider timeProvider)
+#pragma warning restore CA1001
+{
+    /// <summary>A rest is nine times as long as the work before it: the console gets a tenth of a processor.</summary>
+    private const int RestFactor = 9;
+
+    private static readonly TimeSpan LongestRest = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan LongestWait = TimeSpan.FromSeconds(3);
+
+    private readonly SemaphoreSlim _places = new(2);
+    private readonly Lock _lock = new();
+    private readonly long _startedAt = timeProvider.GetTimestamp();
+
+    /// <summary>The connections that a quota holds back. Each lasts for one call, but its delay must go on.</summary>
+    private readonly List<ConnectionInfo> _heldBack = [];
+
+    private TimeSpan _restEnd;
+
+    private TimeSpan Now => timeProvider.GetElapsedTime(_startedAt);
+
+    /// <summary>Runs a call as a user, when it has its turn.</summary>
+    /// <exception cref="ConsoleException">The call gets no turn, or fails.</exception>
+    public async Task RunAsync(ConnectionInfo user, ClusterCall call, CancellationToken cancellationToken)
+    {
+        if (!await _places.WaitAsync(LongestWait, cancellationToken))
+        {
+            throw new ConsoleException(ConsoleException.TooMany, "the console is busy, or waits for the store: try again");
+        }
+
+        try
+        {
+            await Task.Delay(RestBefore(user), timeProvider, cancellationToken);
+            var begun = Now;
+            var connection = connect(user);
+            try
+            {
+                await using var client = connection.CreateClient();
+                await call(client, cancellationToken);
+            }
+            finally
+            {
+                Charge(user, Now - begun - connection.Waited);
+            }
+        }
+        catch (KafkaClientException failure)
+        {
+            throw new ConsoleException(failure.Error is null || failure.IsRetriable ? ConsoleException.Unavailable : ConsoleException.Refused, failure.Message);
+        }
+        finally
+        {
+            _places.Release();
+        }
+    }
+
+    private TimeSpan RestBefore(ConnectionInfo user)
+    {
+        lock (_lock)
+        {
+            _heldBack.RemoveAll(static earlier => earlier.HeldBackMs == 0);
+            return _heldBack.Find(earlier => earlier.Principal == user.Principal) is { } held
+                ? throw new ConsoleException(ConsoleException.TooMany, $"a quota holds {user.Principal} back for {held.HeldBackMs} ms")
+                : TimeSpan.FromTicks(Math.Max(0, (_restEnd - Now).Ticks));
+        }
+    }
+
+    private void Charge(ConnectionInfo user, TimeSpan work)
+    {
+        lock (_lock)
+        {
+            _restEnd = TimeSpan.FromTicks(Math.Max(_restEnd.Ticks, Now.Ticks) + Math.Min(work.Ticks * RestFactor, LongestRest.Ticks));
+            if (user.HeldBackMs > 0)
+            {
+                _heldBack.Add(user);
+            }
+        }
+    }
+}

@@ -1,0 +1,91 @@
+using System.Buffers;
+using System.Text;
+using System.Text.Json;
+using Tansu.Host.Commands;
+using Tansu.Host.Http;
+
+namespace Tansu.Host.WebConsole;
+
+/// <summary>An answer of the console's API while it is written: a JSON object of limited size.</summary>
+internal sealed class JsonAnswer : IDisposable
+{
+    private readonly LimitedBuffer _buffer;
+    private readonly FirstErrors _errors = new();
+
+    /// <summary>Begins the object. Writing beyond the limit throws a <see cref="ConsoleException"/>.</summary>
+    public JsonAnswer(int maxBytes)
+    {
+        _buffer = new LimitedBuffer(maxBytes);
+        Json = new Utf8JsonWriter(_buffer);
+        Json.WriteStartObject();
+    }
+
+    /// <summary>Takes the object's properties.</summary>
+    public Utf8JsonWriter Json { get; }
+
+    /// <summary>Creates an answer that has only an error.</summary>
+    public static HttpAnswer Failure(string status, string message)
+    {
+        using var answer = new JsonAnswer(int.MaxValue);
+        answer._errors.WriteLine(message);
+        return answer.Finish() with { Status = status };
+    }
+
+    /// <summary>Creates an output with which a command of the tool writes into this answer.</summary>
+    public CommandOutput AsOutput() => new(TextWriter.Null, _errors, json: true) { Into = Json };
+
+    /// <summary>Ends the object.</summary>
+    public HttpAnswer Finish()
+    {
+        Json.WriteStartArray("errors");
+        _errors.Lines.ForEach(Json.WriteStringValue);
+        Json.WriteEndArray();
+        Json.WriteEndObject();
+        Json.Flush();
+        return new HttpAnswer(_errors.Lines.Count == 0 ? "200 OK" : ConsoleException.Refused, _buffer.ToArray())
+        {
+            ContentType = "application/json",
+            Header = PageFiles.Protection,
+        };
+    }
+
+    /// <inheritdoc/>
+    public void Dispose()
+    {
+        Json.Dispose();
+        _errors.Dispose();
+    }
+
+    private sealed class LimitedBuffer(int maxBytes) : IBufferWriter<byte>
+    {
+        private readonly ArrayBufferWriter<byte> _bytes = new();
+
+        public void Advance(int count) => _bytes.Advance(count);
+
+        public Memory<byte> GetMemory(int sizeHint = 0) =>
+            sizeHint <= maxBytes - _bytes.WrittenCount ? _bytes.GetMemory(sizeHint) : throw ConsoleException.TooLarge();
+
+        public Span<byte> GetSpan(int sizeHint = 0) => GetMemory(sizeHint).Span;
+
+        public byte[] ToArray() => _bytes.WrittenCount <= maxBytes ? _bytes.WrittenSpan.ToArray() : throw ConsoleException.TooLarge();
+    }
+
+    /// <summary>Keeps the first failures of a command, which may report one for each partition.</summary>
+    private sealed class FirstErrors : TextWriter
+    {
+        private const int MaxLines = 5;
+        private const string Prefix = "tansu: ";
+
+        public List<string> Lines { get; } = [];
+
+        public override Encoding Encoding => Encoding.UTF8;
+
+        public override void WriteLine(string? value)
+        {
+            if (value is not null && Lines.Count < MaxLines)
+            {
+                Lines.Add(value.StartsWith(Prefix, StringComparison.Ordinal) ? value[Prefix.Length..] : value);
+            }
+        }
+    }
+}

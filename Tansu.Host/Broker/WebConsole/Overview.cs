@@ -1,0 +1,58 @@
+using System.Text.Json;
+using Tansu.Host.CommandLine;
+using Tansu.Host.Commands;
+using Tansu.Host.Http;
+
+namespace Tansu.Host.WebConsole;
+
+/// <summary>Tells whether this broker is well. Uses no handler, so it also answers while the store is away.</summary>
+internal sealed class Overview(Broker broker, BrokerMetrics metrics, History history)
+{
+    /// <summary>All visitors share a check for this time, since each check asks the store.</summary>
+    private static readonly TimeSpan CheckAge = TimeSpan.FromSeconds(4);
+
+    private readonly Lock _lock = new();
+    private Task<Health>? _check;
+    private long _checkedAt;
+
+    /// <summary>Writes health and history, and for users the addresses that Metadata tells any client.</summary>
+    public async Task WriteAsync(Utf8JsonWriter json, bool withAddresses)
+    {
+        var health = await RecentCheck();
+        json.WriteString("version", ProgramVersion.Text);
+        json.WriteString("problem", health.Problem);
+        json.WriteNumber("storeMicroseconds", (long)health.Elapsed.TotalMicroseconds);
+        history.Write(json);
+        if (!withAddresses)
+        {
+            return;
+        }
+
+        json.WriteString("clusterId", broker.Cluster.ClusterId);
+        json.WriteObjects("brokers", broker.Cluster.Nodes.All, node =>
+        {
+            json.WriteNumber("id", node.Id);
+            json.WriteString("address", new Endpoint(node.Host, node.Port).Text);
+            json.WriteBoolean("self", node.Id == broker.Cluster.Self.Id);
+        });
+    }
+
+    private Task<Health> RecentCheck()
+    {
+        lock (_lock)
+        {
+            if (_check is null || (_check.IsCompleted && broker.TimeProvider.GetElapsedTime(_checkedAt) >= CheckAge))
+            {
+                _checkedAt = broker.TimeProvider.GetTimestamp();
+                _check = CheckAsync(_checkedAt);
+            }
+
+            return _check;
+        }
+    }
+
+    private async Task<Health> CheckAsync(long begun) =>
+        new(await metrics.ProblemAsync().ConfigureAwait(ConfigureAwaitOptions.ForceYielding), broker.TimeProvider.GetElapsedTime(begun));
+
+    private sealed record Health(string? Problem, TimeSpan Elapsed);
+}

@@ -1,0 +1,25 @@
+// Turns numbers, times and commands into text.
+
+export const number = value =>
+    value?.toLocaleString('en', { maximumFractionDigits: value < 1 ? 2 : value < 10 ? 1 : 0 }) ?? '–';
+
+function inUnits(value, units) {
+    const [name, size] = Object.entries(units).findLast(([, size], index) => index === 0 || value >= size);
+    return value == null ? '–' : `${number(value / size)} ${name}`;
+}
+
+export const bytes = value => inUnits(value, { B: 1, KiB: 2 ** 10, MiB: 2 ** 20, GiB: 2 ** 30, TiB: 2 ** 40 });
+export const duration = ms => inUnits(ms, { ms: 1, s: 1e3, min: 6e4, h: 36e5, d: 864e5 });
+export const counted = (count, noun) => `${number(count)} ${noun}${count === 1 ? '' : 's'}`;
+export const sentence = text => text.charAt(0).toUpperCase() + text.slice(1);
+
+// Swedish has the order of ISO 8601, in the visitor's time zone.
+export const time = ms => (ms < 0 ? '–' : new Date(ms).toLocaleString('sv'));
+export const clock = ms => new Date(ms).toLocaleTimeString('sv');
+
+const quoted = word => (/^[\w.:/+-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`);
+
+export function command(listener, ...words) {
+    const server = listener.protocol === 'tcp' ? listener.address : `${listener.protocol}://${listener.address}`;
+    return ['tansu', ...words, '--bootstrap-server', server].map(String).map(quoted).join(' ');
+}

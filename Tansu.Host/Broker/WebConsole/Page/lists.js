@@ -1,0 +1,41 @@
+// Shows the pages that are only tables: transactions, users with permissions, and warnings.
+import { get } from './api.js';
+import { badge, card, note, table, title } from './elements.js';
+import { duration, time } from './format.js';
+import { partitionsText } from './groups.js';
+
+export const transactions = ({ live }) => [
+    title('Transactions'),
+    card(null, live(async () => table((await get('transactions')).transactions, 'No transactional ids.', {
+        'Transactional id': row => row.transactionalId,
+        State: row => badge(row.state, row.openMs === null ? '' : '.good'),
+        Partitions: row => partitionsText(row.topics),
+        '#Open for': row => duration(row.openMs),
+        '#Timeout': row => duration(row.timeoutMs),
+        '#Producer': row => row.producerId,
+        '#Epoch': row => row.producerEpoch,
+    }))),
+];
+
+export const access = ({ live }) => [
+    title('Access'),
+    card('Users', live(async () => table((await get('users')).users, 'No users. "tansu user create" makes one.', {
+        User: user => user.name,
+        Mechanisms: user => user.mechanisms.map(mechanism => mechanism.name).join(', '),
+    }))),
+    card('Permissions', live(async () => table((await get('acls')).acls, 'No permissions. "tansu acl create" makes one.', {
+        User: acl => acl.principal,
+        Operation: acl => [acl.permission === 'Deny' ? badge('may not', '.bad') : badge('may', '.good'), ' ', acl.operation],
+        Resource: acl => `${acl.resourceType} ${acl.name}${acl.pattern === 'Prefixed' ? '…' : ''}`,
+        From: acl => (acl.host === '*' ? 'anywhere' : acl.host),
+    }))),
+];
+
+export const warnings = ({ live }) => [
+    title('Warnings'),
+    note("The last 100 of this broker. Where a line ends in …, the broker's log has the rest."),
+    card(null, live(async () => table((await get('warnings')).warnings, 'No warnings since the start.', {
+        '#Time': line => time(line.timeMs),
+        Text: line => [line.level === 'error' && badge('error', '.bad'), ' ', line.text],
+    }))),
+];

@@ -1,0 +1,58 @@
+// Shows whether the broker is well, its last hour, and how to connect.
+import { get } from './api.js';
+import { chart } from './charts.js';
+import { badge, card, copyButton, element, note, table, title } from './elements.js';
+import { bytes, clock, command, duration, number, sentence } from './format.js';
+
+const REMEDIES = {
+    'the store does not answer': 'Check that it runs, and that the broker can reach it.',
+    'the store is full and takes no writes': 'Free some space.',
+    'the store takes no writes': "The broker's log says why.",
+};
+
+function health({ problem, storeMicroseconds, history: { timeMs, commits } }) {
+    if (!problem) return element('p.banner.good', `Takes writes; the store answers in ${duration(storeMicroseconds / 1000)}.`);
+    const since = clock(timeMs[commits.indexOf(commits.at(-1))]);
+    return element('p.banner.bad', `No writes since ${since}: ${problem}. ${REMEDIES[problem] ?? ''}`);
+}
+
+function charts(history) {
+    const times = history.timeMs;
+    // The newest sample may be a moment after the one before, so each step spans two samples.
+    const steps = counts => counts.map((_, index) => counts[Math.max(1, index)] - counts[Math.max(0, index - 2)]);
+    const ratios = (counts, divisors, factor) => {
+        const below = steps(divisors);
+        return steps(counts).map((step, index) => (below[index] > 0 ? factor * step / below[index] : null));
+    };
+    const rates = counts => ratios(counts, times, 1000);
+    return [
+        chart('Records a second', times, { in: rates(history.recordsIn), out: rates(history.recordsOut) }, number),
+        chart('Bytes a second', times, { in: rates(history.bytesIn), out: rates(history.bytesOut) }, bytes),
+        chart('Commit latency', times, { mean: ratios(history.commitMicroseconds, history.commits, 0.001) }, duration),
+        chart('Errors a second', times, { 'produce, fetch, store': rates(history.errors) }, number),
+    ];
+}
+
+function addresses({ listeners, brokers, clusterId, version }) {
+    const first = `echo hello | ${command(listeners[0], 'cat', 'produce', 'greetings')}`;
+    return [
+        card('Connect',
+            listeners.map(({ address, protocol }) => element('p', 'Clients use ', element('b', address), ' ', badge(protocol))),
+            element('div.row.command', element('code.wide', first), copyButton('Copy', first))),
+        card('Brokers',
+            table(brokers, 'No broker is live.', {
+                '#Id': broker => broker.id,
+                Address: broker => [broker.address, ' ', broker.self && badge('this broker')],
+            }),
+            note(`Cluster ${clusterId} · Tansu ${version}`)),
+    ];
+}
+
+export const overview = ({ session, live }) => [
+    title('Overview'),
+    session.limited && element('p.banner', `${sentence(session.limited)}.`),
+    live(async () => {
+        const answer = await get('overview');
+        return [health(answer), element('div.pair', charts(answer.history), answer.brokers && addresses({ ...session, ...answer }))];
+    }),
+];

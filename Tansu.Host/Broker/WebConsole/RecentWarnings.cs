@@ -1,0 +1,56 @@
+using System.Globalization;
+using System.Text.Json;
+using Serilog.Core;
+using Serilog.Events;
+using Tansu.Host.Commands;
+
+namespace Tansu.Host.WebConsole;
+
+/// <summary>Keeps the log's last warnings and errors, without their exceptions. Safe for any thread.</summary>
+internal sealed class RecentWarnings : ILogEventSink
+{
+    private const int MaxLines = 100;
+    private const int MaxLength = 500;
+
+    private readonly List<Line> _lines = [];
+    private readonly Lock _lock = new();
+
+    /// <inheritdoc/>
+    public void Emit(LogEvent logEvent)
+    {
+        var text = logEvent.RenderMessage(CultureInfo.InvariantCulture);
+
+        // A store's own words may name its user or access key, so only the log gets them. Reasons about clients stay.
+        var properties = logEvent.Properties;
+        var mayQuoteStore = properties.ContainsKey("Notice") || (properties.ContainsKey("Reason") && !properties.ContainsKey("RemoteAddress"));
+        var length = Math.Min(MaxLength, mayQuoteStore ? text.Split([": ", " ("], 2, StringSplitOptions.None)[0].Length : text.Length);
+        var line = new Line(logEvent.Timestamp.ToUnixTimeMilliseconds(), logEvent.Level > LogEventLevel.Warning, length < text.Length ? text[..length] + " …" : text);
+        lock (_lock)
+        {
+            _lines.Insert(0, line);
+            if (_lines.Count > MaxLines)
+            {
+                _lines.RemoveAt(MaxLines);
+            }
+        }
+    }
+
+    /// <summary>Writes the lines, the newest first.</summary>
+    public void Write(Utf8JsonWriter json)
+    {
+        Line[] lines;
+        lock (_lock)
+        {
+            lines = [.. _lines];
+        }
+
+        json.WriteObjects("warnings", lines, line =>
+        {
+            json.WriteNumber("timeMs", line.TimeMs);
+            json.WriteString("level", line.IsError ? "error" : "warning");
+            json.WriteString("text", line.Text);
+        });
+    }
+
+    private sealed record Line(long TimeMs, bool IsError, string Text);
+}
