@@ -33,6 +33,8 @@ let tests =
             OnAzure.tests
             Backup.tests
             Operating.tests
+            ConsoleApi.tests
+            ConsolePages.tests
             Lane.clients GroupHelloWorld.tests
             GroupFeatures.tests
             GroupMixing.tests

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Installs a server or a client for the tests, unless it is there, and says so first.
-#   `install.sh kcat|postgres|pgbouncer|ceph|kafkajs|azurite`.
+#   `install.sh kcat|postgres|pgbouncer|ceph|kafkajs|azurite|chromium`.
 # Packages come from apt-get, which needs root or sudo without a password, and from npm into this repository.
 set -euo pipefail
 script="$(readlink -f "${BASH_SOURCE[0]}")"
@@ -44,6 +44,10 @@ pgbouncer) packages pgbouncer pgbouncer ;;
 ceph) packages "ceph ceph-mon ceph-osd monmaptool radosgw radosgw-admin curl" ceph-mon ceph-osd ceph-common radosgw curl ;;
 kafkajs) modules ../clients ;;
 azurite) modules azurite ;;
+chromium)
+    packages chromium chromium fonts-liberation
+    modules ../browser
+    ;;
 *)
     sed -n '2,4s/^# //p' "$script" >&2
     exit 2

@@ -1,0 +1,183 @@
+/// The console's API: access, limits, and several brokers.
+module Tansu.PropertyTests.EndToEnd.ConsoleApi
+
+open System
+open System.IO
+open System.Net
+open Expecto
+open Tansu.Codec.Messages
+open Tansu.Host.Http
+open Tansu.Host.WebConsole
+open Tansu.PropertyTests
+open Tansu.PropertyTests.EndToEnd.ConsoleRig
+open Tansu.PropertyTests.EndToEnd.FlagRig
+open Tansu.PropertyTests.EndToEnd.RealBroker
+
+let private recordsOf (topic: string) = $"records?topic={topic}&partition=0&from=0"
+
+let private access = [
+    testCase "only a direct request from this machine to localhost is local"
+    <| fun () ->
+        for peer, head, expected in
+            [
+                "127.0.0.1", "1.1\r\nHost: localhost:9100", true
+                "::1", "1.1\r\nhost: [::1]:9100", true
+                "192.0.2.1", "1.1\r\nHost: localhost", false
+                "127.0.0.1", "1.1\r\nHost: localhost.example", false
+                "127.0.0.1", "1.1\r\nHost: loopback", false
+                "127.0.0.1", "1.1", false
+                "127.0.0.1", "1.0\r\nHost: localhost", false
+                "127.0.0.1", "1.1\r\nHost: localhost\r\nforwarded: for=x", false
+            ] do
+            let request = HttpRequest.Parse($"GET / HTTP/{head}", IPEndPoint(IPAddress.Parse peer, 1))
+            Expect.equal (ConsoleAccess.IsLocal request) expected $"{peer} {head}"
+
+    testCase "without a login others see only metrics, changes need token and origin, and a permission shuts it"
+    <| fun () ->
+        use broker = new FlaggedBroker([])
+        let api = Api(broker, [])
+        let page = api.WithToken()
+        let others = [ page.With("Host", "shop.example"); page.With("X-Forwarded-For", "192.0.2.1") ]
+
+        for other in others do
+            Expect.isNull (other.Get("session").["token"]) "no token"
+            Expect.isNull (other.Get("overview").["brokers"]) "no addresses"
+            Expect.allEqual (List.map other.Status [ "topics"; "warnings"; recordsOf "t" ]) 403 "nothing else"
+
+        let foreign = [ page.With("Origin", "http://localhost:1"); page.With("Sec-Fetch-Site", "same-site") ]
+
+        for refused in [ api; api.With("X-Tansu-Token", "wrong") ] @ foreign @ others do
+            Expect.equal (fst (refused.Send("POST", "topics?topic=refused"))) 403 "a change"
+
+        page.With("Origin", urlOf broker).Must("POST", "topics?topic=t") |> ignore
+        Expect.equal (api.Get "topics" |> column "topics" "name") [ "t" ] "topics"
+        tool [ "BOOTSTRAP_SERVER", broker.Process.Bootstrap ] "acl create User:ANONYMOUS --producer --topic t"
+        Expect.equal (api.Status "topics") 403 "shut"
+
+    testCase "a protected broker without a listener for passwords keeps it shut, also for users"
+    <| fun () ->
+        use certified = new Scratch()
+        let tls = $"--listener-url tls://127.0.0.1:0 --tls-self-signed {certified.Path}"
+
+        // The first broker makes the authority that the second one asks its clients for.
+        for flags in [ $"{tls} --metrics-auth metrics"; $"{tls} --tls-client-ca {certified.Path}/ca.crt" ] do
+            use broker = new FlaggedBroker(List.ofArray (flags.Split ' '), firstUser)
+
+            for api in [ Api(broker, []); Api(broker, []).As("root", "sécret") ] do
+                Expect.allEqual (List.map api.Status [ "session"; "overview"; "topics" ]) 403 flags
+
+    testCase "a user sees and does only what the permissions allow"
+    <| fun () ->
+        withLogin (fun broker ->
+            let api = Api(broker, [])
+            Expect.allEqual [ api.Status "topics"; api.As("root", "wrong").Status "topics" ] 401 "no login"
+            let root = api.As("root", "sécret").WithToken()
+            let anna = api.As("anna", "hers").WithToken()
+
+            for topic in [ "shown"; "hidden" ] do
+                root.Must("POST", $"topics?topic={topic}") |> ignore
+                root.Must("POST", $"records?topic={topic}", """{"value":"v"}""") |> ignore
+
+            for method, path in [ "GET", recordsOf "hidden"; "GET", "users"; "GET", "acls"; "POST", "records?topic=shown"; "DELETE", "topics?topic=shown" ] do
+                let status, json = anna.Send(method, path, "{}")
+                Expect.equal status 422 path
+                Expect.stringContains (string json["errors"]) "AUTHORIZATION_FAILED" path
+
+            Expect.allEqual (List.map anna.Status [ "warnings"; "overview" ]) 403 "the cluster"
+            Expect.equal (anna.Get "topics" |> column "topics" "name") [ "shown" ] "topics"
+            Expect.equal (anna.Get "offsets?topic=shown" |> column "partitions" "latest") [ "1" ] "offsets"
+            Expect.equal (anna.Get(recordsOf "shown") |> column "records" "value") [ "v" ] "records")
+]
+
+let private limits = [
+    testCase "the page is small and has a policy, wrong requests are explained, and records are found and counted"
+    <| fun () ->
+        let files = DirectoryInfo($"{Machine.repository}/Tansu.Host/Broker/WebConsole/Page").GetFiles()
+        Expect.isLessThan (files |> Array.sumBy _.Length) 300_000L "bytes"
+        use broker = new FlaggedBroker([])
+        use index = http.GetAsync(urlOf broker).Result
+        Expect.stringStarts (Seq.head (index.Headers.GetValues "Content-Security-Policy")) "default-src 'none'; script-src 'self';" "policy"
+        let api = Api(broker, []).WithToken()
+        api.Must("POST", "topics?topic=t") |> ignore
+
+        for method, path, body, expected in
+            [
+                "GET", "none", "", 404
+                "GET", "group", "", 400
+                "GET", "records?topic=t&partition=0&from=-1", "", 400
+                "GET", "records?topic=t&partition=7&from=0", "", 422
+                "GET", "offsets?topic=%ff%00", "", 422
+                "PATCH", "topics?topic=t", "[1]", 400
+                "POST", "records?topic=t", "{", 400
+                "POST", "records?topic=t", String(' ', 66_000), 413
+            ] do
+            let status, json = api.Send(method, path, body)
+            Expect.equal (status, json["errors"].AsArray().Count) (expected, 1) path
+
+        let largest = "{\"value\":\"" + String('x', 65_524) + "\"}"
+
+        for record in [ """{"key":"pin"}"""; largest; """{"headers":[{"key":"h","value":"a pin"}]}""" ] do
+            api.Must("POST", "records?topic=t", record) |> ignore
+
+        Expect.equal (api.Get(recordsOf "t" + "&search=pin") |> column "records" "offset") [ "0"; "2" ] "found"
+        let history = api.Get("overview").["history"]
+
+        for counter in [ "recordsIn"; "recordsOut" ] do
+            Expect.equal (string (Seq.last (history[counter].AsArray()))) "3" counter
+
+    testCase "a small broker skips a batch that unpacks to 50 MB, refuses a large answer, and outlives many requests"
+    <| fun () ->
+        use broker = new FlaggedBroker([ "--memory-limit"; "256MiB" ])
+        let api = Api(broker, []).WithToken()
+        let produce = $"-P -b {broker.Process.Bootstrap} -t t -z gzip -X message.max.bytes=60000000"
+        use scratch = new Scratch()
+        File.WriteAllBytes($"{scratch.Path}/zeros", Array.zeroCreate<byte> 50_000_000)
+        (shell "kcat" [ yield! produce.Split ' '; $"{scratch.Path}/zeros" ] "").Wait()
+        let piece = api.Get(recordsOf "t")
+        Expect.equal (string piece["skipped"], string piece["next"]) ("1", "1") "skipped"
+
+        let url = urlOf broker + "/api/" + recordsOf "t"
+        let answers = [ for _ in 1..30 -> http.GetAsync url ]
+        Expect.equal (fst (broker.Page "/health")) HttpStatusCode.OK "health"
+        Expect.all answers (fun answer -> List.contains (int answer.Result.StatusCode) [ 200; 429 ]) "answers"
+
+        for index in 1..5 do
+            api.Must("POST", $"topics?topic=wide{index}&partitions=10000") |> ignore
+
+        Expect.stringContains (string (snd (api.Send("GET", "topics")))) "too large" "refused"
+
+    testCase "a quota holds back the requests that follow"
+    <| fun () ->
+        use broker = new FlaggedBroker([])
+        let api = Api(broker, []).WithToken()
+        let entity = AlterClientQuotasRequest.EntityData(EntityType = "user", EntityName = null)
+        let rate = AlterClientQuotasRequest.OpData(Key = "producer_byte_rate", Value = 100.0)
+        let entry = AlterClientQuotasRequest.EntryData(Entity = [| entity |], Ops = [| rate |])
+        let request = RawClients.frame (AlterClientQuotasRequest(Entries = [| entry |])) 1
+        broker.Connect().Ask<AlterClientQuotasResponse> request |> ignore
+        api.Must("POST", "topics?topic=t") |> ignore
+        api.Must("POST", "records?topic=t", "{\"value\":\"" + String('x', 20_000) + "\"}") |> ignore
+        Expect.equal (fst (api.Send("POST", "records?topic=t", "{}"))) 429 "held back"
+]
+
+let private severalBrokers =
+    testCase "each of two brokers lists the groups and sizes of both"
+    <| fun () ->
+        let server = Stores.PostgresServer.shared.Value
+        let flags = [ "--storage-engine"; server.Url(server.NewDatabase().Result); "--shards"; "4" ]
+        use first = new FlaggedBroker(flags)
+        use second = new FlaggedBroker(flags)
+        let writer = Api(first, []).WithToken()
+        let groups = [ "a"; "b"; "c"; "d" ]
+        writer.Must("POST", "topics?topic=t&partitions=4") |> ignore
+
+        for index, group in List.indexed groups do
+            writer.Must("POST", "records?topic=t", "{\"partition\":" + string index + "}") |> ignore
+            writer.Must("POST", $"reset?group={group}&topic=t&to=earliest") |> ignore
+
+        for api in [ writer; Api(second, []) ] do
+            eventually "two brokers" (fun () -> (api.Get "overview" |> column "brokers" "id").Length = 2)
+            Expect.equal (api.Get "groups" |> column "groups" "group") groups "groups"
+            Expect.equal (api.Get "topics" |> column "topics" "bytes" |> List.last) "272" "four batches of 68 bytes"
+
+let tests = testList "the console's API" (access @ limits @ [ severalBrokers ])

@@ -1,0 +1,58 @@
+/// The console in Chromium. The scenes are in property-tests/browser.
+module Tansu.PropertyTests.EndToEnd.ConsolePages
+
+open System
+open System.Diagnostics
+open Expecto
+open Tansu.PropertyTests
+open Tansu.PropertyTests.EndToEnd.ConsoleRig
+open Tansu.PropertyTests.EndToEnd.FlagRig
+open Tansu.PropertyTests.EndToEnd.RealBroker
+
+/// Plays a scene, and gives each line that it prints to `onLine`.
+let private play (scene: string) (onLine: string -> unit) (broker: FlaggedBroker) =
+    List.iter Machine.need [ "kafkajs"; "chromium" ]
+    let arguments = [ $"{Machine.repository}/property-tests/browser/visit.js"; scene; urlOf broker; broker.Process.Bootstrap ]
+    use node = Process.Start(ProcessStartInfo("node", arguments, RedirectStandardOutput = true, RedirectStandardError = true))
+    let errors = node.StandardError.ReadToEndAsync()
+
+    try
+        Seq.initInfinite (fun _ -> node.StandardOutput.ReadLineAsync().WaitAsync(patience * 3.0).Result)
+        |> Seq.takeWhile (isNull >> not)
+        |> Seq.iter onLine
+
+        node.WaitForExit()
+        Expect.equal node.ExitCode 0 $"{errors.Result}\n{broker.Process.Log}"
+    finally
+        node.Kill true
+
+let private onDirectory (scene: string) () =
+    use scratch = new Scratch()
+    use broker = new FlaggedBroker([ "--storage-engine"; scratch.Store; "--group-initial-rebalance-delay-ms"; "0" ])
+    play scene ignore broker
+
+let tests =
+    testList "the console in a browser" [
+        testCase "shows and changes topics, records and groups, and strange names and values stay text" (onDirectory "tour")
+
+        testCase "asks for a login, and then shows users, permissions and warnings"
+        <| fun () -> withLogin (play "login" ignore)
+
+        testCase "says that the broker has lost its store, and that it has it again"
+        <| fun () ->
+            let server = Stores.PostgresServer.shared.Value
+            let database = server.NewDatabase().Result
+            use broker = new FlaggedBroker([ "--storage-engine"; server.Url database ])
+
+            let switchStore line =
+                let isBack = line = "unwell"
+                server.Execute("postgres", $"ALTER DATABASE {database} ALLOW_CONNECTIONS {isBack}").Wait()
+
+                if not isBack then
+                    server.EndSessions(database).Wait()
+
+            play "outage" switchStore broker
+
+        if Environment.GetEnvironmentVariable "WRITE_SCREENSHOTS" = "1" then
+            testCase "writes the screenshots" (onDirectory "screenshots")
+    ]

@@ -1,0 +1,168 @@
+// Uses the console as people do, by keyboard. EndToEnd/Console/ConsolePages.fs starts the broker of each scene.
+const assert = require('node:assert/strict');
+
+const STRANGE = '<img src=x onerror=alert(1)> "\'&?#%+/../箪笥';
+const START_MS = Math.floor(Date.now() / 60_000) * 60_000 - 3_600_000;
+
+const values = page => page.locator('.record > summary > :last-child').allTextContents();
+const numbers = (first, count, step) => Array.from({ length: count }, (_, index) => `number ${first + index * step}`);
+
+async function fitsAndIsText(page) {
+    assert.equal(await page.locator('main img').count(), 0);
+    assert.ok(await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth), `${page.url()} is too wide`);
+}
+
+async function browsing({ page, see, open, press, type }, producer) {
+    await open('Topics');
+    await press('New topic');
+    await type('Name', 'numbers');
+    await type('Partitions', '2');
+    await press('Create');
+    await see(/^0 records$/);
+    const messages = numbers(0, 3000, 1).map((value, index) => ({ value, partition: index % 2, timestamp: START_MS + index * 1000 }));
+    await producer.send({ topic: 'numbers', messages, compression: 1 });
+    async function show(from, fields, status) {
+        await page.getByLabel('From').selectOption(from);
+        for (const [label, text] of Object.entries(fields)) await type(label, text);
+        await press('Show');
+        await see(status);
+        return values(page);
+    }
+    assert.deepEqual(await show('newest', {}, '50 records'), numbers(2999, 50, -1));
+    for (const count of [100, 150]) {
+        await press('More');
+        await see(`${count} records`);
+    }
+    assert.deepEqual(await values(page), numbers(2999, 150, -1));
+    assert.deepEqual(await show('oldest', {}, '50 records'), numbers(0, 50, 1));
+    assert.deepEqual(await show('offset', { 'First offset': '10', 'Last offset': '11' }, '4 records'), numbers(20, 4, 1));
+    const at = seconds => new Date(START_MS + seconds * 1000).toISOString().slice(0, 19);
+    assert.deepEqual(await show('time', { Since: at(61), Until: at(64) }, '3 records'), numbers(61, 3, 1));
+    assert.deepEqual((await show('newest', { 'Search in': 'r 77' }, '100 % searched')).sort(), ['number 77', ...numbers(770, 10, 1)]);
+
+    await press('Follow');
+    await see('Following');
+    await press('Write a record');
+    await type('Value', 'letter 77');
+    await press('Write');
+    await page.locator('.record', { hasText: 'letter 77' }).waitFor();
+}
+
+async function changing({ see, row, open, press, type }) {
+    await open('Partitions');
+    await press('Add partitions');
+    await type('Partitions in all', '3');
+    await press('Add');
+    await row(/^2 0 0/);
+    await open('Settings');
+    await press('Change retention.ms');
+    await type('Value', 'soon');
+    await press('Save');
+    await see('INVALID_CONFIG');
+    await type('Value', '7200000');
+    await press('Save');
+    await see('Keeps records for 2 h.');
+    await row('retention.ms 7200000 this topic');
+    await press('Delete topic');
+    await press('Delete');
+    await see('The name differs');
+    await type("Type the topic's name", 'numbers');
+    await press('Delete');
+    await see('No topics.');
+}
+
+async function strangeRecords({ page, see, press }, producer, topic) {
+    const strange = ['['.repeat(5000) + ']'.repeat(5000), `${'箪'.repeat(9000)}end`, null, Buffer.from([255, 0]), 'a\0\u202eb', STRANGE, '{"id":9007199254740993,"__proto__":["<img>"]}'];
+    await producer.send({ topic, messages: strange.map(value => ({ key: STRANGE, value, headers: { [STRANGE]: STRANGE } })) });
+    await page.goto(`/#records?name=${topic}`);
+    await see('7 records');
+    assert.deepEqual((await values(page)).slice(1, 5), [STRANGE, 'a\\u0000\\u202eb', 'bytes ff 00', 'null']);
+    const [first, ...others] = await page.locator('.record > summary').all();
+    await first.press('Enter');
+    await see('id: 9007199254740993');
+    await press('Copy as a command');
+    assert.match(await page.evaluate(() => navigator.clipboard.readText()), /^tansu cat consume \S+ --partition 0 --from 6 --count 1 /);
+    for (const line of others) await line.press('Enter');
+    await see('箪end');
+    await see('[[]]');
+    await fitsAndIsText(page);
+}
+
+async function strangeClients({ page, kafka, row, see, open, press }, topic) {
+    const consumer = kafka(STRANGE).consumer({ groupId: STRANGE, maxWaitTimeInMs: 100 });
+    await consumer.subscribe({ topic });
+    await consumer.run({ autoCommit: false, eachMessage: async () => {} });
+    await consumer.commitOffsets([{ topic, partition: 0, offset: '5' }]);
+    await open('Groups');
+    await row(/Stable classic, consumer 2$/);
+    await open(STRANGE);
+    await row(STRANGE);
+    await fitsAndIsText(page);
+    await press('Reset offsets');
+    await press('Show the plan');
+    await see('stop them first');
+    await consumer.disconnect();
+    await press('Show the plan');
+    await row(/ 0 5 0$/);
+    const planned = await page.request.get('/api/group', { params: { group: STRANGE } });
+    assert.equal((await planned.json()).groups[0].totalLag, 2);
+    await press('Reset');
+    await row(/ 0 7 0 7$/);
+
+    const producer = kafka(STRANGE).producer({ transactionalId: STRANGE });
+    await producer.connect();
+    const transaction = await producer.transaction();
+    await transaction.send({ topic, messages: [{ value: 'never committed' }] });
+    await open('Transactions');
+    await row(`${STRANGE} Ongoing`);
+    await fitsAndIsText(page);
+    await open('Topics');
+    await open(topic);
+    await see('7 records');
+    await transaction.abort();
+    await press('Show');
+    await see('7 records');
+}
+
+exports.tour = async user => {
+    const producer = user.kafka('tour').producer();
+    await producer.connect();
+    await user.see(/Takes writes; the store answers in [\d.]+ m?s/);
+    await user.row('this broker');
+    await browsing(user, producer);
+    await changing(user);
+    await user.page.setViewportSize({ width: 375, height: 700 });
+    const topic = '__proto__.'.padEnd(249, 'W');
+    await strangeRecords(user, producer, topic);
+    await strangeClients(user, topic);
+};
+
+exports.login = async ({ see, row, open, press, type }) => {
+    await type('User', 'root');
+    await type('Password', 'mistyped');
+    await press('Log in');
+    await see('Wrong user or password');
+    await type('Password', 'sécret');
+    await press('Log in');
+    await see('Takes writes');
+    await open('Access');
+    await row('anna SCRAM');
+    await row('User:anna may Read Topic shown');
+    await open('Warnings');
+    await row("a wrong password for user 'root'");
+    await press('Log out root');
+    await see('Password');
+};
+
+// The test takes the store away at the first line, and gives it back at the second.
+exports.outage = async ({ page, see, row, open }) => {
+    await see('Takes writes');
+    console.log('well');
+    await see(/No writes since \d\d:\d\d:\d\d: the store does not answer/);
+    await open('Warnings');
+    await row('cannot');
+    assert.doesNotMatch(await page.locator('main').innerText(), /postgres|127\.0\.0\.1/);
+    console.log('unwell');
+    await open('Overview');
+    await see('Takes writes');
+};

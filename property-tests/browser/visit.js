@@ -1,0 +1,41 @@
+// Opens the console in Chromium and plays a scene: `node visit.js SCENE URL BOOTSTRAP`.
+// Fails for any script error, any breach of the content security policy, and any request to another address.
+const assert = require('node:assert/strict');
+const { execSync } = require('node:child_process');
+const { chromium } = require('playwright-core');
+const { Kafka, logLevel } = require('../clients/node_modules/kafkajs');
+const scenes = { ...require('./scenes'), ...require('./screenshots') };
+
+async function visit(scene, url, bootstrap) {
+    const browser = await chromium.launch({
+        executablePath: execSync('command -v chromium').toString().trim(),
+        args: ['--disable-gpu', '--disable-quic', '--no-first-run', '--disable-background-networking', '--disable-component-update', '--disable-sync', '--disable-lcd-text'],
+    });
+    const page = await browser.newPage({ baseURL: url, viewport: { width: 1100, height: 800 }, timezoneId: 'UTC', permissions: ['clipboard-read', 'clipboard-write'] });
+    const faults = [];
+    page.on('pageerror', error => faults.push(error.stack));
+    page.on('console', line => line.type() === 'error' && !line.text().startsWith('Failed to load resource') && faults.push(line.text()));
+    page.on('request', request => request.url().startsWith(url) || faults.push(request.url()));
+    // An open dialog hides the rest of the page from its user.
+    const front = page.locator('body:not(:has(dialog[open])), dialog[open]').last();
+    try {
+        await page.goto('/');
+        await scenes[scene]({
+            page,
+            kafka: clientId => new Kafka({ clientId, brokers: [bootstrap], logLevel: logLevel.NOTHING }),
+            see: text => page.getByText(text).first().waitFor(),
+            row: name => front.getByRole('row', { name }).first().waitFor(),
+            open: name => page.getByRole('link', { name, exact: true }).press('Enter'),
+            press: name => front.getByRole('button', { name, exact: true, disabled: false }).press('Enter'),
+            type: (label, text) => front.getByLabel(label).fill(text),
+        });
+        assert.deepEqual(faults, []);
+    } catch (error) {
+        console.error(error, faults, (await page.locator('body').innerText()).slice(0, 2000));
+        process.exitCode = 1;
+    }
+    await browser.close();
+    process.exit();
+}
+
+visit(...process.argv.slice(2));
