@@ -42,6 +42,8 @@ internal sealed class ConsoleAccess(Broker broker, BrokerOptions options)
             throw new ConsoleException(ConsoleException.Forbidden, "the request comes from a page of another site, or a proxy has changed its Host");
         }
 
+        // Another broker may have taken the first permission.
+        await broker.Cluster.CatalogNotOlderThanAsync(broker.Cluster.MaxCatalogAge);
         var principal = TakesPasswordsFrom(request.Client.Address) ? await LogInAsync(request, cancellationToken) : PrincipalWithoutLogin(request);
         var visitor = new Visitor(principal is null
             ? null

@@ -1,6 +1,5 @@
 using System.Buffers;
 using System.Buffers.Binary;
-using Tansu.Adapters.Threads;
 using Tansu.Codec;
 using Tansu.Host.Client;
 using Tansu.Host.CommandLine;
@@ -58,7 +57,6 @@ internal sealed class LocalConnection(Broker broker, RequestDispatcher dispatche
         try
         {
             var answering = dispatcher.ProcessAsync(user, frame, cancellationToken).AsTask();
-            ThisThread.WakeLateLoops();
             var begun = broker.TimeProvider.GetTimestamp();
 
             // Give the thread back after each request, since clients may wait for it.

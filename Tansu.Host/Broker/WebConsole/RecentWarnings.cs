@@ -12,6 +12,8 @@ internal sealed class RecentWarnings : ILogEventSink
     private const int MaxLines = 100;
     private const int MaxLength = 500;
 
+    private static readonly string[] QuotationStarts = [": ", " ("];
+
     private readonly List<Line> _lines = [];
     private readonly Lock _lock = new();
 
@@ -23,7 +25,7 @@ internal sealed class RecentWarnings : ILogEventSink
         // A store's own words may name its user or access key, so only the log gets them. Reasons about clients stay.
         var properties = logEvent.Properties;
         var mayQuoteStore = properties.ContainsKey("Notice") || (properties.ContainsKey("Reason") && !properties.ContainsKey("RemoteAddress"));
-        var length = Math.Min(MaxLength, mayQuoteStore ? text.Split([": ", " ("], 2, StringSplitOptions.None)[0].Length : text.Length);
+        var length = Math.Min(MaxLength, mayQuoteStore ? OwnWordsLength(text) : text.Length);
         var line = new Line(logEvent.Timestamp.ToUnixTimeMilliseconds(), logEvent.Level > LogEventLevel.Warning, length < text.Length ? text[..length] + " …" : text);
         lock (_lock)
         {
@@ -50,6 +52,13 @@ internal sealed class RecentWarnings : ILogEventSink
             json.WriteString("level", line.IsError ? "error" : "warning");
             json.WriteString("text", line.Text);
         });
+    }
+
+    // A quotation follows a colon or a bracket. Many notices begin with the name of a log, and a colon of its own.
+    private static int OwnWordsLength(string text)
+    {
+        var start = text.StartsWith("Log ", StringComparison.Ordinal) ? text.IndexOf(':', StringComparison.Ordinal) + 1 : 0;
+        return start + text[start..].Split(QuotationStarts, 2, StringSplitOptions.None)[0].Length;
     }
 
     private sealed record Line(long TimeMs, bool IsError, string Text);

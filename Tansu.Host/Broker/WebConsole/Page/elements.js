@@ -42,7 +42,7 @@ export function reveal(input, isShown) {
     input.disabled = input.parentNode.hidden = !isShown;
 }
 
-const MAX_ROWS = 1000;
+export const MAX_ROWS = 1000;
 
 // Makes a table from headings with a function for their cells. A heading that begins with # is of numbers.
 export function table(rows, whenEmpty, columns) {

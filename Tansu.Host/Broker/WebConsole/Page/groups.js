@@ -1,7 +1,7 @@
 // Shows groups with their members and lag, and resets their offsets.
 import { change, get } from './api.js';
 import { chart, plot, Trail } from './charts.js';
-import { ask, badge, button, card, choice, element, field, filterBox, link, note, reveal, table, title } from './elements.js';
+import { ask, badge, button, card, choice, element, field, filterBox, link, MAX_ROWS, note, reveal, table, title } from './elements.js';
 import { number } from './format.js';
 
 // Each group's lag takes requests to the store, so longer lists go without.
@@ -62,7 +62,7 @@ export function group({ name, live }) {
     const keyOf = row => `${row.topic} ${row.partition}`;
     const details = live(async () => {
         const [described] = (await get('group', { group: name })).groups;
-        lags.add([['total', described.totalLag], ...described.offsets.map(row => [keyOf(row), row.lag])]);
+        lags.add([['total', described.totalLag], ...described.offsets.slice(0, MAX_ROWS).map(row => [keyOf(row), row.lag])]);
         return [
             element('p.muted', state(described), ' ', [described.type, described.protocolType, described.assignor].filter(Boolean).join(' · ')),
             chart('Lag', lags.times, { records: lags.values('total') }, number),

@@ -2,7 +2,7 @@
 import { get } from './api.js';
 
 export const PAGE_RECORDS = 50;
-const MAX_WINDOW = 100_000;
+const MAX_WINDOW = 20_000;
 
 export class Reading {
     skipped = 0;
