@@ -66,7 +66,10 @@ internal sealed class ClusterMetadata
     /// </exception>
     public int LeaderOf(string topic, int partition)
     {
-        foreach (var candidate in Topic(topic).Partitions)
+        // Most brokers list partitions in order. Searching for each of thousands would take their square.
+        var all = Topic(topic).Partitions;
+        var isInPlace = (uint)partition < (uint)all.Length && all[partition].PartitionIndex == partition;
+        foreach (var candidate in all.AsSpan(isInPlace ? partition : 0))
         {
             if (candidate.PartitionIndex == partition)
             {
