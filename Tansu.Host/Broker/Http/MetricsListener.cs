@@ -203,9 +203,12 @@ internal sealed class MetricsListener : IAsyncDisposable
     {
         try
         {
-            client.NoDelay = true;
-            await SendAsync(client, answer.EncodeHead(), cancellationToken);
-            await SendAsync(client, withBody ? answer.Body : [], cancellationToken);
+            // Send a short answer in one piece, since simple health checks read only once. Do not copy a long body.
+            var body = withBody ? answer.Body : [];
+            var firstBytes = Math.Min(body.Length, MaxBodyBytes);
+            byte[] first = [.. answer.EncodeHead(), .. body.AsSpan(0, firstBytes)];
+            await SendAsync(client, first, cancellationToken);
+            await SendAsync(client, body.AsMemory(firstBytes), cancellationToken);
         }
         finally
         {
