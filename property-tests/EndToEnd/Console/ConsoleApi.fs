@@ -13,7 +13,8 @@ open Tansu.PropertyTests.EndToEnd.ConsoleRig
 open Tansu.PropertyTests.EndToEnd.FlagRig
 open Tansu.PropertyTests.EndToEnd.RealBroker
 
-let private recordsOf (topic: string) = $"records?topic={topic}&partition=0&from=0"
+let private recordsOf (topic: string) =
+    $"records?topic={topic}&partition=0&from=0"
 
 let private access = [
     testCase "only a direct request from this machine to localhost is local"
@@ -29,7 +30,9 @@ let private access = [
                 "127.0.0.1", "1.0\r\nHost: localhost", false
                 "127.0.0.1", "1.1\r\nHost: localhost\r\nforwarded: for=x", false
             ] do
-            let request = HttpRequest.Parse($"GET / HTTP/{head}", IPEndPoint(IPAddress.Parse peer, 1))
+            let request =
+                HttpRequest.Parse($"GET / HTTP/{head}", IPEndPoint(IPAddress.Parse peer, 1))
+
             Expect.equal (ConsoleAccess.IsLocal request) expected $"{peer} {head}"
 
     testCase "without a login others see only metrics, changes need token and origin, and a permission shuts it"
@@ -44,7 +47,10 @@ let private access = [
             Expect.isNull (other.Get("overview").["brokers"]) "no addresses"
             Expect.allEqual (List.map other.Status [ "topics"; "warnings"; recordsOf "t" ]) 403 "nothing else"
 
-        let foreign = [ page.With("Origin", "http://localhost:1"); page.With("Sec-Fetch-Site", "same-site") ]
+        let foreign = [
+            page.With("Origin", "http://localhost:1")
+            page.With("Sec-Fetch-Site", "same-site")
+        ]
 
         for refused in [ api; api.With("X-Tansu-Token", "wrong") ] @ foreign @ others do
             Expect.equal (fst (refused.Send("POST", "topics?topic=refused"))) 403 "a change"
@@ -60,7 +66,11 @@ let private access = [
         let tls = $"--listener-url tls://127.0.0.1:0 --tls-self-signed {certified.Path}"
 
         // The first broker makes the authority that the second one asks its clients for.
-        for flags in [ $"{tls} --metrics-auth metrics"; $"{tls} --tls-client-ca {certified.Path}/ca.crt" ] do
+        for flags in
+            [
+                $"{tls} --metrics-auth metrics"
+                $"{tls} --tls-client-ca {certified.Path}/ca.crt"
+            ] do
             use broker = new FlaggedBroker(List.ofArray (flags.Split ' '), firstUser)
 
             for api in [ Api(broker, []); Api(broker, []).As("root", "sécret") ] do
@@ -78,7 +88,14 @@ let private access = [
                 root.Must("POST", $"topics?topic={topic}") |> ignore
                 root.Must("POST", $"records?topic={topic}", """{"value":"v"}""") |> ignore
 
-            for method, path in [ "GET", recordsOf "hidden"; "GET", "users"; "GET", "acls"; "POST", "records?topic=shown"; "DELETE", "topics?topic=shown" ] do
+            for method, path in
+                [
+                    "GET", recordsOf "hidden"
+                    "GET", "users"
+                    "GET", "acls"
+                    "POST", "records?topic=shown"
+                    "DELETE", "topics?topic=shown"
+                ] do
                 let status, json = anna.Send(method, path, "{}")
                 Expect.equal status 422 path
                 Expect.stringContains (string json["errors"]) "AUTHORIZATION_FAILED" path
@@ -92,11 +109,18 @@ let private access = [
 let private limits = [
     testCase "the page is small and has a policy, wrong requests are explained, and records are found and counted"
     <| fun () ->
-        let files = DirectoryInfo($"{Machine.repository}/Tansu.Host/Broker/WebConsole/Page").GetFiles()
+        let files =
+            DirectoryInfo($"{Machine.repository}/Tansu.Host/Broker/WebConsole/Page").GetFiles()
+
         Expect.isLessThan (files |> Array.sumBy _.Length) 300_000L "bytes"
         use broker = new FlaggedBroker([])
         use index = http.GetAsync(urlOf broker).Result
-        Expect.stringStarts (Seq.head (index.Headers.GetValues "Content-Security-Policy")) "default-src 'none'; script-src 'self';" "policy"
+
+        Expect.stringStarts
+            (Seq.head (index.Headers.GetValues "Content-Security-Policy"))
+            "default-src 'none'; script-src 'self';"
+            "policy"
+
         let api = Api(broker, []).WithToken()
         api.Must("POST", "topics?topic=t") |> ignore
 
@@ -116,7 +140,12 @@ let private limits = [
 
         let largest = "{\"value\":\"" + String('x', 65_524) + "\"}"
 
-        for record in [ """{"key":"pin"}"""; largest; """{"headers":[{"key":"h","value":"a pin"}]}""" ] do
+        for record in
+            [
+                """{"key":"pin"}"""
+                largest
+                """{"headers":[{"key":"h","value":"a pin"}]}"""
+            ] do
             api.Must("POST", "records?topic=t", record) |> ignore
 
         Expect.equal (api.Get(recordsOf "t" + "&search=pin") |> column "records" "offset") [ "0"; "2" ] "found"
@@ -129,7 +158,10 @@ let private limits = [
     <| fun () ->
         use broker = new FlaggedBroker([ "--memory-limit"; "256MiB" ])
         let api = Api(broker, []).WithToken()
-        let produce = $"-P -b {broker.Process.Bootstrap} -t t -z gzip -X message.max.bytes=60000000"
+
+        let produce =
+            $"-P -b {broker.Process.Bootstrap} -t t -z gzip -X message.max.bytes=60000000"
+
         use scratch = new Scratch()
         File.WriteAllBytes($"{scratch.Path}/zeros", Array.zeroCreate<byte> 50_000_000)
         (shell "kcat" [ yield! produce.Split ' '; $"{scratch.Path}/zeros" ] "").Wait()
@@ -150,13 +182,23 @@ let private limits = [
     <| fun () ->
         use broker = new FlaggedBroker([])
         let api = Api(broker, []).WithToken()
-        let entity = AlterClientQuotasRequest.EntityData(EntityType = "user", EntityName = null)
-        let rate = AlterClientQuotasRequest.OpData(Key = "producer_byte_rate", Value = 100.0)
-        let entry = AlterClientQuotasRequest.EntryData(Entity = [| entity |], Ops = [| rate |])
+
+        let entity =
+            AlterClientQuotasRequest.EntityData(EntityType = "user", EntityName = null)
+
+        let rate =
+            AlterClientQuotasRequest.OpData(Key = "producer_byte_rate", Value = 100.0)
+
+        let entry =
+            AlterClientQuotasRequest.EntryData(Entity = [| entity |], Ops = [| rate |])
+
         let request = RawClients.frame (AlterClientQuotasRequest(Entries = [| entry |])) 1
         broker.Connect().Ask<AlterClientQuotasResponse> request |> ignore
         api.Must("POST", "topics?topic=t") |> ignore
-        api.Must("POST", "records?topic=t", "{\"value\":\"" + String('x', 20_000) + "\"}") |> ignore
+
+        api.Must("POST", "records?topic=t", "{\"value\":\"" + String('x', 20_000) + "\"}")
+        |> ignore
+
         Expect.equal (fst (api.Send("POST", "records?topic=t", "{}"))) 429 "held back"
 ]
 
@@ -172,7 +214,9 @@ let private severalBrokers =
         writer.Must("POST", "topics?topic=t&partitions=4") |> ignore
 
         for index, group in List.indexed groups do
-            writer.Must("POST", "records?topic=t", "{\"partition\":" + string index + "}") |> ignore
+            writer.Must("POST", "records?topic=t", "{\"partition\":" + string index + "}")
+            |> ignore
+
             writer.Must("POST", $"reset?group={group}&topic=t&to=earliest") |> ignore
 
         for api in [ writer; Api(second, []) ] do

@@ -12,8 +12,17 @@ open Tansu.PropertyTests.EndToEnd.RealBroker
 /// Plays a scene, and gives each line that it prints to `onLine`.
 let private play (scene: string) (onLine: string -> unit) (broker: FlaggedBroker) =
     List.iter Machine.need [ "kafkajs"; "chromium" ]
-    let arguments = [ $"{Machine.repository}/property-tests/browser/visit.js"; scene; urlOf broker; broker.Process.Bootstrap ]
-    use node = Process.Start(ProcessStartInfo("node", arguments, RedirectStandardOutput = true, RedirectStandardError = true))
+
+    let arguments = [
+        $"{Machine.repository}/property-tests/browser/visit.js"
+        scene
+        urlOf broker
+        broker.Process.Bootstrap
+    ]
+
+    use node =
+        Process.Start(ProcessStartInfo("node", arguments, RedirectStandardOutput = true, RedirectStandardError = true))
+
     let errors = node.StandardError.ReadToEndAsync()
 
     try
@@ -28,12 +37,17 @@ let private play (scene: string) (onLine: string -> unit) (broker: FlaggedBroker
 
 let private onDirectory (scene: string) () =
     use scratch = new Scratch()
-    use broker = new FlaggedBroker([ "--storage-engine"; scratch.Store; "--group-initial-rebalance-delay-ms"; "0" ])
+
+    use broker =
+        new FlaggedBroker([ "--storage-engine"; scratch.Store; "--group-initial-rebalance-delay-ms"; "0" ])
+
     play scene ignore broker
 
 let tests =
     testList "the console in a browser" [
-        testCase "shows and changes topics, records and groups, and strange names and values stay text" (onDirectory "tour")
+        testCase
+            "shows and changes topics, records and groups, and strange names and values stay text"
+            (onDirectory "tour")
 
         testCase "asks for a login, and then shows users, permissions and warnings"
         <| fun () -> withLogin (play "login" ignore)

@@ -12,13 +12,16 @@ open Tansu.PropertyTests.EndToEnd.RealBroker
 
 let http = new HttpClient(Timeout = patience)
 
-let urlOf (broker: FlaggedBroker) = $"http://127.0.0.1:{broker.MetricsPort}"
+let urlOf (broker: FlaggedBroker) =
+    $"http://127.0.0.1:{broker.MetricsPort}"
 
 /// Client that sends these headers with each request.
 type Api(broker: FlaggedBroker, headers: (string * string) list) =
     /// Returns the status and the JSON.
     member _.Send(method: string, path: string, ?body: string) =
-        use request = new HttpRequestMessage(HttpMethod method, $"{urlOf broker}/api/{path}")
+        use request =
+            new HttpRequestMessage(HttpMethod method, $"{urlOf broker}/api/{path}")
+
         body |> Option.iter (fun text -> request.Content <- new StringContent(text))
 
         for name, value in headers do
@@ -39,27 +42,41 @@ type Api(broker: FlaggedBroker, headers: (string * string) list) =
 
     member _.With(name: string, value: string) = Api(broker, (name, value) :: headers)
 
-    member this.WithToken() = this.With("X-Tansu-Token", string (this.Get("session").["token"]))
+    member this.WithToken() =
+        this.With("X-Tansu-Token", string (this.Get("session").["token"]))
 
     member this.As(user: string, password: string) =
         this.With("Authorization", "Basic " + Convert.ToBase64String(Encoding.UTF8.GetBytes $"{user}:{password}"))
 
 /// Lists a property of each object in an array.
-let column (array: string) (property: string) (json: JsonNode) = [ for item in json[array].AsArray() -> string item[property] ]
+let column (array: string) (property: string) (json: JsonNode) = [
+    for item in json[array].AsArray() -> string item[property]
+]
 
 /// Runs a command of the tool, which must succeed.
 let tool (environment: (string * string) list) (command: string) =
-    let ended = (run (Path.GetTempPath()) environment (List.ofArray (command.Split ' '))).Result
+    let ended =
+        (run (Path.GetTempPath()) environment (List.ofArray (command.Split ' '))).Result
+
     Expect.equal ended.exitCode 0 $"{command}: {ended.error}"
 
 let firstUser = [ "ADMIN_USER", "root"; "ADMIN_PASSWORD", "sécret" ]
 
 /// Runs a test on a broker with the super user `root`, and `anna`, who may only consume the topic `shown`.
 let withLogin (test: FlaggedBroker -> unit) =
-    use broker = new FlaggedBroker([ "--listener-url"; "sasl+tcp://127.0.0.1:0"; "--metrics-auth"; "metrics" ], firstUser)
+    use broker =
+        new FlaggedBroker([ "--listener-url"; "sasl+tcp://127.0.0.1:0"; "--metrics-auth"; "metrics" ], firstUser)
+
     use scratch = new Scratch()
     File.WriteAllText($"{scratch.Path}/password", "hers")
-    let asRoot = tool [ "BOOTSTRAP_SERVER", $"sasl+tcp://{broker.Process.Bootstrap}"; "BOOTSTRAP_USER", "root"; "BOOTSTRAP_PASSWORD", "sécret" ]
+
+    let asRoot =
+        tool [
+            "BOOTSTRAP_SERVER", $"sasl+tcp://{broker.Process.Bootstrap}"
+            "BOOTSTRAP_USER", "root"
+            "BOOTSTRAP_PASSWORD", "sécret"
+        ]
+
     asRoot $"user create anna --password-file {scratch.Path}/password"
     asRoot "acl create anna --consumer --topic shown --group shop"
     test broker
