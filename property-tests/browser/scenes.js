@@ -161,7 +161,7 @@ exports.outage = async ({ page, see, row, open }) => {
     await see(/No writes since \d\d:\d\d:\d\d: the store does not answer/);
     await open('Warnings');
     await row('cannot');
-    assert.doesNotMatch(await page.locator('main').innerText(), /postgres|127\.0\.0\.1/);
+    assert.doesNotMatch(await page.locator('main').innerText(), /terminating connection|accepting connections/, "the store's own words");
     console.log('unwell');
     await open('Overview');
     await see('Takes writes');

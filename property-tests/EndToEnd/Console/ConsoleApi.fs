@@ -62,16 +62,19 @@ let private access = [
 
     testCase "a protected broker without a listener for passwords keeps it shut, also for users"
     <| fun () ->
-        use certified = new Scratch()
-        let tls = $"--listener-url tls://127.0.0.1:0 --tls-self-signed {certified.Path}"
+        use scratch = new Scratch()
 
-        // The first broker makes the authority that the second one asks its clients for.
-        for flags in
-            [
-                $"{tls} --metrics-auth metrics"
-                $"{tls} --tls-client-ca {certified.Path}/ca.crt"
-            ] do
-            use broker = new FlaggedBroker(List.ofArray (flags.Split ' '), firstUser)
+        let startWith (flags: string) variables =
+            let all =
+                $"--storage-engine {scratch.Store} --tls-self-signed {scratch.Path}/tls {flags}"
+
+            new FlaggedBroker(List.ofArray (all.Split ' '), variables)
+
+        // The first broker leaves a user and an authority behind.
+        using (startWith "--listener-url sasl+tls://127.0.0.1:0" firstUser) ignore
+
+        for flags in [ "--metrics-auth metrics"; $"--tls-client-ca {scratch.Path}/tls/ca.crt" ] do
+            use broker = startWith $"--listener-url tls://127.0.0.1:0 {flags}" []
 
             for api in [ Api(broker, []); Api(broker, []).As("root", "sécret") ] do
                 Expect.allEqual (List.map api.Status [ "session"; "overview"; "topics" ]) 403 flags
