@@ -9,6 +9,7 @@ using Tansu.Host.Http;
 using Tansu.Host.Memory;
 using Tansu.Host.Network;
 using Tansu.Host.Requests;
+using Tansu.Host.WebConsole;
 
 namespace Tansu.Host;
 
@@ -81,6 +82,8 @@ public static class BrokerCommand
 
         var apis = HandlerList.Create(broker);
         listeners.Start(BrokerWiring.DispatcherOf(broker, apis, options));
+        using var console = new ConsoleSite(broker, apis, listeners.Budget, metrics, options, heapBytes);
+        metricsListener?.Serve(console);
         metrics.Open(broker, apis);
         log.Information(
             "Tansu {Version} listens on {Listener}, advertised as {Advertised}, store {Store}, cluster {ClusterId}, started in {ElapsedMs} ms",

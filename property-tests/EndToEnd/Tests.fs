@@ -34,6 +34,8 @@ let tests =
             Backup.tests
             Mirroring.tests
             Operating.tests
+            ConsoleApi.tests
+            ConsolePages.tests
             Lane.clients GroupHelloWorld.tests
             GroupFeatures.tests
             GroupMixing.tests
