@@ -35,6 +35,7 @@ internal sealed class MetricsListener : IAsyncDisposable
 
     // Accepting fails mostly for lack of file descriptors. Wait before the next try, which would otherwise keep a core
     // busy.
+    private static readonly TimeSpan ClosingTime = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan AcceptRetryDelay = TimeSpan.FromMilliseconds(100);
 
     private readonly Socket _socket;
@@ -130,6 +131,7 @@ internal sealed class MetricsListener : IAsyncDisposable
             {
                 await SendAsync(client, answer, withBody: !buffer.AsSpan().StartsWith("HEAD "u8), ending.Token);
                 client.Shutdown(SocketShutdown.Send);
+                deadline.CancelAfter(ClosingTime);
                 await IgnoreRestAsync(client, buffer, ending.Token);
             }
         }

@@ -44,7 +44,7 @@ internal sealed class ConsoleAccess(Broker broker, BrokerOptions options)
 
         // Another broker may have taken the first permission.
         await broker.Cluster.CatalogNotOlderThanAsync(broker.Cluster.MaxCatalogAge);
-        var principal = TakesPasswordsFrom(request.Client.Address) ? await LogInAsync(request, cancellationToken) : PrincipalWithoutLogin(request);
+        var principal = TakesPasswordsFrom(request) ? await LogInAsync(request, cancellationToken) : PrincipalWithoutLogin(request);
         var visitor = new Visitor(principal is null
             ? null
             : new ConnectionInfo(0, request.Client.ToString(), broker.Settings.Listeners[0].Name, cancellationToken)
@@ -91,7 +91,8 @@ internal sealed class ConsoleAccess(Broker broker, BrokerOptions options)
 
     /// <summary>Whether a request comes straight from this machine, and is meant for it.</summary>
     internal static bool IsLocal(HttpRequest request) =>
-        IPAddress.IsLoopback(request.Client.Address)
+        // Sidecars of service meshes relay from other loopback addresses, such as 127.0.0.6.
+        (request.Client.Address.Equals(IPAddress.Loopback) || request.Client.Address.Equals(IPAddress.IPv6Loopback))
         // A foreign page can have its own name resolve to this machine (DNS rebinding), but cannot change the header.
         && WithoutPort(request.Header("Host") ?? "") is "localhost" or "127.0.0.1" or "[::1]"
         // Browsers never speak HTTP/1.0. Many versions of nginx do by default, and add no header.
@@ -105,13 +106,11 @@ internal sealed class ConsoleAccess(Broker broker, BrokerOptions options)
 
     private static string WithoutPort(string host) => host.LastIndexOf(':') is var colon && colon > host.LastIndexOf(']') ? host[..colon] : host;
 
-    private static bool IsLoopback(string host) => host == "localhost" || (IPAddress.TryParse(host, out var address) && IPAddress.IsLoopback(address));
-
     // A password must open no more here than at a listener. Beside client certificates a user may exist only for
     // /metrics, while the cluster has no permissions that would hold that user back.
-    private bool TakesPasswordsFrom(IPAddress client) =>
+    private bool TakesPasswordsFrom(HttpRequest request) =>
         broker.Settings.Login.Mechanisms.Any(static mechanism => mechanism != BearerExchange.Name)
-        && broker.Settings.Listeners.Any(listener => listener.RequiresLogin && (IPAddress.IsLoopback(client) || !IsLoopback(listener.Address.Host)));
+        && broker.Settings.Listeners.Any(listener => listener.RequiresLogin && (IsLocal(request) || listener.Address.Host is "::" or "0.0.0.0"));
 
     private string? PrincipalWithoutLogin(HttpRequest request)
     {

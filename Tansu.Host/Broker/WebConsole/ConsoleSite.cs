@@ -24,6 +24,7 @@ internal sealed class ConsoleSite : IDisposable
     private readonly ConsoleTurns _turns;
     private readonly int _maxBytes;
     private int _requestCount;
+    private int _admittingCount;
 
     /// <summary>Begins to keep the history. All other work waits for a request.</summary>
     public ConsoleSite(Broker broker, ApiTable apis, RequestBudget budget, BrokerMetrics metrics, BrokerOptions options, long heapBytes)
@@ -49,7 +50,7 @@ internal sealed class ConsoleSite : IDisposable
 
         try
         {
-            var visitor = await _access.AdmitAsync(request, cancellationToken);
+            var visitor = await AdmitAsync(request, cancellationToken);
             try
             {
                 return Interlocked.Increment(ref _requestCount) > MaxRequests
@@ -80,6 +81,21 @@ internal sealed class ConsoleSite : IDisposable
     public void Dispose() => _history.Dispose();
 
     private static bool IsOfApi(string path) => path.StartsWith("/api/", StringComparison.Ordinal);
+
+    /// <summary>Wrong logins are delayed, and must not hold the workers that health checks need.</summary>
+    private async Task<Visitor> AdmitAsync(HttpRequest request, CancellationToken cancellationToken)
+    {
+        try
+        {
+            return Interlocked.Increment(ref _admittingCount) > MaxRequests
+                ? throw new ConsoleException(ConsoleException.TooMany, "the console is busy: try again")
+                : await _access.AdmitAsync(request, cancellationToken);
+        }
+        finally
+        {
+            Interlocked.Decrement(ref _admittingCount);
+        }
+    }
 
     private void Leave() => Interlocked.Decrement(ref _requestCount);
 

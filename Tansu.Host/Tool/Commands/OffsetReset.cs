@@ -128,9 +128,8 @@ internal sealed class OffsetReset(KafkaClient client, CommandOutput output, bool
             }
         }
 
-        // The outcomes are in the order of the rows.
-        return Array.ConvertAll(outcomes, outcome =>
-            Array.Find(rows, row => row.Partition == outcome.Key)! with { Error = outcome.Error });
+        var rowOf = rows.ToDictionary(row => row.Partition);
+        return Array.ConvertAll(outcomes, outcome => rowOf[outcome.Key] with { Error = outcome.Error });
     }
 
     // Throws for a group with members. A group that does not exist passes: committed offsets create it.

@@ -27,6 +27,7 @@ let private access = [
                 "127.0.0.1", "1.1\r\nHost: localhost.example", false
                 "127.0.0.1", "1.1\r\nHost: loopback", false
                 "127.0.0.1", "1.1", false
+                "127.0.0.6", "1.1\r\nHost: localhost", false
                 "127.0.0.1", "1.0\r\nHost: localhost", false
                 "127.0.0.1", "1.1\r\nHost: localhost\r\nforwarded: for=x", false
             ] do

@@ -22,6 +22,14 @@ internal static class ConsumerProtocol
             for (var topics = reader.ReadArrayCount(compact: false, elementBytes: 6); topics > 0; topics--)
             {
                 var topic = reader.ReadString(compact: false);
+
+                // A group's leader chooses these bytes, and a long name would be hashed for each partition.
+                const int LongestTopicName = 249;
+                if (topic.Length > LongestTopicName)
+                {
+                    return [];
+                }
+
                 for (var left = reader.ReadArrayCount(compact: false, elementBytes: 4); left > 0; left--)
                 {
                     partitions.Add(new TopicPartition(topic, reader.ReadInt32()));
