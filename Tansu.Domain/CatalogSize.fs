@@ -4,7 +4,8 @@
 module Tansu.Domain.CatalogSize
 
 /// A partition in the reply to Metadata, which a broker must be able to make for all topics.
-let private ofPartition (topic: Topic) = 40L + 8L * int64 topic.ReplicationFactor
+let private ofPartition (topic: Topic) =
+    40L + 8L * int64 topic.ReplicationFactor
 
 let private ofConfigs (configs: Map<string, string>) =
     configs

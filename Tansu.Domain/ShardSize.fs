@@ -93,7 +93,9 @@ let growth (event: ShardEvent) (before: ShardState) (after: ShardState) =
 
 let private isKnown (state: ShardState) (batch: BatchToAppend) =
     match state.Partitions.TryGetValue batch.Partition with
-    | true, partition -> batch.ProducerId = Absent.ProducerId || partition.Producers.ContainsKey batch.ProducerId
+    | true, partition ->
+        batch.ProducerId = Absent.ProducerId
+        || partition.Producers.ContainsKey batch.ProducerId
     | _ -> false
 
 /// The precedence of a command when memory is short.

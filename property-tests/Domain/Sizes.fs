@@ -140,7 +140,9 @@ let tests =
 
         testCase "a producer that a partition knows is refused later than a new one"
         <| fun () ->
-            let precedenceIn state = ShardSize.precedence state (AppendBatches [| idempotent 0s 1 1 |])
+            let precedenceIn state =
+                ShardSize.precedence state (AppendBatches [| idempotent 0s 1 1 |])
+
             Expect.equal (precedenceIn (appended [ idempotent 0s 0 1 ])) Precedence.RunningWork "known"
             Expect.equal (precedenceIn (appended [ batch (partition 0) 1 ])) Precedence.NewClients "new"
 

@@ -82,16 +82,7 @@ let consume (arguments: string list) =
 
 let private commandLine family bootstrap group topic name =
     match family with
-    | ConfluentKafka ->
-        "dotnet",
-        [
-            Machine.runner
-            "consume-in-group"
-            bootstrap
-            group
-            topic
-            name
-        ]
+    | ConfluentKafka -> "dotnet", [ Machine.runner; "consume-in-group"; bootstrap; group; topic; name ]
     | Kcat ->
         let settings = [
             $"client.id={name}"

@@ -332,4 +332,16 @@ let private usage =
         Expect.equal progress "25%, 6000 MB, 100 MB/s, about 3 min left" "progress")
 
 let tests =
-    testSequenced (testList "mirror" [ kinds; transactions; compacted; moving; back; mistakes; losses; logins; usage ])
+    testSequenced (
+        testList "mirror" [
+            kinds
+            transactions
+            compacted
+            moving
+            back
+            mistakes
+            losses
+            logins
+            usage
+        ]
+    )

@@ -195,9 +195,21 @@ let tests =
                 desk.Broker.Cluster.StateBudget.Add(StateSize.Lasting(capacity / 8L * 7L))
                 let! known = desk.Produce("t", [ 0, batch 1 ])
                 let! unknown = desk.Produce("t", [ 0, idempotent 0 ])
-                Expect.equal (known.Head.ErrorCode, unknown.Head.ErrorCode) (ErrorCode.None, ErrorCode.KafkaStorageError) "producers"
-                let change: TopicConfigChanges = { Topic = "t"; ReplacesAll = false; Changes = [| SetConfig("retention.ms", "1") |] }
-                let! _ = desk.Broker.Cluster.SubmitAsync(AlterTopicConfigs([| change |], false), patience)
+
+                Expect.equal
+                    (known.Head.ErrorCode, unknown.Head.ErrorCode)
+                    (ErrorCode.None, ErrorCode.KafkaStorageError)
+                    "producers"
+
+                let change: TopicConfigChanges = {
+                    Topic = "t"
+                    ReplacesAll = false
+                    Changes = [| SetConfig("retention.ms", "1") |]
+                }
+
+                let! _ =
+                    desk.Broker.Cluster.SubmitAsync(AlterTopicConfigs([| change |], false), patience)
+
                 Expect.equal desk.Broker.Cluster.Catalog.TopicsByName["t"].Configs.Count 1 "the setting"
             })
 

@@ -214,4 +214,14 @@ let private groupData =
         })
 
 let tests =
-    testList "wide requests" [ refused; waiting; polls; smallChunks; responses; sessions; verdicts; badRecords; groupData ]
+    testList "wide requests" [
+        refused
+        waiting
+        polls
+        smallChunks
+        responses
+        sessions
+        verdicts
+        badRecords
+        groupData
+    ]
