@@ -169,7 +169,7 @@ internal sealed class MirrorCommand(MirrorSide source, MirrorSide target, Mirror
         foreach (var topic in partitions.Where(partition => ends[partition.Source.Name].Offset > partition.Next).Select(partition => partition.Topic).Distinct())
         {
             // After following, the user is about to move the producers. No run could copy the rest then.
-            Action<string> tell = task.KeepsFollowing ? output.Fail : output.Notice;
+            Action<string> tell = task.KeepsFollowing ? text => output.Fail(text) : output.Notice;
             tell($"topic {topic.Name}: the source has newer records or an open transaction: run again before producers write to the target");
         }
     }
