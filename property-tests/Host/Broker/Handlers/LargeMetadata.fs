@@ -71,7 +71,8 @@ let private own =
             let! _ = desk.Create("b", 2000, [])
             do! AclRequests.grant desk [ AclRequests.creation "User:b" Operation.Describe ResourceType.Topic "b" ]
             let! topics = topicsOf desk all 12
-            Expect.equal topics [ "a", 1000; "b", 2000 ] "a new topic"
+            // As in Kafka, the list of all topics has no order.
+            Expect.equal (List.sort topics) [ "a", 1000; "b", 2000 ] "a new topic"
             desk.Principal <- "User:b"
             let! topics = topicsOf desk all 12
             Expect.equal topics [ "b", 2000 ] "another user"
