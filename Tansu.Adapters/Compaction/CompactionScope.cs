@@ -50,6 +50,12 @@ internal sealed class CompactionScope : IDisposable
 
     public CompactionCounts Counts { get; private set; }
 
+    /// <summary>The number of reads that have failed in this pass.</summary>
+    public int FailedReads { get; set; }
+
+    /// <summary>The time for which this pass may still rest between its jobs.</summary>
+    public TimeSpan RestLeft { get; set; }
+
     /// <summary>Frees the memory.</summary>
     public void Dispose() => Memory.Dispose();
 

@@ -12,7 +12,6 @@ public sealed partial class Compactor
     /// <returns>Counts of this pass.</returns>
     public Task<CompactionCounts> ShortenIndexAsync(CancellationToken cancellationToken) => InScopeAsync(async scope =>
     {
-        _restLeft = TimeSpan.Zero;
         if (!await ClaimAsync(scope))
         {
             return;
@@ -88,7 +87,7 @@ public sealed partial class Compactor
 
             // A job keeps the old lists of its partitions in memory.
             jobs[next] = [];
-            await RestAsync(begun, jobs.Length - next, cancellationToken);
+            await RestAsync(scope, begun, jobs.Length - next, cancellationToken);
         }
 
         return true;

@@ -36,10 +36,6 @@ public sealed partial class Compactor
     private DateTimeOffset _claimedAt = DateTimeOffset.MinValue;
 
     private DateTimeOffset _listedAt = DateTimeOffset.MinValue;
-    private TimeSpan _restLeft;
-
-    /// <summary>Number of failed reads in this pass.</summary>
-    private int _unreadable;
 
     /// <summary>
     /// Partitions that could not be compacted by key, and until when they are skipped. Otherwise each pass would repeat
@@ -162,9 +158,9 @@ public sealed partial class Compactor
     public Task<CompactionCounts> PassAsync(CancellationToken cancellationToken)
     {
         ForgetBacklog();
-        _restLeft = _options.MostRest;
         return InScopeAsync(async scope =>
         {
+            scope.RestLeft = _options.MostRest;
             await TryAsync(scope, () => CompactAsync(scope, cancellationToken), int.MaxValue);
             await TryAsync(scope, () => CollectAsync(scope, cancellationToken), int.MaxValue);
             await TrimAsync(scope, cancellationToken);
@@ -173,7 +169,6 @@ public sealed partial class Compactor
 
     private async Task<CompactionCounts> InScopeAsync(Func<CompactionScope, Task> work)
     {
-        _unreadable = 0;
         using var scope = new CompactionScope(_replica, _reader, _log, _blobs, _names, _options);
         try
         {
@@ -244,7 +239,8 @@ public sealed partial class Compactor
     }
 
     private bool IsDue(FSharpFunc<TopicId, FSharpValueOption<Cleanup>> cleanup, ShardState state) =>
-        CompactionPlan.freshJobs(_options.Limits, JobBytes, state).Length > 0
+        CompactionPlan.freshCount(_options.Limits, state) > 0
+        || CompactionPlan.freshJobs(_options.Limits, JobBytes, state).Length > 0
         || CompactionPlan.expired(cleanup, NowMs, state).Length > 0
         || CompactionPlan.cleanings(cleanup, NowMs, state).Length > 0
         || CompactionPlan.mergeJobs(_options.Limits, JobBytes, state).Length > 0
@@ -288,7 +284,7 @@ public sealed partial class Compactor
                 _leftAlone[partition] = now + (_options.Grace / 4);
             }
 
-            await RestAsync(begun, all.Length - next, cancellationToken);
+            await RestAsync(scope, begun, all.Length - next, cancellationToken);
         }
     }
 
@@ -328,7 +324,7 @@ public sealed partial class Compactor
             await part();
             return true;
         }
-        catch (Exception failure) when (_unreadable < most && RecordsReader.IsFailure(failure))
+        catch (Exception failure) when (scope.FailedReads < most && RecordsReader.IsFailure(failure))
         {
             scope.Writer.Forget();
             if (!await IsUnreadableAsync(failure))
@@ -336,7 +332,7 @@ public sealed partial class Compactor
                 throw;
             }
 
-            if (_unreadable++ == 0)
+            if (scope.FailedReads++ == 0)
             {
                 _options.OnNotice?.Invoke($"log {_log.Name}: {failure.Message.TrimEnd('.')}; what needs it is not compacted");
             }
@@ -366,16 +362,17 @@ public sealed partial class Compactor
     /// Rests after a job, so that producers get processors and disk: three times as long as the job took, but less if
     /// many jobs follow. Never so long that this broker's claim would expire.
     /// </summary>
+    /// <param name="scope">The pass.</param>
     /// <param name="begun">Timestamp of the job's start.</param>
     /// <param name="jobs">
     /// Number of jobs that share the rest which this pass has left: this one and those that follow.
     /// </param>
     /// <param name="cancellationToken">Ends the rest.</param>
-    private async Task RestAsync(long begun, int jobs, CancellationToken cancellationToken)
+    private async Task RestAsync(CompactionScope scope, long begun, int jobs, CancellationToken cancellationToken)
     {
         var wanted = _options.TimeProvider.GetElapsedTime(begun) * RestsPerJob;
-        var rest = TimeSpan.FromTicks(Math.Min(wanted.Ticks, Math.Min(_restLeft.Ticks / jobs, _options.ClaimLease.Ticks / 4)));
-        _restLeft -= rest;
+        var rest = TimeSpan.FromTicks(Math.Min(wanted.Ticks, Math.Min(scope.RestLeft.Ticks / jobs, _options.ClaimLease.Ticks / 4)));
+        scope.RestLeft -= rest;
         if (rest > TimeSpan.Zero && !_options.IsUrgent())
         {
             await Task.Delay(rest, _options.TimeProvider, cancellationToken);
