@@ -281,8 +281,10 @@ internal sealed class ProducePlan(BrokerAccess broker, RequestContext context, b
 
     private ShardPart PartOf(ClusterShard shard)
     {
-        foreach (var part in _parts)
+        // Only the newest part of a shard has room.
+        for (var index = _parts.Count - 1; index >= 0; index--)
         {
+            var part = _parts[index];
             if (part.Shard == shard && part.Batches.Count < MaxBatchesPerCommand)
             {
                 return part;
