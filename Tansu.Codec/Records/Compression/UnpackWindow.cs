@@ -1,5 +1,4 @@
 using System.Buffers;
-using System.Runtime.InteropServices;
 
 namespace Tansu.Codec.Records;
 
@@ -10,14 +9,10 @@ namespace Tansu.Codec.Records;
 /// <remarks>
 /// A thread blocks while the budget is used up. The wait is short, because the owner of a window only computes.
 /// </remarks>
-internal sealed unsafe partial class UnpackWindow : IDisposable
+internal sealed unsafe class UnpackWindow : IDisposable
 {
     /// <summary>Windows up to this size are pooled arrays and need no budget: a thread has only one.</summary>
     private const int MaxPooledBytes = 1024 * 1024;
-
-    // The flags of mmap on Linux.
-    private const int ReadAndWrite = 0x03;
-    private const int PrivateAndAnonymous = 0x22;
 
     /// <summary>Held by the next thread to get memory, so that smaller windows do not overtake it for ever.</summary>
     private static readonly Lock Turn = new();
@@ -43,7 +38,7 @@ internal sealed unsafe partial class UnpackWindow : IDisposable
         }
 
         Dispose();
-        if (length <= MaxPooledBytes || !OperatingSystem.IsLinux())
+        if (length <= MaxPooledBytes)
         {
             _array = ArrayPool<byte>.Shared.Rent(length);
             _pin = _array.AsMemory().Pin();
@@ -52,13 +47,7 @@ internal sealed unsafe partial class UnpackWindow : IDisposable
         else
         {
             Hold(length);
-
-            // A mapping goes back to the system at once. malloc would keep freed megabytes for each thread.
-            Start = Map(null, (nuint)length, ReadAndWrite, PrivateAndAnonymous, -1, 0);
-            if ((nint)Start == -1)
-            {
-                throw new InsufficientMemoryException($"The system has no {length} bytes to decompress a batch.");
-            }
+            Start = SystemPages.Allocate(length);
         }
 
         Length = length;
@@ -69,7 +58,7 @@ internal sealed unsafe partial class UnpackWindow : IDisposable
     {
         if (Length > 0 && _array is null)
         {
-            _ = Unmap(Start, (nuint)Length);
+            SystemPages.Free(Start, Length);
         }
 
         Length = 0;
@@ -90,12 +79,6 @@ internal sealed unsafe partial class UnpackWindow : IDisposable
             }
         }
     }
-
-    [LibraryImport("libc", EntryPoint = "mmap")]
-    private static partial byte* Map(byte* address, nuint length, int protection, int flags, int file, nint offset);
-
-    [LibraryImport("libc", EntryPoint = "munmap")]
-    private static partial int Unmap(byte* address, nuint length);
 
     private void Hold(int bytes)
     {

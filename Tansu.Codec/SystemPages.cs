@@ -1,12 +1,12 @@
 using System.Runtime.InteropServices;
 
-namespace Tansu.Adapters.Compaction;
+namespace Tansu.Codec;
 
 /// <summary>
 /// Takes memory straight from the system, and gives it straight back. The allocator of glibc keeps freed megabytes for
 /// each thread that has used them.
 /// </summary>
-internal static unsafe partial class SystemPages
+public static unsafe partial class SystemPages
 {
     /// <summary>PROT_READ | PROT_WRITE.</summary>
     private const int ReadAndWrite = 0x3;
