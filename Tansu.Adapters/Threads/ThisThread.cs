@@ -35,6 +35,10 @@ public static class ThisThread
     [ThreadStatic]
     private static List<TaskCompletionSource>? waiters;
 
+    /// <summary>Whether this thread is starting another, and can go on without it.</summary>
+    [field: ThreadStatic]
+    public static bool IsStartingAnother { get; internal set; }
+
     /// <summary>Whether a loop waits for this thread.</summary>
     public static bool HasPostponedLoops => loops is { Count: > 0 };
 

@@ -1,6 +1,7 @@
 using System.Runtime.ExceptionServices;
 using System.Runtime.InteropServices;
 using System.Text;
+using Tansu.Adapters.Threads;
 
 namespace Tansu.Host.Memory;
 
@@ -33,9 +34,14 @@ internal sealed partial class OutOfMemoryExit : IDisposable
 
     public void Dispose() => AppDomain.CurrentDomain.FirstChanceException -= OnThrown;
 
+    /// <summary>
+    /// Whether an exception on this thread ends the process. .NET also reports a limit on threads as a lack of memory.
+    /// </summary>
+    internal static bool IsFatal(Exception thrown) => thrown is OutOfMemoryException && !ThisThread.IsStartingAnother;
+
     private void OnThrown(object? sender, FirstChanceExceptionEventArgs thrown)
     {
-        if (thrown.Exception is OutOfMemoryException)
+        if (IsFatal(thrown.Exception))
         {
             var line = _line;
             Write(StandardOutput, line, line.Length);

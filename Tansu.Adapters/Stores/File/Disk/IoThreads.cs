@@ -1,4 +1,5 @@
 using System.Diagnostics.CodeAnalysis;
+using Tansu.Adapters.Threads;
 
 namespace Tansu.Adapters.Stores;
 
@@ -80,15 +81,21 @@ internal sealed class IoThreads(string name, int maxThreads, Action<Thread>? sta
 
     private bool TryStart()
     {
+        var thread = new Thread(Loop) { Name = name, IsBackground = true };
+        ThisThread.IsStartingAnother = true;
         try
         {
-            _start(new Thread(Loop) { Name = name, IsBackground = true });
+            _start(thread);
             _threads++;
             return true;
         }
         catch (Exception error) when (error is OutOfMemoryException or ThreadStartException)
         {
             return false;
+        }
+        finally
+        {
+            ThisThread.IsStartingAnother = false;
         }
     }
 

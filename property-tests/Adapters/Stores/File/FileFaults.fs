@@ -313,8 +313,12 @@ let private threads =
         task {
             let mutable failing = true
 
+            let endsBroker () =
+                Tansu.Host.Memory.OutOfMemoryExit.IsFatal(OutOfMemoryException())
+
             let start (thread: Thread) =
                 if failing then
+                    Expect.isFalse (endsBroker ()) "a limit on threads"
                     raise (OutOfMemoryException())
 
                 thread.Start()
@@ -333,6 +337,7 @@ let private threads =
                     true
 
             Expect.isTrue (isRefused ()) "no thread at all"
+            Expect.isTrue (endsBroker ()) "a lack of memory afterwards"
             failing <- false
             let! first = run ()
             Expect.equal first 1 "what was refused has not been done"
