@@ -82,7 +82,7 @@ public static class BrokerCommand
 
         var apis = HandlerList.Create(broker);
         listeners.Start(BrokerWiring.DispatcherOf(broker, apis, options));
-        using var console = new ConsoleSite(broker, apis, listeners.Budget, metrics, options, heapBytes);
+        using var console = options.HasWebConsole ? new ConsoleSite(broker, apis, listeners.Budget, metrics, options, heapBytes) : null;
         metricsListener?.Serve(console);
         metrics.Open(broker, apis);
         log.Information(
@@ -141,7 +141,14 @@ public static class BrokerCommand
     {
         try
         {
-            return MetricsListener.Start(options.MetricsListener, options.MetricsAuth, metrics, log, TimeProvider.System);
+            var listener = MetricsListener.Start(options.MetricsListener, options.MetricsAuth, metrics, log, TimeProvider.System);
+            if (listener?.Endpoint is { } bound)
+            {
+                var browsed = new Endpoint(bound.Host is "::" or "0.0.0.0" ? "localhost" : bound.Host, bound.Port);
+                log.Information("Metrics and health on {MetricsListener}{Console:l}", bound.Url, options.HasWebConsole ? $" and the console at http://{browsed.Text}/" : "");
+            }
+
+            return listener;
         }
         catch (ListenException refusal) when (!options.NeedsMetricsListener)
         {

@@ -78,14 +78,11 @@ internal sealed class MetricsListener : IAsyncDisposable
         }
 
         var socket = ListenSocket.Bind(endpoint, Backlog, "--metrics-listener-url");
-        var listener = new MetricsListener(socket, endpoint.Host, metrics, new HttpLogin(auth, metrics), log, timeProvider);
-        var browsed = new Endpoint(endpoint.Host is "::" or "0.0.0.0" ? "localhost" : endpoint.Host, listener.Endpoint.Port);
-        log.Information("Metrics and health on {MetricsListener} and the console at http://{Console:l}/", listener.Endpoint.Url, browsed.Text);
-        return listener;
+        return new MetricsListener(socket, endpoint.Host, metrics, new HttpLogin(auth, metrics), log, timeProvider);
     }
 
-    /// <summary>Serves the console from now on.</summary>
-    public void Serve(ConsoleSite console) => _console = console;
+    /// <summary>Serves the console from now on, unless it is null.</summary>
+    public void Serve(ConsoleSite? console) => _console = console;
 
     /// <summary>Stops serving at once.</summary>
     public async ValueTask DisposeAsync()

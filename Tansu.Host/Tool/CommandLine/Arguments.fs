@@ -21,6 +21,7 @@ type internal BrokerArgument =
     | Advertised_Listener_Url of url: string
     | Metrics_Listener_Url of url: string
     | Metrics_Auth of ``none|metrics|all``: string
+    | Web_Console of ``true|false``: string
     | Tls_Certificate of files: string
     | Tls_Key of files: string
     | Tls_Self_Signed of directory: string
@@ -74,6 +75,7 @@ type internal BrokerArgument =
         | Advertised_Listener_Url _ -> Setting.advertisedListenerUrl
         | Metrics_Listener_Url _ -> Setting.metricsListenerUrl
         | Metrics_Auth _ -> Setting.metricsAuth
+        | Web_Console _ -> Setting.webConsole
         | Tls_Certificate _ -> Setting.tlsCertificate
         | Tls_Key _ -> Setting.tlsKey
         | Tls_Self_Signed _ -> Setting.tlsSelfSigned
@@ -127,6 +129,7 @@ type internal BrokerArgument =
         | Advertised_Listener_Url value
         | Metrics_Listener_Url value
         | Metrics_Auth value
+        | Web_Console value
         | Tls_Certificate value
         | Tls_Key value
         | Tls_Self_Signed value

@@ -182,6 +182,8 @@ type BrokerOptions = {
     NeedsMetricsListener: bool
     /// The pages there that ask for a user and a password.
     MetricsAuth: MetricsAuth
+    /// Whether that port also serves the console.
+    HasWebConsole: bool
     /// The certificates for listeners that speak TLS.
     Tls: TlsOptions
     /// The URL of the store. Never log it, since it may contain secrets.

@@ -196,6 +196,7 @@ module internal Configuration =
                 MetricsListener = metricsListener
                 NeedsMetricsListener = needsMetricsListener
                 MetricsAuth = metricsAuth
+                HasWebConsole = read Setting.webConsole Value.boolean true
                 Tls = tls
                 StorageEngine = read Setting.storageEngine Value.storageEngine "file://./tansu-data"
                 Shards = read Setting.shards (Value.wholeNumber 1 1024) 1

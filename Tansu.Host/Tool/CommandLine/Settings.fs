@@ -70,6 +70,10 @@ module Setting =
         |> explained
             "The users are those of the Kafka port. A user needs the permission DESCRIBE on the cluster, or is a super user. See [Watching](operations.md#watching)."
 
+    let webConsole =
+        setting "--web-console" "WEB_CONSOLE" "true" "Whether the metrics port also serves the console and its API."
+        |> explained "See [who may use it](console.md#who-may-use-it)."
+
     let tlsCertificate =
         setting
             "--tls-certificate"
@@ -373,7 +377,7 @@ module Setting =
     /// All settings, in groups for docs/configuration.md: the title of a group and what is in it.
     let groups = [
         "Store and cluster", [ storageEngine; clusterId; shards; commitInterval; nodeLeaseMs ]
-        "Addresses", [ listenerUrl; advertisedListenerUrl; metricsListenerUrl; metricsAuth ]
+        "Addresses", [ listenerUrl; advertisedListenerUrl; metricsListenerUrl; metricsAuth; webConsole ]
         "TLS",
         [
             tlsCertificate

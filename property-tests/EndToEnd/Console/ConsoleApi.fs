@@ -80,6 +80,13 @@ let private access = [
             for api in [ Api(broker, []); Api(broker, []).As("root", "sécret") ] do
                 Expect.allEqual (List.map api.Status [ "session"; "overview"; "topics" ]) 403 flags
 
+    testCase "with a login only on loopback, a right password opens nothing from elsewhere"
+    <| fun () ->
+        withLogin (fun broker ->
+            let root = Api(broker, []).As("root", "sécret")
+            Expect.equal (root.Status "topics") 200 "on localhost"
+            Expect.equal (root.With("X-Forwarded-For", "192.0.2.1").Status "topics") 403 "through a proxy")
+
     testCase "a user sees and does only what the permissions allow"
     <| fun () ->
         withLogin (fun broker ->

@@ -36,6 +36,14 @@ let rows = [
         Expect.equal (fst (broker.Page "/metrics")) HttpStatusCode.Unauthorized "metrics"
         Expect.equal (fst (broker.Page "/health/ready")) HttpStatusCode.OK "health"
 
+    brokerRow "--web-console" "false" [] "leaves only metrics and health on their port"
+    <| fun broker ->
+        for path in [ "/"; "/api/session"; "/api/topics" ] do
+            Expect.equal (fst (broker.Page path)) HttpStatusCode.NotFound path
+
+        Expect.equal (fst (broker.Page "/metrics")) HttpStatusCode.OK "metrics"
+        Expect.isFalse (broker.Process.Log.Contains "console") "the log names no console"
+
     brokerRow "--max-request-bytes" "4KiB" [] "closes the connection of a larger request"
     <| fun broker ->
         let caller = broker.Connect()

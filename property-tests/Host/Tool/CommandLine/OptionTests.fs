@@ -45,6 +45,7 @@ let private defaults = {
     MetricsListener = { Host = "::"; Port = 9100 }
     NeedsMetricsListener = false
     MetricsAuth = MetricsAuth.None
+    HasWebConsole = true
     Tls = noTls
     StorageEngine = "file://./tansu-data"
     Shards = 1
@@ -117,6 +118,7 @@ let private settings: (string * string * string * BrokerOptions) list = [
     }
     "--metrics-listener-url", "METRICS_LISTENER_URL", "tcp://[::]", { defaults with NeedsMetricsListener = true }
     "--metrics-auth", "METRICS_AUTH", "Metrics", { defaults with MetricsAuth = MetricsAuth.Metrics }
+    "--web-console", "WEB_CONSOLE", "false", { defaults with HasWebConsole = false }
     "--tls-certificate", "TLS_CERTIFICATE", "a.pem,b", encrypting { noTls with Certificate = "a.pem,b" }
     "--tls-key", "TLS_KEY", "a.key", encrypting { noTls with Certificate = "c.pem"; Key = "a.key" }
     "--tls-self-signed", "TLS_SELF_SIGNED", "tls", encrypting { noTls with SelfSigned = "tls" }
@@ -269,6 +271,7 @@ let private badValues = [
     "--advertised-listener-url", "ADVERTISED_LISTENER_URL", [ "tcp://h:0"; "tcp://h:1/x" ], "tcp://host:port"
     "--metrics-listener-url", "METRICS_LISTENER_URL", [ "9100"; "http://[::]:9100"; "tcp://h:65536" ], "tcp://host:port"
     "--metrics-auth", "METRICS_AUTH", [ "yes"; "basic" ], "none, metrics or all"
+    "--web-console", "WEB_CONSOLE", [ "off" ], "true or false"
     "--tls-client-auth", "TLS_CLIENT_AUTH", [ "yes"; "optional" ], "none, wanted or required"
     "--storage-engine", "STORAGE_ENGINE", [ "file:"; "file://"; "ftp://x"; "tansu-data" ], "memory://"
     "--shards", "SHARDS", [ "0"; "-1"; "1.5"; "x"; "99999999999" ], "from 1 to"
