@@ -37,21 +37,33 @@ let each (array: string) (path: string) document = [
 ]
 
 /// A broker of Tansu and another cluster: the Kafka at the address in TANSU_TEST_KAFKA, or a second Tansu.
-type Clusters() =
+/// With a shared store, Tansu has three brokers.
+type Clusters(?shared: SoakStore.Place) =
     let scratch = new Scratch()
     let kafka = Environment.GetEnvironmentVariable "TANSU_TEST_KAFKA" |> Option.ofObj
     let prefix = Guid.NewGuid().ToString("N").Substring(0, 8)
 
-    let launch (store: string) (compactionMs: int) =
+    let launch (store: string) environment (more: string) =
         let flags =
-            $"--listener-url tcp://127.0.0.1:0 --group-initial-rebalance-delay-ms 0 --compaction-interval {compactionMs}"
+            $"--listener-url tcp://127.0.0.1:0 --group-initial-rebalance-delay-ms 0 {more}"
 
-        RealBroker.Begin(scratch.Path, "--storage-engine" :: store :: words flags)
+        RealBroker.Begin(scratch.Path, "--storage-engine" :: store :: words flags, environment)
 
-    let mutable ours = launch scratch.Store 300_000
-    let other = if kafka.IsSome then None else Some(launch "memory://" 200)
+    let compacting store =
+        launch store [] "--compaction-interval 200"
 
-    member _.Tansu = ours.Bootstrap
+    let stop (brokers: RealBroker list) =
+        for broker in brokers do
+            (broker :> IDisposable).Dispose()
+
+    let mutable ours =
+        match shared with
+        | Some store -> [ for _ in 1..3 -> launch store.storageEngine store.environment "--shards 3 --node-lease-ms 3000" ]
+        | None -> [ launch scratch.Store [] "--compaction-interval 300000" ]
+
+    let other = if kafka.IsSome then None else Some(compacting "memory://")
+
+    member _.Tansu = String.Join(',', ours |> List.map _.Bootstrap)
     member _.Other = kafka |> Option.defaultWith (fun () -> other.Value.Bootstrap)
     member _.IsKafka = kafka.IsSome
 
@@ -60,14 +72,12 @@ type Clusters() =
 
     /// Kills Tansu, and starts it on the same store with frequent compaction.
     member _.RestartCompacting() =
-        (ours :> IDisposable).Dispose()
-        ours <- launch scratch.Store 200
+        stop ours
+        ours <- [ compacting scratch.Store ]
 
     interface IDisposable with
         member _.Dispose() =
-            for broker in ours :: Option.toList other do
-                (broker :> IDisposable).Dispose()
-
+            stop (ours @ Option.toList other)
             (scratch :> IDisposable).Dispose()
 
 /// The tool in a process of its own, which is killed when it is disposed.

@@ -3,7 +3,6 @@ module Tansu.PropertyTests.EndToEnd.Mirroring
 
 open System
 open System.Threading
-open System.Threading.Tasks
 open Confluent.Kafka
 open Expecto
 open Tansu.PropertyTests.CommandLine
@@ -144,59 +143,47 @@ let private compacted =
         until "the target compacts" (fun () -> contentOf at.Tansu topic 1 = contentOf at.Other topic 1)
         Expect.stringStarts (mirror ()).Head "same" "both have compacted")
 
-let private moving =
-    scene "a consumer moves while a producer writes and mirrors are killed: it reads every record once" (fun at ->
-        let topic, group = at.Name "orders", at.Name "billing"
+let private pendingOffsets =
+    scene "a group is not ready to move while its last commit waits for a transaction" (fun at ->
+        let topic, group = at.Name "paid", at.Name "group"
         let line = $"mirror {at.Other} {at.Tansu} -t {topic}"
-        create at.Other topic "--partitions 5"
-        use writing = writer at.Other (ProducerConfig(EnableIdempotence = true))
-        send writing topic [ 1..20_000 ]
-        use stop = new CancellationTokenSource(patience * 2.0)
+        create at.Other topic ""
+        use transactional = transact at.Other topic
+        commit at.Other group topic 2
+        use reader = consumer at.Other group
+        let offsets = [ TopicPartitionOffset(topic, Partition 0, Offset 7L) ]
+        transactional.BeginTransaction()
+        transactional.SendOffsetsToTransaction(offsets, reader.ConsumerGroupMetadata, patience)
+        Expect.equal (tool line |> each "groups" "result") [ "active at the source" ] "in the transaction"
+        Expect.equal (committed at.Tansu group topic) 2L "the offset before the transaction"
+        transactional.CommitTransaction()
+        until "the group is ready" (fun () -> tool line |> each "groups" "result" = [ "ready to move" ])
+        Expect.equal (committed at.Tansu group topic) 7L "the offset of the transaction")
 
-        let produce () =
-            while not stop.IsCancellationRequested do
-                send writing topic [ 1..10 ]
-                Thread.Sleep 20
+let private shrinking =
+    scene "a source that loses its newest records while it is followed fails the run" (fun at ->
+        use scratch = new Scratch()
+        use source = new Brokers.Brokers(1, scratch.Path, scratch.Store, [], [])
 
-        let producing = Task.Factory.StartNew(produce, TaskCreationOptions.LongRunning)
-        let read = ResizeArray()
-        use before = consumer at.Other group
-        before.Subscribe topic
+        let write () =
+            using (writer source.Bootstrap (ProducerConfig())) (fun plain -> send plain "t" [ 1..5 ])
 
-        let consume () =
-            read.AddRange(drain 5 before |> Seq.take 1000)
-            before.Commit() |> ignore
+        let whileStopped (command: string) =
+            source[0].Kill()
+            Expect.equal (runBy [ "sh"; "-c"; command ] scratch.Path [] []).Result.exitCode 0 command
+            source.KillAndRestart 0
 
-        killAtRandom $"{line} --rename *=timed.*" line consume
-        use following = new Copying($"{line} --follow")
-        use doubled = new Copying($"{line} --follow")
-        following.Await $"group {group}: active at the source"
-        doubled.Await "following"
-        consume ()
-        before.Close()
-        following.Await $"group {group}: ready to move"
-
-        use after = consumer at.Tansu group
-        after.Subscribe topic
-        read.AddRange(drain 5 after |> Seq.take 1000)
-        stop.Cancel()
-        producing.Wait()
-
-        for mirror in [ doubled; following ] do
-            mirror.Stop()
-            mirror.Succeed()
-
-        let all = recordsOf at.Other topic 5
-
-        while read.Count < all.Length do
-            read.AddRange(drain 1 after)
-
-        Expect.sequenceEqual (Seq.sortBy fst read) all "records"
-
-        tool $"group reset-offsets {group} --topic {topic} --to-latest --execute -b {at.Other}"
-        |> ignore
-
-        Expect.equal (tool line |> each "groups" "result") [ "active at the target" ] "the group is left alone")
+        create source.Bootstrap "t" ""
+        write ()
+        whileStopped "cp -a store backup"
+        write ()
+        use following = new Copying($"mirror {source.Bootstrap} {at.Tansu} --follow")
+        following.Await "following"
+        whileStopped "rm -r store && mv backup store"
+        following.Await "has other records than the source"
+        following.Stop()
+        following.EndWith 1
+        Expect.hasLength (recordsOf at.Tansu "t" 1) 10 "the copies stay")
 
 let private back =
     scene "the way back survives kills, says that offsets change, and translates those of groups" (fun at ->
@@ -337,7 +324,9 @@ let tests =
             kinds
             transactions
             compacted
-            moving
+            Moving.tests
+            pendingOffsets
+            shrinking
             back
             mistakes
             losses

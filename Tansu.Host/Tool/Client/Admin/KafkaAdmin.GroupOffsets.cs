@@ -13,21 +13,32 @@ internal sealed partial class KafkaAdmin
     private const short FirstWithStableOffsets = 7;
 
     /// <summary>Fetches all offsets that a group has committed; none for a group that does not exist.</summary>
-    public Task<IReadOnlyDictionary<TopicPartition, CommittedOffset>> CommittedOffsetsAsync(
-        string groupId, CancellationToken cancellationToken)
+    public Task<IReadOnlyDictionary<TopicPartition, CommittedOffset>> CommittedOffsetsAsync(string groupId, CancellationToken cancellationToken) =>
+        CommittedOffsetsAsync(groupId, requireStable: false, cancellationToken)!;
+
+    /// <summary>Does the same. Returns null if stable offsets are required, and an open transaction has some.</summary>
+    public Task<IReadOnlyDictionary<TopicPartition, CommittedOffset>?> CommittedOffsetsAsync(
+        string groupId, bool requireStable, CancellationToken cancellationToken)
     {
         return client.RetryAsync(FetchAsync, cancellationToken);
 
-        async Task<IReadOnlyDictionary<TopicPartition, CommittedOffset>> FetchAsync(CancellationToken token)
+        async Task<IReadOnlyDictionary<TopicPartition, CommittedOffset>?> FetchAsync(CancellationToken token)
         {
             var connection = await client.CoordinatorAsync(CoordinatorType.Group, groupId, token);
             var version = connection.VersionOf<OffsetFetchRequest>(LastWithTopicNames);
             var request = version >= FirstWithGroups
                 ? new OffsetFetchRequest { Groups = [new OffsetFetchRequest.OffsetFetchRequestGroup { GroupId = groupId, Topics = null }] }
                 : new OffsetFetchRequest { GroupId = groupId, Topics = null };
-            request.RequireStable = IsReadCommitted && version >= FirstWithStableOffsets;
+            request.RequireStable = requireStable && version >= FirstWithStableOffsets;
             var response = await connection.AskAsync<OffsetFetchRequest, OffsetFetchResponse>(request, version, token);
-            return version >= FirstWithGroups ? CommittedOf(Only(response.Groups)) : CommittedOf(response);
+            try
+            {
+                return version >= FirstWithGroups ? CommittedOf(Only(response.Groups)) : CommittedOf(response);
+            }
+            catch (KafkaClientException failure) when (requireStable && failure.Code == ErrorCode.UnstableOffsetCommit)
+            {
+                return null;
+            }
         }
     }
 

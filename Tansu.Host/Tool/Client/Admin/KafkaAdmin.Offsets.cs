@@ -15,7 +15,7 @@ internal sealed partial class KafkaAdmin
 
     private const int NoReplica = -1;
 
-    /// <summary>Whether look-ups end at the last stable offset, and wait for offsets of open transactions.</summary>
+    /// <summary>Whether look-ups end at the last stable offset.</summary>
     public bool IsReadCommitted { get; init; }
 
     /// <summary>Looks up an offset of each partition.</summary>

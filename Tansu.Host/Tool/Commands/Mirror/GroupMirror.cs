@@ -4,11 +4,12 @@ using Tansu.Host.Client;
 namespace Tansu.Host.Commands.Mirror;
 
 /// <summary>A group of the source with its committed offsets.</summary>
-internal sealed class MirroredGroup(string name, bool hasMembers, IReadOnlyDictionary<TopicPartition, CommittedOffset> offsets)
+internal sealed class MirroredGroup(string name, bool isActive, IReadOnlyDictionary<TopicPartition, CommittedOffset> offsets)
 {
     public string Name => name;
 
-    public bool HasMembers => hasMembers;
+    /// <summary>Whether members or an open transaction may still change the offsets.</summary>
+    public bool IsActive => isActive;
 
     public IReadOnlyDictionary<TopicPartition, CommittedOffset> Offsets => offsets;
 
@@ -42,9 +43,8 @@ internal sealed class GroupMirror(MirrorSide source, MirrorSide target, CommandO
                 if (listed.GroupId != RenumberingCopier.NotesGroup)
                 {
                     // The last commit of a group without members may still wait for its transaction.
-                    var isEmpty = listed.GroupState == "Empty";
-                    var admin = new KafkaAdmin(source.Client) { IsReadCommitted = isEmpty };
-                    Groups.Add(new(listed.GroupId, !isEmpty, await admin.CommittedOffsetsAsync(listed.GroupId, CancellationToken.None)));
+                    var last = listed.GroupState == "Empty" ? await source.Admin.CommittedOffsetsAsync(listed.GroupId, requireStable: true, CancellationToken.None) : null;
+                    Groups.Add(new(listed.GroupId, isActive: last is null, last ?? await source.Admin.CommittedOffsetsAsync(listed.GroupId, CancellationToken.None)));
                 }
             }
             catch (KafkaClientException failure) when (failure.Error is not null)
@@ -128,6 +128,6 @@ internal sealed class GroupMirror(MirrorSide source, MirrorSide target, CommandO
             return Failed;
         }
 
-        return isAheadAtTarget ? "ahead at the target" : isAheadOfCopy ? "ahead of the copy" : group.HasMembers ? "active at the source" : "ready to move";
+        return isAheadAtTarget ? "ahead at the target" : isAheadOfCopy ? "ahead of the copy" : group.IsActive ? "active at the source" : "ready to move";
     }
 }
