@@ -13,6 +13,7 @@ RUN .ci/image-root /image
 
 FROM scratch
 COPY --from=build /image/etc /etc
+COPY --from=build /image/usr /usr
 COPY --from=build --chown=65532:65532 /image/data /data
 COPY --from=build /image/tansu /tansu
 USER 65532:65532

@@ -15,6 +15,11 @@ let tests =
             Launching.tests
             TestScript.tests
             FirstHour.tests
-            testList "packages" [ Packages.Publishing.tests; Packages.Installing.tests; Packages.Debian.tests ]
+            testList "packages" [
+                Packages.Notices.tests
+                Packages.Publishing.tests
+                Packages.Installing.tests
+                Packages.Debian.tests
+            ]
         ]
     )

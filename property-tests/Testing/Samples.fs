@@ -75,6 +75,12 @@ let tests =
         run [ Path.Combine(Machine.repository, "Tansu.Testing", "pack"); "artifacts" ]
         |> ignore
 
+        let packed = Directory.GetFiles(Path.Combine(scratch.Path, "artifacts"), "*.nupkg")
+        use archive = System.IO.Compression.ZipFile.OpenRead(Array.exactlyOne packed)
+
+        for name in [ "LICENSE"; "THIRD-PARTY-NOTICES.txt" ] do
+            Expect.isNotNull (archive.GetEntry name) name
+
         forgetCached ()
 
         try

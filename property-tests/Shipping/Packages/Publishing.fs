@@ -37,6 +37,22 @@ let tests =
             Expect.isMatch ended.error $"not made: .* for {other}.*libssl.a" "the missing library"
             Expect.stringContains ended.error $"libssl-dev:{architecture other}" "its package"
 
+        testCase "puts the notices into each package that has the program"
+        <| fun () ->
+            let folder = artifacts ()
+
+            for extract in
+                [
+                    $"tar -xOf {tarball own} tansu-{version}-linux-{own}/{notices}"
+                    $"tar -xOf {image own} layer.tar | tar -xO usr/share/doc/tansu/{notices}"
+                    $"dpkg-deb --fsys-tarfile {deb own} | tar -xO ./usr/share/doc/tansu/{notices}"
+                ] do
+                bash folder $"{extract} | cmp - ../{notices}" |> ignore
+
+            let path = $"{folder}/Tansu.linux-{own}.{version}.nupkg"
+            use tool = Compression.ZipFile.OpenRead path
+            Expect.isNotNull (tool.GetEntry notices) "the tool"
+
         testCase "packs the program of each processor under that processor's name"
         <| fun () ->
             use scratch = new Scratch()

@@ -26,6 +26,9 @@ let own, other, crossPrefix =
 /// Returns Debian's and Docker's name of a processor.
 let architecture (processor: string) = processor.Replace("x64", "amd64")
 
+/// File with the licences of the code of others.
+let notices = "THIRD-PARTY-NOTICES.txt"
+
 let tarball (processor: string) =
     $"tansu-{version}-linux-{processor}.tar.gz"
 
@@ -52,7 +55,7 @@ let clone (scratch: Scratch) =
     bash
         scratch.Path
         $"""git clone --quiet '{Machine.repository}' clone && cd clone
-            for name in publish packaging .ci Dockerfile; do cp -r '{Machine.repository}'/$name .; done
+            for name in publish packaging .ci Dockerfile {notices}; do cp -r '{Machine.repository}'/$name .; done
             mkdir -p Tansu.Testing artifacts/linux-{other}
             echo 'test -x artifacts/tansu && touch "$1/Tansu.Testing.{version}.nupkg"' >Tansu.Testing/pack
             chmod +x Tansu.Testing/pack
