@@ -388,7 +388,7 @@ let private zerosFrame (topic: string) (nowMs: int64) (codec: Records.Compressio
 
     RawClients.batchFrame topic 0 (builder.Build())
 
-let private highlyCompressed =
+let highlyCompressed =
     testCaseTask "batches that decompress to 100 MB are checked, searched and compacted in 256 MiB" (fun () ->
         task {
             use scratch = new Scratch()
@@ -449,4 +449,4 @@ let private highlyCompressed =
         })
 
 let tests =
-    testList "compacting" [ retention; codecs; tombstones; keyless; idempotent; highlyCompressed ]
+    testList "compacting" [ retention; codecs; tombstones; keyless; idempotent ]

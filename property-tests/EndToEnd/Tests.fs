@@ -43,6 +43,7 @@ let tests =
             Lane.clients TransactionReaders.tests
             Pipeline.tests
             Lane.file Compacting.tests
+            Compacting.highlyCompressed
             Soak.tests
         ]
     )

@@ -32,11 +32,9 @@ let tests =
     testList "basics" [
         testCase "the first record is read within 300 ms of the start"
         <| fun () ->
-            // Other processes may delay any single run.
-            let times = Seq.init 20 (fun _ -> untilFirstRecordMs ()) |> Seq.cache
-
-            if not (times |> Seq.exists (fun time -> time < 300L)) then
-                failtest $"milliseconds: %A{List.ofSeq times}"
+            // The first runs compile the broker, and other processes may delay any single run.
+            let times = List.init 15 (fun _ -> untilFirstRecordMs ())
+            Expect.isLessThan (List.sort times).[7] 300L $"the median of the milliseconds %A{times}"
 
         testCase "records are listed by partition, with all their parts"
         <| fun () ->

@@ -81,6 +81,10 @@ async function strangeRecords({ page, see, press }, producer, topic) {
     await first.press('Enter');
     await see('id: 9007199254740993');
     await press('Copy as a command');
+    // The page writes to the clipboard some time after the key.
+    for (let tries = 0; tries < 300 && !await page.evaluate(() => navigator.clipboard.readText()); tries++) {
+      await page.waitForTimeout(100);
+    }
     assert.match(await page.evaluate(() => navigator.clipboard.readText()), /^tansu cat consume \S+ --partition 0 --from 6 --count 1 /);
     for (const line of others) await line.press('Enter');
     await see('箪end');
