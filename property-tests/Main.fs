@@ -2,8 +2,8 @@ module Tansu.PropertyTests.Main
 
 open Expecto
 
-/// All test lists. The list of a new file of tests is added here.
-let private all: Test list = [
+/// All test lists. The list of a new file of tests is added here. Making them takes seconds, which commands save.
+let private all () : Test list = [
     Lint.tests
     Domain.Tests.tests
     Codec.RecordTests.tests

@@ -7,13 +7,14 @@ open System.IO
 open Expecto
 
 [<NoComparison; NoEquality>]
-type private Arguments = { countsFile: string option; names: string list }
+type private Arguments = { countsFile: string option; names: string list; without: string list }
 
 let rec private parse arguments (rest: string list) =
     match rest with
     | [] -> { arguments with names = List.rev arguments.names }
     | "--seed" :: _ :: tail -> parse arguments tail
     | "--counts" :: file :: tail -> parse { arguments with countsFile = Some file } tail
+    | "--without" :: name :: tail -> parse { arguments with without = name :: arguments.without } tail
     | name :: tail -> parse { arguments with names = name :: arguments.names } tail
 
 let private isWanted (names: string list) (path: string list) =
@@ -118,7 +119,13 @@ let private runTests all arguments =
         else
             runTestsWithCLIArgs (options @ [ No_Spinner; Printer printer; JoinWith "."; Colours 0 ]) [||] tests
 
-    let wanted = testList "" all |> Test.filter "." (isWanted arguments.names)
+    let isLeftOut path =
+        arguments.without |> List.exists (fun name -> isWanted [ name ] path)
+
+    let wanted =
+        testList "" all
+        |> Test.filter "." (fun path -> isWanted arguments.names path && not (isLeftOut path))
+
     let others, inLanes, lanes = Lane.split wanted
     // Run all lanes at once, however few processors there are: their tests mostly wait.
     let exitCode = run [] others + run [ Parallel_Workers lanes ] inLanes
@@ -135,11 +142,11 @@ let private runTests all arguments =
     exitCode
 
 /// Runs the tests or the command that the arguments name. Returns the exit code.
-let run (all: Test list) (commands: Map<string, string list -> int>) (argv: string[]) =
+let run (makeTests: unit -> Test list) (commands: Map<string, string list -> int>) (argv: string[]) =
     // `./test` gives this process a larger youngest generation of the heap, which makes the simulation a third faster.
     // The brokers that tests start must not inherit it.
     Environment.SetEnvironmentVariable("DOTNET_GCgen0size", null)
-    let arguments = parse { countsFile = None; names = [] } (List.ofArray argv)
+    let arguments = parse { countsFile = None; names = []; without = [] } (List.ofArray argv)
 
     match arguments.names with
     | name :: rest when commands.ContainsKey name ->
@@ -147,6 +154,7 @@ let run (all: Test list) (commands: Map<string, string list -> int>) (argv: stri
         report arguments.countsFile (if exitCode = 0 then 1 else 0) (if exitCode = 0 then 0 else 1)
         exitCode
     | names ->
+        let all = makeTests ()
         let paths = Test.toTestCodeList (testList "" all) |> List.map _.name
 
         match names |> List.filter (fun name -> not (List.exists (isWanted [ name ]) paths)) with

@@ -4,4 +4,4 @@ open Tansu.PropertyTests
 
 [<EntryPoint>]
 let main argv =
-    Runner.run [ Tests.tests ] Map.empty argv
+    Runner.run (fun () -> [ Tests.tests ]) Map.empty argv

@@ -24,6 +24,13 @@ let tests =
                     "output"
             })
 
+        testCaseTask "leaves out the tests that a whole run gives to its second runner" (fun () ->
+            task {
+                let names = [ "lint.production F#"; "--without"; "has no task" ]
+                let! ended = runBy [ "dotnet"; Machine.runner ] Machine.repository [] names
+                Expect.stringEnds ended.output "1 passed, 0 failed\n" "one of the two"
+            })
+
         for names, runner in
             [
                 [ "domain.appends" ], "Tansu.DomainTests.dll"
