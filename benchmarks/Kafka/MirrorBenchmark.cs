@@ -17,12 +17,23 @@ internal static class MirrorBenchmark
         }
 
         var megabytes = arguments.Length > 0 ? int.Parse(arguments[0], CultureInfo.InvariantCulture) : 400;
+        var megabits = arguments.Length > 1 ? int.Parse(arguments[1], CultureInfo.InvariantCulture) : 0;
+        if (megabits > 0 && !SlowLink.TryOpen())
+        {
+            return await SlowLink.RunInNamespaceAsync();
+        }
+
         return await ScaleBenchmark.InDirectoryAsync(async directory =>
         {
             using var kafka = await ApacheKafka.Prepare(home, directory, "")();
             ComparedTopic.Create(kafka, Topic, partitions: 8);
             var source = $"127.0.0.1:{kafka.Port}";
             await TimeAsync($"perf produce {Topic} --records {megabytes * 1000} --record-size 1000 -b {source}");
+            if (megabits > 0)
+            {
+                SlowLink.Limit(kafka.Port, megabits);
+            }
+
             var figures = new List<(string Row, double Seconds)>();
             for (var round = 0; round < Rounds; round++)
             {
