@@ -146,7 +146,9 @@ let run (makeTests: unit -> Test list) (commands: Map<string, string list -> int
     // `./test` gives this process a larger youngest generation of the heap, which makes the simulation a third faster.
     // The brokers that tests start must not inherit it.
     Environment.SetEnvironmentVariable("DOTNET_GCgen0size", null)
-    let arguments = parse { countsFile = None; names = []; without = [] } (List.ofArray argv)
+
+    let arguments =
+        parse { countsFile = None; names = []; without = [] } (List.ofArray argv)
 
     match arguments.names with
     | name :: rest when commands.ContainsKey name ->

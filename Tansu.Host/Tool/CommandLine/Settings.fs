@@ -377,7 +377,14 @@ module Setting =
     /// All settings, in groups for docs/configuration.md: the title of a group and what is in it.
     let groups = [
         "Store and cluster", [ storageEngine; clusterId; shards; commitInterval; nodeLeaseMs ]
-        "Addresses", [ listenerUrl; advertisedListenerUrl; metricsListenerUrl; metricsAuth; webConsole ]
+        "Addresses",
+        [
+            listenerUrl
+            advertisedListenerUrl
+            metricsListenerUrl
+            metricsAuth
+            webConsole
+        ]
         "TLS",
         [
             tlsCertificate

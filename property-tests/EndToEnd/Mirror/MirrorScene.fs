@@ -58,7 +58,9 @@ type Clusters(?shared: SoakStore.Place) =
 
     let mutable ours =
         match shared with
-        | Some store -> [ for _ in 1..3 -> launch store.storageEngine store.environment "--shards 3 --node-lease-ms 3000" ]
+        | Some store -> [
+            for _ in 1..3 -> launch store.storageEngine store.environment "--shards 3 --node-lease-ms 3000"
+          ]
         | None -> [ launch scratch.Store [] "--compaction-interval 300000" ]
 
     let other = if kafka.IsSome then None else Some(compacting "memory://")
