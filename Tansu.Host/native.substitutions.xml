@@ -6,6 +6,26 @@
     <type fullname="System.Net.Http.DecompressionHandler/BrotliDecompressedContent">
       <method signature="System.IO.Stream GetDecompressedStream(System.IO.Stream)" body="remove" />
     </type>
+    <!-- A request uses HTTP/2 only if it names that version, and neither the broker nor its libraries do. -->
+    <type fullname="System.Net.Http.HttpConnectionPool">
+      <method signature="System.Threading.Tasks.ValueTask`1&lt;System.Net.Http.Http2Connection&gt; ConstructHttp2ConnectionAsync(System.IO.Stream,System.Net.Http.HttpRequestMessage,System.Diagnostics.Activity,System.Net.IPEndPoint,System.Threading.CancellationToken)" body="remove" />
+    </type>
+  </assembly>
+  <!-- A library's call of WebRequest.Create brings along a client for FTP. -->
+  <assembly fullname="System.Net.Requests">
+    <type fullname="System.Net.FtpWebRequestCreator">
+      <method signature="System.Net.WebRequest Create(System.Uri)" body="remove" />
+    </type>
+  </assembly>
+  <!-- Only a resolver that the program lacks reads these definitions of web pages and feeds. -->
+  <assembly fullname="System.Private.Xml">
+    <resource name="rss-0.91.dtd" action="remove" />
+    <resource name="xhtml1-frameset.dtd" action="remove" />
+    <resource name="xhtml1-strict.dtd" action="remove" />
+    <resource name="xhtml1-transitional.dtd" action="remove" />
+    <resource name="xhtml-lat1.ent" action="remove" />
+    <resource name="xhtml-special.ent" action="remove" />
+    <resource name="xhtml-symbol.ent" action="remove" />
   </assembly>
   <!-- Only the F# compiler reads these resources. -->
   <assembly fullname="Argu">
@@ -15,10 +35,12 @@
   <assembly fullname="Tansu.Domain">
     <resource name="FSharpSignatureCompressedData.Tansu.Domain" action="remove" />
     <resource name="FSharpSignatureCompressedDataB.Tansu.Domain" action="remove" />
+    <resource name="FSharpOptimizationCompressedData.Tansu.Domain" action="remove" />
   </assembly>
   <assembly fullname="Tansu.Host.CommandLine">
     <resource name="FSharpSignatureCompressedData.Tansu.Host.CommandLine" action="remove" />
     <resource name="FSharpSignatureCompressedDataB.Tansu.Host.CommandLine" action="remove" />
+    <resource name="FSharpOptimizationCompressedData.Tansu.Host.CommandLine" action="remove" />
   </assembly>
   <!-- Argu brings along a reader of app.config, whose messages are not needed. -->
   <assembly fullname="System.Configuration.ConfigurationManager">
