@@ -7,6 +7,7 @@ open System.Diagnostics
 open System.IO
 open System.Net
 open System.Net.Sockets
+open System.Threading
 
 /// Folder of the repository: the first one above the tests that holds the solution.
 let repository =
@@ -74,8 +75,17 @@ let nativeProgram () =
     prepare [ "publish"; "program" ]
     Path.Combine(repository, "artifacts", "tansu")
 
-/// Returns a free port. Another process may take it before the caller does.
-let freePort () =
-    use listener = new TcpListener(IPAddress.Loopback, 0)
-    listener.Start()
-    (listener.LocalEndpoint :?> IPEndPoint).Port
+/// Counts the ports that `freePort` has tried. The start is random, so that two runs on one machine seldom meet.
+let private portsTried = ref (Random.Shared.Next 10_000)
+
+/// Returns a free port, another one each time. The port lies below those that Linux gives to connections and to
+/// listeners on port 0. No other test can therefore take it before its server starts, or while the server restarts.
+let rec freePort () =
+    let port = 20_000 + Interlocked.Increment(&portsTried.contents) % 10_000
+    use socket = new Socket(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp)
+
+    try
+        socket.Bind(IPEndPoint(IPAddress.Loopback, port))
+        port
+    with :? SocketException as error when error.SocketErrorCode = SocketError.AddressAlreadyInUse ->
+        freePort ()
