@@ -4,6 +4,7 @@ module Tansu.PropertyTests.Runner
 open System
 open System.Collections.Generic
 open System.IO
+open System.Threading
 open Expecto
 
 [<NoComparison; NoEquality>]
@@ -102,7 +103,14 @@ type private Running(path: string) =
                 exn = fun name error took -> both (this.End name) (printer.exn name error took)
         }
 
+/// Many tests block a thread of the pool, which begins with one for each processor and adds only two a second. Replies
+/// and timers of other tests would wait meanwhile, and time out.
+let private addSpareThreads () =
+    let workers, completions = ThreadPool.GetMinThreads()
+    ThreadPool.SetMinThreads(workers + 8, completions) |> ignore
+
 let private runTests all arguments =
+    addSpareThreads ()
     Console.Out.WriteLine $"seed {Check.seed} (the same cases again: ./test --seed {Check.seed})"
     let summaries = List<Impl.TestRunSummary>()
 
