@@ -82,7 +82,9 @@ public static class BrokerCommand
 
         var apis = HandlerList.Create(broker);
         listeners.Start(BrokerWiring.DispatcherOf(broker, apis, options));
-        using var console = options.HasWebConsole ? new ConsoleSite(broker, apis, listeners.Budget, metrics, options, heapBytes) : null;
+        using var console = options.HasWebConsole && metricsListener is not null
+            ? new ConsoleSite(broker, apis, listeners.Budget, metrics, options, heapBytes)
+            : null;
         metricsListener?.Serve(console);
         metrics.Open(broker, apis);
         log.Information(
