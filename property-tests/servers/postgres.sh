@@ -49,6 +49,7 @@ unix_socket_directories = '$PG_DIR'
 max_connections = 300
 synchronous_commit = on
 fsync = on
+wal_retrieve_retry_interval = 200ms
 SETTINGS
         [[ -z ${PG_TLS:-} ]] || certify
     fi
@@ -59,8 +60,10 @@ SETTINGS
 signal() {
     local server
     server="$(head -n 1 "$PG_DIR/data/postmaster.pid")"
+    as_postgres kill "-$1" "$server"
+    # A session may end before it gets the signal.
     # shellcheck disable=SC2046 # one argument for each
-    as_postgres kill "-$1" "$server" $(ps -o pid= --ppid "$server")
+    as_postgres kill "-$1" $(ps -o pid= --ppid "$server") || true
 }
 
 cd /

@@ -140,6 +140,18 @@ let failsWith<'error when 'error :> exn> (what: string) (run: unit -> Task) =
         return ()
     }
 
+/// Options for a store whose request is to time out. A busy machine lets others time out too: see `patiently`.
+let hastyOptions = StoreOptions(RequestTimeout = TimeSpan.FromMilliseconds 500.0)
+
+/// Repeats a step while the store is unavailable, as a starting broker does, for a minute at most.
+let patiently (step: unit -> Task<'result>) : Task<'result> =
+    let patience = StorePatience(TimeSpan.FromSeconds 60.0, null, TimeProvider.System)
+    patience.RunAsync<'result>((fun () -> step ()), none)
+
+/// Opens the log `shard-0` of a store whose requests may fail.
+let openLogPatiently (store: IStore) =
+    patiently (fun () -> store.OpenLogAsync("shard-0", none).AsTask())
+
 /// Returns the names of the listed objects in their order.
 let namesOf (blobs: IBlobStore) prefix =
     task {

@@ -195,8 +195,13 @@ let private crowd =
 
             // A last store, which appends nothing, takes over from the last broker and reads what all have left.
             begun.Wait()
-            let! (last: FileStore), log = openGranted false root
+
+            let! (last: FileStore) =
+                FileStore.OpenAsync(root, StoreOptions(FileRollBytes = 20_000L), GrantingDisk(false, ignore), none)
+
+            // Opening the log may be refused while an older broker creates a file there.
             let! _ = Task.WhenAll brokers
+            let! log = last.OpenLogAsync(logName, none)
             let! heads = readAllHeads log 0L
             let found = dict [ for number, head, _ in heads -> number, head ]
 

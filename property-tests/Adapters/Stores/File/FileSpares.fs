@@ -197,9 +197,9 @@ let private using = [
                 while (filesOf root ".spare").Length > 1 do
                     do! settled ()
 
-                clock.Advance SpareLogFiles.Lately
-
+                // The store sets its next timer only after the deletions, so a single advance may come too early.
                 while not (filesOf root ".spare").IsEmpty do
+                    clock.Advance SpareLogFiles.Lately
                     do! settled ()
 
                 do! log.TrimAsync(last, none)

@@ -299,8 +299,10 @@ let private connecting = [
             })
     withDatabase "a full pool says nothing about its connections" (fun server database ->
         task {
-            use! store = openUrl (server.Url database + "?maximum_pool_size=1&connect_timeout=1")
-            let! log = store.OpenLogAsync("shard-0", none)
+            // The timeout limits both the wait for the pool and the making of a connection.
+            let url = server.Url database + "?maximum_pool_size=1&connect_timeout=1"
+            use! store = patiently (fun () -> openUrl url)
+            let! log = openLogPatiently store
             do! appendNext log 1L
 
             let sessions =
@@ -332,33 +334,33 @@ let private connecting = [
         })
 ]
 
+/// Lets an append time out at a locked row, and checks that appending again stores the entry once.
+let settlesLateAppend (server: Server) (database: string) (url: string) =
+    task {
+        use! store = openUrl url
+        let! log = store.OpenLogAsync("shard-0", none)
+        do! appendNext log 1L
+        use! hasty = patiently (fun () -> PostgresStore.OpenAsync(url, hastyOptions, none))
+        let! hastyLog = openLogPatiently hasty
+
+        let! outcome =
+            server.Holding(
+                database,
+                "SELECT tail FROM tansu_log FOR UPDATE",
+                fun () -> patiently (fun () -> tryAppend hastyLog 2L [| 2uy |] [||])
+            )
+
+        Expect.equal outcome AppendOutcome.Unknown "while the row is locked"
+        let! isMine = appendUntilKnown hastyLog (ref 0) 2L [| 2uy |]
+        Expect.isTrue isMine "the entry"
+        let! heads = readHeads log 1L 10
+        Expect.equal heads.Length 1 "once"
+    }
+
 let private appendOutcomes = [
     withDatabase
         "an append that waits too long is unknown, and can be settled by appending again"
-        (fun server database ->
-            task {
-                let options = StoreOptions(RequestTimeout = TimeSpan.FromMilliseconds 300.0)
-                use! store = PostgresStore.OpenAsync(server.Url database, options, none)
-                let! log = store.OpenLogAsync("shard-0", none)
-                do! appendNext log 1L
-
-                do!
-                    server.Holding(
-                        database,
-                        "SELECT tail FROM tansu_log FOR UPDATE",
-                        fun () ->
-                            task {
-                                let! outcome = tryAppend log 2L [| 2uy |] [||]
-                                Expect.equal outcome AppendOutcome.Unknown "while the row is locked"
-                            }
-                    )
-
-                let failures = ref 0
-                let! isMine = appendUntilKnown log failures 2L [| 2uy |]
-                Expect.isTrue isMine "the entry"
-                let! heads = readHeads log 1L 10
-                Expect.equal heads.Length 1 "once"
-            })
+        (fun server database -> settlesLateAppend server database (server.Url database))
     withDatabase "an append whose session the server ends is unknown" (fun server database ->
         task {
             use! store = openUrl (server.Url database)
@@ -770,7 +772,7 @@ let private survive (disturb: Server -> unit) =
 
         let broker (store: PostgresStore) (name: byte) =
             task {
-                let! log = store.OpenLogAsync("shard-0", none)
+                let! log = openLogPatiently store
                 let mutable tail = 0L
                 let mutable commit = 0
 

@@ -117,16 +117,14 @@ let private frozen =
             let second = first.StartStandby()
             do! first.Execute("postgres", "ALTER SYSTEM SET synchronous_standby_names = '*'")
             do! first.Execute("postgres", "SELECT pg_reload_conf()")
-
-            use! store =
-                PostgresStore.OpenAsync(
-                    urlOf first database [ first.Port; second.Port ] + "?connect_timeout=2",
-                    StoreOptions(RequestTimeout = TimeSpan.FromSeconds 2.0),
-                    none
-                )
-
-            let! log = store.OpenLogAsync("shard-0", none)
-            do! appendRange log 1L 5L
+            use! warming = openUrl (first.Url database)
+            let! log = warming.OpenLogAsync("shard-0", none)
+            do! appendRange log 1L 4L
+            let url = urlOf first database [ first.Port; second.Port ] + "?connect_timeout=2"
+            let options = StoreOptions(RequestTimeout = TimeSpan.FromSeconds 2.0)
+            use! store = patiently (fun () -> PostgresStore.OpenAsync(url, options, none))
+            let! log = openLogPatiently store
+            do! appendRangeUntilKnown log 5L 5L
             first.Freeze()
             second.Promote()
             do! appendRangeUntilKnown log 6L 10L

@@ -158,29 +158,7 @@ let private guards = [
         })
     withPooler
         "an append that waits too long is unknown, and can be settled by appending again"
-        (fun server pooler database ->
-            task {
-                let options = StoreOptions(RequestTimeout = TimeSpan.FromMilliseconds 500.0)
-                use! store = PostgresStore.OpenAsync(pooler.Url database, options, none)
-                let! log = store.OpenLogAsync("shard-0", none)
-                do! appendNext log 1L
-
-                do!
-                    server.Holding(
-                        database,
-                        "SELECT tail FROM tansu_log FOR UPDATE",
-                        fun () ->
-                            task {
-                                let! outcome = tryAppend log 2L [| 2uy |] [||]
-                                Expect.equal outcome AppendOutcome.Unknown "while the row is locked"
-                            }
-                    )
-
-                let! isMine = appendUntilKnown log (ref 0) 2L [| 2uy |]
-                Expect.isTrue isMine "the entry"
-                let! heads = readHeads log 1L 10
-                Expect.equal heads.Length 1 "once"
-            })
+        (fun server pooler database -> settlesLateAppend server database (pooler.Url database))
     withPooler "an append whose session the server ends is unknown" (fun server pooler database ->
         task {
             use! store = openUrl (pooler.Url database)

@@ -99,6 +99,7 @@ let conditions dialect (headers: Headers) =
     | Google _, generation -> None, generation
     | _ -> headers |> Map.tryFind "if-none-match", headers |> Map.tryFind "if-match"
 
-let session =
+/// Returns the answer that grants a session for five minutes from now.
+let session () =
     "<?xml version=\"1.0\"?><CreateSessionResult><Credentials><SessionToken>of the session</SessionToken><SecretAccessKey>secret</SecretAccessKey>"
     + $"<AccessKeyId>SESSION</AccessKeyId><Expiration>{DateTime.UtcNow.AddMinutes 5.0:O}</Expiration></Credentials></CreateSessionResult>"

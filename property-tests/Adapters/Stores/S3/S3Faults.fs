@@ -31,13 +31,7 @@ let private withFault name (times: int) chosen (fault: Decide) (body: S3Store ->
                     else
                         send ()
 
-            use! store =
-                openWith {
-                    at (freshPlace ()) with
-                        options = StoreOptions(RequestTimeout = TimeSpan.FromSeconds 5.0)
-                        wrap = intercept decide
-                }
-
+            use! store = openWith { at (freshPlace ()) with wrap = intercept decide }
             let! log = store.OpenLogAsync("shard-0", none)
             do! appendNext log 1L
             left <- times
@@ -189,13 +183,18 @@ let private appends = [
                         return response
                     }
 
-            let place = freshPlace ()
-            let options = StoreOptions(RequestTimeout = TimeSpan.FromSeconds 2.0)
-            use! store = openWith { at place with options = options; wrap = intercept decide }
+            let opening = { at (freshPlace ()) with wrap = intercept decide }
+            use! store = openWith opening
             let! log = store.OpenLogAsync("shard-0", none)
             do! appendNext log 1L
+            use! hasty = patiently (fun () -> openWith { opening with options = hastyOptions })
+            let! hastyLog = openLogPatiently hasty
             silent <- true
-            do! expectOutcome AppendOutcome.Unknown log 2L
+
+            // On a busy machine the time may be over before the server has the entry.
+            while sent.CurrentCount = 0 do
+                do! patiently (fun () -> expectOutcome AppendOutcome.Unknown hastyLog 2L)
+
             do! sent.WaitAsync()
             use cancelling = new CancellationTokenSource()
 
@@ -225,30 +224,38 @@ let private others = [
                 Expect.stringContains error.Message "SlowDown" "the message"
                 do! expectEntries log 1L 1L
             })
-    withFault
-        "a snapshot that does not come in time may be tried again"
-        1
-        (fun request ->
-            request.Method = HttpMethod.Get
-            && request.RequestUri.AbsolutePath.Contains "/snapshots/")
-        (fun _ token send ->
-            task {
-                do! Task.Delay(Timeout.Infinite, token)
-                return! send ()
-            })
-        (fun _ log ->
-            task {
-                do! log.SaveSnapshotAsync(1L, sequence [| 1uy |], none)
-                use tooLate = new CancellationTokenSource(TimeSpan.FromSeconds 30.0)
+    testCaseTask "a snapshot that does not come in time may be tried again" (fun () ->
+        task {
+            let mutable silent = true
 
-                let! error =
-                    failure<StoreUnavailableException> "hanging" (fun () ->
-                        log.LoadSnapshotAsync(Int64.MaxValue, tooLate.Token).AsTask())
+            let decide: Decide =
+                fun request token send ->
+                    task {
+                        if silent && request.RequestUri.AbsolutePath.Contains "/snapshots/" then
+                            do! Task.Delay(Timeout.Infinite, token)
 
-                Expect.stringContains error.Message "did not answer in time" "the message"
-                let! found = log.LoadSnapshotAsync(Int64.MaxValue, none)
-                Expect.equal found.Number 1L "the snapshot"
-            })
+                        return! send ()
+                    }
+
+            let place = freshPlace ()
+            use! store = openWith (at place)
+            let! log = store.OpenLogAsync("shard-0", none)
+            do! appendNext log 1L
+            do! log.SaveSnapshotAsync(1L, sequence [| 1uy |], none)
+            let opening = { at place with options = hastyOptions; wrap = intercept decide }
+            use! hasty = patiently (fun () -> openWith opening)
+            let! hastyLog = openLogPatiently hasty
+            use tooLate = new CancellationTokenSource(TimeSpan.FromSeconds 30.0)
+
+            let load () =
+                hastyLog.LoadSnapshotAsync(Int64.MaxValue, tooLate.Token).AsTask()
+
+            let! error = failure<StoreUnavailableException> "hanging" (fun () -> load () :> Task)
+            Expect.stringContains error.Message "did not answer in time" "the message"
+            silent <- false
+            let! found = patiently load
+            Expect.equal found.Number 1L "the snapshot"
+        })
     withFault
         "a hint whose writing is in doubt is looked at again"
         3

@@ -343,7 +343,7 @@ type S3Mock(options: S3MockOptions) =
             | _ when not (List.contains request.bucket options.buckets) -> error 404 "NoSuchBucket"
             | _ when (refused request).IsSome -> refused request |> Option.get ||> error
             | "GET" when request.query.ContainsKey "session" ->
-                Reply(200, [ "Content-Type", "application/xml" ], Encoding.UTF8.GetBytes session)
+                Reply(200, [ "Content-Type", "application/xml" ], Encoding.UTF8.GetBytes(session ()))
             | "GET" when request.query.ContainsKey "list-type" -> list request
             | "GET"
             | "HEAD" -> get request

@@ -3,6 +3,7 @@ module Tansu.PropertyTests.Stores.S3Providers
 
 open System
 open System.Collections.Concurrent
+open System.Diagnostics
 open System.Text
 open Expecto
 open Tansu.Adapters.Stores
@@ -86,22 +87,39 @@ let private signature =
 let private limited =
     testCaseTask "where an object may be written once a second, a hint is" (fun () ->
         task {
-            use mock = new S3Mock({ ordinary with limitsWritesOfOneKey = true })
+            use mock = new S3Mock(ordinary)
 
             use! store =
                 openAt mock (Map.add "AWS_ENDPOINT_URL" "https://account.r2.cloudflarestorage.com") "test"
 
             let! log = store.OpenLogAsync("shard-0", none)
             do! appendRange log 1L 5L
+
+            // A delayed write arrives close to the next one, so all arrivals count from before the first write.
+            let watch = Stopwatch.StartNew()
+            let arrivals = ConcurrentQueue<float>()
+
+            mock.Rule <-
+                fun (request: S3Request) ->
+                    if request.method = "PUT" && request.key.EndsWith "/hint" then
+                        arrivals.Enqueue watch.Elapsed.TotalSeconds
+
+                    Serve
+
             do! log.SaveSnapshotAsync(3L, sequence (content 1 100), none)
             do! log.SaveSnapshotAsync(5L, sequence (content 2 100), none)
             do! log.TrimAsync(3L, none)
+            let seconds = arrivals.ToArray()
+            Expect.equal seconds.Length 3 "one for each change"
+            Expect.isGreaterThan seconds[1] 1.0 "seconds until the second write"
+            Expect.isGreaterThan seconds[2] 2.0 "seconds until the third write"
 
-            let writes =
+            let others =
                 mock.Requests
-                |> List.filter (fun request -> request.method = "PUT" && request.key.EndsWith "/hint")
+                |> List.filter (fun request -> request.method = "PUT" && not (request.key.EndsWith "/hint"))
+                |> List.map _.key
 
-            Expect.equal writes.Length 3 "one for each change: none was refused and sent again"
+            Expect.equal others (List.distinct others) "no other object is written twice"
         })
 
 let private lacksChecksum (request: S3Request) =
