@@ -454,8 +454,11 @@ let private losses =
                     let notices = Collections.Generic.List<string>()
                     let rules = ref kept
 
+                    // A grace of zero would keep the objects that became garbage in the last millisecond of the pass.
+                    let grace = TimeSpan.FromMilliseconds(-1.0)
+
                     let options =
-                        CompactorOptions(Grace = TimeSpan.Zero, OnNotice = (fun text -> notices.Add text))
+                        CompactorOptions(Grace = grace, OnNotice = (fun text -> notices.Add text))
 
                     let compactor = compactorBy options rules one
 

@@ -97,15 +97,20 @@ let tests =
             testCaseTask $"goes on after a pass that failed with {failure.GetType().Name}" (fun () ->
                 task {
                     let again = TaskCompletionSource()
+                    let time = ManualTime()
 
                     let! cluster =
                         Cluster.OpenAsync(
                             storeWith (failingOnce failure again),
-                            optionsWith TimeProvider.System (TimeSpan.FromMilliseconds 10.0) (TimeSpan.FromSeconds 1.0),
+                            optionsWith time (TimeSpan.FromMilliseconds 10.0) (TimeSpan.FromSeconds 1.0),
                             CancellationToken.None
                         )
 
-                    do! again.Task.WaitAsync patience
+                    let hasListedAgain () =
+                        time.Advance(TimeSpan.FromMilliseconds 10.0)
+                        again.Task.IsCompleted
+
+                    Expect.isTrue (SpinWait.SpinUntil(hasListedAgain, patience)) "another pass"
                     do! (cluster :> IAsyncDisposable).DisposeAsync()
                 })
 

@@ -58,6 +58,37 @@ let private counted (store: S3Store) (work: unit -> Task<unit>) =
 let private freshStore () =
     S3Server.openWith (S3Server.at (S3Server.freshPlace ()))
 
+/// Counts the requests of the work in a new cluster. An earlier append is held until the work first waits, so the
+/// replica finds all commands of the work together.
+let private countedTogether (work: Cluster -> Task<unit>) =
+    task {
+        let isArmed = ref false
+        let held = TaskCompletionSource TaskCreationOptions.RunContinuationsAsynchronously
+        let gate = TaskCompletionSource TaskCreationOptions.RunContinuationsAsynchronously
+
+        let holding =
+            S3Server.intercept (fun request _ send ->
+                task {
+                    let! response = send ()
+
+                    if isArmed.Value && request.Method = HttpMethod.Put && held.TrySetResult() then
+                        do! gate.Task
+
+                    return response
+                })
+
+        let place = S3Server.freshPlace ()
+        let! store = S3Server.openWith { S3Server.at place with wrap = holding }
+        use! cluster = openCluster store
+        isArmed.Value <- true
+        let earlier = flush cluster 1 1
+        do! held.Task.WaitAsync patience
+        let counting = counted store (fun () -> work cluster)
+        gate.SetResult()
+        do! earlier
+        return! counting
+    }
+
 let private flushes =
     testList "a flush" [
         for partitions, valueBytes, puts in
@@ -70,13 +101,9 @@ let private flushes =
             ] do
             testCaseTask $"of {partitions} x {valueBytes} bytes is {puts} PUT(s) and nothing else" (fun () ->
                 task {
-                    let! store = freshStore ()
-                    use! cluster = openCluster store
-                    do! flush cluster 1 1
-
                     // Large batches come as several commands, as from several connections.
                     let! cost =
-                        counted store (fun () ->
+                        countedTogether (fun cluster ->
                             task {
                                 if valueBytes < 1_000_000 then
                                     do! flush cluster partitions valueBytes
@@ -99,8 +126,8 @@ let private flushes =
                     if valueBytes < 1_000_000 then
                         Expect.equal cost.Put puts "PUTs"
                     else
-                        // The replica may take the first command before the others arrive. Its own data object and
-                        // entry are two more PUTs.
+                        // During an append, uploads begin with half a data object. That can take one more data object,
+                        // and one more entry.
                         Expect.isLessThanOrEqual cost.Put (puts + 2L) "PUTs"
 
                     Expect.equal (cost.Get + cost.List + cost.Head + cost.Delete) 0L "other requests"
@@ -189,15 +216,21 @@ let private flushes =
     ]
 
 /// Counts round trips that depend on each other: holds all requests until no more arrive, then lets that wave go.
+/// The next wave waits for all answers, so that a slow answer does not split it.
 type private Waves() =
     let mutable waves = 0
-
-    let mutable gate =
-        TaskCompletionSource TaskCreationOptions.RunContinuationsAsynchronously
-
-    let mutable lastArrival = Environment.TickCount64
-    let mutable held = 0
+    let mutable unanswered = 0
+    let held = System.Collections.Concurrent.ConcurrentQueue<TaskCompletionSource>()
     let said = System.Collections.Concurrent.ConcurrentQueue<string>()
+
+    let release (count: int) =
+        waves <- waves + 1
+        Interlocked.Add(&unanswered, count) |> ignore
+
+        for _ in 1..count do
+            match held.TryDequeue() with
+            | true, gate -> gate.SetResult()
+            | false, _ -> ()
 
     /// Lists every request with the number of waves before it.
     member _.Log = String.Join("\n", said)
@@ -209,26 +242,32 @@ type private Waves() =
             (fun request _ send ->
                 task {
                     said.Enqueue $"{waves}: {request.Method} {request.RequestUri}"
-                    lastArrival <- Environment.TickCount64
-                    Interlocked.Increment &held |> ignore
-                    do! (Volatile.Read &gate).Task
-                    return! send ()
+                    let gate = TaskCompletionSource TaskCreationOptions.RunContinuationsAsynchronously
+                    held.Enqueue gate
+                    do! gate.Task
+
+                    try
+                        return! send ()
+                    finally
+                        Interlocked.Decrement &unanswered |> ignore
                 })
             inner
 
     /// Releases wave after wave until the work is done.
     member _.Run(work: Task) =
         task {
+            // Count looks instead of time: a machine that stands still sends no requests either.
+            let mutable quietLooks = 0
+
             while not work.IsCompleted do
-                if held > 0 && Environment.TickCount64 - lastArrival > 300L then
-                    waves <- waves + 1
-                    held <- 0
-                    let full = gate
-                    gate <- TaskCompletionSource TaskCreationOptions.RunContinuationsAsynchronously
-                    full.SetResult()
-                else
-                    let! _ = Task.WhenAny(work, Task.Delay 5)
-                    ()
+                let before = held.Count
+                let! _ = Task.WhenAny(work, Task.Delay 20)
+                let isQuiet = before > 0 && held.Count = before && unanswered = 0
+                quietLooks <- if isQuiet then quietLooks + 1 else 0
+
+                if quietLooks = 15 then
+                    quietLooks <- 0
+                    release before
 
             do! work
         }
@@ -326,11 +365,6 @@ let private groups =
 
         testCaseTask "offset commits of many groups that gather share one PUT" (fun () ->
             task {
-                let! store = freshStore ()
-                use! cluster = openCluster store
-                do! flush cluster 1 1
-                let groups = cluster.Shards[0].Groups
-
                 let commit: GroupCommit = {
                     MemberId = ""
                     InstanceId = null
@@ -341,8 +375,10 @@ let private groups =
                 }
 
                 let! cost =
-                    counted store (fun () ->
+                    countedTogether (fun cluster ->
                         task {
+                            let groups = cluster.Shards[0].Groups
+
                             let! replies =
                                 Task.WhenAll [|
                                     for number in 1..100 ->
@@ -355,8 +391,7 @@ let private groups =
                                 | _ -> failtest "it was refused"
                         })
 
-                // The replica may take the first commit before the others arrive, which makes two entries.
-                Expect.isLessThanOrEqual cost.Put 2L "PUTs"
+                Expect.equal cost.Put 1L "PUTs"
                 Expect.equal (cost.Get + cost.List + cost.Head + cost.Delete) 0L "other requests"
             })
     ]

@@ -8,6 +8,7 @@ open Expecto
 open Tansu.Adapters.Log
 open Tansu.Adapters.Stores
 open Tansu.Adapters.Threads
+open Tansu.PropertyTests.Host
 open Tansu.PropertyTests.Replica.Rig
 
 let private options = ReplicaOptions(IsShared = false)
@@ -168,6 +169,7 @@ let tests =
                 let queue = Queue()
                 let kept = command false
                 queue.Add kept
+                let time = ManualTime()
                 let soon = TimeSpan.FromMilliseconds 1.0
 
                 for _ in 1..40 do
@@ -175,15 +177,17 @@ let tests =
                         for _ in 1..25 do
                             let one = command false
                             queue.Add one
-                            one.SetDeadline(soon, TimeProvider.System)
+                            one.SetDeadline(soon, time)
                             one.Task :> Task
                             queue.CatchUp soon
                     ]
 
+                    // A deadline ends the task before it tells the queue. Advance returns only after both.
+                    time.Advance soon
+
                     for one in givenUp do
                         do! one.ContinueWith(ignore<Task>).WaitAsync patience
 
-                // A deadline ends the task before it tells the queue.
                 let last = command false
                 queue.Add last
                 Expect.isLessThan queue.Count 400 "of two thousand"
