@@ -3,6 +3,7 @@
 module Tansu.PropertyTests.Codec.MessagesModel
 
 open System
+open System.Collections.Concurrent
 open System.Collections.Generic
 open System.IO
 open System.Reflection
@@ -189,13 +190,23 @@ let private isStreamed (clrType: Type) =
     clrType.IsGenericType
     && clrType.GetGenericTypeDefinition() = typedefof<IReadOnlyCollection<_>>
 
+let private knownProperties = ConcurrentDictionary<Type, PropertyInfo[]>()
+
+/// Returns the properties of a type, and keeps them. Otherwise .NET forgets them at a garbage collection, and
+/// compiles the code that calls their accessors again.
+let private propertiesOf (clrType: Type) =
+    let find (owner: Type) =
+        owner.GetProperties(BindingFlags.Public ||| BindingFlags.Instance)
+
+    knownProperties.GetOrAdd(clrType, Func<Type, PropertyInfo[]> find)
+
 /// Creates a random instance in which exactly the fields of this version have values.
 let rec private invent (random: Random) (spec: Spec) version (clrType: Type) : obj =
     let instance = Activator.CreateInstance clrType
 
     for field in spec.structs[clrType.Name] do
         if contains version field.versions then
-            let property = clrType.GetProperty field.name
+            let property = propertiesOf clrType |> Array.find (fun one -> one.Name = field.name)
             property.SetValue(instance, inventField random spec version field property.PropertyType)
 
     instance
@@ -282,11 +293,14 @@ let rec difference (path: string) (left: obj) (right: obj) : string option =
             Some $"{path}: {left.Length} and {right.Length} elements"
         else
             Seq.init left.Length id
-            |> Seq.tryPick (fun index -> difference $"{path}[{index}]" (left.GetValue index) (right.GetValue index))
+            |> Seq.tryPick (fun index ->
+                difference "" (left.GetValue index) (right.GetValue index)
+                |> Option.map (fun found -> $"{path}[{index}]{found}"))
     | _ when left.GetType().IsClass ->
-        left.GetType().GetProperties(BindingFlags.Public ||| BindingFlags.Instance)
+        propertiesOf (left.GetType())
         |> Seq.tryPick (fun property ->
-            difference $"{path}.{property.Name}" (property.GetValue left) (property.GetValue right))
+            difference "" (property.GetValue left) (property.GetValue right)
+            |> Option.map (fun found -> $"{path}.{property.Name}{found}"))
     | _ ->
         if left.Equals right then
             None
