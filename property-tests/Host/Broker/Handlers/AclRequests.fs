@@ -4,7 +4,6 @@ module Tansu.PropertyTests.Handlers.AclRequests
 open System
 open System.Collections.Concurrent
 open System.Threading
-open System.Threading.Tasks
 open Expecto
 open Serilog
 open Serilog.Core
@@ -20,6 +19,7 @@ open Tansu.PropertyTests.Domain.Acls
 open Tansu.PropertyTests.Domain.Given
 open Tansu.PropertyTests.Handlers.Desk
 open Tansu.PropertyTests.Handlers.TransactionRig
+open Tansu.PropertyTests.Host
 
 let root = "User:root"
 
@@ -477,16 +477,25 @@ let private brokers =
     testCaseTask "another broker on the store learns of a changed permission within three seconds" (fun () ->
         task {
             let space = MemorySpace()
+            let time = ManualTime()
 
-            let join port =
+            // The lease is long, so that no renewal reads the catalog.
+            let join port (clock: TimeProvider) =
                 Desk.Open(
                     acls = closed,
                     store = new MemoryStore(space, StoreOptions.Default),
-                    options = ClusterOptions(AdvertisedHost = "localhost", AdvertisedPort = port)
+                    options =
+                        ClusterOptions(
+                            AdvertisedHost = "localhost",
+                            AdvertisedPort = port,
+                            NodeLease = TimeSpan.FromMinutes 10.0,
+                            TimeProvider = clock
+                        )
                 )
 
-            let! one = join 9092
-            let! other = join 9093
+            // The writer needs the real clock, because it pauses after a conflict.
+            let! one = join 9092 TimeProvider.System
+            let! other = join 9093 time
             one.Principal <- root
             let! _ = one.Create("shop", 1, [])
             other.Principal <- "User:eve"
@@ -497,24 +506,18 @@ let private brokers =
                     return fetched.Responses[0].Partitions[0].ErrorCode
                 }
 
-            let until error =
+            let expectInTime error =
                 task {
-                    let deadline = DateTime.UtcNow.AddSeconds 3.5
-                    let mutable last = ErrorCode.UnknownServerError
-
-                    while last <> error && DateTime.UtcNow < deadline do
-                        let! now = read ()
-                        last <- now
-                        do! Task.Delay 50
-
-                    Expect.equal last error "in force at the other broker"
+                    time.Advance(TimeSpan.FromMilliseconds 3001.0)
+                    let! actual = read ()
+                    Expect.equal actual error "in force at the other broker"
                 }
 
-            do! until ErrorCode.TopicAuthorizationFailed
+            do! expectInTime ErrorCode.TopicAuthorizationFailed
             do! grant one [ creation "User:eve" Operation.Read ResourceType.Topic "shop" ]
-            do! until ErrorCode.None
+            do! expectInTime ErrorCode.None
             let! _ = one.Ask<_, DeleteAclsResponse>(DeleteAclsRequest(Filters = [| anyAcl |]), 3)
-            do! until ErrorCode.TopicAuthorizationFailed
+            do! expectInTime ErrorCode.TopicAuthorizationFailed
 
             for desk in [ one; other ] do
                 do! (desk :> IAsyncDisposable).DisposeAsync()

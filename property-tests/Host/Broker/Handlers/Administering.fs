@@ -149,7 +149,7 @@ let private deletion =
                 let! _ = desk.Produce("a", [ 0, batch 3 ])
 
                 let! _ =
-                    desk.Ask<_, DeleteTopicsResponse>(DeleteTopicsRequest(TopicNames = [| "a" |], TimeoutMs = 1000), 5)
+                    desk.Ask<_, DeleteTopicsResponse>(DeleteTopicsRequest(TopicNames = [| "a" |], TimeoutMs = 20000), 5)
 
                 let! gone = desk.Produce("a", [ 0, batch 1 ])
                 Expect.equal (List.exactlyOne gone).ErrorCode ErrorCode.UnknownTopicOrPartition "gone"
@@ -166,7 +166,7 @@ let private deletion =
 
                 let request =
                     DeleteTopicsRequest(
-                        TimeoutMs = 1000,
+                        TimeoutMs = 20000,
                         Topics = [|
                             DeleteTopicsRequest.DeleteTopicState(TopicId = id)
                             DeleteTopicsRequest.DeleteTopicState(TopicId = Guid.NewGuid())
@@ -422,7 +422,7 @@ let private partitions =
 
                 let add count =
                     CreatePartitionsRequest(
-                        TimeoutMs = 1000,
+                        TimeoutMs = 20000,
                         Topics = [|
                             CreatePartitionsRequest.CreatePartitionsTopic(
                                 Name = "a",

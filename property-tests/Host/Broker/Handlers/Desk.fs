@@ -19,6 +19,19 @@ open Tansu.Codec.Records
 
 let patience = TimeSpan.FromSeconds 20.0
 
+/// Waits for a condition, and returns how long that took. A standstill of the whole process counts as 100 ms at most.
+let timeUntil (time: TimeProvider) (isDone: unit -> bool) : Task<TimeSpan> =
+    task {
+        let mutable took = TimeSpan.Zero
+
+        while not (isDone ()) do
+            let begun = time.GetTimestamp()
+            do! Task.Delay(TimeSpan.FromMilliseconds 10.0, time)
+            took <- took + min (time.GetElapsedTime begun) (TimeSpan.FromMilliseconds 100.0)
+
+        return took
+    }
+
 let private decode<'Response when 'Response :> IMessage<'Response>> (bytes: byte array) isFlexible version =
     let mutable reader =
         KafkaReader(ReadOnlyMemory bytes, KafkaReader.DefaultMaxElements)

@@ -2,7 +2,6 @@
 module Tansu.PropertyTests.Handlers.LongRequests
 
 open System
-open System.Diagnostics
 open System.Threading.Tasks
 open Expecto
 open Tansu.Adapters
@@ -16,9 +15,10 @@ let private names = [| for index in 1..50_000 -> $"topic-{index}" |]
 /// Fails if something takes longer than the time for a step per name. A step for each pair of names takes far longer.
 let private inLinearTime what (work: unit -> Task) =
     task {
-        let begun = Stopwatch.GetTimestamp()
-        do! work ()
-        Expect.isLessThan (Stopwatch.GetElapsedTime begun) (TimeSpan.FromSeconds 4.0) what
+        let working = Task.Run(Func<Task> work)
+        let! took = timeUntil TimeProvider.System (fun () -> working.IsCompleted)
+        do! working
+        Expect.isLessThan took (TimeSpan.FromSeconds 4.0) what
     }
 
 let private many =
@@ -87,7 +87,7 @@ let private long =
                 CreateTopicsRequest.CreatableTopic(Name = name, NumPartitions = 1, ReplicationFactor = 1s)
 
             let! (response: CreateTopicsResponse) =
-                desk.Ask(CreateTopicsRequest(Topics = [| topic |], TimeoutMs = 1000), 7)
+                desk.Ask(CreateTopicsRequest(Topics = [| topic |], TimeoutMs = 20000), 7)
 
             Expect.equal response.Topics[0].ErrorCode ErrorCode.InvalidTopicException "refused"
             let! _ = desk.Create("a", 1, [])

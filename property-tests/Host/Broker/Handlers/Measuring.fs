@@ -107,6 +107,8 @@ let private told =
 
                 let! committed = desk.Ask<_, OffsetCommitResponse>(commit, 8)
                 Expect.equal committed.Topics[0].Partitions[0].ErrorCode ErrorCode.None "committed"
+                // A log's loop measures a commit after the reply, and only then takes a request to catch up.
+                do! desk.Broker.Cluster.CatchUpAsync patience
                 let told = MetricsTests.parse (metrics.Write())
                 let value series = Map.find series told
                 Expect.equal (value "tansu_requests_total{api=\"Produce\"}") 4.0 "requests"
@@ -139,7 +141,7 @@ let private readiness =
     testCaseTask "a broker whose store does not answer is not ready" (fun () ->
         let way = Way()
 
-        measured way (fun _ metrics ->
+        measured way (fun desk metrics ->
             task {
                 let! problem = metrics.ProblemAsync()
                 Expect.isNull problem "ready"
@@ -149,6 +151,8 @@ let private readiness =
                 let told = MetricsTests.parse (metrics.Write())
                 Expect.isGreaterThan told["tansu_store_errors_total{operation=\"read_entries\"}"] 0.0 "counted"
                 way.IsCut <- false
+                // The logs' pause after a failed read must not use up the probe's time.
+                do! desk.Broker.Cluster.CatchUpAsync patience
                 let! problem = metrics.ProblemAsync()
                 Expect.isNull problem "ready again"
                 metrics.Stop()

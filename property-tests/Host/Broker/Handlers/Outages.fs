@@ -8,6 +8,7 @@ open Expecto
 open Tansu.Adapters
 open Tansu.Adapters.Log
 open Tansu.Adapters.Stores
+open Tansu.PropertyTests.Handlers.Desk
 open Tansu.PropertyTests.Handlers.GroupRig
 open Tansu.PropertyTests.Replica.Rig
 open Tansu.PropertyTests.Stores
@@ -40,19 +41,14 @@ let private goesOn (busy: Busy) (outage: TimeSpan) =
             }
 
         let until count =
-            task {
-                while written.Value < count do
-                    do! Task.Delay(TimeSpan.FromMilliseconds 10.0, busy.time)
-            }
+            timeUntil busy.time (fun () -> written.Value >= count)
 
         let writing = [ busy.start write; busy.start write ]
-        do! until 100
+        let! _ = until 100
         busy.leave ()
         do! Task.Delay(outage, busy.time)
         busy.comeBack ()
-        let back = busy.time.GetTimestamp()
-        do! until (written.Value + 10)
-        let took = busy.time.GetElapsedTime back
+        let! took = until (written.Value + 10)
         isOver.Value <- true
 
         for one in writing do

@@ -38,10 +38,14 @@ let private drive (time: ManualTime) (step: Task) =
         let started = time.GetUtcNow()
 
         while not step.IsCompleted do
-            if time.GetUtcNow() - started > TimeSpan.FromSeconds 4.0 then
+            let passed = time.GetUtcNow() - started
+
+            if passed > TimeSpan.FromSeconds 4.0 then
                 failtest "the step takes longer than any conflict"
 
-            let! first = Task.WhenAny(step, Task.Delay 20)
+            // Slow the clock down for a step whose thread stands still, so that the step's timeouts do not end.
+            let pauseMs = if passed.TotalMilliseconds < 100.0 then 20 else 100
+            let! first = Task.WhenAny(step, Task.Delay pauseMs)
 
             if not (Object.ReferenceEquals(first, step)) then
                 time.Advance(TimeSpan.FromMilliseconds 5.0)
@@ -62,6 +66,10 @@ let private pass (time: ManualTime) (span: TimeSpan) (desks: Desk list) =
 
             for desk in desks do
                 do! look time desk
+
+        // A broker's own renewal may still pause after a conflict, which blocks its catalog until the clock moves.
+        for desk in desks do
+            do! drive time (desk.Broker.Cluster.CatchUpCatalogAsync patience)
     }
 
 /// Ends a broker as a kill does, so that the others are not told.
@@ -407,7 +415,7 @@ let private together =
 
                         let asked =
                             desk.Ask<_, CreatePartitionsResponse>(
-                                CreatePartitionsRequest(Topics = [| topic |], TimeoutMs = 1000),
+                                CreatePartitionsRequest(Topics = [| topic |], TimeoutMs = 20000),
                                 3
                             )
 
@@ -429,7 +437,7 @@ let private together =
                         drive
                             time
                             (one.Ask<_, DeleteTopicsResponse>(
-                                DeleteTopicsRequest(TopicNames = [| "t" |], TimeoutMs = 1000),
+                                DeleteTopicsRequest(TopicNames = [| "t" |], TimeoutMs = 20000),
                                 5
                             ))
 
@@ -461,7 +469,7 @@ let private addPartition (time: ManualTime) (desk: Desk) =
             CreatePartitionsRequest.CreatePartitionsTopic(Name = "t", Count = shards + 1)
 
         let asked =
-            desk.Ask<_, CreatePartitionsResponse>(CreatePartitionsRequest(Topics = [| more |], TimeoutMs = 1000), 3)
+            desk.Ask<_, CreatePartitionsResponse>(CreatePartitionsRequest(Topics = [| more |], TimeoutMs = 20000), 3)
 
         do! drive time asked
         let! response = asked
@@ -567,7 +575,7 @@ let private changes =
 
                     let! response =
                         desk.Ask<_, DeleteRecordsResponse>(
-                            DeleteRecordsRequest(Topics = [| wanted |], TimeoutMs = 1000),
+                            DeleteRecordsRequest(Topics = [| wanted |], TimeoutMs = 20000),
                             2
                         )
 

@@ -202,8 +202,8 @@ let private walk =
                 let mutable attempts = 0
                 let mutable told = None
 
-                while attempts < 2_000 && told.IsNone do
-
+                // Only one in about 350 random filters of DescribeAcls matches the permission.
+                while attempts < 50_000 && told.IsNone do
                     let frame =
                         frameOf random topicId name handler.ApiKey (int handler.HighestVersion) (attempts % 3 > 0)
 

@@ -156,10 +156,11 @@ let private timedOut =
                     time.Passed <- tooLong
                     do! untilState other TransactionState.CompleteAbort "aborted"
 
-                    Expect.exists
-                        notices
-                        (fun notice -> notice.Contains "tx was open for longer than its timeout of 60000 ms")
-                        "the operator is told"
+                    let isTimeout (notice: string) =
+                        notice.Contains "tx was open for longer than its timeout of 60000 ms"
+
+                    // The broker's own search may have aborted the transaction, and reports that afterwards.
+                    do! Fixture.eventually "the operator is told" (fun () -> Seq.exists isTimeout notices)
 
                     for partition in 0..5 do
                         let! read = readCommitted other "a" partition
@@ -301,7 +302,8 @@ let private timedOut =
             task {
                 let space = MemorySpace()
                 let! one = openDesk space 9092 5
-                let! other = openDesk space 9093 5
+                let time = OwnTime TimeSpan.Zero
+                let! other = openAt space 9093 5 time ignore
                 let! _ = one.Create("a", 5, [])
                 let! response = initialize one "tx" 3000
                 let coordinator = one.Broker.Cluster.Transactions.ShardOf "tx"
@@ -322,8 +324,15 @@ let private timedOut =
                 Expect.equal answer.Responses[0].PartitionResponses[0].ErrorCode ErrorCode.None "produced"
                 do! close one
                 let request = fetch "a" [ wanted partition 1L 1000 ]
-                request.MaxWaitMs <- 30_000
-                let! polled = other.Ask<_, FetchResponse>(request, 12)
+                request.MaxWaitMs <- 60_000
+                let polling = other.Ask<_, FetchResponse>(request, 12)
+
+                // Let the clock run three times as fast, so that the broker's waits take fewer real seconds.
+                while not polling.IsCompleted do
+                    do! Task.Delay 50
+                    time.Passed <- time.Passed + TimeSpan.FromMilliseconds 100.0
+
+                let! polled = polling
                 Expect.equal (baseOffsets polled.Responses[0].Partitions[0]) [ 1L ] "the marker"
                 do! close other
             })
