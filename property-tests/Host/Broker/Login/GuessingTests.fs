@@ -36,7 +36,7 @@ let private queue =
             let running = Task.Run<bool>(fun () -> check "bert" slow "guess")
             let mutable waiting = check "bert" keys "guess"
 
-            while waiting.IsCompleted do
+            while waiting.IsCompleted && not running.IsCompleted do
                 waiting <- check "bert" keys "guess"
 
             let another = check "bert" keys "guess"

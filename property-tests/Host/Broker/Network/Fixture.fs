@@ -34,6 +34,23 @@ let eventually (what: string) (condition: unit -> bool) =
             do! Task.Delay 2
     }
 
+/// Lets time pass in steps until a task has ended, and returns how much has passed. Once the end is due, each step
+/// waits a second for it, so that the clock does not run away from a slow thread.
+let advanceUntilEnded (time: ManualTime) (step: TimeSpan) (due: TimeSpan) (ending: Task) =
+    task {
+        let mutable passed = TimeSpan.Zero
+
+        while not ending.IsCompleted do
+            time.Advance step
+            passed <- passed + step
+            let waitMs = if passed < due then 20 else 1000
+            let! (_: Task) = Task.WhenAny(ending, Task.Delay waitMs)
+            ()
+
+        do! ending
+        return passed
+    }
+
 /// Log sink that keeps the lines.
 type LogLines() =
     let lines = ConcurrentQueue<LogEventLevel * string>()

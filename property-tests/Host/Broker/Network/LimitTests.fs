@@ -134,7 +134,7 @@ let private backPressure =
                 let toy = manualToy ()
 
                 use server =
-                    new Server(toy, NetworkOptions(MaxLargeRequestBytes = int64 length + 1L))
+                    new Server(toy, NetworkOptions(MaxLargeRequestBytes = int64 length + 1L, SilenceTimeout = patience))
 
                 use one = new Client(server)
                 use two = new Client(server)
@@ -161,7 +161,8 @@ let private backPressure =
                         NetworkOptions(
                             MaxLargeRequestBytes = int64 length,
                             MaxBeginningBytes = int64 FrameBuffer.FirstBytes,
-                            MaxSmallRequestBytes = int64 FrameBuffer.FirstBytes
+                            MaxSmallRequestBytes = int64 FrameBuffer.FirstBytes,
+                            SilenceTimeout = patience
                         )
                     )
 
@@ -304,21 +305,8 @@ let private reads =
     ]
 
 /// Lets time pass in steps until the connection is closed. Returns how much time has passed.
-let private untilClosed (time: ManualTime) (step: TimeSpan) (client: Client) =
-    task {
-        let closed = client.Receive 1
-        let mutable passed = TimeSpan.Zero
-
-        while not closed.IsCompleted && passed < step * 100.0 do
-            time.Advance step
-            passed <- passed + step
-            let! (_: Task) = Task.WhenAny(closed, Task.Delay 20)
-            ()
-
-        let! rest = closed
-        Expect.isEmpty rest "closed"
-        return passed
-    }
+let private untilClosed (time: ManualTime) (step: TimeSpan) (due: TimeSpan) (client: Client) =
+    advanceUntilEnded time step due (client.ExpectClosed() :> Task)
 
 let private idle =
     testList "idle connections" [
@@ -330,11 +318,13 @@ let private idle =
                 use client = new Client(server)
                 do! client.Send(frame 1 10)
                 let! (_: int) = client.ReceiveId()
+                do! eventually "the broker has ended its send" (fun () -> server.HeldBytes = 0L)
                 time.Advance(TimeSpan.FromMinutes 9.0)
                 do! client.Send(frame 2 10)
                 let! id = client.ReceiveId()
                 Expect.equal id 2 "nine minutes are not idle"
-                let! passed = untilClosed time (TimeSpan.FromMinutes 1.0) client
+                do! eventually "the broker has ended its send" (fun () -> server.HeldBytes = 0L)
+                let! passed = untilClosed time (TimeSpan.FromMinutes 1.0) options.IdleTimeout client
                 Expect.isGreaterThanOrEqual passed (TimeSpan.FromMinutes 9.0) "not before its time"
                 Expect.isLessThanOrEqual passed (TimeSpan.FromMinutes 12.0) "nor long after"
                 Expect.isEmpty (server.Lines.AtLeast LogEventLevel.Information) "no line"
@@ -356,7 +346,7 @@ let private idle =
                 use two = new Client(server)
                 let sending = two.Send(frame 2 length)
                 do! eventually "it waits" (fun () -> server.Listener.Budget.Large.HasWaiters)
-                let! passed = untilClosed time (TimeSpan.FromSeconds 5.0) two
+                let! passed = untilClosed time (TimeSpan.FromSeconds 5.0) options.StallTimeout two
                 Expect.isGreaterThanOrEqual passed (TimeSpan.FromSeconds 30.0) "not before its time"
                 do! sending.ContinueWith(ignore<Task>)
                 do! eventually "what it held is given back" (fun () -> server.Listener.Budget.Beginnings.HeldBytes = 0L)
@@ -430,7 +420,7 @@ let private idle =
                 use client = new Client(server)
                 do! client.Send((frame 1 1000)[..100])
                 do! eventually "the request has begun" (fun () -> server.HeldBytes > 0L)
-                let! passed = untilClosed time (TimeSpan.FromSeconds 10.0) client
+                let! passed = untilClosed time (TimeSpan.FromSeconds 10.0) options.StallTimeout client
                 Expect.isLessThanOrEqual passed (TimeSpan.FromMinutes 2.0) "soon"
                 do! eventually "all memory is given back" (fun () -> server.HeldBytes = 0L)
             }

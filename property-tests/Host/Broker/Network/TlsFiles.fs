@@ -58,9 +58,9 @@ let private make
 let authority (name: string) =
     make (X500DistinguishedName $"CN={name}") None [] valid true
 
-/// Makes an authority whose certificate comes from another one.
+/// Makes an authority whose certificate comes from another one. An authority must outlast the certificates it issues.
 let authorityBelow (issuer: Issued) (name: string) =
-    make (X500DistinguishedName $"CN={name}") (Some issuer) [] valid true
+    make (X500DistinguishedName $"CN={name}") (Some issuer) [] (-50.0, 50.0) true
 
 /// Issues a certificate for the hosts; none for a client's.
 let issue (issuer: Issued) (subject: string) (hosts: string list) (days: float * float) =

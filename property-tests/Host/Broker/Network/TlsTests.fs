@@ -511,12 +511,12 @@ let private failures =
                 use! stream = connect server "localhost" both None
                 let! served = isServed stream
                 Expect.isTrue served "an echo"
-                let mutable passed = TimeSpan.Zero
 
-                while server.Listener.ConnectionCount > 1 && passed < TimeSpan.FromMinutes 1.0 do
-                    time.Advance(TimeSpan.FromSeconds 2.0)
-                    passed <- passed + TimeSpan.FromSeconds 2.0
-                    do! Task.Delay 20
+                let closed: Task =
+                    eventually "closed" (fun () -> server.Listener.ConnectionCount <= 1)
+
+                let! passed =
+                    advanceUntilEnded time (TimeSpan.FromSeconds 2.0) (TimeSpan.FromSeconds 10.0) closed
 
                 Expect.isGreaterThanOrEqual passed (TimeSpan.FromSeconds 10.0) "not before its time"
                 Expect.isLessThan passed (TimeSpan.FromMinutes 1.0) "closed"
@@ -541,12 +541,13 @@ let private failures =
                 let inner = below stream
 
                 do! inner.WriteAsync(ReadOnlyMemory [| 23uy; 3uy; 3uy; 1uy; 0uy; 1uy |])
-                let mutable passed = TimeSpan.Zero
+                do! Task.Delay 20
 
-                while server.Listener.ConnectionCount > 0 && passed < TimeSpan.FromMinutes 5.0 do
-                    do! Task.Delay 20
-                    time.Advance(TimeSpan.FromSeconds 5.0)
-                    passed <- passed + TimeSpan.FromSeconds 5.0
+                let closed: Task =
+                    eventually "closed" (fun () -> server.Listener.ConnectionCount = 0)
+
+                let! passed =
+                    advanceUntilEnded time (TimeSpan.FromSeconds 5.0) (TimeSpan.FromSeconds 30.0) closed
 
                 Expect.isGreaterThanOrEqual passed (TimeSpan.FromSeconds 30.0) "not before its time"
                 Expect.isLessThan passed (TimeSpan.FromMinutes 2.0) "closed"

@@ -209,6 +209,7 @@ let private waiting =
     <| fun () ->
         task {
             let time = ManualTime()
+            let begun = time.GetUtcNow()
 
             let holdFirst (request: ToyRequest) =
                 if request.Id = 1 then
@@ -221,6 +222,7 @@ let private waiting =
             do! client.Send(frame 1 10)
             let! first = client.ReceiveId()
             Expect.equal first 1 "answered at once"
+            do! eventually "the first request is released" (fun () -> server.HeldBytes = 0L)
             let sending = client.Send(frame 2 1_000_000)
             do! Task.Delay 50
             Expect.equal server.HeldBytes 0L "nothing is held"
@@ -237,7 +239,7 @@ let private waiting =
             let! second = client.ReceiveId()
             do! sending
             Expect.equal second 2 "answered later"
-            Expect.isGreaterThanOrEqual (time.GetUtcNow().Second) 5 "after the time"
+            Expect.isGreaterThanOrEqual (time.GetUtcNow() - begun) (TimeSpan.FromSeconds 5.0) "after the time"
         }
 
 let private leaving =

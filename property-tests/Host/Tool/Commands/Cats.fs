@@ -294,9 +294,10 @@ let private sharing (broker: RealBroker) =
 
         // Write until the second member has read something, because then both have partitions.
         let mutable round = 0
+        let clock = Diagnostics.Stopwatch.StartNew()
 
         while second.Seen.IsEmpty do
-            Expect.isLessThan round 600 "the second member reads"
+            Expect.isLessThan clock.Elapsed patience "the second member reads"
 
             for partition in 0..3 do
                 do! write $"{round} {partition}" partition
@@ -304,10 +305,10 @@ let private sharing (broker: RealBroker) =
             round <- round + 1
 
         let all = 4 + 4 * round
-        let clock = Diagnostics.Stopwatch.StartNew()
+        clock.Restart()
 
         while first.Seen.Length + second.Seen.Length < all && clock.Elapsed < patience do
-            do! Task.Yield()
+            do! Task.Delay 2
 
         do! stop.CancelAsync()
         let! ended = Task.WhenAll [ runFirst; runSecond ]

@@ -49,7 +49,17 @@ let private fill entries (broker: RealBroker) =
         let! _ =
             kcat [ "-P"; "-t"; "t"; "-X"; "batch.num.messages=1"; "-X"; "max.in.flight=1" ] numbers
 
-        return ()
+        // The broker writes snapshots in the background.
+        let clock = Diagnostics.Stopwatch.StartNew()
+        let mutable hasSnapshot = false
+
+        while not hasSnapshot do
+            Expect.isLessThan clock.Elapsed patience "a snapshot is written"
+
+            let! (told: string) =
+                Running.succeed "" [ "dump"; "-b"; broker.Bootstrap; "--log"; "shard-0"; "--snapshots" ]
+
+            hasSnapshot <- told.Contains "snapshot after entry"
     }
 
 let private events (lines: string list) = [

@@ -173,7 +173,7 @@ let private severalBrokers =
             let! database = server.NewDatabase()
 
             use brokers =
-                new Brokers(2, scratch.Path, server.Url database, [], [ "--shards"; "16" ])
+                new Brokers(2, scratch.Path, server.Url database, [], [ "--shards"; "16"; "--node-lease-ms"; "30000" ])
             // The commands know only the first broker, and learn of the second from it.
             let bootstrap = brokers[0].Bootstrap
 
