@@ -4,6 +4,7 @@ module Tansu.PropertyTests.EndToEnd.ConsoleApi
 open System
 open System.IO
 open System.Net
+open System.Net.Http
 open Expecto
 open Tansu.Codec.Messages
 open Tansu.Host.Http
@@ -188,6 +189,22 @@ let private limits = [
             api.Must("POST", $"topics?topic=wide{index}&partitions=10000") |> ignore
 
         Expect.stringContains (string (snd (api.Send("GET", "topics")))) "too large" "refused"
+
+    testCase "twelve wrong logins wait for their answer, one more is refused, and health checks go on"
+    <| fun () ->
+        let flags = [ "--listener-url"; "sasl+tcp://127.0.0.1:0" ]
+
+        use broker =
+            new FlaggedBroker(flags, ("FAILED_AUTHENTICATION_DELAY_MS", "60000") :: firstUser)
+
+        use client = new HttpClient(Timeout = patience)
+        client.DefaultRequestHeaders.Add("Authorization", "Basic " + Convert.ToBase64String("root:wrong"B))
+        let url = urlOf broker + "/api/session"
+        let answers = [ for _ in 1..13 -> client.GetAsync url ]
+        eventually "an answer" (fun () -> answers |> List.exists _.IsCompleted)
+        Expect.equal (fst (broker.Page "/health")) HttpStatusCode.OK "health"
+        let answered = answers |> List.filter _.IsCompleted
+        Expect.equal [ for answer in answered -> int answer.Result.StatusCode ] [ 429 ] "the others still wait"
 
     testCase "a quota holds back the requests that follow"
     <| fun () ->
