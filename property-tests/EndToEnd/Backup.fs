@@ -134,6 +134,7 @@ let private onS3 =
 
             let until = untilAcknowledged broker acknowledged
             until 8_000
+            Expect.isTrue (SpinWait.SpinUntil((fun () -> broker.Log.Contains "compacted"), patience)) "a segment"
             let before = Volatile.Read(&acknowledged.contents)
 
             use client =

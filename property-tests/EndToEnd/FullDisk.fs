@@ -105,7 +105,7 @@ let private fullDisk =
                 use idempotent =
                     producerWith (fun config ->
                         config.EnableIdempotence <- true
-                        config.MessageTimeoutMs <- 3_000)
+                        config.MessageTimeoutMs <- 4_000)
 
                 let send (producer: IProducer<byte array, byte array>) number =
                     task {

@@ -23,29 +23,47 @@ let private limitMiB = 256
 let private clientsOfEachKind = 200
 let private loadTime = TimeSpan.FromSeconds 5.0
 
-/// Produces one request after another until it is stopped. Returns how many were answered.
-let private produce bootstrap (frames: byte array array) (stop: CancellationToken) (index: int) =
+/// Load that lasts for `loadTime`. On a slow machine it goes on until every client is served, at most four times as
+/// long.
+type private Load() =
+    let clock = Stopwatch.StartNew()
+    let mutable unserved = 2 * clientsOfEachKind
+
+    /// Counts a client that is served for the first time.
+    member _.CountServed() =
+        Interlocked.Decrement &unserved |> ignore
+
+    member _.IsOver =
+        let waiting = Volatile.Read &unserved
+        clock.Elapsed > (if waiting = 0 then loadTime else loadTime * 4.0)
+
+/// Produces one request after another until the load is over. Returns how many were answered.
+let private produce bootstrap (frames: byte array array) (load: Load) (index: int) =
     task {
         use client = new RawClient(bootstrap)
         let mutable answered = 0
 
-        while not stop.IsCancellationRequested do
+        while not load.IsOver do
             do! client.Send frames[index % partitions]
             let! response = client.Receive<ProduceResponse> produceVersion
             Expect.equal response.Responses[0].PartitionResponses[0].ErrorCode ErrorCode.None "acknowledged"
+
+            if answered = 0 then
+                load.CountServed()
+
             answered <- answered + 1
 
         return answered
     }
 
-/// Reads one partition from its start, over and over, until it is stopped. Returns the number of records.
-let private fetch bootstrap (stop: CancellationToken) (index: int) =
+/// Reads one partition from its start, over and over, until the load is over. Returns the number of records.
+let private fetch bootstrap (load: Load) (index: int) =
     task {
         use client = new RawClient(bootstrap)
         let mutable offset = 0L
         let mutable records = 0
 
-        while not stop.IsCancellationRequested do
+        while not load.IsOver do
             do! client.Send(fetchFrame topic (index % partitions) offset requestBytes 500)
             let! response = client.Receive<FetchResponse> fetchVersion
             let partition = response.Responses[0].Partitions[0]
@@ -54,6 +72,10 @@ let private fetch bootstrap (stop: CancellationToken) (index: int) =
 
             if first >= 0L then
                 Expect.equal first offset "nothing is skipped"
+
+                if records = 0 then
+                    load.CountServed()
+
                 records <- records + int (next - offset)
                 offset <- next
 
@@ -101,15 +123,15 @@ let private crowd =
                 let frames =
                     Array.init partitions (fun partition -> produceFrame topic partition valueBytes)
 
-                use stop = new CancellationTokenSource(loadTime)
+                let load = Load()
                 let clock = Stopwatch.StartNew()
 
                 let producing = [|
-                    for index in 1..clientsOfEachKind -> produce broker.Bootstrap frames stop.Token index
+                    for index in 1..clientsOfEachKind -> produce broker.Bootstrap frames load index
                 |]
 
                 let fetching = [|
-                    for index in 1..clientsOfEachKind -> fetch broker.Bootstrap stop.Token index
+                    for index in 1..clientsOfEachKind -> fetch broker.Bootstrap load index
                 |]
 
                 let all (clients: Task<int> array) =

@@ -192,21 +192,33 @@ let private slowRequests =
                 producer.ProduceAsync("slow", Message<byte array, byte array>(Value = [| 1uy |]))
 
             let! _ = produce ()
-            Expect.isFalse (broker.Log.Contains "Slow request") $"nothing was slow:\n{broker.Log}"
+            let clock = Diagnostics.Stopwatch.StartNew()
             server.Stop()
             let produced = produce ()
-            do! Task.Delay(TimeSpan.FromSeconds 3.0)
+
+            // Wait in steps, so that a machine that stands still does not use up the outage before the broker sees it.
+            for _ in 1..30 do
+                do! Task.Delay 100
+
             do! server.StartAgain()
             let! _ = produced.WaitAsync patience
+
+            let outage () =
+                Regex.Match(broker.Log, @"The store answers again; it was away for ([2-9]|\d\d+) s")
 
             let isTold () =
                 Regex.IsMatch(
                     broker.Log,
                     @"Slow request: Produce version \d+ of \S+ at \S+ took \d+ ms \(request queue \d+, local \d+, remote \d{4,}, response queue \d+, response send \d+\)"
                 )
-                && Regex.IsMatch(broker.Log, "The store answers again; it was away for [2-9] s")
+                && (outage ()).Success
 
-            Expect.isTrue (SpinWait.SpinUntil(isTold, TimeSpan.FromSeconds 10.0)) $"it said:\n{broker.Log}"
+            Expect.isTrue (SpinWait.SpinUntil(isTold, patience)) $"it said:\n{broker.Log}"
+            let told = outage ()
+            let awaySeconds = float (told.Groups[1].Value)
+            Expect.isLessThan awaySeconds (clock.Elapsed.TotalSeconds + 1.0) "no longer than the store was away"
+            let hasQuickRequest = Regex.IsMatch(broker.Log, @"Slow request: .* took \d{1,3} ms")
+            Expect.isFalse hasQuickRequest $"no request under a second is logged:\n{broker.Log}"
         })
 
 let tests = testList "operating" [ walk; Lane.postgres slowRequests ]

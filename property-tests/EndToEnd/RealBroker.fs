@@ -165,11 +165,13 @@ type RealBroker private (broker: Process, lines: ConcurrentQueue<string>, starte
         use kill = Process.Start("kill", $"-{name} {broker.Id}")
         kill.WaitForExit()
 
-    /// Waits until the broker has ended. Returns the exit code.
+    /// Waits until the broker has ended and all its output is in `Log`. Returns the exit code.
     member _.WaitForExit() =
         if not (broker.WaitForExit patience) then
             failwith "the broker did not stop"
 
+        // Only a wait without a limit also waits for the last lines.
+        broker.WaitForExit()
         broker.ExitCode
 
     /// Returns a value of /proc/PID/status in KiB, such as `VmRSS` (now) or `VmHWM` (largest so far).

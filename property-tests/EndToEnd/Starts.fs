@@ -40,12 +40,15 @@ let private warnings (broker: RealBroker) =
 /// Checks that the broker does not warn of every failed request. It may warn once at first, once a minute after that,
 /// and once after each recovery of the store.
 let private expectFewLines (clock: Stopwatch) (broker: RealBroker) =
+    // Count the warnings first: the log grows, and a recovery is logged before the warning that it allows.
+    let warned = (warnings broker).Length
+
     let returns =
         broker.Log.Split '\n'
         |> Array.filter (fun line -> line.Contains "The store answers again")
 
     Expect.isLessThanOrEqual
-        (warnings broker).Length
+        warned
         (1 + returns.Length + int clock.Elapsed.TotalMinutes)
         $"lines that tell of it:\n{broker.Log}"
 

@@ -135,9 +135,12 @@ let private untilNamed bootstrap (expected: int list) (within: TimeSpan) what =
         let clock = Stopwatch.StartNew()
         let! first = named bootstrap
         let mutable ports = first
+        let mutable askedAt = TimeSpan.Zero
 
-        while ports <> expected && clock.Elapsed < within do
+        // Judge an answer by the time of its request, since an answer that arrives late may be old.
+        while ports <> expected && askedAt < within do
             do! Task.Delay 50
+            askedAt <- clock.Elapsed
             let! next = named bootstrap
             ports <- next
 

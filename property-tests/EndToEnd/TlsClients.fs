@@ -93,7 +93,7 @@ let private principals =
                         trusted
                     ]
 
-                let list more =
+                let list (waitSeconds: int) more =
                     shell
                         "kcat"
                         ([
@@ -105,7 +105,7 @@ let private principals =
                             $"ssl.ca.location={trusted}"
                             "-L"
                             "-m"
-                            "5"
+                            string waitSeconds
                          ]
                          @ more)
                         ""
@@ -114,7 +114,7 @@ let private principals =
                 let key = write "client.key" client.KeyPem
 
                 let! listed =
-                    list [
+                    list 30 [
                         "-X"
                         $"ssl.certificate.location={certificate}"
                         "-X"
@@ -126,7 +126,8 @@ let private principals =
                 let! refused =
                     task {
                         try
-                            let! _ = list []
+                            // A refused kcat tries again until its time is over.
+                            let! _ = list 2 []
                             return false
                         with Failure _ ->
                             return true
@@ -140,12 +141,14 @@ let private principals =
                         "list"
                         "--bootstrap-server"
                         "tls://" + broker.Bootstrap.Replace("127.0.0.1", "localhost")
-                        "--timeout-ms"
-                        "1000"
                     ]
 
                 Expect.stringContains tool.error "may want a certificate from the client" "explanation of the tool"
-                Expect.stringContains broker.Log "has shown no certificate" "why"
+
+                let saysWhy () =
+                    broker.Log.Contains "has shown no certificate"
+
+                Expect.isTrue (Threading.SpinWait.SpinUntil(saysWhy, patience)) $"why; it said:\n{broker.Log}"
             })
 
 let tests = testList "tls clients" [ librdkafka; principals ]

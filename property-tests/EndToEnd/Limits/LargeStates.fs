@@ -84,7 +84,7 @@ let private survives partitions width (rounds: int64) =
                 let mutable offset = 0L
 
                 while offset < rounds + 2L do
-                    do! reader.Send(fetchFrame "t" (partitions - 1) offset 1_000_000 500)
+                    do! reader.Send(fetchFrame "t" (partitions - 1) offset 1_000_000 30_000)
                     let! read = reader.Receive<FetchResponse> fetchVersion
                     let found, next = fetchedRange read.Responses[0].Partitions[0].Records offset
                     Expect.equal found offset "no record is missing"
@@ -104,8 +104,6 @@ let private endsWithoutMemory =
                 Task.WhenAny [| write broker [| produceFrame "t" 0 900_000 |] [ 0L .. 300L ] |]
 
             Expect.equal (broker.WaitForExit()) 1 $"the exit code; the broker said:\n{broker.Log}"
-            // Killing a broker that has ended waits for its last lines.
-            broker.Kill()
             Expect.isMatch broker.Log "ran out of memory.*--memory-limit" "the last line"
         })
 
