@@ -9,6 +9,14 @@ open Tansu.PropertyTests.EndToEnd.RealBroker
 
 let private script = Path.Combine(Machine.repository, "test")
 
+/// Stands in for `dotnet`. Reports its start when the script's watcher runs, whose arguments name the process group.
+let private watchedRunner =
+    """[ $1 = build ] && exit
+sleep 100 &
+for try in $(seq 100); do grep -qszx "[-]$$" /proc/[0-9]*/cmdline && break; sleep 0.1; done
+echo started
+wait"""
+
 let tests =
     testList "./test" [
         testCaseTask "fails for a name that no test has" (fun () ->
@@ -54,10 +62,7 @@ let tests =
         <| fun () ->
             use scratch = new Scratch()
             let info = ProcessStartInfo(script, [ "lint" ], RedirectStandardOutput = true)
-
-            info.Environment["PATH"] <-
-                Launching.pathWith scratch "dotnet" "[ $1 = build ] || { sleep 100 & sleep 1; echo started; wait; }"
-
+            info.Environment["PATH"] <- Launching.pathWith scratch "dotnet" watchedRunner
             info.Environment["TMPDIR"] <- scratch.Path
             use running = Process.Start info
             running.StandardOutput.ReadLine() |> ignore

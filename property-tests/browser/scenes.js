@@ -45,6 +45,7 @@ async function browsing({ page, see, open, press, type }, producer) {
     await press('Write a record');
     await type('Value', 'letter 77');
     await press('Write');
+    await page.locator('dialog[open]').waitFor({ state: 'detached' });
     await page.locator('.record', { hasText: 'letter 77' }).waitFor();
 }
 

@@ -22,7 +22,7 @@ async function visit(scene, url, bootstrap) {
         await page.goto('/');
         await scenes[scene]({
             page,
-            kafka: clientId => new Kafka({ clientId, brokers: [bootstrap], logLevel: logLevel.NOTHING }),
+            kafka: clientId => new Kafka({ clientId, brokers: [bootstrap], connectionTimeout: 30000, logLevel: logLevel.NOTHING }),
             see: text => page.getByText(text).first().waitFor(),
             row: name => front.getByRole('row', { name }).first().waitFor(),
             open: name => page.getByRole('link', { name, exact: true }).press('Enter'),

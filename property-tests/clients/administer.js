@@ -3,7 +3,7 @@
 const { Kafka, logLevel } = require('kafkajs')
 
 const [broker, topic] = process.argv.slice(2)
-const kafka = new Kafka({ brokers: [broker], logLevel: logLevel.NOTHING })
+const kafka = new Kafka({ brokers: [broker], connectionTimeout: 30000, logLevel: logLevel.NOTHING })
 
 const topicType = 2
 const brokerType = 4

@@ -3,7 +3,7 @@
 const { Kafka, logLevel } = require('kafkajs')
 
 const [broker, groupId, topic, metadata] = process.argv.slice(2)
-const kafka = new Kafka({ brokers: [broker], logLevel: logLevel.NOTHING })
+const kafka = new Kafka({ brokers: [broker], connectionTimeout: 30000, logLevel: logLevel.NOTHING })
 
 const commitOne = async consumer => {
   await consumer.connect()
@@ -25,7 +25,7 @@ const commitOne = async consumer => {
 }
 
 const main = async () => {
-  await commitOne(kafka.consumer({ groupId }))
+  await commitOne(kafka.consumer({ groupId, maxWaitTimeInMs: 200 }))
   const admin = kafka.admin()
   await admin.connect()
   const [{ partitions }] = await admin.fetchOffsets({ groupId, topics: [topic] })

@@ -7,25 +7,27 @@ const { Kafka, logLevel } = require('kafkajs')
 const [seconds, plain, encrypted, authority, username, password, token] = process.argv.slice(2)
 
 const attempt = async (topic, settings) => {
-  const kafka = new Kafka({ ...settings, logLevel: logLevel.NOTHING, retry: { retries: 2 }, reauthenticationThreshold: 500 })
+  const kafka = new Kafka({ ...settings, connectionTimeout: 30000, logLevel: logLevel.NOTHING, retry: { retries: 2 }, reauthenticationThreshold: 500 })
   const producer = kafka.producer()
-  const consumer = kafka.consumer({ groupId: topic })
+  const consumer = kafka.consumer({ groupId: topic, maxWaitTimeInMs: 200 })
   try {
     await producer.connect()
     let sent = 0
-    for (const end = Date.now() + seconds * 1000; Date.now() < end; sent++) {
+    // Count the pauses instead of reading the clock, so that a delay leaves enough time for a renewal.
+    for (; sent < seconds * 10; sent++) {
       await producer.send({ topic, messages: [{ value: 'x' }] })
       await new Promise(resolve => setTimeout(resolve, 100))
     }
     await consumer.connect()
     await consumer.subscribe({ topic, fromBeginning: true })
-    let read = 0
+    const read = new Set()
     await new Promise((resolve, reject) => {
-      consumer.on(consumer.events.CRASH, event => reject(event.payload.error))
-      consumer.run({ eachMessage: async () => { if (++read === sent) resolve() } }).catch(reject)
+      // A request that is delayed beyond its session loses the connection, and the consumer restarts by itself.
+      consumer.on(consumer.events.CRASH, ({ payload }) => payload.restart || reject(payload.error))
+      consumer.run({ eachMessage: async ({ message }) => { if (read.add(message.offset).size === sent) resolve() } }).catch(reject)
       setTimeout(resolve, 20000).unref()
     })
-    return read === sent ? 'all' : `${read} of ${sent}`
+    return read.size === sent ? 'all' : `${read.size} of ${sent}`
   } catch (error) {
     return error.message
   } finally {

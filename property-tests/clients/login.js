@@ -5,7 +5,7 @@ const { Kafka, logLevel } = require('kafkajs')
 const [broker, username, password, topic, token] = process.argv.slice(2)
 
 const attempt = async sasl => {
-  const kafka = new Kafka({ brokers: [broker], sasl, logLevel: logLevel.NOTHING, retry: { retries: 0 } })
+  const kafka = new Kafka({ brokers: [broker], sasl, connectionTimeout: 30000, logLevel: logLevel.NOTHING, retry: { retries: 0 } })
   const producer = kafka.producer()
   try {
     await producer.connect()

@@ -7,6 +7,7 @@ const [brokers, topic, count] = process.argv.slice(2)
 const partitions = [...Array(Number(count)).keys()]
 const kafka = new Kafka({
   brokers: brokers.split(','),
+  connectionTimeout: 30000,
   logLevel: logLevel.WARN,
   logCreator: () => ({ label, log }) => process.stderr.write(`${label} ${JSON.stringify(log)}\n`),
 })

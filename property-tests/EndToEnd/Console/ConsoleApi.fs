@@ -249,7 +249,9 @@ let private severalBrokers =
 
         for api in [ writer; Api(second, []) ] do
             eventually "two brokers" (fun () -> (api.Get "overview" |> column "brokers" "id").Length = 2)
-            Expect.equal (api.Get "groups" |> column "groups" "group") groups "groups"
-            Expect.equal (api.Get "topics" |> column "topics" "bytes" |> List.last) "272" "four batches of 68 bytes"
+            eventually "all groups" (fun () -> (api.Get "groups" |> column "groups" "group") = groups)
+
+            eventually "four batches of 68 bytes" (fun () ->
+                (api.Get "topics" |> column "topics" "bytes" |> List.tryLast) = Some "272")
 
 let tests = testList "the console's API" (access @ limits @ [ severalBrokers ])

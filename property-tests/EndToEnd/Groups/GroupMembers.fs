@@ -74,7 +74,11 @@ let consume (arguments: string list) =
                 output.Write
                     $"{record.Partition.Value} {record.Offset.Value} {Encoding.ASCII.GetString record.Message.Value}\n"
 
-                consumer.StoreOffset record
+                try
+                    consumer.StoreOffset record
+                with :? KafkaException as error when error.Error.Code = ErrorCode.Local_State ->
+                    // A rebalance has taken the partition meanwhile, and its next owner reads the record again.
+                    ()
 
         consumer.Close()
         0
@@ -179,10 +183,10 @@ type GroupMember
 
     /// Makes the consumer leave the group and end, with SIGTERM.
     member this.Leave() =
+        // Read the time before the signal, since a process that has ended has none.
+        let worked = running.TotalProcessorTime
         use kill = Process.Start("kill", $"-TERM {running.Id}")
         kill.WaitForExit()
-
-        let worked = running.TotalProcessorTime
 
         if
             family = Kafkajs

@@ -300,10 +300,21 @@ type Scene(setting: Setting, brokers: Brokers, random: Random) =
         }
 
     /// Returns the number of the broker that coordinates the group.
-    member _.Coordinator() =
+    member this.Coordinator() =
         task {
-            let! described = tryDescribe admin
-            return brokers.IndexOf described.Value.Coordinator.Port
+            let port = ref 0
+
+            do!
+                this.Until "the coordinator is known" (fun () ->
+                    task {
+                        match! tryDescribe admin with
+                        | ValueNone -> return ValueSome "no broker answers"
+                        | ValueSome described ->
+                            port.Value <- described.Coordinator.Port
+                            return ValueNone
+                    })
+
+            return brokers.IndexOf port.Value
         }
 
     interface IDisposable with

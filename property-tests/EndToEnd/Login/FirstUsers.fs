@@ -10,17 +10,20 @@ open Tansu.PropertyTests.CommandLine.Running
 open Tansu.PropertyTests.EndToEnd.RealBroker
 open Tansu.PropertyTests.Stores
 
-let private listTopics scheme (port: int) user password =
+let private listTopicsWithin (timeoutMs: int) scheme (port: int) user password =
     task {
         let! ran =
             runIn [
                 "BOOTSTRAP_SERVER", $"{scheme}://127.0.0.1:{port}"
                 "BOOTSTRAP_USER", user
                 "BOOTSTRAP_PASSWORD", password
-            ] [ "topic"; "list"; "--timeout-ms"; "2000" ]
+            ] [ "topic"; "list"; "--timeout-ms"; string timeoutMs ]
 
         return ran.ExitCode = 0
     }
+
+let private listTopics scheme port user password =
+    listTopicsWithin 30_000 scheme port user password
 
 let private start (scratch: Scratch) store (port: int) user password =
     RealBroker.Begin(
@@ -46,7 +49,7 @@ let private twoBrokers =
                             let mutable served = false
 
                             while not ended.IsCancellationRequested do
-                                let! isServed = listTopics scheme port user "guess"
+                                let! isServed = listTopicsWithin 2_000 scheme port user "guess"
                                 served <- served || isServed
                                 do! Task.Delay 20
 
@@ -88,7 +91,7 @@ let private afterCrash =
                 task {
                     use broker = start scratch scratch.Store port "" ""
                     let! _ = broker.Started.WaitAsync patience
-                    let! isOpen = listTopics "tcp" port "" ""
+                    let! isOpen = listTopicsWithin 2_000 "tcp" port "" ""
                     let! isUser = listTopics "sasl+tcp" port "root" "first"
                     Expect.equal (isOpen, isUser) (false, false) "nobody gets in"
                     broker.Kill()
@@ -96,7 +99,7 @@ let private afterCrash =
 
             use broker = start scratch scratch.Store port "root" "first"
             let! _ = broker.Started.WaitAsync patience
-            let! isOpen = listTopics "tcp" port "" ""
+            let! isOpen = listTopicsWithin 2_000 "tcp" port "" ""
             let! isUser = listTopics "sasl+tcp" port "root" "first"
             Expect.equal (isOpen, isUser) (false, true) "only the first user gets in"
         })

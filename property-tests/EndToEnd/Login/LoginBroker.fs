@@ -33,7 +33,7 @@ let noUser: LoginOptions = {
 let anna = { noUser with AdminUser = "anna"; AdminPassword = "secret" }
 
 type LoginBroker private (listener: KafkaListener, broker: Broker, lines: LogLines) =
-    static member Start(options: LoginOptions, ?network: NetworkOptions) =
+    static member Start(options: LoginOptions, ?network: NetworkOptions, ?time: TimeProvider) =
         task {
             let lines = LogLines()
             let log = LoggerConfiguration().WriteTo.Sink(lines).CreateLogger()
@@ -46,7 +46,7 @@ type LoginBroker private (listener: KafkaListener, broker: Broker, lines: LogLin
             let store = new MemoryStore(MemorySpace(), StoreOptions.Default)
             let! cluster = Cluster.OpenAsync(store, cluster, CancellationToken.None)
             let settings = BrokerSettings(Login = LoginSettings.From options)
-            let broker = Broker(cluster, settings, log, TimeProvider.System)
+            let broker = Broker(cluster, settings, log, defaultArg time TimeProvider.System)
             do! FirstUser.CreateAsync(broker, options)
             listener.Start(RequestDispatcher(HandlerList.Create broker, log))
             return new LoginBroker(listener, broker, lines)

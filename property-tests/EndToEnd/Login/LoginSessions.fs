@@ -15,7 +15,7 @@ open Tansu.PropertyTests.Host.TlsFiles
 /// Sessions end after this time.
 let private sessionMs = 2_000
 
-/// Clients work for this time, in which they must log in again.
+/// Clients work for at least this time, in which they must log in again.
 let private working = TimeSpan.FromSeconds 3.5
 
 let private password = "correct horse"
@@ -78,13 +78,14 @@ type private Scene(scratch: Scratch) =
 
         $"127.0.0.1:{port}"
 
-    /// Checks that a client has logged in again on the same connection.
-    member _.ExpectRenewed(mechanism: string) =
-        let logins =
-            Regex.Matches(broker.Log, $@"User:anna has logged in from (\S+) by {mechanism}\b")
-            |> Seq.countBy _.Groups[1].Value
+    /// Returns whether a client has logged in again on the same connection.
+    member _.IsRenewed(mechanism: string) : bool =
+        Regex.Matches(broker.Log, $@"User:anna has logged in from (\S+) by {mechanism}\b")
+        |> Seq.countBy _.Groups[1].Value
+        |> Seq.exists (fun (_, count) -> count > 1)
 
-        Expect.exists logins (fun (_, count) -> count > 1) $"a connection that was renewed by {mechanism}"
+    member this.ExpectRenewed(mechanism: string) =
+        FlagRig.eventually $"a connection that was renewed by {mechanism}" (fun () -> this.IsRenewed mechanism)
 
     interface IDisposable with
         member _.Dispose() = (broker :> IDisposable).Dispose()
@@ -118,7 +119,11 @@ let private produceAndConsume (scene: Scene) (secure: ClientConfig -> string) (t
         let mutable sent = 0
         let clock = Diagnostics.Stopwatch.StartNew()
 
-        while clock.Elapsed < working do
+        // A delayed client misses a renewal and connects anew, so it needs a further session.
+        let lacksRenewal () =
+            mechanisms |> List.exists (fun (name, _) -> not (scene.IsRenewed name))
+
+        while clock.Elapsed < working || (clock.Elapsed < patience && lacksRenewal ()) do
             let! _ = producer.ProduceAsync(topic, Message(Value = "x"))
             sent <- sent + 1
             do! Task.Delay 100

@@ -3,6 +3,7 @@ module Tansu.PropertyTests.EndToEnd.Logins
 
 open System
 open System.Buffers.Binary
+open System.Diagnostics
 open System.IO
 open System.Net
 open System.Net.Sockets
@@ -101,7 +102,10 @@ let private confluent =
 let private renewed =
     testCaseTask "Confluent.Kafka logs in again before its session ends, on the same connection" (fun () ->
         task {
-            let! broker = LoginBroker.Start { anna with MaxReauthMs = 2_000 }
+            // The client renews only 200 ms early, so the broker's clock waits for each renewal.
+            let clock = Host.ManualTime()
+            let options = { anna with MaxReauthMs = 2_000 }
+            let! broker = LoginBroker.Start(options, time = (clock :> TimeProvider))
 
             let config =
                 withLogin (configure (ProducerConfig()) broker.Bootstrap) SaslMechanism.ScramSha256 "anna" "secret"
@@ -110,11 +114,20 @@ let private renewed =
                 task {
                     use producer = producer config
 
-                    for value in 1uy .. 60uy do
-                        let! _ =
-                            producer.ProduceAsync("orders", Message<byte array, byte array>(Value = [| value |]))
+                    let produce () : Task =
+                        producer.ProduceAsync("orders", Message<byte array, byte array>(Value = [| 1uy |]))
 
-                        do! Task.Delay 100
+                    do! produce ()
+                    let watch = Stopwatch.StartNew()
+
+                    for _ in 1..3 do
+                        clock.Advance(TimeSpan.FromSeconds 1.0)
+                        let before = broker.Logins.SuccessCount
+
+                        while broker.Logins.SuccessCount = before do
+                            Expect.isLessThan watch.Elapsed patience "the client logs in again"
+                            do! Task.Delay 100
+                            do! produce ()
                 }
 
             Expect.isGreaterThan broker.Logins.SuccessCount 4L "logins"
@@ -240,13 +253,16 @@ type private Socketed(bootstrap: string) =
 let private raw =
     testCaseTask "before a login only requests of a login are served, and these are short and soon" (fun () ->
         task {
+            let clock = Host.ManualTime()
+
             let! broker =
                 LoginBroker.Start(
                     anna,
                     NetworkOptions(
                         RequiresLogin = true,
                         LoginTimeout = TimeSpan.FromSeconds 2.0,
-                        ShortageTimeout = TimeSpan.FromSeconds 1.0
+                        ShortageTimeout = TimeSpan.FromSeconds 2.0,
+                        TimeProvider = clock
                     )
                 )
 
@@ -270,18 +286,22 @@ let private raw =
                     Expect.isNotNull answer "Metadata"
                 }
 
-            let isClosedAfter (name: string) (frames: byte array list) =
+            let isClosedAfter (frames: byte array list) =
                 task {
                     use client = new Socketed(broker.Bootstrap)
-
-                    for frame in frames do
-                        do! client.Send frame
-
+                    do! client.Send(Array.concat frames)
                     let mutable answers = 0
                     let mutable isOpen = true
 
                     while isOpen do
-                        let! answer = client.Receive()
+                        let receiving = client.Receive()
+
+                        // Time passes only when the broker has answered every request and waits for the client.
+                        while answers = frames.Length && not receiving.IsCompleted do
+                            clock.Advance(TimeSpan.FromMilliseconds 100.0)
+                            do! Task.Delay 20
+
+                        let! answer = receiving
                         isOpen <- not (isNull answer)
                         answers <- answers + (if isOpen then 1 else 0)
 
@@ -307,7 +327,7 @@ let private raw =
                     "silence", [], 0
                     "half a login", [ handshake "SCRAM-SHA-256"; authenticate "n,,n=anna,r=x" ], 2
                 ] do
-                let! answered = isClosedAfter name frames
+                let! answered = isClosedAfter frames
                 Expect.equal answered answers name
 
             for why in
