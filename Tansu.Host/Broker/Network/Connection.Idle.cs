@@ -15,8 +15,7 @@ internal sealed partial class Connection
             {
                 if (UntilLate() is { } left)
                 {
-                    // The timer is null while it is being created, and cannot be due that early.
-                    Volatile.Read(ref timer)?.Change(left, Timeout.InfiniteTimeSpan);
+                    timer!.Change(left, Timeout.InfiniteTimeSpan);
                 }
                 else
                 {
@@ -24,8 +23,11 @@ internal sealed partial class Connection
                 }
             },
             null,
-            LookAgain,
+            Timeout.InfiniteTimeSpan,
             Timeout.InfiniteTimeSpan);
+
+        // Start the timer only now that its callback can find it.
+        timer.Change(LookAgain, Timeout.InfiniteTimeSpan);
         return timer;
     }
 

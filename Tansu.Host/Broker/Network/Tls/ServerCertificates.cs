@@ -17,7 +17,7 @@ internal sealed class ServerCertificates : IDisposable
     private readonly string _certificates;
     private readonly string? _keys;
     private readonly ILogger _log;
-    private readonly ITimer? _timer;
+    private readonly ITimer _timer;
     private volatile List<ServerCertificate> _loaded;
     private string _current;
     private string _seen;
@@ -33,7 +33,10 @@ internal sealed class ServerCertificates : IDisposable
         _loaded = files.Load();
         _current = _seen = files.Fingerprint;
         WarnOfExpired();
-        _timer = timeProvider.CreateTimer(_ => Look(), null, LookEvery, Timeout.InfiniteTimeSpan);
+        _timer = timeProvider.CreateTimer(_ => Look(), null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
+
+        // Start the timer only now that its callback can find it.
+        _timer.Change(LookEvery, Timeout.InfiniteTimeSpan);
     }
 
     /// <summary>
@@ -58,7 +61,7 @@ internal sealed class ServerCertificates : IDisposable
     }
 
     /// <inheritdoc/>
-    public void Dispose() => _timer?.Dispose();
+    public void Dispose() => _timer.Dispose();
 
     private static bool Matches(ServerCertificate certificate, string serverName)
     {
@@ -85,7 +88,7 @@ internal sealed class ServerCertificates : IDisposable
         _seen = found;
         try
         {
-            _timer?.Change(LookEvery, Timeout.InfiniteTimeSpan);
+            _timer.Change(LookEvery, Timeout.InfiniteTimeSpan);
         }
         catch (ObjectDisposedException)
         {

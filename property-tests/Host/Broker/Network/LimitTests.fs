@@ -308,8 +308,29 @@ let private reads =
 let private untilClosed (time: ManualTime) (step: TimeSpan) (due: TimeSpan) (client: Client) =
     advanceUntilEnded time step due (client.ExpectClosed() :> Task)
 
+/// Clock of a machine that stands still for a minute whenever a timer is created.
+type private HaltingTime() =
+    inherit ManualTime()
+
+    override this.CreateTimer(callback, state, dueTime, period) =
+        let timer = base.CreateTimer(callback, state, dueTime, period)
+        this.Advance(TimeSpan.FromMinutes 1.0)
+        timer
+
 let private idle =
     testList "idle connections" [
+        testCaseTask "a connection is closed also if the machine stood still while it was accepted"
+        <| fun () ->
+            task {
+                let time = HaltingTime()
+                use server = new Server(echoToy (), NetworkOptions(TimeProvider = time))
+                use client = new Client(server)
+                do! client.Send(frame 1 10)
+                let! (_: int) = client.ReceiveId()
+                let! passed = untilClosed time options.IdleTimeout options.IdleTimeout client
+                Expect.isLessThanOrEqual passed (options.IdleTimeout * 5.0) "closed"
+            }
+
         testCaseTask "a connection on which nothing happens is closed after the idle time"
         <| fun () ->
             task {
