@@ -284,6 +284,7 @@ let tests =
         metricsPortInUse
         defaultMetricsPortInUse
         metrics
+        metricsOfS3
         dotEnv
         unknownStore
         help

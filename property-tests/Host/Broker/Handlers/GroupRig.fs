@@ -245,12 +245,3 @@ let nodeTest name (body: Rig -> Node -> Task<unit>) =
             let! node = rig.Start()
             do! body rig node
         })
-
-/// Runs a test with two brokers.
-let twoNodeTest name (body: Rig -> Node -> Node -> Task<unit>) =
-    rigTest name (fun rig ->
-        task {
-            let! one = rig.Start()
-            let! other = rig.Start()
-            do! body rig one other
-        })
