@@ -314,6 +314,12 @@ module CompactionPlan =
 
         jobs.ToArray()
 
+    /// Whether `freshJobs` would find work. Makes no plan, and stops at the first fresh chunk.
+    let hasFreshJobs (limits: CompactionLimits) (state: ShardState) =
+        state.Partitions
+        |> Seq.exists (fun (KeyValue(_, partition)) -> Seq.exists (isFresh limits) partition.Chunks)
+        || (mixed state).Count > 0
+
     /// The number of fresh chunks.
     let freshCount (limits: CompactionLimits) (state: ShardState) =
         let mutable count = 0L

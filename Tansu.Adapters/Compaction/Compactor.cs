@@ -239,8 +239,7 @@ public sealed partial class Compactor
     }
 
     private bool IsDue(FSharpFunc<TopicId, FSharpValueOption<Cleanup>> cleanup, ShardState state) =>
-        CompactionPlan.freshCount(_options.Limits, state) > 0
-        || CompactionPlan.freshJobs(_options.Limits, JobBytes, state).Length > 0
+        CompactionPlan.hasFreshJobs(_options.Limits, state)
         || CompactionPlan.expired(cleanup, NowMs, state).Length > 0
         || CompactionPlan.cleanings(cleanup, NowMs, state).Length > 0
         || CompactionPlan.mergeJobs(_options.Limits, JobBytes, state).Length > 0

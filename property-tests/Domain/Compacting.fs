@@ -276,6 +276,7 @@ let private plans =
             Expect.equal (jobs 200L) [| 2; 1 |] "two"
             Expect.equal (jobs 1L) [| 1; 1; 1 |] "one for each"
             Expect.isEmpty (CompactionPlan.freshJobs small 1000L moved) "nothing is fresh in segments"
+            Expect.isFalse (CompactionPlan.hasFreshJobs small moved) "known without a plan"
 
         testCase "chunks are merged once there are enough of them"
         <| fun () ->

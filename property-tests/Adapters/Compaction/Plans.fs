@@ -118,6 +118,7 @@ let tests =
                 let state = mixture random
                 let budget = int64 (1 + random.Next 20_000)
                 let jobs = CompactionPlan.freshJobs limits budget state
+                Expect.equal (CompactionPlan.hasFreshJobs limits state) (jobs.Length > 0) "known without a plan"
 
                 let fresh = [
                     for KeyValue(key, partition) in state.Partitions do
