@@ -82,7 +82,9 @@ let private portsTried = ref (Random.Shared.Next 10_000)
 /// listeners on port 0. No other test can therefore take it before its server starts, or while the server restarts.
 let rec freePort () =
     let port = 20_000 + Interlocked.Increment(&portsTried.contents) % 10_000
-    use socket = new Socket(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp)
+
+    use socket =
+        new Socket(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp)
 
     try
         socket.Bind(IPEndPoint(IPAddress.Loopback, port))

@@ -130,9 +130,7 @@ let private crowd =
                     for index in 1..clientsOfEachKind -> produce broker.Bootstrap frames load index
                 |]
 
-                let fetching = [|
-                    for index in 1..clientsOfEachKind -> fetch broker.Bootstrap load index
-                |]
+                let fetching = [| for index in 1..clientsOfEachKind -> fetch broker.Bootstrap load index |]
 
                 let all (clients: Task<int> array) =
                     task {

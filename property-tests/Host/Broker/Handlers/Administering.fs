@@ -149,7 +149,10 @@ let private deletion =
                 let! _ = desk.Produce("a", [ 0, batch 3 ])
 
                 let! _ =
-                    desk.Ask<_, DeleteTopicsResponse>(DeleteTopicsRequest(TopicNames = [| "a" |], TimeoutMs = 20000), 5)
+                    desk.Ask<_, DeleteTopicsResponse>(
+                        DeleteTopicsRequest(TopicNames = [| "a" |], TimeoutMs = 20000),
+                        5
+                    )
 
                 let! gone = desk.Produce("a", [ 0, batch 1 ])
                 Expect.equal (List.exactlyOne gone).ErrorCode ErrorCode.UnknownTopicOrPartition "gone"

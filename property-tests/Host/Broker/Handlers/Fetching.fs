@@ -206,7 +206,10 @@ let private polls =
                 let polling = ask desk request
 
                 let! _ =
-                    desk.Ask<_, DeleteTopicsResponse>(DeleteTopicsRequest(TopicNames = [| "a" |], TimeoutMs = 20000), 5)
+                    desk.Ask<_, DeleteTopicsResponse>(
+                        DeleteTopicsRequest(TopicNames = [| "a" |], TimeoutMs = 20000),
+                        5
+                    )
 
                 let! response = polling.WaitAsync patience
                 Expect.equal (errors response) [ ErrorCode.UnknownTopicOrPartition ] "gone"

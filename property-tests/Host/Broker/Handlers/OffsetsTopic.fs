@@ -224,7 +224,10 @@ let private older =
                 "listed once"
 
             let! deleted =
-                desk.Ask<_, DeleteTopicsResponse>(DeleteTopicsRequest(TopicNames = [| offsets |], TimeoutMs = 20000), 5)
+                desk.Ask<_, DeleteTopicsResponse>(
+                    DeleteTopicsRequest(TopicNames = [| offsets |], TimeoutMs = 20000),
+                    5
+                )
 
             Expect.equal deleted.Responses[0].ErrorCode ErrorCode.None "deleted"
             let! _, records = read desk "billing" 0L

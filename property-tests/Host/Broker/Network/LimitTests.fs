@@ -441,7 +441,10 @@ let private idle =
                 use client = new Client(server)
                 do! client.Send((frame 1 1000)[..100])
                 do! eventually "the request has begun" (fun () -> server.HeldBytes > 0L)
-                let! passed = untilClosed time (TimeSpan.FromSeconds 10.0) options.StallTimeout client
+
+                let! passed =
+                    untilClosed time (TimeSpan.FromSeconds 10.0) options.StallTimeout client
+
                 Expect.isLessThanOrEqual passed (TimeSpan.FromMinutes 2.0) "soon"
                 do! eventually "all memory is given back" (fun () -> server.HeldBytes = 0L)
             }
