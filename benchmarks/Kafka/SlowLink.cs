@@ -37,13 +37,6 @@ internal static class SlowLink
         Run("tc", $"filter add dev lo parent 1: protocol ip u32 match ip sport {port} 0xffff flowid 1:1");
     }
 
-    private static void Run(string program, string arguments)
-    {
-        using var running = Process.Start(program, arguments);
-        running.WaitForExit();
-        if (running.ExitCode != 0)
-        {
-            throw new InvalidOperationException($"{program} {arguments} has failed");
-        }
-    }
+    private static void Run(string program, string arguments) =>
+        OtherProcess.Run(new ProcessStartInfo(program, arguments), $"use a kernel that allows \"{arguments}\"");
 }

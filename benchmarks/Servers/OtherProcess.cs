@@ -109,6 +109,17 @@ internal sealed partial class OtherProcess : IDisposable
         throw new InvalidOperationException($"the broker did not start on {storageEngine}");
     }
 
+    /// <summary>Runs a program to its end. If it fails, the exception gives the remedy.</summary>
+    public static void Run(ProcessStartInfo start, string remedy)
+    {
+        using var running = Process.Start(start)!;
+        running.WaitForExit();
+        if (running.ExitCode != 0)
+        {
+            throw new InvalidOperationException($"{start.FileName} has failed: {remedy}");
+        }
+    }
+
     /// <summary>Starts any server that will listen on this port, and does not wait for it.</summary>
     public static OtherProcess Begin(string program, string[] arguments, int port)
     {

@@ -139,11 +139,6 @@ internal sealed class PostgresServer : IDisposable
         start.Environment["PG_DIR"] = _directory;
         start.Environment["PG_PORT"] = _port.ToString(CultureInfo.InvariantCulture);
         start.Environment["PGPASSWORD"] = Password;
-        using var running = Process.Start(start)!;
-        running.WaitForExit();
-        if (running.ExitCode != 0)
-        {
-            throw new InvalidOperationException($"{script} {command} failed: run this from the repository's root");
-        }
+        OtherProcess.Run(start, "run this from the repository's root");
     }
 }

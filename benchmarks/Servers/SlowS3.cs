@@ -71,11 +71,6 @@ internal sealed class SlowS3 : IDisposable
     private static void Script(params string[] arguments)
     {
         var script = Path.Combine("property-tests", "servers", "ceph-s3.sh");
-        using var running = Process.Start(script, arguments);
-        running.WaitForExit();
-        if (running.ExitCode != 0)
-        {
-            throw new InvalidOperationException($"{script} failed: run this from the repository's root, after property-tests/servers/install.sh ceph");
-        }
+        OtherProcess.Run(new ProcessStartInfo(script, arguments), "run this from the repository's root, after property-tests/servers/install.sh ceph");
     }
 }
