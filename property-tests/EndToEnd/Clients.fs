@@ -5,6 +5,7 @@ open System
 open System.Collections.Generic
 open System.IO
 open System.Text
+open System.Threading.Tasks
 open Confluent.Kafka
 open Confluent.Kafka.Admin
 open Expecto
@@ -18,6 +19,23 @@ let configure (config: #ClientConfig) (bootstrap: string) =
     config.ReconnectBackoffMaxMs <- 200
     config.LogConnectionClose <- false
     config
+
+/// Runs the blocking loop of a client. On a thread of the pool it would hold up the tasks of all tests.
+let onOwnThread (loop: unit -> 'result) : Task<'result> =
+    Task.Factory.StartNew(Func<'result> loop, TaskCreationOptions.LongRunning)
+
+/// Repeats a query until it is answered. librdkafka fails a query at once if the leader that it knows has gone.
+let untilAnswered (query: unit -> 'result) : 'result =
+    let clock = Diagnostics.Stopwatch.StartNew()
+
+    let rec ask () =
+        try
+            query ()
+        with error when (error.GetBaseException() :? KafkaException) && clock.Elapsed < patience ->
+            Threading.Thread.Sleep 100
+            ask ()
+
+    ask ()
 
 let private quiet (builder: ProducerBuilder<'K, 'V>) =
     builder.SetLogHandler(fun _ _ -> ()).SetErrorHandler(fun _ _ -> ())

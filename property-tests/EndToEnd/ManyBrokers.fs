@@ -71,7 +71,7 @@ let produce
 
 /// Reads one partition from its start, checks the order of the records, and stops after `last.Result` of them.
 let private consume bootstrap partition (last: Task<int>) =
-    Task.Run(fun () ->
+    Clients.onOwnThread (fun () ->
         let config =
             Clients.configure
                 (ConsumerConfig(

@@ -57,7 +57,7 @@ type private Member(bootstrap: string, name: string) =
     let stop = new CancellationTokenSource()
 
     let reading =
-        Task.Run(fun () ->
+        Clients.onOwnThread (fun () ->
             use consumer =
                 ConsumerBuilder<byte array, byte array>(config)
                     .SetLogHandler(fun _ _ -> ())

@@ -60,7 +60,7 @@ type private Reader(config: ConsumerConfig) =
             .Build()
 
     let running =
-        Task.Run(fun () ->
+        Clients.onOwnThread (fun () ->
             consumer.Subscribe topic
 
             while not stop.IsCancellationRequested do

@@ -36,7 +36,7 @@ let private act (setting: Setting) (scene: Scene) (brokers: Brokers) (random: Ra
         brokers.KillAndRestart coordinator
         do! Task.WhenAll leaving
         do! scene.Settled "some have left, the coordinator was killed"
-        let! lag = scene.Lag()
+        let lag = scene.Lag()
         Expect.isTrue (lag |> List.forall (fun behind -> behind >= 0L)) $"the lag can be read: {lag}"
 
         // Kill any broker while members join.
@@ -83,7 +83,7 @@ let private mix name (setting: Setting) =
                                 | numbers -> partition, numbers
                         ]
 
-                        let! lag = scene.Lag()
+                        let lag = scene.Lag()
 
                         return
                             if not missing.IsEmpty then

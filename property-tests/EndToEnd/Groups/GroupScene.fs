@@ -273,31 +273,31 @@ type Scene(setting: Setting, brokers: Brokers, random: Random) =
 
     /// Returns the group's lag in each partition. Without a committed offset it counts from the partition's start.
     member _.Lag() =
-        task {
-            let partitions = [
-                for partition in 0 .. setting.partitions - 1 -> TopicPartition(topic, Partition partition)
+        let partitions = [
+            for partition in 0 .. setting.partitions - 1 -> TopicPartition(topic, Partition partition)
+        ]
+
+        let ofGroup = [ ConsumerGroupTopicPartitions(group, List partitions) ]
+
+        let latest = [
+            for partition in partitions ->
+                TopicPartitionOffsetSpec(TopicPartition = partition, OffsetSpec = OffsetSpec.Latest())
+        ]
+
+        let committed, ends =
+            Clients.untilAnswered (fun () ->
+                admin.ListConsumerGroupOffsetsAsync(ofGroup).Result, admin.ListOffsetsAsync(latest).Result)
+
+        let ends =
+            dict [
+                for info in ends.ResultInfos ->
+                    info.TopicPartitionOffsetError.TopicPartition, info.TopicPartitionOffsetError.Offset.Value
             ]
 
-            let! committed =
-                admin.ListConsumerGroupOffsetsAsync [ ConsumerGroupTopicPartitions(group, List partitions) ]
-
-            let! ends =
-                admin.ListOffsetsAsync [
-                    for partition in partitions ->
-                        TopicPartitionOffsetSpec(TopicPartition = partition, OffsetSpec = OffsetSpec.Latest())
-                ]
-
-            let ends =
-                dict [
-                    for info in ends.ResultInfos ->
-                        info.TopicPartitionOffsetError.TopicPartition, info.TopicPartitionOffsetError.Offset.Value
-                ]
-
-            return [
-                for each in (Seq.exactlyOne committed).Partitions ->
-                    ends[each.TopicPartition] - max 0L each.Offset.Value
-            ]
-        }
+        [
+            for each in (Seq.exactlyOne committed).Partitions ->
+                ends[each.TopicPartition] - max 0L each.Offset.Value
+        ]
 
     /// Returns the number of the broker that coordinates the group.
     member this.Coordinator() =

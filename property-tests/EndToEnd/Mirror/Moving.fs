@@ -22,7 +22,7 @@ let private move (at: Clusters) =
             send writing topic [ 1..10 ]
             Thread.Sleep 20
 
-    let producing = Task.Factory.StartNew(produce, TaskCreationOptions.LongRunning)
+    let producing = Clients.onOwnThread produce
     let read = ResizeArray()
     use before = consumer at.Other group
     before.Subscribe topic

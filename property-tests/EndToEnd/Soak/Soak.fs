@@ -201,18 +201,10 @@ let private readOnce
 
     // A consumer may skip records only below the present log start.
     for jump in jumps do
-        let rec start attempts =
-            try
-                consumer
-                    .QueryWatermarkOffsets(
-                        TopicPartition(plan.topic, Partition jump.partition),
-                        TimeSpan.FromSeconds 10.0
-                    )
-                    .Low.Value
-            with :? KafkaException when attempts > 1 ->
-                start (attempts - 1)
+        let partition = TopicPartition(plan.topic, Partition jump.partition)
 
-        let low = start 10
+        let low =
+            Clients.untilAnswered (fun () -> consumer.QueryWatermarkOffsets(partition, TimeSpan.FromSeconds 10.0).Low.Value)
 
         if low < jump.toOffset then
             anomalies.Add
@@ -379,7 +371,7 @@ let private run (place: Place) (load: Load) (random: Random) =
 
         let reading = [|
             for index in 0..3 ->
-                Task.Run(fun () ->
+                Clients.onOwnThread (fun () ->
                     let ledger = if index % 2 = 0 then compacted else stream
 
                     while not stopReading.IsCancellationRequested do
@@ -411,7 +403,7 @@ let private run (place: Place) (load: Load) (random: Random) =
             && stream.Acknowledged >= load.records
 
         let isAlive () =
-            (Array.append (Array.map (fun task -> task :> Task) producing) reading)
+            Array.append producing reading
             |> Array.forall (fun task -> not task.IsFaulted)
 
         while not (isOver ()) && isAlive () do
@@ -458,7 +450,7 @@ let private run (place: Place) (load: Load) (random: Random) =
                 })
 
         stopReading.Cancel()
-        do! Task.WhenAll reading
+        let! _ = Task.WhenAll reading
 
         for index in 0..3 do
             let ledger = if index % 2 = 0 then compacted else stream

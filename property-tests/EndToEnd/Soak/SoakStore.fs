@@ -174,7 +174,7 @@ type Onlooker private (place: Place, store: IStore, replicas: Rig.ShardReplica a
     member _.States() =
         task {
             for replica in replicas do
-                do! replica.CatchUpAsync Rig.patience
+                do! replica.CatchUpAsync RealBroker.patience
 
             return replicas |> Array.map _.Current.State
         }

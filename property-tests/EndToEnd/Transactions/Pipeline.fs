@@ -249,8 +249,9 @@ let private finish bootstrap (load: Load) (anomalies: Anomalies) =
 
         while isOpen && clock.Elapsed < patience do
             isOpen <-
-                ends bootstrap IsolationLevel.ReadCommitted
-                <> ends bootstrap IsolationLevel.ReadUncommitted
+                Clients.untilAnswered (fun () ->
+                    ends bootstrap IsolationLevel.ReadCommitted
+                    <> ends bootstrap IsolationLevel.ReadUncommitted)
 
             if isOpen then
                 do! Task.Delay 200
@@ -296,7 +297,7 @@ let private run (place: Place) (load: Load) (random: Random) =
         clock.Restart()
         use stop = new CancellationTokenSource()
         let comparison = Comparison(load, anomalies)
-        let watching = Task.Run(fun () -> watch bootstrap comparison stop.Token)
+        let watching = Clients.onOwnThread (fun () -> watch bootstrap comparison stop.Token)
         use workers = new Workers(bootstrap, load, random)
         let mutable left = load.disturbances
         let mutable suspended = None
