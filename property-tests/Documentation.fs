@@ -176,7 +176,7 @@ let tests =
                 |> Array.map File.ReadAllText
                 |> String.concat "\n"
 
-            for document in [ "docs/operations.md"; "docs/grafana.json" ] do
+            for document in [ "docs/monitoring.md"; "docs/troubleshooting.md"; "docs/grafana.json" ] do
                 for found in Regex.Matches(read document, @"(?<![\w-])(tansu|process|dotnet)_[a-z_]*[a-z]\b(?!_)(?!\*)") do
                     let name = Regex.Replace(found.Value, "_(bucket|sum|count)$", "")
                     Expect.stringContains metrics $"\"{name}" $"{document}: {found.Value}"

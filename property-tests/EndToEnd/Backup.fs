@@ -1,4 +1,4 @@
-/// Backups of each kind of store, made and restored as docs/operations.md says: the copy must be a working cluster.
+/// Backups of each kind of store, made and restored as docs/backup.md says: the copy must be a working cluster.
 module Tansu.PropertyTests.EndToEnd.Backup
 
 open System

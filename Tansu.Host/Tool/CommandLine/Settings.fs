@@ -68,7 +68,7 @@ module Setting =
             "none"
             "Which pages of the metrics port ask for a user's password: none, metrics, or all with /health; HTTP does not encrypt it."
         |> explained
-            "The users are those of the Kafka port. A user needs the permission DESCRIBE on the cluster, or is a super user. See [Watching](operations.md#watching)."
+            "The users are those of the Kafka port. A user needs the permission DESCRIBE on the cluster, or is a super user. See [monitoring](monitoring.md#authentication)."
 
     let webConsole =
         setting "--web-console" "WEB_CONSOLE" "true" "Whether the metrics port also serves the console and its API."
@@ -135,7 +135,7 @@ module Setting =
             "COMMIT_INTERVAL"
             "the store's own: 30 for s3 and azure, 0 for others"
             "The least time between two commits of one log, in milliseconds: latency against requests to the store."
-        |> explained "See [what it costs](operations.md#what-it-costs)."
+        |> explained "See [what it costs](sizing.md#what-it-costs)."
 
     let nodeLeaseMs =
         setting
