@@ -248,8 +248,8 @@ type GroupReply =
     | JoinRefused of refusal: Refusal * memberId: string
     /// Lets the member wait for the generation after this one; see `Group.joinProgress`.
     | JoinAwaits of memberId: string * generation: int
-    /// Answers Join at once: nothing has changed for the member.
-    | JoinedAtOnce of joined: JoinedGroup
+    /// Answers Join with the generation: at once if nothing has changed for the member, or after the rebalance.
+    | JoinAccepted of joined: JoinedGroup
     /// Answers Sync: the result is in the group's state; see `Group.syncProgress`.
     | SyncTaken
     /// Answers Leave, for each member in the order of the command.

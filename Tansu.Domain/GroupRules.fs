@@ -195,7 +195,7 @@ module GroupRules =
                 else
                     { answer with Leader = old.MemberId; Members = [||] }
 
-            GroupChange.decided (JoinedAtOnce answer) replaced
+            GroupChange.decided (JoinAccepted answer) replaced
         | Stable
         | CompletingRebalance
         | PreparingRebalance _
@@ -214,11 +214,11 @@ module GroupRules =
         | PreparingRebalance _ when groupMember.HasJoined && isSame ->
             GroupChange.refused (JoinAwaits(memberId, group.Generation))
         | CompletingRebalance when groupMember.Protocols = join.Protocols ->
-            GroupChange.refused (JoinedAtOnce(Group.describe false memberId group))
+            GroupChange.refused (JoinAccepted(Group.describe false memberId group))
         // With unchanged protocols, only a leader starts a rebalance by joining again: it has seen a change, such as
         // new partitions.
         | Stable when groupMember.Protocols = join.Protocols && group.Leader <> memberId ->
-            GroupChange.refused (JoinedAtOnce(Group.describe false memberId group))
+            GroupChange.refused (JoinAccepted(Group.describe false memberId group))
         | PreparingRebalance _
         | CompletingRebalance
         | Stable

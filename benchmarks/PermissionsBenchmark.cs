@@ -7,6 +7,7 @@ using Tansu.Adapters;
 using Tansu.Adapters.Stores;
 using Tansu.Domain;
 using Tansu.Host;
+using Tansu.Host.Access;
 using Tansu.Host.Handlers;
 using Tansu.Host.Memory;
 using Tansu.Host.Network;

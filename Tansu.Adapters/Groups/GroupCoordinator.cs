@@ -95,7 +95,7 @@ public sealed class GroupCoordinator : IAsyncDisposable
     /// <param name="join">The member's request.</param>
     /// <param name="timeout">The longest time to wait for the store.</param>
     /// <param name="cancellationToken">Cancelled when the member no longer waits.</param>
-    /// <returns><c>JoinRefused</c> or <c>JoinedAtOnce</c>.</returns>
+    /// <returns><c>JoinRefused</c> or <c>JoinAccepted</c>.</returns>
     /// <exception cref="TimeoutException">The store did not answer in time.</exception>
     /// <exception cref="OperationCanceledException">The member no longer waits, or the broker stops.</exception>
     public async Task<GroupReply> JoinAsync(string groupId, GroupJoin join, TimeSpan timeout, CancellationToken cancellationToken)
@@ -104,7 +104,7 @@ public sealed class GroupCoordinator : IAsyncDisposable
         var reply = await AskAsync(groupId, GroupCommand.NewJoin(join), timeout);
         if (reply is not GroupReply.JoinAwaits awaits)
         {
-            if (reply is GroupReply.JoinedAtOnce joined)
+            if (reply is GroupReply.JoinAccepted joined)
             {
                 Hear(groupId, joined.joined.MemberId);
             }
@@ -115,7 +115,7 @@ public sealed class GroupCoordinator : IAsyncDisposable
         using var alive = Hold(groupId, awaits.memberId, isInLog: true);
         return await WaitAsync(groupId, group => GroupModule.joinProgress(awaits.memberId, join.InstanceId, awaits.generation, group) switch
         {
-            JoinProgress.HasJoinedGroup joined => GroupReply.NewJoinedAtOnce(joined.joined),
+            JoinProgress.HasJoinedGroup joined => GroupReply.NewJoinAccepted(joined.joined),
             JoinProgress.JoinFailed failed => GroupReply.NewJoinRefused(failed.refusal, awaits.memberId),
             _ => null,
         }, cancellationToken);

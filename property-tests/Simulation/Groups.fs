@@ -109,7 +109,7 @@ type private Member(cluster: Cluster, number: int, isLast: unit -> bool) =
                 match!
                     (broker.ShardOfName GroupId).Groups.JoinAsync(GroupId, join, patience, CancellationToken.None)
                 with
-                | JoinedAtOnce joined -> return Said(Choice1Of2 joined)
+                | JoinAccepted joined -> return Said(Choice1Of2 joined)
                 | JoinRefused(MemberIdRequired, id) -> return Said(Choice2Of2 id)
                 | JoinRefused(refusal, _) -> return Refusal refusal
                 | other -> return failwith $"not the answer to a JoinGroup: {other.GetType().Name}"

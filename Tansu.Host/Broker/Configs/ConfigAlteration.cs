@@ -1,5 +1,6 @@
 using Tansu.Codec;
 using Tansu.Domain;
+using Tansu.Host.Access;
 using Tansu.Host.Handlers;
 using Tansu.Host.Requests;
 
@@ -27,7 +28,7 @@ internal static class ConfigAlteration
 
     /// <summary>Judges each resource by itself, and applies all valid changes with a single command.</summary>
     public static async ValueTask<AlteredResult[]> AlterAsync(
-        BrokerAccess broker,
+        ClusterAccess broker,
         RequestContext context,
         AlteredResource[] resources,
         bool replacesAll,
@@ -75,7 +76,7 @@ internal static class ConfigAlteration
         return results;
     }
 
-    private static AlteredResult Check(BrokerAccess broker, RequestContext context, AlteredResource resource)
+    private static AlteredResult Check(ClusterAccess broker, RequestContext context, AlteredResource resource)
     {
         if (!Enum.IsDefined((ConfigResource)resource.Type))
         {

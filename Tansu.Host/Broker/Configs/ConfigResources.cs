@@ -1,6 +1,6 @@
 using System.Globalization;
 using Tansu.Domain;
-using Tansu.Host.Requests;
+using Tansu.Host.Access;
 
 namespace Tansu.Host.Configs;
 
@@ -49,7 +49,7 @@ internal static class ConfigResources
     };
 
     /// <summary>Returns the problem with the name of a broker resource; null if it names this broker.</summary>
-    public static string? CheckBroker(BrokerAccess broker, string name)
+    public static string? CheckBroker(ClusterAccess broker, string name)
     {
         if (!int.TryParse(name, NumberStyles.AllowLeadingSign, CultureInfo.InvariantCulture, out var id))
         {

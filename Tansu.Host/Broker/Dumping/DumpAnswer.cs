@@ -1,6 +1,7 @@
 using Tansu.Adapters.Stores;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
+using Tansu.Host.Access;
 using Tansu.Host.Requests;
 using Result = Tansu.Codec.Messages.DescribeConfigsResponse.DescribeConfigsResult;
 
@@ -14,7 +15,7 @@ internal static class DumpAnswer
 
     /// <summary>Makes a page, or the error to answer.</summary>
     public static async Task<Result> MakeAsync(
-        BrokerAccess access, RequestContext context, DescribeConfigsRequest.DescribeConfigsResource resource, CancellationToken cancellationToken)
+        ClusterAccess access, RequestContext context, DescribeConfigsRequest.DescribeConfigsResource resource, CancellationToken cancellationToken)
     {
         // A dump names all topics, groups and users. A client with this permission can give itself any other.
         var (broker, denied) = access.EnterCluster(context, Operation.Alter);
@@ -29,7 +30,7 @@ internal static class DumpAnswer
         }
 
         // The budget for responses is half of the limit, so at most two pages are made at a time.
-        var state = access.StateBudget.Size;
+        var state = broker.Cluster.StateBudget.Size;
         var bytes = Math.Max(access.Messages.LimitBytes / 4, query.Snapshots ? SnapshotFactor * (state.IndexBytes + state.LastingBytes) : 0);
         if (bytes > access.Messages.LimitBytes)
         {

@@ -7,13 +7,14 @@ using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Codec.Records;
 using Tansu.Domain;
+using Tansu.Host.Access;
 using Tansu.Host.Handlers;
 using Tansu.Host.Requests;
 
 namespace Tansu.Host.Fetching;
 
 /// <summary>Judges and reads the partitions of one fetch.</summary>
-internal sealed class FetchReader(BrokerAccess broker, RequestContext context, FetchScope scope, FetchRequest request)
+internal sealed class FetchReader(RecordAccess broker, RequestContext context, FetchScope scope, FetchRequest request)
 {
     /// <summary>The most bytes from one partition of an internal topic.</summary>
     private const int InternalTopicBytes = 1 << 20;

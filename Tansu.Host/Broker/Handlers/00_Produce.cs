@@ -1,6 +1,7 @@
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Codec.Records;
+using Tansu.Host.Access;
 using Tansu.Host.Producing;
 using Tansu.Host.Requests;
 
@@ -16,7 +17,8 @@ namespace Tansu.Host.Handlers;
 /// before it returns, so that batches of one connection stay in order without waiting for each other. Records are
 /// durable with acks=1 as well as with acks=all.
 /// </remarks>
-internal sealed class ProduceHandler(BrokerAccess broker) : Handler<ProduceRequest, ProduceResponse>
+internal sealed class ProduceHandler(RecordAccess recordAccess, TransactionAccess transactionAccess)
+    : Handler<ProduceRequest, ProduceResponse>
 {
     /// <summary>The first version that names topics by id (KIP-516).</summary>
     private const short FirstVersionWithTopicIds = 13;
@@ -45,7 +47,7 @@ internal sealed class ProduceHandler(BrokerAccess broker) : Handler<ProduceReque
             return AppendCopiesAsync(context, request);
         }
 
-        var mustWait = NamesUnknown(context, request) || !AreSettingsKnown() || broker.StateBudget.MustWait(BatchesOf(request));
+        var mustWait = NamesUnknown(context, request) || !TryRenewAtOnce() || recordAccess.StateBudget.MustWait(BatchesOf(request));
         var plan = mustWait ? null : Judge(context, request);
         return plan is { MustEnterTransaction: false }
             ? AppendAsync(context, request, plan, submitted: null)
@@ -62,8 +64,8 @@ internal sealed class ProduceHandler(BrokerAccess broker) : Handler<ProduceReque
         {
             if (plan is null)
             {
-                await broker.StateBudget.WaitAsync(BatchesOf(request), TimeoutOf(request) / 2, context.Stopping);
-                await (NamesUnknown(context, request) ? broker.CatchUpCatalogAsync() : broker.RenewTopicConfigsAsync());
+                await recordAccess.StateBudget.WaitAsync(BatchesOf(request), TimeoutOf(request) / 2, context.Stopping);
+                await (NamesUnknown(context, request) ? recordAccess.CatchUpCatalogAsync() : recordAccess.RenewConfigsAndAclsAsync());
                 plan = Judge(context, request);
             }
 
@@ -86,9 +88,9 @@ internal sealed class ProduceHandler(BrokerAccess broker) : Handler<ProduceReque
     private ValueTask<ProduceResponse?> AppendCopiesAsync(RequestContext context, ProduceRequest request) =>
         context.HoldFollowingAsync<ProduceResponse?>(async submitted =>
         {
-            await broker.StateBudget.WaitAsync(BatchesOf(request), TimeoutOf(request) / 2, context.Stopping);
-            await (NamesUnknown(context, request) ? broker.CatchUpCatalogAsync() : broker.RenewTopicConfigsAsync());
-            var appending = new CopyPlan(broker, context, context.Version >= FirstVersionWithTopicIds, TimeoutOf(request)).AppendAsync(request);
+            await recordAccess.StateBudget.WaitAsync(BatchesOf(request), TimeoutOf(request) / 2, context.Stopping);
+            await (NamesUnknown(context, request) ? recordAccess.CatchUpCatalogAsync() : recordAccess.RenewConfigsAndAclsAsync());
+            var appending = new CopyPlan(recordAccess, context, context.Version >= FirstVersionWithTopicIds, TimeoutOf(request)).AppendAsync(request);
             submitted.TrySetResult();
             return await appending;
         });
@@ -104,7 +106,8 @@ internal sealed class ProduceHandler(BrokerAccess broker) : Handler<ProduceReque
         return batches;
     }
 
-    private bool AreSettingsKnown() => broker.RenewTopicConfigsAsync().IsCompleted;
+    /// <summary>Starts to read the catalog if configurations and ACLs are too old. False if that takes time.</summary>
+    private bool TryRenewAtOnce() => recordAccess.RenewConfigsAndAclsAsync().IsCompleted;
 
     private static TimeSpan TimeoutOf(ProduceRequest request) =>
         request.TimeoutMs > 0 ? TimeSpan.FromMilliseconds(request.TimeoutMs) : DefaultTimeout;
@@ -118,7 +121,7 @@ internal sealed class ProduceHandler(BrokerAccess broker) : Handler<ProduceReque
             throw new KafkaFormatException("an earlier produce request was given up, so the connection is closed for the client to begin again");
         }
 
-        var plan = new ProducePlan(broker, context, context.Version >= FirstVersionWithTopicIds);
+        var plan = new ProducePlan(recordAccess, transactionAccess, context, context.Version >= FirstVersionWithTopicIds);
         plan.Judge(request);
         return plan;
     }
@@ -178,7 +181,7 @@ internal sealed class ProduceHandler(BrokerAccess broker) : Handler<ProduceReque
         var byId = context.Version >= FirstVersionWithTopicIds;
         foreach (var topic in request.TopicData)
         {
-            if (!broker.Knows(byId, topic.TopicId, topic.Name, topic.PartitionData, static partition => partition.Index))
+            if (!recordAccess.Knows(byId, topic.TopicId, topic.Name, topic.PartitionData, static partition => partition.Index))
             {
                 return true;
             }

@@ -2,6 +2,7 @@ using System.Diagnostics;
 using Tansu.Adapters;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
+using Tansu.Host.Access;
 using Tansu.Host.Fetching;
 using Tansu.Host.Requests;
 
@@ -13,7 +14,7 @@ namespace Tansu.Host.Handlers;
 /// endpoints, 17 directory ids, 18 the follower's high watermark. Fields for followers are ignored, since there are
 /// none.
 /// </summary>
-internal sealed class FetchHandler(BrokerAccess broker) : Handler<FetchRequest, FetchResponse>
+internal sealed class FetchHandler(RecordAccess broker) : Handler<FetchRequest, FetchResponse>
 {
     private const short FirstVersionWithTopicIds = 13;
 
@@ -78,7 +79,7 @@ internal sealed class FetchHandler(BrokerAccess broker) : Handler<FetchRequest, 
                     await WaitAsync(context, reader, wanted < longest ? wanted : longest, cancellationToken);
 
                     // The client may have lost its permission during the wait.
-                    await broker.RenewTopicConfigsAsync();
+                    await broker.RenewConfigsAndAclsAsync();
                     reader.CheckAgain();
                 }
                 else

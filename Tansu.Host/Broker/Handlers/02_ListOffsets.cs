@@ -4,6 +4,7 @@ using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Codec.Records;
 using Tansu.Domain;
+using Tansu.Host.Access;
 using Tansu.Host.Requests;
 
 namespace Tansu.Host.Handlers;
@@ -13,7 +14,7 @@ namespace Tansu.Host.Handlers;
 /// timestamp (KIP-734). Version 8 and 9 brought the offsets of tiered storage (KIP-405), 10 a timeout, 11 the earliest
 /// offset that is not tiered yet (KIP-1023).
 /// </summary>
-internal sealed class ListOffsetsHandler(BrokerAccess broker) : Handler<ListOffsetsRequest, ListOffsetsResponse>
+internal sealed class ListOffsetsHandler(TopicAccess broker) : Handler<ListOffsetsRequest, ListOffsetsResponse>
 {
     private const sbyte ReadCommitted = 1;
     private const long Latest = -1;

@@ -2,6 +2,7 @@ using Microsoft.FSharp.Collections;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
+using Tansu.Host.Access;
 using Tansu.Host.Requests;
 
 namespace Tansu.Host.Handlers;
@@ -11,24 +12,25 @@ namespace Tansu.Host.Handlers;
 /// clients decline auto-creation, 5 brought offline replicas, 7 leader epochs, 8 authorized operations, 9 flexible
 /// encoding. Version 10 brought topic ids, 12 topics by id alone, 13 a top-level error.
 /// </summary>
-internal sealed class MetadataHandler(BrokerAccess broker) : Handler<MetadataRequest, MetadataResponse>
+internal sealed class MetadataHandler(TopicAccess topicAccess, ClusterAccess clusterAccess)
+    : Handler<MetadataRequest, MetadataResponse>
 {
     private const short FirstVersionWithNone = 1;
     private const short FirstVersionWithIdLookup = 12;
     private const short FirstVersionWithChoice = 4;
 
-    private readonly SharedMetadata _shared = new(broker);
+    private readonly SharedMetadata _shared = new(topicAccess);
 
     public override async ValueTask<MetadataResponse?> HandleAsync(
         RequestContext context,
         MetadataRequest request,
         CancellationToken cancellationToken)
     {
-        await broker.RenewCatalogAsync();
-        var nodes = broker.NodesFor(context);
+        await topicAccess.RenewCatalogAsync();
+        var nodes = clusterAccess.NodesFor(context);
         var response = new MetadataResponse
         {
-            ClusterId = broker.ClusterId,
+            ClusterId = clusterAccess.ClusterId,
             ControllerId = nodes.Controller.Id,
             Brokers = [.. nodes.All.Select(static node => new MetadataResponse.MetadataResponseBroker
             {
@@ -37,12 +39,12 @@ internal sealed class MetadataHandler(BrokerAccess broker) : Handler<MetadataReq
                 Port = node.Port,
             })],
             ClusterAuthorizedOperations = request.IncludeClusterAuthorizedOperations
-                ? broker.AllowedOperations(context, ResourceType.Cluster, name: null)
+                ? topicAccess.AllowedOperations(context, ResourceType.Cluster, name: null)
                 : AuthorizedOperations.NotAsked,
         };
         var wantsAll = request.Topics is null || (context.Version < FirstVersionWithNone && request.Topics.Length == 0);
         var named = wantsAll ? [] : await FindNamedAsync(context, request);
-        var topics = wantsAll ? broker.Topics(context, Operation.Describe) : named.Select(static one => one.Topic).OfType<Topic>();
+        var topics = wantsAll ? topicAccess.Topics(context, Operation.Describe) : named.Select(static one => one.Topic).OfType<Topic>();
         var shown = topics.Select(topic => Show(context, request, topic));
         if (IsLarge(shown, context.Version))
         {
@@ -54,7 +56,7 @@ internal sealed class MetadataHandler(BrokerAccess broker) : Handler<MetadataReq
             return response;
         }
 
-        var leaders = new PartitionLeaders(broker, nodes);
+        var leaders = new PartitionLeaders(topicAccess, nodes);
         response.Topics = wantsAll
             ? [.. shown.Select(topic => topic.Describe(leaders))]
             : Array.ConvertAll(named, one => one.Failure ?? Show(context, request, one.Topic!).Describe(leaders));
@@ -75,13 +77,13 @@ internal sealed class MetadataHandler(BrokerAccess broker) : Handler<MetadataReq
         if (Array.Exists(request.Topics!, topic => !IsKnown(topic)))
         {
             // Another broker may have created the topic.
-            await broker.CatchUpCatalogAsync();
+            await topicAccess.CatchUpCatalogAsync();
         }
 
         var failures = await CreateMissingAsync(context, request);
         return Array.ConvertAll(request.Topics!, wanted =>
         {
-            var (topic, error) = broker.FindTopic(context, Operation.Describe, wanted.TopicId != Guid.Empty, wanted.TopicId, wanted.Name);
+            var (topic, error) = topicAccess.FindTopic(context, Operation.Describe, wanted.TopicId != Guid.Empty, wanted.TopicId, wanted.Name);
             return (topic, topic is null ? Failed(context, wanted, failures, error) : null);
         });
     }
@@ -92,7 +94,7 @@ internal sealed class MetadataHandler(BrokerAccess broker) : Handler<MetadataReq
     {
         var failures = new Dictionary<string, ErrorCode>(StringComparer.Ordinal);
         var mayCreate = context.Version < FirstVersionWithChoice || request.AllowAutoTopicCreation;
-        if (!mayCreate || !broker.Settings.AutoCreateTopics)
+        if (!mayCreate || !topicAccess.Settings.AutoCreateTopics)
         {
             return failures;
         }
@@ -105,17 +107,17 @@ internal sealed class MetadataHandler(BrokerAccess broker) : Handler<MetadataReq
                 continue;
             }
 
-            if (broker.Check(context, Operation.Describe, ResourceType.Topic, name) != ErrorCode.None)
+            if (topicAccess.Check(context, Operation.Describe, ResourceType.Topic, name) != ErrorCode.None)
             {
                 // The response must not tell whether there is such a topic, so none is created.
                 continue;
             }
 
-            if (broker.Check(context, Operation.Create, ResourceType.Topic, name) is var denied and not ErrorCode.None)
+            if (topicAccess.Check(context, Operation.Create, ResourceType.Topic, name) is var denied and not ErrorCode.None)
             {
                 failures[name] = denied;
             }
-            else if (!missing.ContainsKey(name) && !context.TryMutate(broker.Settings.DefaultPartitions, isRefusable: true))
+            else if (!missing.ContainsKey(name) && !context.TryMutate(topicAccess.Settings.DefaultPartitions, isRefusable: true))
             {
                 // The client asks again after this error, and is held back until then.
                 failures[name] = ErrorCode.LeaderNotAvailable;
@@ -125,7 +127,7 @@ internal sealed class MetadataHandler(BrokerAccess broker) : Handler<MetadataReq
                 missing[name] = new NewTopic(
                     name,
                     TopicId.NewTopicId(Guid.NewGuid()),
-                    broker.Settings.DefaultPartitions,
+                    topicAccess.Settings.DefaultPartitions,
                     BrokerSettings.DefaultReplicationFactor,
                     MapModule.Empty<string, string>());
             }
@@ -137,7 +139,7 @@ internal sealed class MetadataHandler(BrokerAccess broker) : Handler<MetadataReq
         }
 
         NewTopic[] topics = [.. missing.Values];
-        var outcomes = await broker.JudgeTopicsAsync(context, CatalogCommand.NewCreateTopics(topics, false), topics.Length, 0);
+        var outcomes = await topicAccess.JudgeTopicsAsync(context, CatalogCommand.NewCreateTopics(topics, false), topics.Length, 0);
         for (var index = 0; index < topics.Length; index++)
         {
             // Another client may have created the topic in the meantime, which is no error. Clients ask again after
@@ -154,7 +156,7 @@ internal sealed class MetadataHandler(BrokerAccess broker) : Handler<MetadataReq
     }
 
     private bool IsKnown(MetadataRequest.MetadataRequestTopic wanted) =>
-        broker.Knows(wanted.TopicId != Guid.Empty, wanted.TopicId, wanted.Name);
+        topicAccess.Knows(wanted.TopicId != Guid.Empty, wanted.TopicId, wanted.Name);
 
     private static MetadataResponse.MetadataResponseTopic Failed(
         RequestContext context,
@@ -185,5 +187,5 @@ internal sealed class MetadataHandler(BrokerAccess broker) : Handler<MetadataReq
 
     private ShownTopic Show(RequestContext context, MetadataRequest request, Topic topic) => new(
         topic,
-        request.IncludeTopicAuthorizedOperations ? broker.AllowedOperations(context, ResourceType.Topic, topic.Name) : AuthorizedOperations.NotAsked);
+        request.IncludeTopicAuthorizedOperations ? topicAccess.AllowedOperations(context, ResourceType.Topic, topic.Name) : AuthorizedOperations.NotAsked);
 }

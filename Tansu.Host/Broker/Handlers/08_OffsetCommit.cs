@@ -1,6 +1,7 @@
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
+using Tansu.Host.Access;
 using Tansu.Host.Requests;
 
 namespace Tansu.Host.Handlers;
@@ -9,7 +10,8 @@ namespace Tansu.Host.Handlers;
 /// OffsetCommit (API key 8). Version 5 dropped the retention time, 6 brought leader epochs, 7 static members, 8
 /// flexible encoding, 9 new errors for the groups of KIP-848, 10 topic ids.
 /// </summary>
-internal sealed class OffsetCommitHandler(BrokerAccess broker) : Handler<OffsetCommitRequest, OffsetCommitResponse>
+internal sealed class OffsetCommitHandler(GroupAccess groupAccess, TopicAccess topicAccess)
+    : Handler<OffsetCommitRequest, OffsetCommitResponse>
 {
     private const short FirstVersionWithTopicIds = 10;
     private const short FirstVersionWithGroupIdNotFound = 9;
@@ -25,8 +27,8 @@ internal sealed class OffsetCommitHandler(BrokerAccess broker) : Handler<OffsetC
         var byId = context.Version >= FirstVersionWithTopicIds;
         var isKnown = Array.TrueForAll(
             request.Topics,
-            topic => broker.Knows(byId, topic.TopicId, topic.Name, topic.Partitions, static partition => partition.PartitionIndex));
-        var renewal = isKnown ? broker.RenewTopicConfigsAsync() : broker.CatchUpCatalogAsync();
+            topic => topicAccess.Knows(byId, topic.TopicId, topic.Name, topic.Partitions, static partition => partition.PartitionIndex));
+        var renewal = isKnown ? topicAccess.RenewConfigsAndAclsAsync() : topicAccess.CatchUpCatalogAsync();
         if (renewal.IsCompleted)
         {
             return await CommitAsync(context, request, byId, submitted: null);
@@ -47,7 +49,7 @@ internal sealed class OffsetCommitHandler(BrokerAccess broker) : Handler<OffsetC
         bool byId,
         TaskCompletionSource? submitted)
     {
-        var (shard, denied) = broker.FindGroup(context, Operation.Read, request.GroupId);
+        var (shard, denied) = groupAccess.FindGroup(context, Operation.Read, request.GroupId);
         if (shard is null)
         {
             return Refuse(request, denied);
@@ -78,7 +80,7 @@ internal sealed class OffsetCommitHandler(BrokerAccess broker) : Handler<OffsetC
                 request.GroupInstanceId,
                 request.GenerationIdOrMemberEpoch,
                 [.. offsets],
-                broker.Settings.CoordinatorTimeout),
+                groupAccess.Settings.CoordinatorTimeout),
             tooLarge: ErrorCode.InvalidCommitOffsetSize);
         submitted?.TrySetResult();
         var (reply, error) = await committing;
@@ -120,7 +122,7 @@ internal sealed class OffsetCommitHandler(BrokerAccess broker) : Handler<OffsetC
         List<OffsetToCommit> offsets,
         List<OffsetCommitResponse.OffsetCommitResponsePartition> places)
     {
-        var (topic, error) = broker.FindTopic(context, Operation.Read, byId, wanted.TopicId, wanted.Name);
+        var (topic, error) = topicAccess.FindTopic(context, Operation.Read, byId, wanted.TopicId, wanted.Name);
         var partitions = new OffsetCommitResponse.OffsetCommitResponsePartition[wanted.Partitions.Length];
         for (var index = 0; index < partitions.Length; index++)
         {

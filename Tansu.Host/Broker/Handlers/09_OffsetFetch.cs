@@ -1,6 +1,7 @@
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
+using Tansu.Host.Access;
 using Tansu.Host.Requests;
 
 namespace Tansu.Host.Handlers;
@@ -10,7 +11,8 @@ namespace Tansu.Host.Handlers;
 /// flexible encoding, 7 stable offsets (KIP-447). Version 8 brought many groups (KIP-709), 9 members of KIP-848's
 /// groups, 10 topic ids.
 /// </summary>
-internal sealed class OffsetFetchHandler(BrokerAccess broker) : Handler<OffsetFetchRequest, OffsetFetchResponse>
+internal sealed class OffsetFetchHandler(GroupAccess groupAccess, TopicAccess topicAccess)
+    : Handler<OffsetFetchRequest, OffsetFetchResponse>
 {
     private const short FirstVersionWithGroupError = 2;
     private const short FirstVersionWithManyGroups = 8;
@@ -23,18 +25,18 @@ internal sealed class OffsetFetchHandler(BrokerAccess broker) : Handler<OffsetFe
     {
         var wanted = context.Version >= FirstVersionWithManyGroups ? request.Groups : [OnlyGroup(request)];
         var byId = context.Version >= FirstVersionWithTopicIds;
-        if (Array.Exists(wanted, group => group.Topics is { } topics && Array.Exists(topics, topic => !broker.Knows(byId, topic.TopicId, topic.Name))))
+        if (Array.Exists(wanted, group => group.Topics is { } topics && Array.Exists(topics, topic => !topicAccess.Knows(byId, topic.TopicId, topic.Name))))
         {
-            await broker.CatchUpCatalogAsync();
+            await topicAccess.CatchUpCatalogAsync();
         }
 
         // The new reader of a partition must see the last commit of the previous one, which another broker may have
         // taken.
-        var error = await broker.CatchUpCoordinatorsAsync(wanted.Select(static group => group.GroupId));
-        await broker.Messages.HoldResponseAsync(context, wanted.SelectMany(group => BytesOf(context, byId, group)), cancellationToken);
+        var error = await groupAccess.CatchUpCoordinatorsAsync(wanted.Select(static group => group.GroupId));
+        await groupAccess.Messages.HoldResponseAsync(context, wanted.SelectMany(group => BytesOf(context, byId, group)), cancellationToken);
         if (error == ErrorCode.None && Array.Exists(wanted, group => HasUnknownTopics(context, group)))
         {
-            await broker.CatchUpCatalogAsync();
+            await topicAccess.CatchUpCatalogAsync();
         }
 
         var groups = Array.ConvertAll(wanted, group => Answer(context, byId, request.RequireStable, group, error));
@@ -115,11 +117,11 @@ internal sealed class OffsetFetchHandler(BrokerAccess broker) : Handler<OffsetFe
     /// <summary>The memory for each offset of a group in the response. Named partitions have been counted.</summary>
     private IEnumerable<long> BytesOf(RequestContext context, bool byId, OffsetFetchRequest.OffsetFetchRequestGroup wanted)
     {
-        var found = broker.FindGroup(context, Operation.Describe, wanted.GroupId).Shard?.Groups.Find(wanted.GroupId) ?? GroupModule.initial;
+        var found = groupAccess.FindGroup(context, Operation.Describe, wanted.GroupId).Shard?.Groups.Find(wanted.GroupId) ?? GroupModule.initial;
         return wanted.Topics is null
             ? found.Offsets.Values.Select(static offset => MessageBudget.ItemBytes + MessageBudget.BytesOf(offset.Metadata))
             : from named in wanted.Topics
-              let topic = broker.FindTopic(context, Operation.Describe, byId, named.TopicId, named.Name).Topic
+              let topic = topicAccess.FindTopic(context, Operation.Describe, byId, named.TopicId, named.Name).Topic
               where topic is not null
               from partition in named.PartitionIndexes
               select MessageBudget.BytesOf(found.Offsets.GetValueOrDefault(new TopicPartition(topic.Id, partition)).Metadata);
@@ -130,8 +132,8 @@ internal sealed class OffsetFetchHandler(BrokerAccess broker) : Handler<OffsetFe
     /// </summary>
     private bool HasUnknownTopics(RequestContext context, OffsetFetchRequest.OffsetFetchRequestGroup wanted) =>
         wanted.Topics is null
-        && broker.FindGroup(context, Operation.Describe, wanted.GroupId).Shard?.Groups.Find(wanted.GroupId) is { } group
-        && group.Offsets.Keys.Any(partition => !broker.Knows(byId: true, partition.TopicId.Value, name: null));
+        && groupAccess.FindGroup(context, Operation.Describe, wanted.GroupId).Shard?.Groups.Find(wanted.GroupId) is { } group
+        && group.Offsets.Keys.Any(partition => !topicAccess.Knows(byId: true, partition.TopicId.Value, name: null));
 
     private OffsetFetchResponse.OffsetFetchResponseGroup Answer(
         RequestContext context,
@@ -140,7 +142,7 @@ internal sealed class OffsetFetchHandler(BrokerAccess broker) : Handler<OffsetFe
         OffsetFetchRequest.OffsetFetchRequestGroup wanted,
         ErrorCode error)
     {
-        var (shard, denied) = broker.FindGroup(context, Operation.Describe, wanted.GroupId);
+        var (shard, denied) = groupAccess.FindGroup(context, Operation.Describe, wanted.GroupId);
         if (shard is null || error != ErrorCode.None)
         {
             return new OffsetFetchResponse.OffsetFetchResponseGroup { GroupId = wanted.GroupId, ErrorCode = shard is null ? denied : error };
@@ -163,7 +165,7 @@ internal sealed class OffsetFetchHandler(BrokerAccess broker) : Handler<OffsetFe
         Group group,
         OffsetFetchRequest.OffsetFetchRequestTopics wanted)
     {
-        var (topic, error) = broker.FindTopic(context, Operation.Describe, byId, wanted.TopicId, wanted.Name);
+        var (topic, error) = topicAccess.FindTopic(context, Operation.Describe, byId, wanted.TopicId, wanted.Name);
         return new OffsetFetchResponse.OffsetFetchResponseTopics
         {
             Name = wanted.Name,
@@ -189,7 +191,7 @@ internal sealed class OffsetFetchHandler(BrokerAccess broker) : Handler<OffsetFe
         var topics = new List<OffsetFetchResponse.OffsetFetchResponseTopics>();
         foreach (var committed in group.Offsets.GroupBy(static item => item.Key.TopicId.Value))
         {
-            if (broker.FindTopic(context, Operation.Describe, byId: true, committed.Key, name: null).Topic is { } topic)
+            if (topicAccess.FindTopic(context, Operation.Describe, byId: true, committed.Key, name: null).Topic is { } topic)
             {
                 topics.Add(new OffsetFetchResponse.OffsetFetchResponseTopics
                 {

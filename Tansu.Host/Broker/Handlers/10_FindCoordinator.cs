@@ -2,6 +2,7 @@ using Tansu.Adapters.Nodes;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
+using Tansu.Host.Access;
 using Tansu.Host.Requests;
 
 namespace Tansu.Host.Handlers;
@@ -11,7 +12,7 @@ namespace Tansu.Host.Handlers;
 /// (KIP-699), 6 share groups (KIP-932), which are not served. Every broker may coordinate every group; placement picks
 /// the node to name.
 /// </summary>
-internal sealed class FindCoordinatorHandler(BrokerAccess broker) : Handler<FindCoordinatorRequest, FindCoordinatorResponse>
+internal sealed class FindCoordinatorHandler(ClusterAccess broker) : Handler<FindCoordinatorRequest, FindCoordinatorResponse>
 {
     private const short FirstVersionWithManyKeys = 4;
     private const sbyte Group = 0;

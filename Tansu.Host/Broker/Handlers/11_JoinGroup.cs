@@ -1,6 +1,7 @@
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
+using Tansu.Host.Access;
 using Tansu.Host.Requests;
 
 namespace Tansu.Host.Handlers;
@@ -10,7 +11,7 @@ namespace Tansu.Host.Handlers;
 /// (KIP-394), 5 static members (KIP-345), 6 flexible encoding. Version 7 brought the protocol type in the response, 8
 /// reasons (KIP-800), 9 assignments that a leader may skip (KIP-814).
 /// </summary>
-internal sealed class JoinGroupHandler(BrokerAccess broker) : Handler<JoinGroupRequest, JoinGroupResponse>
+internal sealed class JoinGroupHandler(GroupAccess broker) : Handler<JoinGroupRequest, JoinGroupResponse>
 {
     private const short FirstVersionWithRebalanceTimeout = 1;
     private const short FirstVersionWithKnownMemberId = 4;
@@ -47,7 +48,7 @@ internal sealed class JoinGroupHandler(BrokerAccess broker) : Handler<JoinGroupR
                 var reply = await shard.Groups.JoinAsync(request.GroupId, join, broker.Settings.CoordinatorTimeout, token);
                 response = reply switch
                 {
-                    GroupReply.JoinedAtOnce joined => Describe(joined.joined),
+                    GroupReply.JoinAccepted joined => Describe(joined.joined),
                     GroupReply.JoinRefused refused => Refuse(context, Errors.Of(refused.refusal), refused.memberId),
                     _ => Refuse(context, ErrorCode.UnknownServerError, request.MemberId),
                 };

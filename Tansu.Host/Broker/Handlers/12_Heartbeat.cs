@@ -1,11 +1,12 @@
 using Tansu.Codec;
 using Tansu.Codec.Messages;
+using Tansu.Host.Access;
 using Tansu.Host.Requests;
 
 namespace Tansu.Host.Handlers;
 
 /// <summary>Heartbeat (API key 12). Version 3 brought static members (KIP-345), 4 flexible encoding.</summary>
-internal sealed class HeartbeatHandler(BrokerAccess broker) : Handler<HeartbeatRequest, HeartbeatResponse>
+internal sealed class HeartbeatHandler(GroupAccess broker) : Handler<HeartbeatRequest, HeartbeatResponse>
 {
     public override async ValueTask<HeartbeatResponse?> HandleAsync(
         RequestContext context,

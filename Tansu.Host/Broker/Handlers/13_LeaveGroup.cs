@@ -1,6 +1,7 @@
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
+using Tansu.Host.Access;
 using Tansu.Host.Requests;
 
 namespace Tansu.Host.Handlers;
@@ -9,7 +10,7 @@ namespace Tansu.Host.Handlers;
 /// LeaveGroup (API key 13). Version 3 brought many members in one request, also by instance id (KIP-345), 4 flexible
 /// encoding, 5 reasons (KIP-800).
 /// </summary>
-internal sealed class LeaveGroupHandler(BrokerAccess broker) : Handler<LeaveGroupRequest, LeaveGroupResponse>
+internal sealed class LeaveGroupHandler(GroupAccess broker) : Handler<LeaveGroupRequest, LeaveGroupResponse>
 {
     private const short FirstVersionWithManyMembers = 3;
 

@@ -1,6 +1,7 @@
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
+using Tansu.Host.Access;
 using Tansu.Host.Requests;
 
 namespace Tansu.Host.Handlers;
@@ -9,7 +10,7 @@ namespace Tansu.Host.Handlers;
 /// SyncGroup (API key 14). Version 3 brought static members (KIP-345), 4 flexible encoding, 5 protocol type and name
 /// (KIP-559).
 /// </summary>
-internal sealed class SyncGroupHandler(BrokerAccess broker) : Handler<SyncGroupRequest, SyncGroupResponse>
+internal sealed class SyncGroupHandler(GroupAccess broker) : Handler<SyncGroupRequest, SyncGroupResponse>
 {
     private const short FirstVersionWithProtocol = 5;
 

@@ -1,6 +1,7 @@
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
+using Tansu.Host.Access;
 using Tansu.Host.Requests;
 
 namespace Tansu.Host.Handlers;
@@ -9,7 +10,7 @@ namespace Tansu.Host.Handlers;
 /// DescribeGroups (API key 15). Version 3 brought authorized operations, 4 static members (KIP-345), 5 flexible
 /// encoding, 6 an error for unknown groups (KIP-1043).
 /// </summary>
-internal sealed class DescribeGroupsHandler(BrokerAccess broker) : Handler<DescribeGroupsRequest, DescribeGroupsResponse>
+internal sealed class DescribeGroupsHandler(GroupAccess broker) : Handler<DescribeGroupsRequest, DescribeGroupsResponse>
 {
     private const short FirstVersionWithGroupIdNotFound = 6;
 

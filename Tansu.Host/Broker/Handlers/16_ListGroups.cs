@@ -1,6 +1,7 @@
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
+using Tansu.Host.Access;
 using Tansu.Host.Requests;
 
 namespace Tansu.Host.Handlers;
@@ -9,7 +10,7 @@ namespace Tansu.Host.Handlers;
 /// ListGroups (API key 16). Version 3 is flexible, 4 brought states (KIP-518), 5 types (KIP-848). Each broker lists the
 /// groups that it coordinates, and clients ask all brokers.
 /// </summary>
-internal sealed class ListGroupsHandler(BrokerAccess broker) : Handler<ListGroupsRequest, ListGroupsResponse>
+internal sealed class ListGroupsHandler(GroupAccess broker) : Handler<ListGroupsRequest, ListGroupsResponse>
 {
     private const string Type = "classic";
 

@@ -3,6 +3,7 @@ using Tansu.Adapters.Groups;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
+using Tansu.Host.Access;
 using Tansu.Host.Requests;
 
 namespace Tansu.Host.Handlers;
@@ -12,7 +13,8 @@ namespace Tansu.Host.Handlers;
 /// Version 5 is flexible and answers with configurations (KIP-525), 7 with the topic id. The replication factor is only
 /// stored for tools, since the store keeps the records.
 /// </summary>
-internal sealed class CreateTopicsHandler(BrokerAccess broker) : Handler<CreateTopicsRequest, CreateTopicsResponse>
+internal sealed class CreateTopicsHandler(TopicAccess topicAccess, ClusterAccess clusterAccess)
+    : Handler<CreateTopicsRequest, CreateTopicsResponse>
 {
     /// <summary>The first version in which a topic may be refused because of a quota (KIP-599).</summary>
     private const short FirstVersionWithQuota = 6;
@@ -34,7 +36,7 @@ internal sealed class CreateTopicsHandler(BrokerAccess broker) : Handler<CreateT
             {
                 Refuse(results[index], ErrorCode.InvalidRequest, "Duplicate topic name.");
             }
-            else if (broker.Check(context, Operation.Create, ResourceType.Topic, wanted.Name) is var denied and not ErrorCode.None)
+            else if (topicAccess.Check(context, Operation.Create, ResourceType.Topic, wanted.Name) is var denied and not ErrorCode.None)
             {
                 Refuse(results[index], denied, "Authorization failed.");
             }
@@ -44,14 +46,14 @@ internal sealed class CreateTopicsHandler(BrokerAccess broker) : Handler<CreateT
                 // broker may have created it.
                 if (!isCaughtUp && !refusal.IsInvalidTopicName)
                 {
-                    await broker.CatchUpCatalogAsync();
+                    await topicAccess.CatchUpCatalogAsync();
                     isCaughtUp = true;
                 }
 
-                var found = !broker.Knows(byId: false, default, wanted.Name) ? refusal : Refusal.NewTopicAlreadyExists(wanted.Name);
+                var found = !topicAccess.Knows(byId: false, default, wanted.Name) ? refusal : Refusal.NewTopicAlreadyExists(wanted.Name);
                 Refuse(results[index], Errors.Of(found), Errors.Describe(found));
             }
-            else if (!broker.Knows(byId: false, default, wanted.Name)
+            else if (!topicAccess.Knows(byId: false, default, wanted.Name)
                 && !context.TryMutate(PartitionCountOf(wanted), context.Version >= FirstVersionWithQuota))
             {
                 Refuse(results[index], ErrorCode.ThrottlingQuotaExceeded, Errors.QuotaExceeded);
@@ -73,7 +75,7 @@ internal sealed class CreateTopicsHandler(BrokerAccess broker) : Handler<CreateT
         CreateTopicsResponse.CreatableTopicResult[] results)
     {
         var command = CatalogCommand.NewCreateTopics([.. sound.Select(static item => item.Topic)], request.ValidateOnly);
-        var outcomes = await broker.JudgeTopicsAsync(context, command, sound.Count, request.TimeoutMs);
+        var outcomes = await topicAccess.JudgeTopicsAsync(context, command, sound.Count, request.TimeoutMs);
         for (var place = 0; place < sound.Count; place++)
         {
             var result = results[sound[place].Index];
@@ -143,7 +145,7 @@ internal sealed class CreateTopicsHandler(BrokerAccess broker) : Handler<CreateT
                     $"Found multiple manual partition assignments for partition {assignment.PartitionIndex}");
             }
 
-            if (Assignments.Check(broker.Nodes, assignment.BrokerIds, wanted.Assignments[0].BrokerIds.Length) is { } refusal)
+            if (Assignments.Check(clusterAccess.Nodes, assignment.BrokerIds, wanted.Assignments[0].BrokerIds.Length) is { } refusal)
             {
                 return refusal;
             }
@@ -155,7 +157,7 @@ internal sealed class CreateTopicsHandler(BrokerAccess broker) : Handler<CreateT
     }
 
     private int PartitionCountOf(CreateTopicsRequest.CreatableTopic wanted) => wanted.Assignments.Length > 0 ? wanted.Assignments.Length
-        : wanted.NumPartitions == -1 ? broker.Settings.DefaultPartitions
+        : wanted.NumPartitions == -1 ? topicAccess.Settings.DefaultPartitions
         : wanted.NumPartitions;
 
     private NewTopic ToNewTopic(CreateTopicsRequest.CreatableTopic wanted)
@@ -181,7 +183,7 @@ internal sealed class CreateTopicsHandler(BrokerAccess broker) : Handler<CreateT
     private void Fill(RequestContext context, CreateTopicsResponse.CreatableTopicResult result, Topic topic)
     {
         result.TopicId = topic.Id.Value;
-        if (broker.Check(context, Operation.DescribeConfigs, ResourceType.Topic, topic.Name) is var denied and not ErrorCode.None)
+        if (topicAccess.Check(context, Operation.DescribeConfigs, ResourceType.Topic, topic.Name) is var denied and not ErrorCode.None)
         {
             result.TopicConfigErrorCode = denied;
             return;
@@ -189,7 +191,7 @@ internal sealed class CreateTopicsHandler(BrokerAccess broker) : Handler<CreateT
 
         result.NumPartitions = topic.PartitionCount;
         result.ReplicationFactor = (short)topic.ReplicationFactor;
-        result.Configs = [.. broker.DescribeConfigs(topic).Select(static config => new CreateTopicsResponse.CreatableTopicConfigs
+        result.Configs = [.. topicAccess.DescribeConfigs(topic).Select(static config => new CreateTopicsResponse.CreatableTopicConfigs
         {
             Name = config.Name,
             Value = config.Value,

@@ -1,6 +1,7 @@
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
+using Tansu.Host.Access;
 using Tansu.Host.Requests;
 
 namespace Tansu.Host.Handlers;
@@ -8,7 +9,7 @@ namespace Tansu.Host.Handlers;
 /// <summary>
 /// DeleteTopics (API key 20). Version 4 is flexible, 5 brought error messages, 6 topics by id (KIP-516).
 /// </summary>
-internal sealed class DeleteTopicsHandler(BrokerAccess broker) : Handler<DeleteTopicsRequest, DeleteTopicsResponse>
+internal sealed class DeleteTopicsHandler(TopicAccess broker) : Handler<DeleteTopicsRequest, DeleteTopicsResponse>
 {
     private const short FirstVersionWithIds = 6;
 

@@ -5,6 +5,7 @@ using Tansu.Adapters.Stores;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
+using Tansu.Host.Access;
 using Tansu.Host.Requests;
 
 namespace Tansu.Host.Handlers;
@@ -13,7 +14,7 @@ namespace Tansu.Host.Handlers;
 /// DeleteRecords (API key 21, KIP-107) moves log start offsets forward. An offset of -1 stands for the high watermark.
 /// Version 2 is flexible.
 /// </summary>
-internal sealed class DeleteRecordsHandler(BrokerAccess broker) : Handler<DeleteRecordsRequest, DeleteRecordsResponse>
+internal sealed class DeleteRecordsHandler(TopicAccess broker) : Handler<DeleteRecordsRequest, DeleteRecordsResponse>
 {
     private const long NoLowWatermark = -1;
 

@@ -2,6 +2,7 @@ using Tansu.Adapters.Stores;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
+using Tansu.Host.Access;
 using Tansu.Host.Requests;
 
 namespace Tansu.Host.Handlers;
@@ -11,7 +12,7 @@ namespace Tansu.Host.Handlers;
 /// 6 two-phase commit (KIP-939). Two-phase commit is refused as by a Kafka broker that does not enable it. A producer
 /// without a transactional id always gets a new id with epoch 0, as from Kafka.
 /// </summary>
-internal sealed class InitProducerIdHandler(BrokerAccess broker) : Handler<InitProducerIdRequest, InitProducerIdResponse>
+internal sealed class InitProducerIdHandler(TransactionAccess broker) : Handler<InitProducerIdRequest, InitProducerIdResponse>
 {
     private const short FirstVersionWithFencing = 4;
 

@@ -2,6 +2,7 @@ using Tansu.Adapters;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
+using Tansu.Host.Access;
 using Tansu.Host.Requests;
 
 namespace Tansu.Host.Handlers;
@@ -10,7 +11,7 @@ namespace Tansu.Host.Handlers;
 /// OffsetForLeaderEpoch (API key 23, KIP-101, KIP-320). Version 3 brought the replica id, 4 is flexible. The only
 /// leader epoch ends at the high watermark.
 /// </summary>
-internal sealed class OffsetForLeaderEpochHandler(BrokerAccess broker) : Handler<OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse>
+internal sealed class OffsetForLeaderEpochHandler(TopicAccess broker) : Handler<OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse>
 {
     public override async ValueTask<OffsetForLeaderEpochResponse?> HandleAsync(
         RequestContext context,

@@ -3,6 +3,7 @@ using Tansu.Adapters.Transactions;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
+using Tansu.Host.Access;
 using Tansu.Host.Requests;
 
 namespace Tansu.Host.Handlers;
@@ -12,7 +13,9 @@ namespace Tansu.Host.Handlers;
 /// and requests that only verify (KIP-890, for brokers), 5 TRANSACTION_ABORTABLE.
 /// </summary>
 /// <remarks>Clients of transactions v2 do not send it: Produce adds their partitions.</remarks>
-internal sealed class AddPartitionsToTxnHandler(BrokerAccess broker) : Handler<AddPartitionsToTxnRequest, AddPartitionsToTxnResponse>
+internal sealed class AddPartitionsToTxnHandler(
+    TransactionAccess transactionAccess, TopicAccess topicAccess, ClusterAccess clusterAccess)
+    : Handler<AddPartitionsToTxnRequest, AddPartitionsToTxnResponse>
 {
     private const short FirstVersionWithFencing = 2;
     private const short FirstVersionWithManyTransactions = 4;
@@ -25,16 +28,16 @@ internal sealed class AddPartitionsToTxnHandler(BrokerAccess broker) : Handler<A
         var isOne = context.Version < FirstVersionWithManyTransactions;
 
         // Requests for many transactions come from brokers, which need no permission for topics.
-        var (whole, denied) = isOne ? (null, ErrorCode.None) : broker.EnterCluster(context, Operation.ClusterAction);
+        var (whole, denied) = isOne ? (null, ErrorCode.None) : clusterAccess.EnterCluster(context, Operation.ClusterAction);
         if (denied != ErrorCode.None)
         {
             return new AddPartitionsToTxnResponse { ErrorCode = denied };
         }
 
         var transactions = isOne ? [OnlyTransaction(request)] : request.Transactions;
-        if (Array.Exists(transactions, one => Array.Exists(one.Topics, topic => !broker.Knows(topic.Name, topic.Partitions, static partition => partition))))
+        if (Array.Exists(transactions, one => Array.Exists(one.Topics, topic => !topicAccess.Knows(topic.Name, topic.Partitions, static partition => partition))))
         {
-            await broker.CatchUpCatalogAsync();
+            await topicAccess.CatchUpCatalogAsync();
         }
 
         var results = new AddPartitionsToTxnResponse.AddPartitionsToTxnResult[transactions.Length];
@@ -66,7 +69,7 @@ internal sealed class AddPartitionsToTxnHandler(BrokerAccess broker) : Handler<A
         AddPartitionsToTxnRequest.AddPartitionsToTxnTransaction wanted)
     {
         var (coordinator, denied) = whole is null
-            ? broker.FindTransaction(context, Operation.Write, wanted.TransactionalId)
+            ? transactionAccess.FindTransaction(context, Operation.Write, wanted.TransactionalId)
             : (whole.Cluster.Transactions, ErrorCode.None);
         if (coordinator is null)
         {
@@ -112,7 +115,7 @@ internal sealed class AddPartitionsToTxnHandler(BrokerAccess broker) : Handler<A
         var (_, error) = await CoordinatorCalls.AskTransactionAsync(() => coordinator.AddAsync(
             wanted.TransactionalId,
             addition,
-            broker.Settings.CoordinatorTimeout));
+            transactionAccess.Settings.CoordinatorTimeout));
         error = Transactions.ForVersion(error, context.Version, FirstVersionWithFencing);
         return Answer(wanted, (_, _) => error);
     }
@@ -123,7 +126,7 @@ internal sealed class AddPartitionsToTxnHandler(BrokerAccess broker) : Handler<A
         TransactionCoordinator coordinator,
         AddPartitionsToTxnRequest.AddPartitionsToTxnTransaction wanted)
     {
-        var error = await broker.CatchUpCoordinatorsAsync([wanted.TransactionalId]);
+        var error = await transactionAccess.CatchUpCoordinatorsAsync([wanted.TransactionalId]);
         var transaction = coordinator.Find(wanted.TransactionalId);
         if (error == ErrorCode.None
             && Transactions.ProblemOf(transaction, wanted.ProducerId, wanted.ProducerEpoch) is { } problem
@@ -148,11 +151,11 @@ internal sealed class AddPartitionsToTxnHandler(BrokerAccess broker) : Handler<A
     private ((TopicPartition Partition, int Shard)? Found, ErrorCode Error) Find(RequestContext context, Broker? whole, string topicName, int partition)
     {
         var (topic, error) = whole is null
-            ? broker.FindTopic(context, Operation.Write, topicName)
+            ? topicAccess.FindTopic(context, Operation.Write, topicName)
             : (whole.FindTopic(false, default, topicName), ErrorCode.UnknownTopicOrPartition);
         return topic is null ? (null, error)
             : InternalTopics.IsInternal(topicName) || !topic.Has(partition) ? (null, ErrorCode.UnknownTopicOrPartition)
-            : ((new TopicPartition(topic.Id, partition), broker.ShardOf(topic, partition).Index), ErrorCode.None);
+            : ((new TopicPartition(topic.Id, partition), topicAccess.ShardOf(topic, partition).Index), ErrorCode.None);
     }
 
     private static AddPartitionsToTxnResponse.AddPartitionsToTxnTopicResult[] Answer(

@@ -1,6 +1,7 @@
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
+using Tansu.Host.Access;
 using Tansu.Host.Requests;
 
 namespace Tansu.Host.Handlers;
@@ -9,7 +10,8 @@ namespace Tansu.Host.Handlers;
 /// AddOffsetsToTxn (API key 25). Version 2 brought PRODUCER_FENCED, 3 is flexible, 4 brought TRANSACTION_ABORTABLE
 /// (KIP-890). Clients of transactions v2 do not send it: TxnOffsetCommit adds their group.
 /// </summary>
-internal sealed class AddOffsetsToTxnHandler(BrokerAccess broker) : Handler<AddOffsetsToTxnRequest, AddOffsetsToTxnResponse>
+internal sealed class AddOffsetsToTxnHandler(GroupAccess groupAccess, TransactionAccess transactionAccess)
+    : Handler<AddOffsetsToTxnRequest, AddOffsetsToTxnResponse>
 {
     private const short FirstVersionWithFencing = 2;
 
@@ -18,13 +20,13 @@ internal sealed class AddOffsetsToTxnHandler(BrokerAccess broker) : Handler<AddO
         AddOffsetsToTxnRequest request,
         CancellationToken cancellationToken)
     {
-        var (coordinator, denied) = broker.FindTransaction(context, Operation.Write, request.TransactionalId);
+        var (coordinator, denied) = transactionAccess.FindTransaction(context, Operation.Write, request.TransactionalId);
         if (coordinator is null)
         {
             return new AddOffsetsToTxnResponse { ErrorCode = denied };
         }
 
-        var (shard, groupDenied) = broker.FindGroup(context, Operation.Read, request.GroupId);
+        var (shard, groupDenied) = groupAccess.FindGroup(context, Operation.Read, request.GroupId);
         if (shard is null)
         {
             return new AddOffsetsToTxnResponse { ErrorCode = groupDenied };
@@ -40,7 +42,7 @@ internal sealed class AddOffsetsToTxnHandler(BrokerAccess broker) : Handler<AddO
         var (_, error) = await CoordinatorCalls.AskTransactionAsync(() => coordinator.AddAsync(
             request.TransactionalId,
             addition,
-            broker.Settings.CoordinatorTimeout));
+            groupAccess.Settings.CoordinatorTimeout));
         return new AddOffsetsToTxnResponse { ErrorCode = Transactions.ForVersion(error, context.Version, FirstVersionWithFencing) };
     }
 }

@@ -1,6 +1,7 @@
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
+using Tansu.Host.Access;
 using Tansu.Host.Requests;
 
 namespace Tansu.Host.Handlers;
@@ -9,7 +10,7 @@ namespace Tansu.Host.Handlers;
 /// EndTxn (API key 26). Version 2 brought PRODUCER_FENCED, 3 is flexible, 4 brought TRANSACTION_ABORTABLE. In version
 /// 5, transactions v2 (KIP-890), the end raises the producer's epoch and the response contains it.
 /// </summary>
-internal sealed class EndTxnHandler(BrokerAccess broker) : Handler<EndTxnRequest, EndTxnResponse>
+internal sealed class EndTxnHandler(TransactionAccess broker) : Handler<EndTxnRequest, EndTxnResponse>
 {
     private const short FirstVersionWithFencing = 2;
     private const short FirstVersionWithEpochs = 5;

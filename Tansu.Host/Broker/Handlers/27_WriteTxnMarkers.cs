@@ -1,6 +1,7 @@
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
+using Tansu.Host.Access;
 using Tansu.Host.Requests;
 
 namespace Tansu.Host.Handlers;
@@ -10,7 +11,7 @@ namespace Tansu.Host.Handlers;
 /// in a partition. Here each transaction that is open in a partition is open at its coordinator too. So an abort ends
 /// the whole transaction. A commit is refused, since it would commit only a part.
 /// </summary>
-internal sealed class WriteTxnMarkersHandler(BrokerAccess access) : Handler<WriteTxnMarkersRequest, WriteTxnMarkersResponse>
+internal sealed class WriteTxnMarkersHandler(ClusterAccess access) : Handler<WriteTxnMarkersRequest, WriteTxnMarkersResponse>
 {
     public override async ValueTask<WriteTxnMarkersResponse?> HandleAsync(
         RequestContext context,

@@ -4,6 +4,7 @@ using Tansu.Adapters.Transactions;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
+using Tansu.Host.Access;
 using Tansu.Host.Requests;
 
 namespace Tansu.Host.Handlers;
@@ -13,7 +14,9 @@ namespace Tansu.Host.Handlers;
 /// brought TRANSACTION_ABORTABLE. Since version 5, transactions v2 (KIP-890), it also adds the group to the
 /// transaction. Version 6 brought topic ids (KIP-1319).
 /// </summary>
-internal sealed class TxnOffsetCommitHandler(BrokerAccess broker) : Handler<TxnOffsetCommitRequest, TxnOffsetCommitResponse>
+internal sealed class TxnOffsetCommitHandler(
+    GroupAccess groupAccess, TransactionAccess transactionAccess, TopicAccess topicAccess)
+    : Handler<TxnOffsetCommitRequest, TxnOffsetCommitResponse>
 {
     private const short FirstVersionWithAbortable = 4;
     private const short FirstVersionThatAdds = 5;
@@ -36,9 +39,9 @@ internal sealed class TxnOffsetCommitHandler(BrokerAccess broker) : Handler<TxnO
             return Refuse(request, denied);
         }
 
-        if (Array.Exists(request.Topics, topic => !broker.Knows(byId, topic.TopicId, topic.Name, topic.Partitions, static partition => partition.PartitionIndex)))
+        if (Array.Exists(request.Topics, topic => !topicAccess.Knows(byId, topic.TopicId, topic.Name, topic.Partitions, static partition => partition.PartitionIndex)))
         {
-            await broker.CatchUpCatalogAsync();
+            await topicAccess.CatchUpCatalogAsync();
         }
 
         var offsets = new List<OffsetToCommit>();
@@ -66,9 +69,9 @@ internal sealed class TxnOffsetCommitHandler(BrokerAccess broker) : Handler<TxnO
 
     /// <summary>Asks for the permissions that the whole request needs, before those for its topics.</summary>
     private ErrorCode Check(RequestContext context, TxnOffsetCommitRequest request) =>
-        broker.Check(context, Operation.Write, ResourceType.TransactionalId, request.TransactionalId) is var denied and not ErrorCode.None
+        groupAccess.Check(context, Operation.Write, ResourceType.TransactionalId, request.TransactionalId) is var denied and not ErrorCode.None
             ? denied
-            : broker.Check(context, Operation.Read, ResourceType.Group, request.GroupId);
+            : groupAccess.Check(context, Operation.Read, ResourceType.Group, request.GroupId);
 
     private static TxnOffsetCommitResponse Refuse(TxnOffsetCommitRequest request, ErrorCode error) => new()
     {
@@ -111,13 +114,13 @@ internal sealed class TxnOffsetCommitHandler(BrokerAccess broker) : Handler<TxnO
             return (null, ErrorCode.InvalidRequest);
         }
 
-        var (transactions, denied) = broker.FindTransaction(context, Operation.Write, request.TransactionalId);
+        var (transactions, denied) = transactionAccess.FindTransaction(context, Operation.Write, request.TransactionalId);
         if (transactions is null)
         {
             return (null, denied);
         }
 
-        var (shard, groupDenied) = broker.FindGroup(context, Operation.Read, request.GroupId);
+        var (shard, groupDenied) = groupAccess.FindGroup(context, Operation.Read, request.GroupId);
         if (shard is null)
         {
             return (null, groupDenied);
@@ -139,7 +142,7 @@ internal sealed class TxnOffsetCommitHandler(BrokerAccess broker) : Handler<TxnO
 
                 // Other brokers have taken offsets that this one did not know. This commit is still the newest, since
                 // the client waits for it.
-                await shard.Groups.CatchUpAsync(broker.Settings.CatchUpTimeout);
+                await shard.Groups.CatchUpAsync(groupAccess.Settings.CatchUpTimeout);
             }
         }, tooLarge: ErrorCode.InvalidCommitOffsetSize);
         return error == ErrorCode.None ? (reply, error) : (null, error);
@@ -177,7 +180,7 @@ internal sealed class TxnOffsetCommitHandler(BrokerAccess broker) : Handler<TxnO
             return (null, ErrorCode.None);
         }
 
-        return await places.Group.Replica.SubmitAsync(found, Payload.None, broker.Settings.CoordinatorTimeout) switch
+        return await places.Group.Replica.SubmitAsync(found, Payload.None, groupAccess.Settings.CoordinatorTimeout) switch
         {
             ShardReply.GroupAnswered answered => (answered.reply, ErrorCode.None),
             ShardReply.TransactionAnswered { reply: TransactionReply.TransactionRefused { refusal: var refused } } =>
@@ -202,7 +205,7 @@ internal sealed class TxnOffsetCommitHandler(BrokerAccess broker) : Handler<TxnO
             return (ShardCommand.NewCommitInGroupAndTransaction(request.TransactionalId, addition, request.GroupId, commit), null);
         }
 
-        return await coordinator.AddAsync(request.TransactionalId, addition, broker.Settings.CoordinatorTimeout) switch
+        return await coordinator.AddAsync(request.TransactionalId, addition, groupAccess.Settings.CoordinatorTimeout) switch
         {
             TransactionReply.InTransaction entered => (CommandOf(request, commit, entered.number), null),
             TransactionReply.TransactionRefused refused => (null, refused.refusal),
@@ -217,13 +220,13 @@ internal sealed class TxnOffsetCommitHandler(BrokerAccess broker) : Handler<TxnO
     private async Task LearnAsync(Places places, TxnOffsetCommitRequest request, short version)
     {
         var coordinator = places.Transactions;
-        var looking = places.Group.Replica.LookAsync(broker.Settings.CatchUpTimeout);
+        var looking = places.Group.Replica.LookAsync(groupAccess.Settings.CatchUpTimeout);
         if (version < FirstVersionThatAdds
             && (coordinator.FindOngoing(request.TransactionalId, request.ProducerId, request.ProducerEpoch) is not { } known
                 || !known.Groups.ContainsKey(request.GroupId)
                 || coordinator.IsProbablyBehind(request.TransactionalId)))
         {
-            await coordinator.CatchUpAsync(request.TransactionalId, broker.Settings.CatchUpTimeout);
+            await coordinator.CatchUpAsync(request.TransactionalId, groupAccess.Settings.CatchUpTimeout);
         }
 
         await looking;
@@ -269,7 +272,7 @@ internal sealed class TxnOffsetCommitHandler(BrokerAccess broker) : Handler<TxnO
             return ErrorOf(refusal, version);
         }
 
-        await coordinator.CatchUpAsync(request.TransactionalId, broker.Settings.CatchUpTimeout);
+        await coordinator.CatchUpAsync(request.TransactionalId, groupAccess.Settings.CatchUpTimeout);
         return coordinator.FindOngoing(request.TransactionalId, request.ProducerId, request.ProducerEpoch) is { } transaction
             && transaction.Groups.ContainsKey(request.GroupId)
             ? ErrorCode.CoordinatorLoadInProgress
@@ -278,7 +281,7 @@ internal sealed class TxnOffsetCommitHandler(BrokerAccess broker) : Handler<TxnO
 
     private async ValueTask<ErrorCode> FinishAsync(TransactionCoordinator coordinator, string transactionalId)
     {
-        await coordinator.FinishAsync(transactionalId, broker.Settings.CoordinatorTimeout);
+        await coordinator.FinishAsync(transactionalId, groupAccess.Settings.CoordinatorTimeout);
         return ErrorCode.CoordinatorLoadInProgress;
     }
 
@@ -289,7 +292,7 @@ internal sealed class TxnOffsetCommitHandler(BrokerAccess broker) : Handler<TxnO
         List<OffsetToCommit> offsets,
         List<TxnOffsetCommitResponse.TxnOffsetCommitResponsePartition> places)
     {
-        var (topic, error) = broker.FindTopic(context, Operation.Read, byId, wanted.TopicId, wanted.Name);
+        var (topic, error) = topicAccess.FindTopic(context, Operation.Read, byId, wanted.TopicId, wanted.Name);
         var partitions = new TxnOffsetCommitResponse.TxnOffsetCommitResponsePartition[wanted.Partitions.Length];
         for (var index = 0; index < partitions.Length; index++)
         {

@@ -1,6 +1,7 @@
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
+using Tansu.Host.Access;
 using Tansu.Host.Requests;
 
 namespace Tansu.Host.Handlers;
@@ -8,7 +9,7 @@ namespace Tansu.Host.Handlers;
 /// <summary>
 /// DescribeAcls (API key 29, KIP-140) lists permissions. Version 2 is flexible, 3 brought users (KIP-373).
 /// </summary>
-internal sealed class DescribeAclsHandler(BrokerAccess access) : Handler<DescribeAclsRequest, DescribeAclsResponse>
+internal sealed class DescribeAclsHandler(ClusterAccess access) : Handler<DescribeAclsRequest, DescribeAclsResponse>
 {
     public override async ValueTask<DescribeAclsResponse?> HandleAsync(
         RequestContext context,

@@ -1,6 +1,7 @@
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
+using Tansu.Host.Access;
 using Tansu.Host.Configs;
 using Tansu.Host.Requests;
 
@@ -10,7 +11,7 @@ namespace Tansu.Host.Handlers;
 /// CreateAcls (API key 30, KIP-140) adds permissions. A permission that exists already is no error, as in Kafka.
 /// Version 2 is flexible, 3 brought users (KIP-373).
 /// </summary>
-internal sealed class CreateAclsHandler(BrokerAccess access) : Handler<CreateAclsRequest, CreateAclsResponse>
+internal sealed class CreateAclsHandler(ClusterAccess access) : Handler<CreateAclsRequest, CreateAclsResponse>
 {
     public override async ValueTask<CreateAclsResponse?> HandleAsync(
         RequestContext context,

@@ -1,6 +1,7 @@
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
+using Tansu.Host.Access;
 using Tansu.Host.Configs;
 using Tansu.Host.Requests;
 
@@ -10,7 +11,7 @@ namespace Tansu.Host.Handlers;
 /// DeleteAcls (API key 31, KIP-140) removes the permissions that pass a filter, and answers with them. Version 2 is
 /// flexible, 3 brought users (KIP-373).
 /// </summary>
-internal sealed class DeleteAclsHandler(BrokerAccess access) : Handler<DeleteAclsRequest, DeleteAclsResponse>
+internal sealed class DeleteAclsHandler(ClusterAccess access) : Handler<DeleteAclsRequest, DeleteAclsResponse>
 {
     public override async ValueTask<DeleteAclsResponse?> HandleAsync(
         RequestContext context,

@@ -1,6 +1,7 @@
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
+using Tansu.Host.Access;
 using Tansu.Host.Configs;
 using Tansu.Host.Dumping;
 using Tansu.Host.Requests;
@@ -11,7 +12,9 @@ namespace Tansu.Host.Handlers;
 /// DescribeConfigs (API key 32). Version 1 brought sources and synonyms (KIP-226), 3 types and documentation (KIP-569),
 /// 4 is flexible. `tansu dump` asks for its pages with a resource type of its own.
 /// </summary>
-internal sealed class DescribeConfigsHandler(BrokerAccess broker) : Handler<DescribeConfigsRequest, DescribeConfigsResponse>
+internal sealed class DescribeConfigsHandler(
+    TopicAccess topicAccess, GroupAccess groupAccess, ClusterAccess clusterAccess)
+    : Handler<DescribeConfigsRequest, DescribeConfigsResponse>
 {
     public override async ValueTask<DescribeConfigsResponse?> HandleAsync(
         RequestContext context,
@@ -19,13 +22,13 @@ internal sealed class DescribeConfigsHandler(BrokerAccess broker) : Handler<Desc
         CancellationToken cancellationToken)
     {
         // Tools read back what they have written, perhaps through another broker.
-        await broker.CatchUpCatalogAsync();
+        await topicAccess.CatchUpCatalogAsync();
         if (request.Resources is [{ ResourceType: DumpQuery.ResourceType } log])
         {
-            return new DescribeConfigsResponse { Results = [await DumpAnswer.MakeAsync(broker, context, log, cancellationToken)] };
+            return new DescribeConfigsResponse { Results = [await DumpAnswer.MakeAsync(clusterAccess, context, log, cancellationToken)] };
         }
 
-        await broker.Messages.HoldResponseAsync(
+        await topicAccess.Messages.HoldResponseAsync(
             context, request.Resources.SelectMany(resource => Describe(context, request, resource).Configs).Select(BytesOf), cancellationToken);
 
         var results = new DescribeConfigsResponse.DescribeConfigsResult[request.Resources.Length];
@@ -47,7 +50,7 @@ internal sealed class DescribeConfigsHandler(BrokerAccess broker) : Handler<Desc
     {
         var type = (ConfigResource)resource.ResourceType;
         var (owner, name) = ConfigResources.ProtectedBy(type, resource.ResourceName);
-        if (Enum.IsDefined(type) && broker.Check(context, Operation.DescribeConfigs, owner, name) is var denied and not ErrorCode.None)
+        if (Enum.IsDefined(type) && topicAccess.Check(context, Operation.DescribeConfigs, owner, name) is var denied and not ErrorCode.None)
         {
             return Failed(denied, null);
         }
@@ -68,8 +71,8 @@ internal sealed class DescribeConfigsHandler(BrokerAccess broker) : Handler<Desc
     private string? CheckName(ConfigResource type, string name) => type switch
     {
         ConfigResource.Topic => null,
-        ConfigResource.Broker => name.Length == 0 ? null : ConfigResources.CheckBroker(broker, name),
-        ConfigResource.BrokerLogger => name.Length == 0 ? "Broker id must not be empty" : ConfigResources.CheckBroker(broker, name),
+        ConfigResource.Broker => name.Length == 0 ? null : ConfigResources.CheckBroker(clusterAccess, name),
+        ConfigResource.BrokerLogger => name.Length == 0 ? "Broker id must not be empty" : ConfigResources.CheckBroker(clusterAccess, name),
         ConfigResource.ClientMetrics => name.Length == 0 ? "Client metrics subscription name must not be empty" : null,
         ConfigResource.Group => name.Length == 0 ? "Group name must not be empty" : null,
         _ => $"Unsupported resource type: {(sbyte)type}",
@@ -86,8 +89,8 @@ internal sealed class DescribeConfigsHandler(BrokerAccess broker) : Handler<Desc
             return Failed(ErrorCode.InvalidTopicException, $"Topic name is invalid: {valid.ErrorValue}");
         }
 
-        var (topic, error) = broker.FindTopic(context, Operation.DescribeConfigs, resource.ResourceName);
-        return topic is null ? Failed(error, null) : Select(request, resource, broker.DescribeConfigs(topic));
+        var (topic, error) = topicAccess.FindTopic(context, Operation.DescribeConfigs, resource.ResourceName);
+        return topic is null ? Failed(error, null) : Select(request, resource, topicAccess.DescribeConfigs(topic));
     }
 
     private DescribeConfigsResponse.DescribeConfigsResult DescribeGroup(
@@ -95,7 +98,7 @@ internal sealed class DescribeConfigsHandler(BrokerAccess broker) : Handler<Desc
         DescribeConfigsRequest request,
         DescribeConfigsRequest.DescribeConfigsResource resource)
     {
-        var (configs, error) = broker.DescribeGroupConfigs(context, resource.ResourceName);
+        var (configs, error) = groupAccess.DescribeGroupConfigs(context, resource.ResourceName);
         return configs is null ? Failed(error, null) : Select(request, resource, configs);
     }
 
@@ -105,12 +108,12 @@ internal sealed class DescribeConfigsHandler(BrokerAccess broker) : Handler<Desc
         DescribeConfigsRequest.DescribeConfigsResource resource,
         ConfigResource type)
     {
-        var (whole, error) = broker.EnterCluster(context, Operation.DescribeConfigs);
+        var (whole, error) = clusterAccess.EnterCluster(context, Operation.DescribeConfigs);
         return whole is null ? Failed(error, null) : type switch
         {
             ConfigResource.Broker when resource.ConfigurationKeys is [ProgramVersion.ConfigName] => Select(request, resource, [BrokerConfigs.Version]),
             ConfigResource.Broker => Select(request, resource, BrokerConfigs.Of(whole, ofAllBrokers: resource.ResourceName.Length == 0)),
-            ConfigResource.BrokerLogger => Select(request, resource, [DescribedConfig.OfRootLogger(broker.Settings.LogLevel)]),
+            ConfigResource.BrokerLogger => Select(request, resource, [DescribedConfig.OfRootLogger(topicAccess.Settings.LogLevel)]),
             _ => new DescribeConfigsResponse.DescribeConfigsResult(),
         };
     }

@@ -1,4 +1,5 @@
 using Tansu.Codec.Messages;
+using Tansu.Host.Access;
 using Tansu.Host.Configs;
 using Tansu.Host.Requests;
 
@@ -8,7 +9,7 @@ namespace Tansu.Host.Handlers;
 /// AlterConfigs (API key 33, KIP-133) replaces all configurations of a resource. Version 2 is flexible. Kafka
 /// recommends IncrementalAlterConfigs instead.
 /// </summary>
-internal sealed class AlterConfigsHandler(BrokerAccess broker) : Handler<AlterConfigsRequest, AlterConfigsResponse>
+internal sealed class AlterConfigsHandler(ClusterAccess broker) : Handler<AlterConfigsRequest, AlterConfigsResponse>
 {
     public override async ValueTask<AlterConfigsResponse?> HandleAsync(
         RequestContext context,

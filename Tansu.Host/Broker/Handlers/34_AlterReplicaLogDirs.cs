@@ -1,5 +1,6 @@
 using Tansu.Codec;
 using Tansu.Codec.Messages;
+using Tansu.Host.Access;
 using Tansu.Host.Requests;
 
 namespace Tansu.Host.Handlers;
@@ -8,7 +9,7 @@ namespace Tansu.Host.Handlers;
 /// AlterReplicaLogDirs (API key 34, KIP-113). Version 2 is flexible. The store is the only directory and has all
 /// partitions, so moving one there changes nothing.
 /// </summary>
-internal sealed class AlterReplicaLogDirsHandler(BrokerAccess access) : Handler<AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse>
+internal sealed class AlterReplicaLogDirsHandler(ClusterAccess access) : Handler<AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse>
 {
     public override async ValueTask<AlterReplicaLogDirsResponse?> HandleAsync(
         RequestContext context,

@@ -1,5 +1,6 @@
 using Tansu.Codec.Messages;
 using Tansu.Domain;
+using Tansu.Host.Access;
 using Tansu.Host.Requests;
 
 namespace Tansu.Host.Handlers;
@@ -9,14 +10,15 @@ namespace Tansu.Host.Handlers;
 /// directory (unknown here: -1), 5 whether it takes new partitions. The store is the only directory. Each broker
 /// describes the partitions that it leads, and tools add up the replies of all brokers.
 /// </summary>
-internal sealed class DescribeLogDirsHandler(BrokerAccess access) : Handler<DescribeLogDirsRequest, DescribeLogDirsResponse>
+internal sealed class DescribeLogDirsHandler(ClusterAccess clusterAccess, TopicAccess topicAccess)
+    : Handler<DescribeLogDirsRequest, DescribeLogDirsResponse>
 {
     public override async ValueTask<DescribeLogDirsResponse?> HandleAsync(
         RequestContext context,
         DescribeLogDirsRequest request,
         CancellationToken cancellationToken)
     {
-        var (broker, denied) = access.EnterCluster(context, Operation.Describe);
+        var (broker, denied) = clusterAccess.EnterCluster(context, Operation.Describe);
         if (broker is null)
         {
             return new DescribeLogDirsResponse { ErrorCode = denied };
@@ -24,7 +26,7 @@ internal sealed class DescribeLogDirsHandler(BrokerAccess access) : Handler<Desc
 
         if (request.Topics is { } named)
         {
-            await access.CatchUpCatalogForAsync(
+            await clusterAccess.CatchUpCatalogForAsync(
                 from topic in named
                 from partition in topic.Partitions
                 select (topic.Topic, partition));
@@ -35,12 +37,12 @@ internal sealed class DescribeLogDirsHandler(BrokerAccess access) : Handler<Desc
         IEnumerable<(Topic? Topic, IEnumerable<int> Partitions)> wanted = request.Topics is null
             ? broker.Cluster.Catalog.TopicsByName.Values.Select(static topic => ((Topic?)topic, Enumerable.Range(0, topic.PartitionCount)))
             : request.Topics.Select(topic => (broker.FindTopic(false, default, topic.Topic), topic.Partitions.AsEnumerable()));
-        await access.Messages.HoldResponseAsync(context, wanted.Select(static one => (1L + one.Partitions.Count()) * MessageBudget.ItemBytes), cancellationToken);
-        var leaders = new PartitionLeaders(access, access.Nodes);
+        await clusterAccess.Messages.HoldResponseAsync(context, wanted.Select(static one => (1L + one.Partitions.Count()) * MessageBudget.ItemBytes), cancellationToken);
+        var leaders = new PartitionLeaders(topicAccess, clusterAccess.Nodes);
         var topics = new List<DescribeLogDirsResponse.DescribeLogDirsTopic>();
         foreach (var (topic, partitions) in wanted)
         {
-            if (topic is not null && Describe(topic, partitions, leaders, access.ListedNodeId(context)) is { Partitions.Length: > 0 } described)
+            if (topic is not null && Describe(topic, partitions, leaders, clusterAccess.ListedNodeId(context)) is { Partitions.Length: > 0 } described)
             {
                 topics.Add(described);
             }
@@ -58,7 +60,7 @@ internal sealed class DescribeLogDirsHandler(BrokerAccess access) : Handler<Desc
             .Select(partition => new DescribeLogDirsResponse.DescribeLogDirsPartition
             {
                 PartitionIndex = partition,
-                PartitionSize = PartitionModule.sizeBytes(access.ShardOf(topic, partition).Partition(new TopicPartition(topic.Id, partition))),
+                PartitionSize = PartitionModule.sizeBytes(topicAccess.ShardOf(topic, partition).Partition(new TopicPartition(topic.Id, partition))),
             })],
     };
 }

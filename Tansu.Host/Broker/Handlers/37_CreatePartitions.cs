@@ -1,12 +1,14 @@
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
+using Tansu.Host.Access;
 using Tansu.Host.Requests;
 
 namespace Tansu.Host.Handlers;
 
 /// <summary>CreatePartitions (API key 37, KIP-195). Version 2 is flexible.</summary>
-internal sealed class CreatePartitionsHandler(BrokerAccess broker) : Handler<CreatePartitionsRequest, CreatePartitionsResponse>
+internal sealed class CreatePartitionsHandler(TopicAccess topicAccess, ClusterAccess clusterAccess)
+    : Handler<CreatePartitionsRequest, CreatePartitionsResponse>
 {
     /// <summary>The first version in which a topic may be refused because of a quota (KIP-599).</summary>
     private const short FirstVersionWithQuota = 3;
@@ -21,7 +23,7 @@ internal sealed class CreatePartitionsHandler(BrokerAccess broker) : Handler<Cre
         if (Array.Exists(request.Topics, static topic => topic.Assignments is { Length: > 0 }))
         {
             // The number of assignments depends on the number of partitions, which another broker may have raised.
-            await broker.CatchUpCatalogAsync();
+            await topicAccess.CatchUpCatalogAsync();
         }
 
         var repeated = Repeated.In(request.Topics, static topic => topic.Name);
@@ -34,7 +36,7 @@ internal sealed class CreatePartitionsHandler(BrokerAccess broker) : Handler<Cre
                 results[index].ErrorCode = ErrorCode.InvalidRequest;
                 results[index].ErrorMessage = "Duplicate topic name.";
             }
-            else if (broker.Check(context, Operation.Alter, ResourceType.Topic, wanted.Name) is var denied and not ErrorCode.None)
+            else if (topicAccess.Check(context, Operation.Alter, ResourceType.Topic, wanted.Name) is var denied and not ErrorCode.None)
             {
                 results[index].ErrorCode = denied;
             }
@@ -43,7 +45,7 @@ internal sealed class CreatePartitionsHandler(BrokerAccess broker) : Handler<Cre
                 results[index].ErrorCode = Errors.Of(refusal);
                 results[index].ErrorMessage = Errors.Describe(refusal);
             }
-            else if (broker.FindTopic(context, Operation.Alter, wanted.Name).Topic is { } topic && wanted.Count > topic.PartitionCount
+            else if (topicAccess.FindTopic(context, Operation.Alter, wanted.Name).Topic is { } topic && wanted.Count > topic.PartitionCount
                 && !context.TryMutate(wanted.Count - topic.PartitionCount, context.Version >= FirstVersionWithQuota))
             {
                 results[index].ErrorCode = ErrorCode.ThrottlingQuotaExceeded;
@@ -66,7 +68,7 @@ internal sealed class CreatePartitionsHandler(BrokerAccess broker) : Handler<Cre
         CreatePartitionsResponse.CreatePartitionsTopicResult[] results)
     {
         var command = CatalogCommand.NewCreatePartitions([.. sound.Select(static item => item.Wanted)], request.ValidateOnly);
-        var outcomes = await broker.JudgeTopicsAsync(context, command, sound.Count, request.TimeoutMs);
+        var outcomes = await topicAccess.JudgeTopicsAsync(context, command, sound.Count, request.TimeoutMs);
         for (var place = 0; place < sound.Count; place++)
         {
             results[sound[place].Index].ErrorCode = outcomes[place].Error;
@@ -82,7 +84,7 @@ internal sealed class CreatePartitionsHandler(BrokerAccess broker) : Handler<Cre
     {
         if (wanted.Assignments is null
             || wanted.Assignments.Length == 0
-            || broker.FindTopic(context, Operation.Alter, wanted.Name).Topic is not { PartitionCount: var present, ReplicationFactor: var replicas }
+            || topicAccess.FindTopic(context, Operation.Alter, wanted.Name).Topic is not { PartitionCount: var present, ReplicationFactor: var replicas }
             || wanted.Count <= present)
         {
             return null;
@@ -96,7 +98,7 @@ internal sealed class CreatePartitionsHandler(BrokerAccess broker) : Handler<Cre
 
         foreach (var assignment in wanted.Assignments)
         {
-            if (Assignments.Check(broker.Nodes, assignment.BrokerIds, replicas) is { } refusal)
+            if (Assignments.Check(clusterAccess.Nodes, assignment.BrokerIds, replicas) is { } refusal)
             {
                 return refusal;
             }

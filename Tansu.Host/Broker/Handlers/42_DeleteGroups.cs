@@ -1,5 +1,6 @@
 using Tansu.Codec.Messages;
 using Tansu.Domain;
+using Tansu.Host.Access;
 using Tansu.Host.Requests;
 
 namespace Tansu.Host.Handlers;
@@ -8,7 +9,7 @@ namespace Tansu.Host.Handlers;
 /// DeleteGroups (API key 42). Version 2 is flexible, 3 brought a message. It stays null, so that clients write their
 /// own.
 /// </summary>
-internal sealed class DeleteGroupsHandler(BrokerAccess broker) : Handler<DeleteGroupsRequest, DeleteGroupsResponse>
+internal sealed class DeleteGroupsHandler(GroupAccess broker) : Handler<DeleteGroupsRequest, DeleteGroupsResponse>
 {
     public override async ValueTask<DeleteGroupsResponse?> HandleAsync(
         RequestContext context,

@@ -1,5 +1,6 @@
 using Tansu.Codec;
 using Tansu.Codec.Messages;
+using Tansu.Host.Access;
 using Tansu.Host.Requests;
 
 namespace Tansu.Host.Handlers;
@@ -8,7 +9,7 @@ namespace Tansu.Host.Handlers;
 /// ElectLeaders (API key 43, KIP-183). Version 1 brought kinds of elections (KIP-460), 2 is flexible. Brokers compute
 /// the leader of a partition from the live nodes, so it always is the preferred one.
 /// </summary>
-internal sealed class ElectLeadersHandler(BrokerAccess access) : Handler<ElectLeadersRequest, ElectLeadersResponse>
+internal sealed class ElectLeadersHandler(ClusterAccess access) : Handler<ElectLeadersRequest, ElectLeadersResponse>
 {
     private const sbyte Unclean = 1;
 

@@ -1,4 +1,5 @@
 using Tansu.Codec.Messages;
+using Tansu.Host.Access;
 using Tansu.Host.Configs;
 using Tansu.Host.Requests;
 
@@ -7,7 +8,7 @@ namespace Tansu.Host.Handlers;
 /// <summary>
 /// IncrementalAlterConfigs (API key 44, KIP-339) changes single configurations. Version 1 is flexible.
 /// </summary>
-internal sealed class IncrementalAlterConfigsHandler(BrokerAccess broker) : Handler<IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse>
+internal sealed class IncrementalAlterConfigsHandler(ClusterAccess broker) : Handler<IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse>
 {
     public override async ValueTask<IncrementalAlterConfigsResponse?> HandleAsync(
         RequestContext context,

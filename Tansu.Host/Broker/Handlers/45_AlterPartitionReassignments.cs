@@ -2,6 +2,7 @@ using Tansu.Adapters.Groups;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
+using Tansu.Host.Access;
 using Tansu.Host.Requests;
 
 namespace Tansu.Host.Handlers;
@@ -11,7 +12,7 @@ namespace Tansu.Host.Handlers;
 /// broker may serve every partition, so a reassignment is complete at once and cannot be cancelled. Only the number of
 /// replicas is stored, for the whole topic.
 /// </summary>
-internal sealed class AlterPartitionReassignmentsHandler(BrokerAccess access)
+internal sealed class AlterPartitionReassignmentsHandler(ClusterAccess access)
     : Handler<AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse>
 {
     public override async ValueTask<AlterPartitionReassignmentsResponse?> HandleAsync(

@@ -1,4 +1,5 @@
 using Tansu.Codec.Messages;
+using Tansu.Host.Access;
 using Tansu.Host.Requests;
 
 namespace Tansu.Host.Handlers;

@@ -1,19 +1,21 @@
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
+using Tansu.Host.Access;
 using Tansu.Host.Requests;
 
 namespace Tansu.Host.Handlers;
 
 /// <summary>OffsetDelete (API key 47, KIP-496).</summary>
-internal sealed class OffsetDeleteHandler(BrokerAccess broker) : Handler<OffsetDeleteRequest, OffsetDeleteResponse>
+internal sealed class OffsetDeleteHandler(GroupAccess groupAccess, TopicAccess topicAccess)
+    : Handler<OffsetDeleteRequest, OffsetDeleteResponse>
 {
     public override async ValueTask<OffsetDeleteResponse?> HandleAsync(
         RequestContext context,
         OffsetDeleteRequest request,
         CancellationToken cancellationToken)
     {
-        if (broker.Check(context, Operation.Delete, ResourceType.Group, request.GroupId) is var denied and not ErrorCode.None)
+        if (groupAccess.Check(context, Operation.Delete, ResourceType.Group, request.GroupId) is var denied and not ErrorCode.None)
         {
             return new OffsetDeleteResponse { ErrorCode = denied };
         }
@@ -23,15 +25,15 @@ internal sealed class OffsetDeleteHandler(BrokerAccess broker) : Handler<OffsetD
             return new OffsetDeleteResponse { ErrorCode = ErrorCode.InvalidGroupId };
         }
 
-        if (Array.Exists(request.Topics, topic => !broker.Knows(topic.Name, topic.Partitions, static partition => partition.PartitionIndex)))
+        if (Array.Exists(request.Topics, topic => !topicAccess.Knows(topic.Name, topic.Partitions, static partition => partition.PartitionIndex)))
         {
-            await broker.CatchUpCatalogAsync();
+            await topicAccess.CatchUpCatalogAsync();
         }
 
         var partitions = new List<(TopicPartition, string)>();
         var places = new List<OffsetDeleteResponse.OffsetDeleteResponsePartition>();
         var response = new OffsetDeleteResponse { Topics = Array.ConvertAll(request.Topics, topic => Judge(context, topic, partitions, places)) };
-        var (reply, error) = await broker.AskGroupAsync(
+        var (reply, error) = await groupAccess.AskGroupAsync(
             context, Operation.Delete, request.GroupId, GroupCommand.NewDeleteOffsets([.. partitions]));
         if (reply is not GroupReply.OffsetsDeletion deletion)
         {
@@ -52,7 +54,7 @@ internal sealed class OffsetDeleteHandler(BrokerAccess broker) : Handler<OffsetD
         List<(TopicPartition, string)> partitions,
         List<OffsetDeleteResponse.OffsetDeleteResponsePartition> places)
     {
-        var (topic, error) = broker.FindTopic(context, Operation.Read, wanted.Name);
+        var (topic, error) = topicAccess.FindTopic(context, Operation.Read, wanted.Name);
         return new OffsetDeleteResponse.OffsetDeleteResponseTopic
         {
             Name = wanted.Name,

@@ -1,12 +1,13 @@
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
+using Tansu.Host.Access;
 using Tansu.Host.Requests;
 
 namespace Tansu.Host.Handlers;
 
 /// <summary>DescribeClientQuotas (API key 48, KIP-546). Version 1 is flexible.</summary>
-internal sealed class DescribeClientQuotasHandler(BrokerAccess broker) : Handler<DescribeClientQuotasRequest, DescribeClientQuotasResponse>
+internal sealed class DescribeClientQuotasHandler(ClusterAccess broker) : Handler<DescribeClientQuotasRequest, DescribeClientQuotasResponse>
 {
     private const sbyte MatchesExactly = 0;
     private const sbyte MatchesDefault = 1;

@@ -1,6 +1,7 @@
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
+using Tansu.Host.Access;
 using Tansu.Host.Configs;
 using Tansu.Host.Requests;
 
@@ -10,7 +11,7 @@ namespace Tansu.Host.Handlers;
 /// AlterClientQuotas (API key 49, KIP-546). Version 1 is flexible. The changes of one entity are made together or not
 /// at all.
 /// </summary>
-internal sealed class AlterClientQuotasHandler(BrokerAccess broker) : Handler<AlterClientQuotasRequest, AlterClientQuotasResponse>
+internal sealed class AlterClientQuotasHandler(ClusterAccess broker) : Handler<AlterClientQuotasRequest, AlterClientQuotasResponse>
 {
     public override async ValueTask<AlterClientQuotasResponse?> HandleAsync(
         RequestContext context,

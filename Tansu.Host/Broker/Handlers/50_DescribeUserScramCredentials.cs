@@ -1,5 +1,6 @@
 using Tansu.Codec;
 using Tansu.Codec.Messages;
+using Tansu.Host.Access;
 using Tansu.Host.Login;
 using Tansu.Host.Requests;
 using Result = Tansu.Codec.Messages.DescribeUserScramCredentialsResponse.DescribeUserScramCredentialsResult;
@@ -9,7 +10,7 @@ namespace Tansu.Host.Handlers;
 /// <summary>
 /// DescribeUserScramCredentials (API key 50, KIP-554) lists users with their mechanisms, never with their keys.
 /// </summary>
-internal sealed class DescribeUserScramCredentialsHandler(BrokerAccess broker)
+internal sealed class DescribeUserScramCredentialsHandler(ClusterAccess broker)
     : Handler<DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse>
 {
     public override async ValueTask<DescribeUserScramCredentialsResponse?> HandleAsync(

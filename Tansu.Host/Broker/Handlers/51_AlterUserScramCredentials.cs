@@ -1,6 +1,7 @@
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
+using Tansu.Host.Access;
 using Tansu.Host.Configs;
 using Tansu.Host.Login;
 using Tansu.Host.Requests;
@@ -11,7 +12,7 @@ namespace Tansu.Host.Handlers;
 /// AlterUserScramCredentials (API key 51, KIP-554) adds, replaces and deletes users. The client sends a salted
 /// password, of which the broker keeps only keys that cannot be used to log in.
 /// </summary>
-internal sealed class AlterUserScramCredentialsHandler(BrokerAccess broker)
+internal sealed class AlterUserScramCredentialsHandler(ClusterAccess broker)
     : Handler<AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse>
 {
     private readonly HalfChangedPasswords _halfChanged = new(broker.Logins.Users, broker.Log, broker.TimeProvider);

@@ -1,5 +1,6 @@
 using Tansu.Codec;
 using Tansu.Codec.Messages;
+using Tansu.Host.Access;
 using Tansu.Host.Requests;
 
 namespace Tansu.Host.Handlers;

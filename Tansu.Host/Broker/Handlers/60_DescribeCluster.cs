@@ -1,5 +1,6 @@
 using Tansu.Codec;
 using Tansu.Codec.Messages;
+using Tansu.Host.Access;
 using Tansu.Host.Requests;
 
 namespace Tansu.Host.Handlers;
@@ -8,7 +9,7 @@ namespace Tansu.Host.Handlers;
 /// DescribeCluster (API key 60, KIP-700). Version 1 brought endpoint types (KIP-919), 2 fenced brokers (KIP-1073).
 /// There are no fenced brokers here, and controllers have no endpoint of their own.
 /// </summary>
-internal sealed class DescribeClusterHandler(BrokerAccess broker) : Handler<DescribeClusterRequest, DescribeClusterResponse>
+internal sealed class DescribeClusterHandler(ClusterAccess broker) : Handler<DescribeClusterRequest, DescribeClusterResponse>
 {
     private const sbyte Brokers = 1;
     private const sbyte Controllers = 2;

@@ -2,6 +2,7 @@ using Tansu.Adapters;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
+using Tansu.Host.Access;
 using Tansu.Host.Requests;
 
 namespace Tansu.Host.Handlers;
@@ -10,7 +11,7 @@ namespace Tansu.Host.Handlers;
 /// DescribeProducers (API key 61, KIP-664) lists a partition's idempotent producers, and where their open transactions
 /// begin.
 /// </summary>
-internal sealed class DescribeProducersHandler(BrokerAccess broker) : Handler<DescribeProducersRequest, DescribeProducersResponse>
+internal sealed class DescribeProducersHandler(RecordAccess broker) : Handler<DescribeProducersRequest, DescribeProducersResponse>
 {
     public override async ValueTask<DescribeProducersResponse?> HandleAsync(
         RequestContext context,

@@ -1,27 +1,29 @@
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
+using Tansu.Host.Access;
 using Tansu.Host.Requests;
 
 namespace Tansu.Host.Handlers;
 
 /// <summary>DescribeTransactions (API key 65, KIP-664) shows the state of transactional ids.</summary>
-internal sealed class DescribeTransactionsHandler(BrokerAccess broker) : Handler<DescribeTransactionsRequest, DescribeTransactionsResponse>
+internal sealed class DescribeTransactionsHandler(TransactionAccess transactionAccess, TopicAccess topicAccess)
+    : Handler<DescribeTransactionsRequest, DescribeTransactionsResponse>
 {
     public override async ValueTask<DescribeTransactionsResponse?> HandleAsync(
         RequestContext context,
         DescribeTransactionsRequest request,
         CancellationToken cancellationToken)
     {
-        var error = await broker.CatchUpCoordinatorsAsync(request.TransactionalIds);
-        await broker.Messages.HoldResponseAsync(
+        var error = await transactionAccess.CatchUpCoordinatorsAsync(request.TransactionalIds);
+        await transactionAccess.Messages.HoldResponseAsync(
             context,
             request.TransactionalIds.SelectMany(transactionalId => Describe(context, transactionalId, error).Topics)
                 .Select(static topic => (1L + topic.Partitions.Length) * MessageBudget.ItemBytes),
             cancellationToken);
         if (error == ErrorCode.None && Array.Exists(request.TransactionalIds, transactionalId => HasUnknownTopics(context, transactionalId)))
         {
-            await broker.CatchUpCatalogAsync();
+            await topicAccess.CatchUpCatalogAsync();
         }
 
         return new DescribeTransactionsResponse
@@ -32,12 +34,12 @@ internal sealed class DescribeTransactionsHandler(BrokerAccess broker) : Handler
 
     /// <summary>Whether another broker may have just created a topic of the transaction.</summary>
     private bool HasUnknownTopics(RequestContext context, string transactionalId) =>
-        broker.FindTransaction(context, Operation.Describe, transactionalId).Coordinator?.Find(transactionalId) is { } transaction
-        && transaction.Partitions.Keys.Any(partition => !broker.Knows(byId: true, partition.TopicId.Value, name: null));
+        transactionAccess.FindTransaction(context, Operation.Describe, transactionalId).Coordinator?.Find(transactionalId) is { } transaction
+        && transaction.Partitions.Keys.Any(partition => !topicAccess.Knows(byId: true, partition.TopicId.Value, name: null));
 
     private DescribeTransactionsResponse.TransactionStateData Describe(RequestContext context, string transactionalId, ErrorCode error)
     {
-        var (coordinator, denied) = broker.FindTransaction(context, Operation.Describe, transactionalId);
+        var (coordinator, denied) = transactionAccess.FindTransaction(context, Operation.Describe, transactionalId);
         if (coordinator is null)
         {
             error = denied;
@@ -75,7 +77,7 @@ internal sealed class DescribeTransactionsHandler(BrokerAccess broker) : Handler
         var topics = new List<DescribeTransactionsResponse.TopicData>();
         foreach (var partitions in transaction.Partitions.Keys.GroupBy(static partition => partition.TopicId.Value))
         {
-            if (broker.FindTopic(context, Operation.Describe, byId: true, partitions.Key, name: null).Topic is { } topic)
+            if (topicAccess.FindTopic(context, Operation.Describe, byId: true, partitions.Key, name: null).Topic is { } topic)
             {
                 topics.Add(new DescribeTransactionsResponse.TopicData
                 {

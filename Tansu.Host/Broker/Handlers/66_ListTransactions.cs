@@ -2,6 +2,7 @@ using System.Text.RegularExpressions;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
+using Tansu.Host.Access;
 using Tansu.Host.Requests;
 
 namespace Tansu.Host.Handlers;
@@ -10,7 +11,7 @@ namespace Tansu.Host.Handlers;
 /// ListTransactions (API key 66, KIP-664). Version 1 brought the filter by duration (KIP-994), 2 the filter by pattern
 /// (KIP-1152). Each broker lists the transactional ids that it coordinates, and clients ask all brokers.
 /// </summary>
-internal sealed class ListTransactionsHandler(BrokerAccess broker) : Handler<ListTransactionsRequest, ListTransactionsResponse>
+internal sealed class ListTransactionsHandler(TransactionAccess broker) : Handler<ListTransactionsRequest, ListTransactionsResponse>
 {
     /// <summary>The states that a filter may name. No transaction here is ever in the last two.</summary>
     private static readonly string[] States =

@@ -1,6 +1,7 @@
 using System.Globalization;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
+using Tansu.Host.Access;
 using Tansu.Host.Configs;
 using Tansu.Host.Requests;
 
@@ -10,7 +11,7 @@ namespace Tansu.Host.Handlers;
 /// ListConfigResources (API key 74, KIP-1142) lists the resources that have configurations. Version 0 is
 /// ListClientMetricsResources (KIP-714), and there are no subscriptions to client metrics.
 /// </summary>
-internal sealed class ListConfigResourcesHandler(BrokerAccess broker) : Handler<ListConfigResourcesRequest, ListConfigResourcesResponse>
+internal sealed class ListConfigResourcesHandler(ClusterAccess broker) : Handler<ListConfigResourcesRequest, ListConfigResourcesResponse>
 {
     private static readonly sbyte[] AllTypes = [.. Enum.GetValues<ConfigResource>().Select(static type => (sbyte)type)];
 

@@ -2,6 +2,7 @@ using Tansu.Adapters.Groups;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
+using Tansu.Host.Access;
 using Tansu.Host.Requests;
 
 namespace Tansu.Host.Handlers;
@@ -10,17 +11,18 @@ namespace Tansu.Host.Handlers;
 /// DescribeTopicPartitions (API key 75, KIP-966) describes topics by name in pages. A page has a limited number of
 /// partitions, and its cursor tells where the next one begins.
 /// </summary>
-internal sealed class DescribeTopicPartitionsHandler(BrokerAccess broker) : Handler<DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse>
+internal sealed class DescribeTopicPartitionsHandler(TopicAccess topicAccess, ClusterAccess clusterAccess)
+    : Handler<DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse>
 {
     public override async ValueTask<DescribeTopicPartitionsResponse?> HandleAsync(
         RequestContext context,
         DescribeTopicPartitionsRequest request,
         CancellationToken cancellationToken)
     {
-        await broker.RenewCatalogAsync();
-        if (Array.Exists(request.Topics, topic => !broker.Knows(byId: false, default, topic.Name)))
+        await topicAccess.RenewCatalogAsync();
+        if (Array.Exists(request.Topics, topic => !topicAccess.Knows(byId: false, default, topic.Name)))
         {
-            await broker.CatchUpCatalogAsync();
+            await topicAccess.CatchUpCatalogAsync();
         }
 
         var names = NamesFrom(context, request);
@@ -40,19 +42,19 @@ internal sealed class DescribeTopicPartitionsHandler(BrokerAccess broker) : Hand
     {
         var from = request.Cursor?.TopicName ?? "";
         var all = request.Topics.Length == 0
-            ? broker.Topics(context, Operation.Describe).Select(static topic => topic.Name)
+            ? topicAccess.Topics(context, Operation.Describe).Select(static topic => topic.Name)
             : request.Topics.Select(static topic => topic.Name);
         return new SortedSet<string>(all.Where(name => string.CompareOrdinal(name, from) >= 0), StringComparer.Ordinal);
     }
 
     private DescribeTopicPartitionsResponse Describe(RequestContext context, DescribeTopicPartitionsRequest request, SortedSet<string> names)
     {
-        var leaders = new PartitionLeaders(broker, broker.Nodes);
-        var left = Math.Clamp(request.ResponsePartitionLimit, 1, broker.Settings.MaxDescribedPartitions);
+        var leaders = new PartitionLeaders(topicAccess, clusterAccess.Nodes);
+        var left = Math.Clamp(request.ResponsePartitionLimit, 1, topicAccess.Settings.MaxDescribedPartitions);
         var topics = new List<DescribeTopicPartitionsResponse.DescribeTopicPartitionsResponseTopic>();
         foreach (var name in names)
         {
-            var (topic, error) = broker.FindTopic(context, Operation.Describe, name);
+            var (topic, error) = topicAccess.FindTopic(context, Operation.Describe, name);
             if (topic is null)
             {
                 var isInvalid = error == ErrorCode.UnknownTopicOrPartition && TopicName.validate(name).IsError;
@@ -118,7 +120,7 @@ internal sealed class DescribeTopicPartitionsHandler(BrokerAccess broker) : Hand
             Name = topic.Name,
             TopicId = topic.Id.Value,
             IsInternal = InternalTopics.IsInternal(topic.Name),
-            TopicAuthorizedOperations = broker.AllowedOperations(context, ResourceType.Topic, topic.Name),
+            TopicAuthorizedOperations = topicAccess.AllowedOperations(context, ResourceType.Topic, topic.Name),
             Partitions = partitions,
         };
     }

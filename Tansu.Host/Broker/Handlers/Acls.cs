@@ -2,6 +2,7 @@ using Microsoft.FSharp.Core;
 using Tansu.Adapters.Log;
 using Tansu.Codec;
 using Tansu.Domain;
+using Tansu.Host.Access;
 using Tansu.Host.Configs;
 using Tansu.Host.Requests;
 
@@ -51,7 +52,7 @@ internal static class Acls
     /// </summary>
     /// <returns>The results by resource pattern.</returns>
     public static async Task<Dictionary<ResourcePattern, AlteredResult>> ChangeAsync(
-        BrokerAccess access,
+        ClusterAccess access,
         RequestContext context,
         Acl[] acls,
         Func<Acl[], OwnerConfigChanges[]> toChanges)

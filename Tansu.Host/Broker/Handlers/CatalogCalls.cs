@@ -2,6 +2,7 @@ using Tansu.Adapters.Log;
 using Tansu.Adapters.Stores;
 using Tansu.Codec;
 using Tansu.Domain;
+using Tansu.Host.Access;
 using Tansu.Host.Configs;
 using Tansu.Host.Requests;
 
@@ -25,7 +26,7 @@ internal static class CatalogCalls
     /// topics.</param>
     /// <param name="count">The number of topics in the command, which is also that of the outcomes.</param>
     /// <param name="timeoutMs">The request's timeout, in milliseconds; 0 for the broker's own.</param>
-    public static Task<TopicOutcome[]> JudgeTopicsAsync(this BrokerAccess broker, RequestContext context, CatalogCommand command, int count, int timeoutMs) =>
+    public static Task<TopicOutcome[]> JudgeTopicsAsync(this CatalogAccess broker, RequestContext context, CatalogCommand command, int count, int timeoutMs) =>
         GuardAsync(count, async () =>
         {
             var reply = await broker.SubmitAsync(context, command, broker.AdminTimeout(timeoutMs));
@@ -34,7 +35,7 @@ internal static class CatalogCalls
 
     /// <summary>Changes the configurations of a broker or a group.</summary>
     public static async Task<AlteredResult> AlterOwnerConfigsAsync(
-        this BrokerAccess broker,
+        this CatalogAccess broker,
         RequestContext context,
         OwnerConfigChanges changes,
         bool validateOnly)
@@ -54,7 +55,7 @@ internal static class CatalogCalls
     }
 
     /// <summary>Deletes topics with their records.</summary>
-    public static Task<TopicOutcome[]> DeleteTopicsAsync(this BrokerAccess broker, RequestContext context, TopicReference[] topics, int timeoutMs) =>
+    public static Task<TopicOutcome[]> DeleteTopicsAsync(this TopicAccess broker, RequestContext context, TopicReference[] topics, int timeoutMs) =>
         GuardAsync(topics.Length, () => broker.DeleteTopicsAsync(context, topics, broker.AdminTimeout(timeoutMs)));
 
     /// <summary>The request's timeout, or the broker's own if it has none.</summary>

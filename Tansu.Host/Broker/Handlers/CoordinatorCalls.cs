@@ -1,8 +1,8 @@
 using System.Diagnostics;
 using Tansu.Adapters.Log;
-using Tansu.Adapters.Stores;
 using Tansu.Codec;
 using Tansu.Domain;
+using Tansu.Host.Access;
 using Tansu.Host.Requests;
 
 namespace Tansu.Host.Handlers;
@@ -13,13 +13,10 @@ namespace Tansu.Host.Handlers;
 /// </summary>
 internal static class CoordinatorCalls
 {
-    /// <summary>The error while the store does not answer: clients look for the coordinator and ask again.</summary>
-    private const ErrorCode NotNow = ErrorCode.CoordinatorNotAvailable;
-
     /// <summary>Asks a group for a request.</summary>
     /// <returns>The reply, or why there is none.</returns>
     public static async ValueTask<(GroupReply? Reply, ErrorCode Error)> AskGroupAsync(
-        this BrokerAccess broker,
+        this GroupAccess broker,
         RequestContext context,
         Operation operation,
         string groupId,
@@ -71,9 +68,9 @@ internal static class CoordinatorCalls
         {
             return await ask();
         }
-        catch (Exception failure) when (failure is TimeoutException or StoreRefusedException or StoreUnavailableException)
+        catch (Exception failure) when (CoordinatorAccess.IsStoreAway(failure))
         {
-            return NotNow;
+            return CoordinatorAccess.NotNow;
         }
         catch (EntryTooLargeException)
         {
@@ -98,7 +95,7 @@ internal static class CoordinatorCalls
         }
         catch (OperationCanceledException) when (!cancellationToken.IsCancellationRequested)
         {
-            return NotNow;
+            return CoordinatorAccess.NotNow;
         }
         finally
         {

@@ -1,6 +1,6 @@
 using Tansu.Adapters.Nodes;
 using Tansu.Domain;
-using Tansu.Host.Requests;
+using Tansu.Host.Access;
 
 namespace Tansu.Host.Handlers;
 
@@ -8,7 +8,7 @@ namespace Tansu.Host.Handlers;
 /// The leader and replicas of each partition, for one response. Placement picks the leader for the partition's shard
 /// among the nodes that were live when the request came.
 /// </summary>
-internal sealed class PartitionLeaders(BrokerAccess broker, LiveNodes nodes)
+internal sealed class PartitionLeaders(TopicAccess broker, LiveNodes nodes)
 {
     private readonly Dictionary<(int Shard, int ReplicationFactor), int[]> _replicas = [];
 

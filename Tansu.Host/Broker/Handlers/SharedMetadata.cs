@@ -1,6 +1,7 @@
 using System.Buffers;
 using Tansu.Adapters.Nodes;
 using Tansu.Codec;
+using Tansu.Host.Access;
 using Tansu.Host.Requests;
 
 namespace Tansu.Host.Handlers;
@@ -9,7 +10,7 @@ namespace Tansu.Host.Handlers;
 /// Writes the topics of a large Metadata response once for all clients that are shown the same. Each request lists its
 /// own topics, so no client gets old ones or those of another user. Safe to use from any thread.
 /// </summary>
-internal sealed class SharedMetadata(BrokerAccess broker)
+internal sealed class SharedMetadata(TopicAccess broker)
 {
     /// <summary>The number of different responses with which a request is compared.</summary>
     private const int MaxRemembered = 16;
@@ -47,7 +48,7 @@ internal sealed class SharedMetadata(BrokerAccess broker)
         .FirstOrDefault(written => written is not null && written.Shows(topics, nodes, version));
 
     /// <summary>The bytes of some topics. They count once in the budget of responses while replies use them.</summary>
-    internal sealed class WrittenTopics(BrokerAccess broker, ShownTopic[] topics, LiveNodes nodes, short version) : IDisposable
+    internal sealed class WrittenTopics(TopicAccess broker, ShownTopic[] topics, LiveNodes nodes, short version) : IDisposable
     {
         private readonly Lock _lock = new();
         private readonly long _mostBytes = topics.Sum(topic => topic.BytesIn(version));

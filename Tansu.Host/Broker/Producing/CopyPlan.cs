@@ -6,13 +6,14 @@ using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Codec.Records;
 using Tansu.Domain;
+using Tansu.Host.Access;
 using Tansu.Host.Handlers;
 using Tansu.Host.Requests;
 
 namespace Tansu.Host.Producing;
 
 /// <summary>A Produce request of `tansu mirror`, whose batches keep their offsets (docs/decisions/0014).</summary>
-internal sealed class CopyPlan(BrokerAccess broker, RequestContext context, bool byId, TimeSpan timeout)
+internal sealed class CopyPlan(TopicAccess broker, RequestContext context, bool byId, TimeSpan timeout)
 {
     /// <summary>The most runs in a request, since each run becomes an event.</summary>
     private const int MaxRuns = 4 * CopiedBatches.MaxPartitions;

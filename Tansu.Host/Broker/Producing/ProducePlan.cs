@@ -8,6 +8,7 @@ using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Codec.Records;
 using Tansu.Domain;
+using Tansu.Host.Access;
 using Tansu.Host.Handlers;
 using Tansu.Host.Requests;
 
@@ -17,7 +18,8 @@ namespace Tansu.Host.Producing;
 /// A Produce request on its way to the shards: the valid batches for each shard, and the places of their answers in the
 /// response.
 /// </summary>
-internal sealed class ProducePlan(BrokerAccess broker, RequestContext context, bool byId)
+internal sealed class ProducePlan(
+    RecordAccess recordAccess, TransactionAccess transactionAccess, RequestContext context, bool byId)
 {
     private const short FirstVersionWithZstd = 7;
 
@@ -82,9 +84,16 @@ internal sealed class ProducePlan(BrokerAccess broker, RequestContext context, b
 
         foreach (var part in _parts)
         {
-            part.Batches.RemoveAll(batch => batch.IsTransactional
-                && (failure ?? _transaction!.ProblemOf(batch.Partition)) is var error and not ErrorCode.None
-                && Refuse(batch.Answer, error, null));
+            part.Batches.RemoveAll(batch =>
+            {
+                var error = batch.IsTransactional ? failure ?? _transaction!.ProblemOf(batch.Partition) : ErrorCode.None;
+                if (error != ErrorCode.None)
+                {
+                    Refuse(batch.Answer, error, null);
+                }
+
+                return error != ErrorCode.None;
+            });
         }
 
         _parts.RemoveAll(static part => part.Batches.Count == 0);
@@ -122,7 +131,7 @@ internal sealed class ProducePlan(BrokerAccess broker, RequestContext context, b
         {
             // Another broker has deleted the topic, and may have created it again. The client's next attempt must find
             // the new one.
-            await broker.CatchUpCatalogAsync();
+            await recordAccess.CatchUpCatalogAsync();
         }
 
         return known;
@@ -130,10 +139,10 @@ internal sealed class ProducePlan(BrokerAccess broker, RequestContext context, b
 
     private ProduceResponse.TopicProduceResponse JudgeTopic(ProduceRequest request, ProduceRequest.TopicProduceData data)
     {
-        var (topic, error) = broker.FindTopic(context, Operation.Write, byId, data.TopicId, data.Name);
+        var (topic, error) = recordAccess.FindTopic(context, Operation.Write, byId, data.TopicId, data.Name);
         if (topic is null
             && request.TransactionalId is { } transactionalId
-            && broker.Check(context, Operation.Write, ResourceType.TransactionalId, transactionalId) is var denied and not ErrorCode.None)
+            && recordAccess.Check(context, Operation.Write, ResourceType.TransactionalId, transactionalId) is var denied and not ErrorCode.None)
         {
             // Kafka judges the transactional id first: the producer cannot go on with another topic.
             error = denied;
@@ -191,18 +200,18 @@ internal sealed class ProducePlan(BrokerAccess broker, RequestContext context, b
         ProduceRequest.PartitionProduceData data,
         ProduceResponse.PartitionProduceResponse answer)
     {
-        var nowMs = broker.NowMs;
-        var configs = broker.ConfigsOf(topic);
+        var nowMs = recordAccess.NowMs;
+        var configs = recordAccess.ConfigsOf(topic);
         var records = data.Records.Joined();
         var validation = RecordBatchValidator.Validate(records, configs.BatchLimits(nowMs, context.Version >= FirstVersionWithZstd));
-        var shard = broker.ShardOf(topic, data.Index);
+        var shard = recordAccess.ShardOf(topic, data.Index);
         var partition = new TopicPartition(topic.Id, data.Index);
         if (!validation.IsValid)
         {
             Refuse(answer, Errors.Of(validation.Outcome), Errors.Describe(validation.Outcome));
             if (validation.Faults.Count > 0)
             {
-                var named = broker.Messages.TryHoldItems(context, validation.Faults.Count) ? validation.Faults.Count : 1;
+                var named = recordAccess.Messages.TryHoldItems(context, validation.Faults.Count) ? validation.Faults.Count : 1;
                 answer.RecordErrors = [.. validation.Faults.Take(named).Select(static fault => new ProduceResponse.BatchIndexAndErrorMessage
                 {
                     BatchIndex = fault.Index,
@@ -256,15 +265,17 @@ internal sealed class ProducePlan(BrokerAccess broker, RequestContext context, b
     {
         if (string.IsNullOrEmpty(request.TransactionalId))
         {
-            return !Refuse(answer, ErrorCode.TransactionalIdAuthorizationFailed, "A transactional batch needs a transactional id.");
+            Refuse(answer, ErrorCode.TransactionalIdAuthorizationFailed, "A transactional batch needs a transactional id.");
+            return false;
         }
 
         if (_transaction is null)
         {
-            var (coordinator, denied) = broker.FindTransaction(context, Operation.Write, request.TransactionalId);
+            var (coordinator, denied) = transactionAccess.FindTransaction(context, Operation.Write, request.TransactionalId);
             if (coordinator is null)
             {
-                return !Refuse(answer, denied, null);
+                Refuse(answer, denied, null);
+                return false;
             }
 
             _transaction = new ProduceTransaction(coordinator, request.TransactionalId, header.ProducerId, header.ProducerEpoch, context.Version);
@@ -272,7 +283,8 @@ internal sealed class ProducePlan(BrokerAccess broker, RequestContext context, b
 
         if (!_transaction.IsOf(header.ProducerId, header.ProducerEpoch))
         {
-            return !Refuse(answer, ErrorCode.InvalidProducerIdMapping, "The transactional batches of a request must be of one producer.");
+            Refuse(answer, ErrorCode.InvalidProducerIdMapping, "The transactional batches of a request must be of one producer.");
+            return false;
         }
 
         _transaction.Touch(partition, shard);
@@ -358,7 +370,7 @@ internal sealed class ProducePlan(BrokerAccess broker, RequestContext context, b
         var answer = batch.Answer;
         if (reply.IsAppended)
         {
-            broker.Produced.Add(batch.LastOffsetDelta + 1L, batch.Records.Length);
+            recordAccess.Produced.Add(batch.LastOffsetDelta + 1L, batch.Records.Length);
             answer.BaseOffset = reply.baseOffset;
             answer.LogStartOffset = reply.logStartOffset;
         }
@@ -374,13 +386,12 @@ internal sealed class ProducePlan(BrokerAccess broker, RequestContext context, b
         }
     }
 
-    /// <summary>Fills in an error. Always returns true.</summary>
-    private static bool Refuse(ProduceResponse.PartitionProduceResponse answer, ErrorCode error, string? message)
+    /// <summary>Fills in an error.</summary>
+    private static void Refuse(ProduceResponse.PartitionProduceResponse answer, ErrorCode error, string? message)
     {
         answer.ErrorCode = error;
         answer.ErrorMessage = message;
         answer.LogAppendTimeMs = -1;
-        return true;
     }
 
     /// <summary>A valid batch and the place of its answer.</summary>

@@ -2,7 +2,7 @@ namespace Tansu.Host.Requests;
 
 /// <summary>Decides which client may do what, as an authorizer of Kafka does.</summary>
 /// <remarks>
-/// <see cref="ApiPermissions"/> says which permissions an API needs, and <see cref="BrokerAccess"/> asks for them.
+/// <see cref="ApiPermissions"/> says which permissions an API needs, and <c>BrokerAccess</c> asks for them.
 /// </remarks>
 internal interface IAuthorizer
 {

@@ -325,7 +325,7 @@ let private joinAlone (cluster: Cluster) (group: string) =
         }
 
         match! groups.JoinAsync(group, join, patience, CancellationToken.None) with
-        | JoinedAtOnce joined ->
+        | JoinAccepted joined ->
             let sync: GroupSync = {
                 MemberId = joined.MemberId
                 InstanceId = null

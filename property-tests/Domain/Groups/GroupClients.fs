@@ -40,7 +40,7 @@ let join (history: History) (client: Client) =
         client.MemberId <- memberId
         client.Parked <- Some({ request with MemberId = memberId }, generation)
         settle history
-    | JoinedAtOnce joined ->
+    | JoinAccepted joined ->
         holds joined.MemberId
         client.MemberId <- joined.MemberId
         client.Generation <- joined.Generation

@@ -177,7 +177,7 @@ let leader (world: World) = (groupOf world).Leader
 /// Returns the answer of a join that did not have to wait.
 let joinedAtOnce (world: World) =
     match world.Reply with
-    | JoinedAtOnce joined -> joined
+    | JoinAccepted joined -> joined
     | _ -> failtest "not answered at once"
 
 /// Returns the answer to this member's JoinGroup as it stands now.

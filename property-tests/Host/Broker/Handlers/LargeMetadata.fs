@@ -37,7 +37,7 @@ let private once =
     deskTest "200 replies with 100,000 partitions take the memory of one" (fun desk ->
         task {
             let! _ = desk.Create("a", 100_000, [])
-            let shared = SharedMetadata(BrokerAccess desk.Broker)
+            let shared = SharedMetadata(Tansu.Host.Access.TopicAccess desk.Broker)
             let shown = desk.Broker.Topics |> Seq.map (fun topic -> ShownTopic(topic, 0))
             let nodes = desk.Broker.Cluster.Nodes
             let uses = [ for _ in 1..200 -> shared.Use(shown, nodes, 12s) ]

@@ -1,6 +1,6 @@
 using Tansu.Domain;
 
-namespace Tansu.Host.Handlers;
+namespace Tansu.Host.Access;
 
 /// <summary>
 /// The ids of members that have just left their group over this broker. A group accepts every new member id

@@ -1,0 +1,104 @@
+using Serilog;
+using Serilog.Events;
+using Tansu.Codec;
+using Tansu.Domain;
+using Tansu.Host.Requests;
+
+namespace Tansu.Host.Access;
+
+/// <summary>
+/// The broker as handlers reach it. This class has the settings and the check of ACLs. A handler takes the parts that
+/// it needs: <see cref="TopicAccess"/>, <see cref="RecordAccess"/>, <see cref="GroupAccess"/>,
+/// <see cref="TransactionAccess"/> or <see cref="ClusterAccess"/>.
+/// </summary>
+/// <remarks>
+/// A part gives a topic, a group, a transactional id or the whole cluster only for a request, and the handler names the
+/// request's operation. So no API can forget to ask the <see cref="IAuthorizer"/>. Methods that find a resource return
+/// it, or the error to answer. Methods that list resources leave out those that the client may not see.
+/// <see cref="ApiPermissions"/> has the operations of each API.
+/// </remarks>
+internal class BrokerAccess(Broker broker)
+{
+    /// <inheritdoc cref="Broker.Settings"/>
+    public BrokerSettings Settings => Broker.Settings;
+
+    /// <inheritdoc cref="Broker.Log"/>
+    public ILogger Log => Broker.Log;
+
+    /// <inheritdoc cref="Broker.TimeProvider"/>
+    public TimeProvider TimeProvider => Broker.TimeProvider;
+
+    /// <inheritdoc cref="Broker.NowMs"/>
+    public long NowMs => Broker.NowMs;
+
+    /// <inheritdoc cref="Broker.Messages"/>
+    public MessageBudget Messages => Broker.Messages;
+
+    /// <summary>The whole broker, which only the parts reach without asking.</summary>
+    protected Broker Broker { get; } = broker;
+
+    /// <summary>Asks whether a request may do this to a resource, which need not exist.</summary>
+    /// <returns>NONE, or the error to answer.</returns>
+    public ErrorCode Check(RequestContext context, Operation operation, ResourceType type, string? name)
+    {
+        if (Allows(context, operation, type, name))
+        {
+            return ErrorCode.None;
+        }
+
+        if (Broker.Log.IsEnabled(LogEventLevel.Debug))
+        {
+            Broker.Log.Debug(
+                "{Principal} from {Address} lacks the permission {Operation} on {ResourceType} {Name}",
+                context.Connection.Principal, context.Connection.Address, operation, type, name ?? AclModule.ClusterName);
+        }
+
+        return type switch
+        {
+            ResourceType.Topic => ErrorCode.TopicAuthorizationFailed,
+            ResourceType.Group => ErrorCode.GroupAuthorizationFailed,
+            ResourceType.TransactionalId => ErrorCode.TransactionalIdAuthorizationFailed,
+            _ => ErrorCode.ClusterAuthorizationFailed,
+        };
+    }
+
+    /// <summary>
+    /// The operations that the client may do on a resource: bit n stands for operation n. Those on the cluster are only
+    /// for clients that may describe it.
+    /// </summary>
+    public int AllowedOperations(RequestContext context, ResourceType type, string? name)
+    {
+        var allowed = 0;
+        if (type == ResourceType.Cluster && !Broker.Authorizer.Allows(context, Operation.Describe, type, name))
+        {
+            return allowed;
+        }
+
+        foreach (var operation in AuthorizedOperations.On(type))
+        {
+            allowed |= Broker.Authorizer.Allows(context, operation, type, name) ? 1 << (int)operation : 0;
+        }
+
+        return allowed;
+    }
+
+    /// <summary>Judges every request: by the permission that the API needs, or by one that serves as well.</summary>
+    protected bool Allows(RequestContext context, Operation operation, ResourceType type, string? name)
+    {
+        var need = context.Permissions.Find(operation, type);
+        var isAllowed = Broker.Authorizer.Allows(context, operation, type, name)
+            || (need.OrOnCluster is { } wider && Broker.Authorizer.Allows(context, wider, ResourceType.Cluster, name: null))
+            || (need.OrOnSomeTopic is { } some && Broker.Authorizer.AllowsSome(context, some, ResourceType.Topic));
+        context.MayChange |= isAllowed && operation is not (Operation.Read or Operation.Describe or Operation.DescribeConfigs);
+        return isAllowed;
+    }
+
+    /// <summary>Stops a handler that has forgotten to ask for a permission, or to heed the answer.</summary>
+    protected static void RequireChange(RequestContext context)
+    {
+        if (!context.MayChange)
+        {
+            throw new InvalidOperationException("the handler changes the cluster for a request without permission to change anything");
+        }
+    }
+}

@@ -1,0 +1,45 @@
+using Tansu.Domain;
+using Tansu.Host.Requests;
+
+namespace Tansu.Host.Access;
+
+/// <summary>Reads the end of the catalog and submits commands to it, for APIs about topics and the cluster.</summary>
+internal abstract class CatalogAccess(Broker broker) : BrokerAccess(broker)
+{
+    /// <summary>
+    /// The greatest age of the catalog for requests about nodes and topics. Clients send them seldom, and rely on the
+    /// reply for minutes.
+    /// </summary>
+    private static readonly TimeSpan CatalogAgeToTell = TimeSpan.FromSeconds(1);
+
+    /// <inheritdoc cref="Broker.CatchUpCatalogAsync"/>
+    public Task<bool> CatchUpCatalogAsync() => Broker.CatchUpCatalogAsync();
+
+    /// <summary>Reads the catalog's end if this broker does not know one of these partitions.</summary>
+    public async ValueTask CatchUpCatalogForAsync(IEnumerable<(string Topic, int Partition)> partitions)
+    {
+        if (partitions.Any(wanted => !Broker.HasPartition(wanted.Topic, wanted.Partition)))
+        {
+            await Broker.CatchUpCatalogAsync();
+        }
+    }
+
+    /// <summary>
+    /// Completes once the known nodes, topics and configurations are at most a second old, for requests that ask for
+    /// them. They stay as they were if the store does not answer.
+    /// </summary>
+    public Task RenewCatalogAsync() => Broker.Cluster.CatalogNotOlderThanAsync(CatalogAgeToTell);
+
+    /// <summary>Completes once the known configurations and ACLs are new enough to judge requests by.</summary>
+    public Task RenewConfigsAndAclsAsync() => Broker.Cluster.CatalogNotOlderThanAsync(Broker.Cluster.MaxCatalogAge);
+
+    /// <summary>
+    /// Submits a command to the catalog. The handler has called <see cref="BrokerAccess.Check"/> for each resource in the command.
+    /// </summary>
+    /// <exception cref="InvalidOperationException">The request has no permission to change anything.</exception>
+    public Task<CatalogReply> SubmitAsync(RequestContext context, CatalogCommand command, TimeSpan timeout)
+    {
+        RequireChange(context);
+        return Broker.Cluster.SubmitAsync(command, timeout);
+    }
+}

@@ -1,0 +1,48 @@
+using Tansu.Adapters;
+using Tansu.Adapters.Nodes;
+using Tansu.Codec;
+using Tansu.Domain;
+using Tansu.Host.Login;
+using Tansu.Host.Quotas;
+using Tansu.Host.Requests;
+
+namespace Tansu.Host.Access;
+
+/// <summary>The nodes, users and quotas of the cluster, and the whole broker for a request that may have it.</summary>
+internal sealed class ClusterAccess(Broker broker) : CatalogAccess(broker)
+{
+    /// <summary>Gives the whole broker to a request that may do this to the cluster.</summary>
+    public (Broker? Broker, ErrorCode Error) EnterCluster(RequestContext context, Operation operation) =>
+        Check(context, operation, ResourceType.Cluster, name: null) is var error and not ErrorCode.None
+            ? (null, error)
+            : (Broker, ErrorCode.None);
+
+    /// <inheritdoc cref="Cluster.ClusterId"/>
+    public string ClusterId => Broker.Cluster.ClusterId;
+
+    /// <inheritdoc cref="Cluster.Self"/>
+    public Node Self => Broker.Cluster.Self;
+
+    /// <inheritdoc cref="Cluster.Nodes"/>
+    public LiveNodes Nodes => Broker.Cluster.Nodes;
+
+    /// <summary>The live nodes with the addresses that the client of a request is told.</summary>
+    public LiveNodes NodesFor(RequestContext context)
+    {
+        var nodes = Broker.Cluster.NodesBehind(context.Connection.Listener);
+        Broker.LocalhostWarning.Check(context.Connection, nodes);
+        return nodes;
+    }
+
+    /// <summary>The node whose groups, transactions and partitions a request lists.</summary>
+    public int ListedNodeId(RequestContext context) => context.Connection.ListedNodeId ?? Self.Id;
+
+    /// <summary>The node to name as the coordinator of a group or a transactional id.</summary>
+    public Node CoordinatorOf(LiveNodes nodes, string key) => nodes.LeaderOf(Broker.Cluster.ShardOf(key).Index);
+
+    /// <inheritdoc cref="Broker.Logins"/>
+    public Authenticator Logins => Broker.Logins;
+
+    /// <inheritdoc cref="QuotaManager.Index"/>
+    public QuotaIndex Quotas => Broker.Quotas.Index;
+}

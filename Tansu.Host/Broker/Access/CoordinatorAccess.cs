@@ -1,0 +1,45 @@
+using Tansu.Adapters;
+using Tansu.Adapters.Stores;
+using Tansu.Codec;
+using Tansu.Host.Requests;
+
+namespace Tansu.Host.Access;
+
+/// <summary>Reads the ends of the shards that hold groups and transactional ids.</summary>
+internal abstract class CoordinatorAccess(Broker broker) : BrokerAccess(broker)
+{
+    /// <summary>The error while the store does not answer: clients look for the coordinator and ask again.</summary>
+    public const ErrorCode NotNow = ErrorCode.CoordinatorNotAvailable;
+
+    /// <summary>The shards of the groups and transactional ids for which this broker is named as coordinator.</summary>
+    public ClusterShard[] CoordinatedShards(RequestContext context)
+    {
+        var nodes = Broker.Cluster.Nodes;
+        var listed = context.Connection.ListedNodeId ?? Broker.Cluster.Self.Id;
+        return [.. Broker.Cluster.Shards.Where(shard => nodes.LeaderOf(shard.Index).Id == listed)];
+    }
+
+    /// <summary>Learns what other brokers have done to these groups or transactional ids.</summary>
+    /// <returns>NONE, or the error to answer if the store does not.</returns>
+    public ValueTask<ErrorCode> CatchUpCoordinatorsAsync(IEnumerable<string> keys) =>
+        CatchUpCoordinatorsAsync(keys.Select(key => Broker.Cluster.ShardOf(key)).Distinct());
+
+    /// <summary>Learns what other brokers have done to the groups and transactional ids of these shards.</summary>
+    /// <returns>NONE, or the error to answer if the store does not.</returns>
+    public async ValueTask<ErrorCode> CatchUpCoordinatorsAsync(IEnumerable<ClusterShard> shards)
+    {
+        try
+        {
+            await Task.WhenAll(shards.Select(shard => shard.Groups.CatchUpAsync(Settings.CatchUpTimeout)));
+            return ErrorCode.None;
+        }
+        catch (Exception failure) when (IsStoreAway(failure))
+        {
+            return NotNow;
+        }
+    }
+
+    /// <summary>Whether a failure means that the store does not answer.</summary>
+    public static bool IsStoreAway(Exception failure) =>
+        failure is TimeoutException or StoreRefusedException or StoreUnavailableException;
+}

@@ -1,0 +1,41 @@
+using Tansu.Adapters;
+using Tansu.Adapters.Log;
+using Tansu.Adapters.Reading;
+using Tansu.Domain;
+using Tansu.Host.Fetching;
+
+namespace Tansu.Host.Access;
+
+/// <summary>Topics, with the budgets, sessions and counters that producing and fetching need.</summary>
+internal sealed class RecordAccess(Broker broker) : TopicAccess(broker)
+{
+    /// <summary>Whether a topic that a request found before is still in the catalog.</summary>
+    public bool StillHas(Topic topic) => Broker.Cluster.Catalog.TopicsById.ContainsKey(topic.Id);
+
+    /// <summary>
+    /// The name of a topic in the records of __consumer_offsets. As in Kafka, a client that may read these records
+    /// learns all names in them.
+    /// </summary>
+    public string? NameInOffsets(TopicId topicId) => Broker.FindTopic(byId: true, topicId.Value, name: null)?.Name;
+
+    /// <inheritdoc cref="Cluster.StateBudget"/>
+    public StateBudget StateBudget => Broker.Cluster.StateBudget;
+
+    /// <inheritdoc cref="Broker.Produced"/>
+    public RecordTraffic Produced => Broker.Produced;
+
+    /// <inheritdoc cref="Cluster.ProducerIdExpirationMs"/>
+    public long ProducerIdExpirationMs => Broker.Cluster.ProducerIdExpirationMs;
+
+    /// <inheritdoc cref="Broker.FetchSessions"/>
+    public FetchSessions FetchSessions => Broker.FetchSessions;
+
+    /// <inheritdoc cref="Broker.FetchBudget"/>
+    public ByteBudget FetchBudget => Broker.FetchBudget;
+
+    /// <inheritdoc cref="Cluster.Waiters"/>
+    public PartitionWaiters Waiters => Broker.Cluster.Waiters;
+
+    /// <inheritdoc cref="Broker.Fetched"/>
+    public RecordTraffic Fetched => Broker.Fetched;
+}

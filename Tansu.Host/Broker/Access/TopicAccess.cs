@@ -1,0 +1,92 @@
+using Tansu.Adapters;
+using Tansu.Codec;
+using Tansu.Domain;
+using Tansu.Host.Configs;
+using Tansu.Host.Requests;
+
+namespace Tansu.Host.Access;
+
+/// <summary>Finds topics for a request, and gives the shards and configurations of topics that it has found.</summary>
+internal class TopicAccess(Broker broker) : CatalogAccess(broker)
+{
+    /// <summary>Finds a topic by name in the newest catalog that this broker knows.</summary>
+    public (Topic? Topic, ErrorCode Error) FindTopic(RequestContext context, Operation operation, string? name) =>
+        FindTopic(context, operation, byId: false, default, name);
+
+    /// <summary>Finds a topic by id or by name in the newest catalog that this broker knows.</summary>
+    public (Topic? Topic, ErrorCode Error) FindTopic(RequestContext context, Operation operation, bool byId, Guid topicId, string? name)
+    {
+        var topic = Broker.FindTopic(byId, topicId, name);
+        if (topic is null && byId)
+        {
+            return (null, ErrorCode.UnknownTopicId);
+        }
+
+        // Check the name even if there is no such topic, as Kafka does: the error must not tell which topics exist.
+        var error = Check(context, operation, ResourceType.Topic, topic?.Name ?? name);
+        return error != ErrorCode.None ? (null, error)
+            : topic is null ? (null, ErrorCode.UnknownTopicOrPartition)
+            : (topic, ErrorCode.None);
+    }
+
+    /// <summary>Lists the topics that the client may see.</summary>
+    public IEnumerable<Topic> Topics(RequestContext context, Operation operation) =>
+        Broker.Topics.Where(topic => Allows(context, operation, ResourceType.Topic, topic.Name));
+
+    /// <summary>
+    /// Whether this broker knows a topic with all of these partitions; if not, its catalog may be behind.
+    /// </summary>
+    public bool Knows<T>(string topic, T[] partitions, Func<T, int> indexOf) => Knows(false, default, topic, partitions, indexOf);
+
+    /// <inheritdoc cref="Knows{T}(string, T[], Func{T, int})"/>
+    public bool Knows<T>(bool byId, Guid topicId, string? name, T[] partitions, Func<T, int> indexOf)
+    {
+        if (Broker.FindTopic(byId, topicId, name) is not { } topic)
+        {
+            return false;
+        }
+
+        foreach (var partition in partitions)
+        {
+            if (!topic.Has(indexOf(partition)))
+            {
+                return false;
+            }
+        }
+
+        return true;
+    }
+
+    /// <summary>Whether this broker knows a topic; if not, its catalog may be behind.</summary>
+    public bool Knows(bool byId, Guid topicId, string? name) => Broker.FindTopic(byId, topicId, name) is not null;
+
+    /// <summary>The shard of a partition. A request was allowed to find the topic before.</summary>
+    public ClusterShard ShardOf(Topic topic, int partition) => Broker.Cluster.ShardOf(topic, partition);
+
+    /// <inheritdoc cref="Broker.ConfigsOf"/>
+    public TopicSettings ConfigsOf(Topic topic) => Broker.ConfigsOf(topic);
+
+    /// <summary>All configurations of a topic, as DescribeConfigs shows them.</summary>
+    public IEnumerable<DescribedConfig> DescribeConfigs(Topic topic) => DescribedConfig.OfTopic(Broker.Cluster.Catalog, topic);
+
+    /// <inheritdoc cref="Broker.CatchUpAsync"/>
+    public ValueTask<bool> CatchUpAsync(TimeSpan maxAge, IEnumerable<ClusterShard> shards) => Broker.CatchUpAsync(maxAge, shards);
+
+    /// <summary>
+    /// Learns what other brokers have appended to these partitions. False if the store did not answer in time.
+    /// </summary>
+    public ValueTask<bool> CatchUpAsync(IEnumerable<(string Topic, int Partition)> partitions) => Broker.CatchUpAsync(
+        TimeSpan.Zero,
+        from wanted in partitions
+        let topic = Broker.FindTopic(false, default, wanted.Topic)
+        where topic is not null && topic.Has(wanted.Partition)
+        select Broker.Cluster.ShardOf(topic, wanted.Partition));
+
+    /// <summary>Deletes topics with their records. The handler has looked up each of them to delete it.</summary>
+    /// <exception cref="InvalidOperationException">The request has no permission to change anything.</exception>
+    public Task<TopicReply[]> DeleteTopicsAsync(RequestContext context, TopicReference[] topics, TimeSpan timeout)
+    {
+        RequireChange(context);
+        return Broker.Cluster.DeleteTopicsAsync(topics, timeout);
+    }
+}

@@ -1,0 +1,31 @@
+using Tansu.Adapters;
+using Tansu.Adapters.Transactions;
+using Tansu.Codec;
+using Tansu.Domain;
+using Tansu.Host.Requests;
+
+namespace Tansu.Host.Access;
+
+/// <summary>Finds transactional ids for a request, and hands out producer ids.</summary>
+internal sealed class TransactionAccess(Broker broker) : CoordinatorAccess(broker)
+{
+    /// <summary>Finds the coordinator of a transactional id, which need not exist.</summary>
+    public (TransactionCoordinator? Coordinator, ErrorCode Error) FindTransaction(
+        RequestContext context, Operation operation, string transactionalId) =>
+        Check(context, operation, ResourceType.TransactionalId, transactionalId) is var error and not ErrorCode.None
+            ? (null, error)
+            : (Broker.Cluster.Transactions, ErrorCode.None);
+
+    /// <summary>Lists the transactional ids of a shard that the client may see.</summary>
+    public IEnumerable<KeyValuePair<string, Transaction>> TransactionsOf(RequestContext context, Operation operation, ClusterShard shard) =>
+        shard.Replica.Current.State.Transactions.Where(
+            transaction => Allows(context, operation, ResourceType.TransactionalId, transaction.Key));
+
+    /// <summary>Takes a new id for an idempotent producer.</summary>
+    /// <exception cref="InvalidOperationException">The request has no permission to write.</exception>
+    public ValueTask<long> NextProducerIdAsync(RequestContext context)
+    {
+        RequireChange(context);
+        return Broker.Cluster.ProducerIds.NextAsync(Broker.Settings.AdminTimeout);
+    }
+}
