@@ -19,4 +19,5 @@ let tests =
         MetricsTests.tests
         MechanismTests.tests
         GuessingTests.tests
+        Namespaces.tests
     ]

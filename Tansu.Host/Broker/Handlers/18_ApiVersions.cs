@@ -13,7 +13,8 @@ namespace Tansu.Host.Handlers;
 /// client can ask again.
 /// </summary>
 /// <param name="identity">Gets the cluster's id and this node's id; null if clients cannot expect others.</param>
-internal sealed partial class ApiVersionsHandler(Func<(string ClusterId, int NodeId)>? identity = null) : Handler<ApiVersionsRequest, ApiVersionsResponse>
+internal sealed partial class ApiVersionsHandler(Func<(string ClusterId, int NodeId)>? identity = null)
+    : Handler<ApiVersionsRequest, ApiVersionsResponse>, IVersionRefuser
 {
     private const short FirstVersionWithSoftware = 3;
     private const short FirstVersionWithLevelZero = 4;
@@ -64,8 +65,8 @@ internal sealed partial class ApiVersionsHandler(Func<(string ClusterId, int Nod
         return new ValueTask<ApiVersionsResponse?>(response);
     }
 
-    /// <summary>Makes the reply to a version that is not served.</summary>
-    internal Reply? RefuseVersion(int correlationId)
+    /// <inheritdoc/>
+    public Reply? RefuseVersion(int correlationId)
     {
         var refusal = new ApiVersionsResponse { ErrorCode = ErrorCode.UnsupportedVersion, ApiKeys = [Describe(this)] };
         return Write(refusal, version: 0, correlationId, borrowed: null);

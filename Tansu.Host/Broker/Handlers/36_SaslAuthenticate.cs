@@ -1,5 +1,6 @@
 using Tansu.Codec.Messages;
 using Tansu.Host.Login;
+using Tansu.Host.Network;
 using Tansu.Host.Requests;
 
 namespace Tansu.Host.Handlers;
@@ -8,10 +9,16 @@ namespace Tansu.Host.Handlers;
 /// SaslAuthenticate (API key 36, KIP-152) carries one message of a login. Version 1 tells the client when it must log
 /// in again (KIP-368), and version 2 is flexible.
 /// </summary>
-internal sealed class SaslAuthenticateHandler(Authenticator logins) : Handler<SaslAuthenticateRequest, SaslAuthenticateResponse>
+internal sealed class SaslAuthenticateHandler(Authenticator logins)
+    : Handler<SaslAuthenticateRequest, SaslAuthenticateResponse>, ILoginGate
 {
-    /// <summary>The logins of this broker.</summary>
-    public Authenticator Logins => logins;
+    /// <inheritdoc/>
+    public void Require(ClientLogin login, Handler handler) => logins.Require(login, handler);
+
+    /// <inheritdoc/>
+    public ValueTask<Reply?> AnswerTokenAsync(
+        ConnectionInfo connection, ReadOnlyMemory<byte> message, CancellationToken cancellationToken) =>
+        logins.AnswerTokenAsync(connection, message, cancellationToken);
 
     public override async ValueTask<SaslAuthenticateResponse?> HandleAsync(
         RequestContext context,

@@ -6,7 +6,6 @@ using Serilog;
 using Serilog.Events;
 using Tansu.Host.CommandLine;
 using Tansu.Host.Network;
-using Tansu.Host.WebConsole;
 
 namespace Tansu.Host.Http;
 
@@ -45,7 +44,7 @@ internal sealed class MetricsListener : IAsyncDisposable
     private readonly TimeProvider _timeProvider;
     private readonly CancellationTokenSource _stopping = new();
     private readonly Task _workers;
-    private volatile ConsoleSite? _console;
+    private volatile IHttpSite? _console;
 
     private MetricsListener(Socket socket, string host, BrokerMetrics metrics, HttpLogin login, ILogger log, TimeProvider timeProvider)
     {
@@ -82,7 +81,7 @@ internal sealed class MetricsListener : IAsyncDisposable
     }
 
     /// <summary>Serves the console from now on, unless it is null.</summary>
-    public void Serve(ConsoleSite? console) => _console = console;
+    public void Serve(IHttpSite? console) => _console = console;
 
     /// <summary>Stops serving at once.</summary>
     public async ValueTask DisposeAsync()
@@ -170,7 +169,7 @@ internal sealed class MetricsListener : IAsyncDisposable
             return HttpAnswer.BadRequest;
         }
 
-        if (_console is not { } console || !ConsoleSite.Has(request.Path))
+        if (_console is not { } console || !console.Has(request.Path))
         {
             return await HttpAnswer.ToAsync(request, _metrics, _login, cancellationToken);
         }
@@ -179,7 +178,7 @@ internal sealed class MetricsListener : IAsyncDisposable
             || !int.TryParse(request.Header("Content-Length") ?? "0", NumberStyles.None, CultureInfo.InvariantCulture, out var bodyBytes)
             || bodyBytes > MaxBodyBytes)
         {
-            return JsonAnswer.Failure("413 Content Too Large", $"a body needs a Content-Length of at most {MaxBodyBytes} bytes");
+            return console.Failure("413 Content Too Large", $"a body needs a Content-Length of at most {MaxBodyBytes} bytes");
         }
 
         request.Body = new byte[bodyBytes];
@@ -187,7 +186,7 @@ internal sealed class MetricsListener : IAsyncDisposable
         buffer.AsSpan(headBytes + 4, arrived).CopyTo(request.Body);
         using var stream = new NetworkStream(client, ownsSocket: false);
         await stream.ReadExactlyAsync(request.Body.AsMemory(arrived), cancellationToken);
-        deadline.CancelAfter(ConsoleSite.Timeout + ConnectionTimeout);
+        deadline.CancelAfter(console.Timeout + ConnectionTimeout);
         return await console.AnswerAsync(request, cancellationToken);
     }
 

@@ -1,4 +1,5 @@
 using System.Text;
+using Tansu.Host.Network;
 
 namespace Tansu.Host.Login;
 

@@ -1,6 +1,5 @@
 using System.Net;
 using Tansu.Adapters.Log;
-using Tansu.Host.Login;
 using Tansu.Host.Quotas;
 
 namespace Tansu.Host.Network;

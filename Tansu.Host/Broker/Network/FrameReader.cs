@@ -3,7 +3,6 @@ using System.Buffers.Binary;
 using System.Runtime.CompilerServices;
 using Tansu.Adapters.Reading;
 using Tansu.Codec;
-using Tansu.Host.Login;
 using Tansu.Host.Memory;
 
 namespace Tansu.Host.Network;

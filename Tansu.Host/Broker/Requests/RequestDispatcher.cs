@@ -3,8 +3,6 @@ using Serilog;
 using Serilog.Events;
 using Tansu.Adapters.Reading;
 using Tansu.Codec;
-using Tansu.Host.Handlers;
-using Tansu.Host.Login;
 using Tansu.Host.Network;
 using Tansu.Host.Quotas;
 
@@ -60,7 +58,7 @@ internal sealed class RequestDispatcher(ApiTable apis, ILogger log) : IRequestPr
         }
 
         handler.CountRequest(frame.Length);
-        if (!handler.Serves(version) && handler is ApiVersionsHandler apiVersions)
+        if (!handler.Serves(version) && handler is IVersionRefuser apiVersions)
         {
             return new ValueTask<Reply?>(apiVersions.RefuseVersion(correlationId));
         }
@@ -90,8 +88,8 @@ internal sealed class RequestDispatcher(ApiTable apis, ILogger log) : IRequestPr
         return handler.ProcessAsync(context, ref reader, cancellationToken);
     }
 
-    private Authenticator Logins => apis.TryFind(ApiKeys.SaslAuthenticate, out var handler) && handler is SaslAuthenticateHandler logins
-        ? logins.Logins
+    private ILoginGate Logins => apis.TryFind(ApiKeys.SaslAuthenticate, out var handler) && handler is ILoginGate gate
+        ? gate
         : throw new KafkaFormatException("a login is required, but none is possible");
 
     private Handler Find(short apiKey, short version)
@@ -101,7 +99,7 @@ internal sealed class RequestDispatcher(ApiTable apis, ILogger log) : IRequestPr
             throw new KafkaFormatException($"API {apiKey} is not served");
         }
 
-        return handler.Serves(version) || handler is ApiVersionsHandler
+        return handler.Serves(version) || handler is IVersionRefuser
             ? handler
             : throw new KafkaFormatException(
                 $"{handler.Name} version {version} is not served, {handler.LowestVersion} to {handler.HighestVersion} are");

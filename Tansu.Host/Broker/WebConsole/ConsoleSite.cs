@@ -6,11 +6,8 @@ using Tansu.Host.Requests;
 namespace Tansu.Host.WebConsole;
 
 /// <summary>The console: the files of its page, and the JSON API of docs/console.md. Safe for any thread.</summary>
-internal sealed class ConsoleSite : IDisposable
+internal sealed class ConsoleSite : IHttpSite, IDisposable
 {
-    /// <summary>The longest time for an answer.</summary>
-    public static readonly TimeSpan Timeout = TimeSpan.FromSeconds(12);
-
     /// <summary>
     /// The most requests of the API that wait, run or send. Health checks keep the port's other connections.
     /// </summary>
@@ -37,10 +34,16 @@ internal sealed class ConsoleSite : IDisposable
         _turns = new ConsoleTurns(user => new LocalConnection(broker, dispatcher, budget, user, _maxBytes), broker.TimeProvider);
     }
 
-    /// <summary>Whether a path belongs to the console.</summary>
-    public static bool Has(string path) => path == "/" || path.StartsWith("/console/", StringComparison.Ordinal) || IsOfApi(path);
+    /// <inheritdoc/>
+    public TimeSpan Timeout { get; } = TimeSpan.FromSeconds(12);
 
-    /// <summary>Answers a request. The caller calls <see cref="HttpAnswer.OnEnd"/>.</summary>
+    /// <inheritdoc/>
+    public bool Has(string path) => path == "/" || path.StartsWith("/console/", StringComparison.Ordinal) || IsOfApi(path);
+
+    /// <inheritdoc/>
+    public HttpAnswer Failure(string status, string message) => JsonAnswer.Failure(status, message);
+
+    /// <inheritdoc/>
     public async Task<HttpAnswer> AnswerAsync(HttpRequest request, CancellationToken cancellationToken)
     {
         if (!IsOfApi(request.Path))

@@ -11,6 +11,7 @@ open Expecto
 open Serilog
 open Tansu.Domain
 open Tansu.Host.Login
+open Tansu.Host.Network
 open Tansu.PropertyTests
 
 let private catalogWith (users: (string * ScramMechanism * ScramKeys) list) =

@@ -1,4 +1,4 @@
-namespace Tansu.Host.Login;
+namespace Tansu.Host.Network;
 
 /// <summary>
 /// The login of one connection, on a listener that requires one. Requests of a login run one after the other. The

@@ -1,0 +1,16 @@
+using Tansu.Codec;
+using Tansu.Host.Network;
+
+namespace Tansu.Host.Requests;
+
+/// <summary>The handler of SaslAuthenticate, which sees each frame of a connection that must authenticate.</summary>
+internal interface ILoginGate
+{
+    /// <summary>Lets a request pass if the state of the connection's login allows its API.</summary>
+    /// <exception cref="KafkaFormatException">The API is not allowed now: the connection is closed.</exception>
+    void Require(ClientLogin login, Handler handler);
+
+    /// <summary>Answers the bytes of a mechanism that came without a request around them.</summary>
+    ValueTask<Reply?> AnswerTokenAsync(
+        ConnectionInfo connection, ReadOnlyMemory<byte> message, CancellationToken cancellationToken);
+}
