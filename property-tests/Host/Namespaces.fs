@@ -27,7 +27,13 @@ let private tokensIn (code: byte array) = [
 
     while at < code.Length do
         let isLong = code[at] = 0xFEuy
-        let operand = operands[(if isLong then 0xFE00s ||| int16 code[at + 1] else int16 code[at])]
+
+        let operand =
+            operands[(if isLong then
+                          0xFE00s ||| int16 code[at + 1]
+                      else
+                          int16 code[at])]
+
         at <- at + (if isLong then 2 else 1)
 
         match operand with
@@ -50,9 +56,12 @@ let private tokensIn (code: byte array) = [
 
 /// Takes a type apart: an array of lists of X names the list and X.
 let rec private partsOf (named: Type) : Type list =
-    if isNull named || named.IsGenericParameter then []
-    elif named.HasElementType then partsOf (named.GetElementType())
-    else named :: List.collect partsOf (List.ofArray named.GenericTypeArguments)
+    if isNull named || named.IsGenericParameter then
+        []
+    elif named.HasElementType then
+        partsOf (named.GetElementType())
+    else
+        named :: List.collect partsOf (List.ofArray named.GenericTypeArguments)
 
 let private namedBy (method: MethodBase) : Type list = [
     for parameter in method.GetParameters() do
@@ -65,7 +74,11 @@ let private namedBy (method: MethodBase) : Type list = [
     match method.GetMethodBody() with
     | null -> ()
     | body ->
-        let ofMethod = if method.IsGenericMethod then method.GetGenericArguments() else null
+        let ofMethod =
+            if method.IsGenericMethod then
+                method.GetGenericArguments()
+            else
+                null
 
         for clause in body.ExceptionHandlingClauses do
             if clause.Flags = ExceptionHandlingClauseOptions.Clause then
@@ -101,10 +114,14 @@ let private chainOf (uses: (Type * Type) list) (first: string) (last: string) =
         |> List.tryPick (fun (user, used) ->
             let step () = $"{user.FullName} uses {used.FullName}"
 
-            if user.Namespace <> current then None
-            elif used.Namespace = last then Some [ step () ]
-            elif seen.Add used.Namespace then from used.Namespace |> Option.map (fun rest -> step () :: rest)
-            else None)
+            if user.Namespace <> current then
+                None
+            elif used.Namespace = last then
+                Some [ step () ]
+            elif seen.Add used.Namespace then
+                from used.Namespace |> Option.map (fun rest -> step () :: rest)
+            else
+                None)
 
     from first
 

@@ -34,7 +34,8 @@ internal abstract class CatalogAccess(Broker broker) : BrokerAccess(broker)
     public Task RenewConfigsAndAclsAsync() => Broker.Cluster.CatalogNotOlderThanAsync(Broker.Cluster.MaxCatalogAge);
 
     /// <summary>
-    /// Submits a command to the catalog. The handler has called <see cref="BrokerAccess.Check"/> for each resource in the command.
+    /// Submits a command to the catalog. The handler has called <see cref="BrokerAccess.Check"/> for each resource in
+    /// the command.
     /// </summary>
     /// <exception cref="InvalidOperationException">The request has no permission to change anything.</exception>
     public Task<CatalogReply> SubmitAsync(RequestContext context, CatalogCommand command, TimeSpan timeout)

@@ -10,17 +10,20 @@ namespace Tansu.Host.Access;
 internal sealed class GroupAccess(Broker broker) : CoordinatorAccess(broker)
 {
     /// <summary>Finds the shard of a consumer group, which need not exist.</summary>
-    public (ClusterShard? Shard, ErrorCode Error) FindGroup(RequestContext context, Operation operation, string groupId) =>
+    public (ClusterShard? Shard, ErrorCode Error) FindGroup(
+        RequestContext context, Operation operation, string groupId) =>
         Check(context, operation, ResourceType.Group, groupId) is var error and not ErrorCode.None
             ? (null, error)
             : (Broker.Cluster.ShardOf(groupId), ErrorCode.None);
 
     /// <summary>Lists the groups of a shard that the client may see.</summary>
-    public IEnumerable<KeyValuePair<string, Group>> GroupsOf(RequestContext context, Operation operation, ClusterShard shard) =>
+    public IEnumerable<KeyValuePair<string, Group>> GroupsOf(
+        RequestContext context, Operation operation, ClusterShard shard) =>
         shard.Replica.Current.State.Groups.Where(group => Allows(context, operation, ResourceType.Group, group.Key));
 
     /// <summary>Lists the configurations of a group, which need not exist.</summary>
-    public (IEnumerable<DescribedConfig>? Configs, ErrorCode Error) DescribeGroupConfigs(RequestContext context, string groupId) =>
+    public (IEnumerable<DescribedConfig>? Configs, ErrorCode Error) DescribeGroupConfigs(
+        RequestContext context, string groupId) =>
         Check(context, Operation.DescribeConfigs, ResourceType.Group, groupId) is var error and not ErrorCode.None
             ? (null, error)
             : (DescribedConfig.OfGroup(Broker.Cluster.Catalog, groupId), ErrorCode.None);

@@ -14,7 +14,8 @@ internal class TopicAccess(Broker broker) : CatalogAccess(broker)
         FindTopic(context, operation, byId: false, default, name);
 
     /// <summary>Finds a topic by id or by name in the newest catalog that this broker knows.</summary>
-    public (Topic? Topic, ErrorCode Error) FindTopic(RequestContext context, Operation operation, bool byId, Guid topicId, string? name)
+    public (Topic? Topic, ErrorCode Error) FindTopic(
+        RequestContext context, Operation operation, bool byId, Guid topicId, string? name)
     {
         var topic = Broker.FindTopic(byId, topicId, name);
         if (topic is null && byId)
@@ -36,7 +37,8 @@ internal class TopicAccess(Broker broker) : CatalogAccess(broker)
     /// <summary>
     /// Whether this broker knows a topic with all of these partitions; if not, its catalog may be behind.
     /// </summary>
-    public bool Knows<T>(string topic, T[] partitions, Func<T, int> indexOf) => Knows(false, default, topic, partitions, indexOf);
+    public bool Knows<T>(string topic, T[] partitions, Func<T, int> indexOf) =>
+        Knows(false, default, topic, partitions, indexOf);
 
     /// <inheritdoc cref="Knows{T}(string, T[], Func{T, int})"/>
     public bool Knows<T>(bool byId, Guid topicId, string? name, T[] partitions, Func<T, int> indexOf)
@@ -67,10 +69,12 @@ internal class TopicAccess(Broker broker) : CatalogAccess(broker)
     public TopicSettings ConfigsOf(Topic topic) => Broker.ConfigsOf(topic);
 
     /// <summary>All configurations of a topic, as DescribeConfigs shows them.</summary>
-    public IEnumerable<DescribedConfig> DescribeConfigs(Topic topic) => DescribedConfig.OfTopic(Broker.Cluster.Catalog, topic);
+    public IEnumerable<DescribedConfig> DescribeConfigs(Topic topic) =>
+        DescribedConfig.OfTopic(Broker.Cluster.Catalog, topic);
 
     /// <inheritdoc cref="Broker.CatchUpAsync"/>
-    public ValueTask<bool> CatchUpAsync(TimeSpan maxAge, IEnumerable<ClusterShard> shards) => Broker.CatchUpAsync(maxAge, shards);
+    public ValueTask<bool> CatchUpAsync(TimeSpan maxAge, IEnumerable<ClusterShard> shards) =>
+        Broker.CatchUpAsync(maxAge, shards);
 
     /// <summary>
     /// Learns what other brokers have appended to these partitions. False if the store did not answer in time.

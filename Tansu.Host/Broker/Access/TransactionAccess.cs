@@ -17,7 +17,8 @@ internal sealed class TransactionAccess(Broker broker) : CoordinatorAccess(broke
             : (Broker.Cluster.Transactions, ErrorCode.None);
 
     /// <summary>Lists the transactional ids of a shard that the client may see.</summary>
-    public IEnumerable<KeyValuePair<string, Transaction>> TransactionsOf(RequestContext context, Operation operation, ClusterShard shard) =>
+    public IEnumerable<KeyValuePair<string, Transaction>> TransactionsOf(
+        RequestContext context, Operation operation, ClusterShard shard) =>
         shard.Replica.Current.State.Transactions.Where(
             transaction => Allows(context, operation, ResourceType.TransactionalId, transaction.Key));
 

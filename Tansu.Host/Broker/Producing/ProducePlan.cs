@@ -86,7 +86,9 @@ internal sealed class ProducePlan(
         {
             part.Batches.RemoveAll(batch =>
             {
-                var error = batch.IsTransactional ? failure ?? _transaction!.ProblemOf(batch.Partition) : ErrorCode.None;
+                var error = batch.IsTransactional
+                    ? failure ?? _transaction!.ProblemOf(batch.Partition)
+                    : ErrorCode.None;
                 if (error != ErrorCode.None)
                 {
                     Refuse(batch.Answer, error, null);

@@ -38,7 +38,8 @@ internal sealed class ConsoleSite : IHttpSite, IDisposable
     public TimeSpan Timeout { get; } = TimeSpan.FromSeconds(12);
 
     /// <inheritdoc/>
-    public bool Has(string path) => path == "/" || path.StartsWith("/console/", StringComparison.Ordinal) || IsOfApi(path);
+    public bool Has(string path) =>
+        path == "/" || path.StartsWith("/console/", StringComparison.Ordinal) || IsOfApi(path);
 
     /// <inheritdoc/>
     public HttpAnswer Failure(string status, string message) => JsonAnswer.Failure(status, message);
