@@ -1,7 +1,8 @@
-module Tansu.PropertyTests.Domain.Main
+module Tansu.Tests.Domain.Main
 
 open Tansu.PropertyTests
 
+let tests () = [ Domain.Tests.tests ]
+
 [<EntryPoint>]
-let main argv =
-    Runner.run (fun () -> [ Tests.tests ]) Map.empty argv
+let main argv = Runner.run tests Map.empty argv

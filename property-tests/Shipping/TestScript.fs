@@ -41,7 +41,7 @@ let tests =
 
         for names, runner in
             [
-                [ "domain.appends" ], "Tansu.DomainTests.dll"
+                [ "domain.appends" ], "Tansu.Tests.Domain.dll"
                 [ "lint"; "domain" ], "Tansu.PropertyTests.dll"
             ] do
             testCaseTask $"installs nothing for {names.Length} chosen names, and starts {runner}" (fun () ->

@@ -204,7 +204,8 @@ let private readOnce
         let partition = TopicPartition(plan.topic, Partition jump.partition)
 
         let low =
-            Clients.untilAnswered (fun () -> consumer.QueryWatermarkOffsets(partition, TimeSpan.FromSeconds 10.0).Low.Value)
+            Clients.untilAnswered (fun () ->
+                consumer.QueryWatermarkOffsets(partition, TimeSpan.FromSeconds 10.0).Low.Value)
 
         if low < jump.toOffset then
             anomalies.Add
@@ -403,8 +404,7 @@ let private run (place: Place) (load: Load) (random: Random) =
             && stream.Acknowledged >= load.records
 
         let isAlive () =
-            Array.append producing reading
-            |> Array.forall (fun task -> not task.IsFaulted)
+            Array.append producing reading |> Array.forall (fun task -> not task.IsFaulted)
 
         while not (isOver ()) && isAlive () do
             let! _ = look ()
@@ -542,15 +542,12 @@ let soak (arguments: string list) =
             return anomalies.IsEmpty
         }
 
-    try
-        let results = [
-            if store <> "postgres" then
-                one(s3).Result
+    let results = [
+        if store <> "postgres" then
+            one(s3).Result
 
-            if store <> "s3" then
-                one(postgres).Result
-        ]
+        if store <> "s3" then
+            one(postgres).Result
+    ]
 
-        if List.forall id results then 0 else 1
-    finally
-        Stores.PostgresServer.stopAll ()
+    if List.forall id results then 0 else 1

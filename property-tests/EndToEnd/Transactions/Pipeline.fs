@@ -455,15 +455,12 @@ let pipeline (arguments: string list) =
             return anomalies.IsEmpty
         }
 
-    try
-        let results = [
-            if store <> "postgres" then
-                one(s3).Result
+    let results = [
+        if store <> "postgres" then
+            one(s3).Result
 
-            if store <> "s3" then
-                one(postgres).Result
-        ]
+        if store <> "s3" then
+            one(postgres).Result
+    ]
 
-        if List.forall id results then 0 else 1
-    finally
-        Stores.PostgresServer.stopAll ()
+    if List.forall id results then 0 else 1

@@ -40,14 +40,11 @@ let private required outcome =
     | Ok() -> ()
     | Error said -> failwith said
 
-let private running = ConcurrentDictionary<string, unit -> unit>()
-
-/// Stops all servers that this process has started, and deletes their files.
-let stopAll () =
-    for directory in running.Keys do
-        match running.TryRemove directory with
-        | true, stop -> stop ()
-        | _ -> ()
+/// For each server of this process, the function that stops it and deletes its files when the process ends.
+let private running =
+    let stops = ConcurrentDictionary<string, unit -> unit>()
+    AppDomain.CurrentDomain.ProcessExit.Add(fun _ -> stops.Values |> Seq.iter (fun stop -> stop ()))
+    stops
 
 /// Starts a server in a new directory on a free port. Tries five times, because another process may take the port
 /// first.

@@ -100,7 +100,10 @@ let tests =
             task {
                 let server = PostgresServer.Server.Start()
                 let! database = server.NewDatabase()
-                use! store = Postgres.openUrl (server.Url database)
+
+                use! store =
+                    PostgresStore.OpenAsync(server.Url database, StoreOptions.Default, CancellationToken.None)
+
                 do! goesOnAt store server.Freeze server.Thaw
             })
 

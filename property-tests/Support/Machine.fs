@@ -20,7 +20,7 @@ let repository =
     above (DirectoryInfo AppContext.BaseDirectory)
 
 /// Path of this test program, for `dotnet` to start it once more.
-let runner = Path.Combine(AppContext.BaseDirectory, "Tansu.PropertyTests.dll")
+let runner = Reflection.Assembly.GetEntryAssembly().Location
 
 /// Folders that builds, installations and brokers make.
 let private madeFolders =

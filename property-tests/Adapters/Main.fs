@@ -1,0 +1,14 @@
+module Tansu.Tests.Adapters.Main
+
+open Tansu.PropertyTests
+
+let tests () = [
+    Codec.RecordTests.tests
+    Codec.MessageTests.tests
+    Codec.Golden.tests
+    Compaction.Tests.tests
+    Replica.Tests.tests
+]
+
+[<EntryPoint>]
+let main argv = Runner.run tests Map.empty argv

@@ -1,0 +1,8 @@
+module Tansu.Tests.Stores.Main
+
+open Tansu.PropertyTests
+
+let tests () = [ Stores.Tests.tests ]
+
+[<EntryPoint>]
+let main argv = Runner.run tests Map.empty argv

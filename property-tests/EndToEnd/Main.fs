@@ -1,0 +1,17 @@
+module Tansu.Tests.EndToEnd.Main
+
+open Tansu.PropertyTests
+
+let tests () = [ EndToEnd.Tests.tests ]
+
+let commands () =
+    Map [
+        "capture-frames", EndToEnd.Capture.run
+        "consume-in-group", EndToEnd.GroupMembers.consume
+        "copy-exactly-once", EndToEnd.PipelineWorker.copy
+        "pipeline", EndToEnd.Pipeline.pipeline
+        "soak", EndToEnd.Soak.soak
+    ]
+
+[<EntryPoint>]
+let main argv = Runner.run tests (commands ()) argv

@@ -1,0 +1,8 @@
+module Tansu.Tests.Handlers.Main
+
+open Tansu.PropertyTests
+
+let tests () = [ Handlers.Tests.tests ]
+
+[<EntryPoint>]
+let main argv = Runner.run tests Map.empty argv

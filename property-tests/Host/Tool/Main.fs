@@ -1,0 +1,8 @@
+module Tansu.Tests.Tool.Main
+
+open Tansu.PropertyTests
+
+let tests () = [ CommandLine.Tests.tests ]
+
+[<EntryPoint>]
+let main argv = Runner.run tests Map.empty argv

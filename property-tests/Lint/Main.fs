@@ -1,0 +1,8 @@
+module Tansu.Tests.Lint.Main
+
+open Tansu.PropertyTests
+
+let tests () = [ Lint.tests ]
+
+[<EntryPoint>]
+let main argv = Runner.run tests Map.empty argv

@@ -1,0 +1,19 @@
+module Tansu.Tests.Shipping.Main
+
+open Tansu.PropertyTests
+
+let tests () = [
+    Documentation.tests
+    Testing.Tests.tests
+    StoredData.Opening.tests
+    Shipping.Tests.tests
+]
+
+let commands () =
+    Map [
+        "write-stored-data", StoredData.Writing.run
+        "write-configuration-page", Documentation.writeConfigurationPage
+    ]
+
+[<EntryPoint>]
+let main argv = Runner.run tests (commands ()) argv

@@ -1,0 +1,11 @@
+module Tansu.Tests.Simulation.Main
+
+open Tansu.PropertyTests
+
+let tests () = [ Simulation.Tests.tests ]
+
+let commands () =
+    Map [ "simulate", Simulation.Tests.simulate ]
+
+[<EntryPoint>]
+let main argv = Runner.run tests (commands ()) argv
