@@ -9,7 +9,7 @@ using Tansu.Host.Login;
 var startedAt = Stopwatch.GetTimestamp();
 var version = ProgramVersion.Text;
 var command = CommandLine.ParseHere(args, version, Environment.CurrentDirectory);
-ProcessSecrets.Erase(SettingModule.AdminPasswordVariable);
+ProcessSecrets.Erase(BrokerFlags.AdminPasswordVariable);
 switch (command)
 {
     case Command.Print print:

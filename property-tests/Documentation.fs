@@ -17,28 +17,32 @@ let private read (path: string) =
 [<Literal>]
 let private ConfigurationPage = "docs/configuration.md"
 
-/// The broker's flags in a table for each group, as `Settings.fs` describes them.
+/// The broker's flags in a table for each group, as `BrokerFlags.fs` describes them.
 let private flagTables () =
-    let row (setting: Tansu.Host.CommandLine.Setting) =
+    let row (flag: Tansu.Host.CommandLine.BrokerFlag) =
         // Some defaults are descriptions and not values.
-        let isValue = not (setting.Default.Contains ' ') || setting.Default.Contains '<'
+        let isValue = not (flag.DefaultText.Contains ' ') || flag.DefaultText.Contains '<'
 
-        let defaultText = if isValue then $"`{setting.Default}`" else setting.Default
+        let defaultText =
+            if isValue then
+                $"`{flag.DefaultText}`"
+            else
+                flag.DefaultText
 
-        let purpose = $"{setting.Purpose} {setting.Details}".TrimEnd()
-        $"| `{setting.Flag}` | `{setting.Variable}` | {defaultText} | {purpose} |"
+        let purpose = $"{flag.Purpose} {flag.Details}".TrimEnd()
+        $"| `{flag.Name}` | `{flag.Variable}` | {defaultText} | {purpose} |"
 
     String.concat "\n" [
-        for title, settings in Tansu.Host.CommandLine.Setting.groups do
+        for title, flags in Tansu.Host.CommandLine.BrokerFlags.All |> List.groupBy _.Group do
             $"### {title}\n\n| flag | environment | default | purpose |\n|---|---|---|---|"
-            yield! List.map row settings
+            yield! List.map row flags
             ""
     ]
 
 /// The page on configuration with the tables of flags written anew between their two marks.
 let private withFlagTables (page: string) =
     let first =
-        "<!-- Made by `./test write-configuration-page` from Settings.fs. -->\n\n"
+        "<!-- Made by `./test write-configuration-page` from BrokerFlags.fs. -->\n\n"
 
     let last = "\n<!-- End of what the command makes. -->"
     let start = page.IndexOf(first, StringComparison.Ordinal)
@@ -185,9 +189,6 @@ let tests =
         <| fun () ->
             let page = read ConfigurationPage
             Expect.equal page (withFlagTables page) "if not, run ./test write-configuration-page"
-
-            for found in Regex.Matches(read "Tansu.Host/Tool/CommandLine/Settings.fs", "\"(--[a-z-]+)\"") do
-                Expect.stringContains page $"| `{found.Groups[1].Value}` |" "in Setting.groups"
 
         testCase "docs/configuration.md names every environment variable that a store reads"
         <| fun () ->

@@ -26,10 +26,10 @@ internal sealed class Broker(Cluster cluster, BrokerSettings settings, ILogger l
     private static readonly TimeSpan StopGrace = TimeSpan.FromSeconds(1);
 
     /// <summary>
-    /// The least time that trimmed entries stay in the store, in milliseconds. A broker that was paused then finds its
-    /// next entry taken, and so learns that it is behind.
+    /// The least time that trimmed entries stay in the store. A broker that was paused then finds its next entry taken,
+    /// and so learns that it is behind.
     /// </summary>
-    private const int LeastTrimGraceMs = 60_000;
+    private static readonly TimeSpan LeastTrimGrace = TimeSpan.FromMinutes(1);
 
     /// <summary>The greatest age of the users by whom clients log in.</summary>
     private static readonly TimeSpan UserAge = TimeSpan.FromSeconds(1);
@@ -126,38 +126,40 @@ internal sealed class Broker(Cluster cluster, BrokerSettings settings, ILogger l
     {
         void Notice(string text) => log.Warning("{Notice:l}", text);
         var trouble = new TroubleNotice(Notice, timeProvider);
-        var patience = StoreUrl.PatienceWith(options.StorageEngine, StorePatience.OfStart, trouble.Tell, timeProvider);
+        var url = options.Get(BrokerFlags.StorageEngine);
+        var grace = options.Get(BrokerFlags.GcGrace);
+        var patience = StoreUrl.PatienceWith(url, StorePatience.OfStart, trouble.Tell, timeProvider);
         var storeOptions = new StoreOptions
         {
             OnNotice = Notice,
             TimeProvider = timeProvider,
-            S3TrimGrace = TimeSpan.FromMilliseconds(Math.Max(options.GcGraceMs, LeastTrimGraceMs)),
+            S3TrimGrace = grace > LeastTrimGrace ? grace : LeastTrimGrace,
         };
         var store = await patience.RunAsync(
-            () => openStore?.Invoke(storeOptions) ?? StoreUrl.OpenAsync(options.StorageEngine, storeOptions, cancellationToken), cancellationToken);
+            () => openStore?.Invoke(storeOptions) ?? StoreUrl.OpenAsync(url, storeOptions, cancellationToken), cancellationToken);
         try
         {
             var settings = BrokerSettings.From(options, memory, listeners);
             var clusterOptions = new ClusterOptions
             {
-                ClusterId = options.ClusterId,
-                ShardCount = options.Shards,
+                ClusterId = options.Get(BrokerFlags.ClusterId),
+                ShardCount = options.Get(BrokerFlags.Shards),
                 AdvertisedHost = listeners[0].Told.Host,
                 AdvertisedPort = listeners[0].Told.Port,
                 FurtherListeners = listeners.Skip(1).ToDictionary(
                     static listener => listener.Name, static listener => (listener.Told.Host, listener.Told.Port)),
-                CommitInterval = options.CommitIntervalMs < 0 ? null : TimeSpan.FromMilliseconds(options.CommitIntervalMs),
-                NodeLease = options.NodeLeaseMs < 0 ? null : TimeSpan.FromMilliseconds(options.NodeLeaseMs),
+                CommitInterval = options.Get(BrokerFlags.CommitInterval),
+                NodeLease = options.Get(BrokerFlags.NodeLease),
                 Groups = settings.Groups,
                 Transactions = settings.Transactions,
-                GroupInitialRebalanceDelay = TimeSpan.FromMilliseconds(settings.GroupInitialRebalanceDelayMs),
+                GroupInitialRebalanceDelay = options.Get(BrokerFlags.GroupInitialRebalanceDelay),
                 CacheBytes = memory.CacheBytes,
                 MaxEntryBytes = memory.EntryBytes,
                 MaxBatchesPerEntry = memory.EntryBatches,
                 StateBytes = memory.StateBytes,
-                CompactionInterval = TimeSpan.FromMilliseconds(options.CompactionIntervalMs),
+                CompactionInterval = options.Get(BrokerFlags.CompactionInterval),
                 CompactionMemoryBytes = memory.CompactionBytes,
-                GarbageGrace = TimeSpan.FromMilliseconds(options.GcGraceMs),
+                GarbageGrace = grace,
                 OnCompacted = text => log.Information("{Compacted:l}", text),
                 TimeProvider = timeProvider,
                 Patience = patience,

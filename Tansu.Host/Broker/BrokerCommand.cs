@@ -35,7 +35,7 @@ public static class BrokerCommand
     public static async Task<int> RunAsync(BrokerOptions options, string version, long startedAt)
     {
         ArgumentNullException.ThrowIfNull(options);
-        var log = Logging.Create(options.LogLevel);
+        var log = Logging.Create(options.Get(BrokerFlags.LoggingLevel));
         await using var _ = log.ConfigureAwait(false);
         using var signalled = new CancellationTokenSource();
         using var terminate = PosixSignalRegistration.Create(PosixSignal.SIGTERM, context => OnSignal(context, signalled));
@@ -63,7 +63,8 @@ public static class BrokerCommand
         Serilog.Core.Logger log,
         CancellationToken signalled)
     {
-        var heapBytes = MemoryLimit.Apply(options.MemoryLimitBytes, options.CompactionMemoryBytes);
+        var heapBytes = MemoryLimit.Apply(
+            options.Get(BrokerFlags.MemoryLimit) ?? 0, options.Get(BrokerFlags.CompactionMemory) ?? -1);
         using var outOfMemory = new OutOfMemoryExit(heapBytes);
         var memory = MemoryPlan.For(options, heapBytes);
         using var tls = ServerTls.From(options.Tls, options.Listeners.Where(static listener => listener.Encrypts).Select(static listener => listener.Told.Host), log, TimeProvider.System);
@@ -82,7 +83,7 @@ public static class BrokerCommand
 
         var apis = HandlerList.Create(broker);
         listeners.Start(BrokerWiring.DispatcherOf(broker, apis, options));
-        using var console = options.HasWebConsole && metricsListener is not null
+        using var console = options.Get(BrokerFlags.WebConsole) && metricsListener is not null
             ? new ConsoleSite(broker, apis, listeners.Budget, metrics, options, heapBytes)
             : null;
         metricsListener?.Serve(console);
@@ -107,7 +108,8 @@ public static class BrokerCommand
     /// <summary>Warns users who have begun to protect a cluster that is still open.</summary>
     private static void WarnIfOpen(Broker broker, BrokerOptions options, Serilog.Core.Logger log)
     {
-        var isProtected = options.Tls.ClientAuth != TlsClientAuth.None || options.MetricsAuth != MetricsAuth.None;
+        var isProtected = options.Tls.ClientAuth != TlsClientAuth.None
+            || options.Get(BrokerFlags.MetricsAuthentication) != MetricsAuth.None;
         if (isProtected && broker.Authorizer is AclAuthorizer { IsOpenToAll: true })
         {
             log.Warning(
@@ -143,16 +145,22 @@ public static class BrokerCommand
     {
         try
         {
-            var listener = MetricsListener.Start(options.MetricsListener, options.MetricsAuth, metrics, log, TimeProvider.System);
+            var listener = MetricsListener.Start(
+                options.Get(BrokerFlags.MetricsListenerUrl),
+                options.Get(BrokerFlags.MetricsAuthentication),
+                metrics,
+                log,
+                TimeProvider.System);
             if (listener?.Endpoint is { } bound)
             {
                 var browsed = new Endpoint(bound.Host is "::" or "0.0.0.0" ? "localhost" : bound.Host, bound.Port);
-                log.Information("Metrics and health on {MetricsListener}{Console:l}", bound.Url, options.HasWebConsole ? $" and the console at http://{browsed.Text}/" : "");
+                var console = options.Get(BrokerFlags.WebConsole) ? $" and the console at http://{browsed.Text}/" : "";
+                log.Information("Metrics and health on {MetricsListener}{Console:l}", bound.Url, console);
             }
 
             return listener;
         }
-        catch (ListenException refusal) when (!options.NeedsMetricsListener)
+        catch (ListenException refusal) when (!options.Has(BrokerFlags.MetricsListenerUrl))
         {
             log.Warning("There is no metrics and health port: {Reason:l}", refusal.Message);
             return null;

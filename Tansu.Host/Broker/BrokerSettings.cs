@@ -9,7 +9,8 @@ using Tansu.Host.Requests;
 namespace Tansu.Host;
 
 /// <summary>
-/// Limits and defaults of one broker. The names in brackets are Kafka's configurations or flags of the command line.
+/// The flags of one broker (<see cref="Get"/>), and its limits that have no flag or follow from several. The names in
+/// brackets are Kafka's configurations or flags of the command line.
 /// </summary>
 internal sealed record BrokerSettings
 {
@@ -18,6 +19,9 @@ internal sealed record BrokerSettings
     /// </summary>
     public const int DefaultReplicationFactor = 1;
 
+    /// <summary>The values of the flags.</summary>
+    public BrokerOptions Options { get; init; } = BrokerOptions.Defaults;
+
     /// <summary>
     /// The addresses at which the broker accepts connections (<c>listeners</c>), and those that clients are told
     /// (<c>advertised.listeners</c>). The first one's advertised address is the broker's node.
@@ -25,27 +29,16 @@ internal sealed record BrokerSettings
     public IReadOnlyList<Listener> Listeners { get; init; } = [Listener.Unnamed(ListenerProtocol.Tcp, new Endpoint("localhost", 9092))];
 
     /// <summary>The largest request accepted, in bytes (<c>socket.request.max.bytes</c>).</summary>
-    public int MaxRequestBytes { get; init; } = 100 * 1024 * 1024;
-
-    /// <summary>
-    /// The time after which an idle connection is closed, in milliseconds (<c>connections.max.idle.ms</c>).
-    /// </summary>
-    public int ConnectionIdleMs { get; init; } = 600_000;
+    public int MaxRequestBytes { get; init; } = MemoryPlan.UsualRequestBytes;
 
     /// <summary>How many connections may be open (<c>max.connections</c>).</summary>
     public int MaxConnections { get; init; } = int.MaxValue;
-
-    /// <summary>How many connections one address may have (<c>max.connections.per.ip</c>).</summary>
-    public int MaxConnectionsPerIp { get; init; } = int.MaxValue;
-
-    /// <summary>How often retention is applied, in milliseconds (<c>log.retention.check.interval.ms</c>).</summary>
-    public int CompactionIntervalMs { get; init; } = 300_000;
 
     /// <summary>
     /// Whether Metadata and other requests create topics (<c>auto.create.topics.enable</c>,
     /// <c>--auto-create-topics</c>).
     /// </summary>
-    public bool AutoCreateTopics { get; init; } = true;
+    public bool AutoCreateTopics => Get(BrokerFlags.AutoCreateTopics);
 
     /// <summary>Super users, and the rule for resources without permissions.</summary>
     public AclSettings Acls { get; init; } = new();
@@ -54,7 +47,7 @@ internal sealed record BrokerSettings
     /// Partitions of a topic that is created without a number of them (<c>num.partitions</c>,
     /// <c>--default-partitions</c>).
     /// </summary>
-    public int DefaultPartitions { get; init; } = 1;
+    public int DefaultPartitions => Get(BrokerFlags.DefaultPartitions);
 
     /// <summary>The most bytes of records in one reply to Fetch (<c>fetch.max.bytes</c>).</summary>
     public int FetchMaxBytes { get; init; } = 55 * 1024 * 1024;
@@ -98,63 +91,59 @@ internal sealed record BrokerSettings
     public LoginSettings Login { get; init; } = new();
 
     /// <summary>The limits of consumer groups.</summary>
-    public GroupSettings Groups { get; init; } = GroupSettings.Default;
+    public GroupSettings Groups => new(
+        Milliseconds(BrokerFlags.GroupMinSessionTimeout),
+        Milliseconds(BrokerFlags.GroupMaxSessionTimeout),
+        Get(BrokerFlags.GroupMaxSize),
+        Get(BrokerFlags.OffsetMetadataMaxBytes),
+        (long)Get(BrokerFlags.OffsetsRetention).TotalMilliseconds);
 
     /// <summary>The time over which the use of client quotas is measured.</summary>
     public QuotaSettings Quotas { get; init; } = new();
 
     /// <summary>The limits of transactions.</summary>
-    public TransactionSettings Transactions { get; init; } = TransactionSettings.Default;
-
-    /// <summary>
-    /// How long the first rebalance of an empty group waits for further members after each join
-    /// (<c>group.initial.rebalance.delay.ms</c>).
-    /// </summary>
-    public int GroupInitialRebalanceDelayMs { get; init; } = 200;
+    public TransactionSettings Transactions => new(
+        Milliseconds(BrokerFlags.TransactionalIdExpiration),
+        Milliseconds(BrokerFlags.TransactionMaxTimeout));
 
     /// <summary>The least level of log lines that are written (<c>--log-level</c>).</summary>
-    public LogLevel LogLevel { get; init; } = LogLevel.Information;
+    public LogLevel LogLevel => Get(BrokerFlags.LoggingLevel);
 
     /// <summary>
     /// How long a request about a consumer group waits for the store. Clients wait longer for a reply.
     /// </summary>
     public TimeSpan CoordinatorTimeout { get; init; } = TimeSpan.FromSeconds(10);
 
+    /// <summary>Returns the value of a flag, or its default.</summary>
+    public T Get<T>(BrokerFlag<T> flag) => Options.Get(flag);
+
+    /// <summary>Returns the value of a flag whose unit is milliseconds, as a number.</summary>
+    public int Milliseconds(BrokerFlag<TimeSpan> flag) => (int)Get(flag).TotalMilliseconds;
+
     /// <summary>Makes the settings from the command line's options.</summary>
     public static BrokerSettings From(BrokerOptions options, MemoryPlan memory, IReadOnlyList<Listener> listeners)
     {
         var hasLogin = listeners.Any(static listener => listener.RequiresLogin);
+        var admin = options.Get(BrokerFlags.AdminUser);
+        var superUsers = options.Get(BrokerFlags.SuperUsers);
         return new BrokerSettings
         {
+            Options = options,
             Listeners = listeners,
             MaxRequestBytes = memory.MaxRequestBytes,
             FetchMemoryBytes = memory.FetchBytes,
             MessageMemoryBytes = memory.MessageBytes,
             MaxFetchSessionPartitions = memory.FetchSessionPartitions,
             FetchMaxBytes = (int)Math.Min(55L * 1024 * 1024, memory.FetchBytes),
-            ConnectionIdleMs = options.ConnectionIdleMs,
             MaxConnections = memory.MaxConnections,
-            MaxConnectionsPerIp = options.MaxConnectionsPerIp,
-            CompactionIntervalMs = options.CompactionIntervalMs,
-            AutoCreateTopics = options.AutoCreateTopics,
             Acls = new AclSettings
             {
                 // The first user of a cluster gives the others their permissions.
-                SuperUsers = hasLogin && options.Login.AdminUser is { } admin ? options.SuperUsers.Add($"User:{admin}") : options.SuperUsers,
+                SuperUsers = hasLogin && admin is not null ? superUsers.Add($"User:{admin}") : superUsers,
                 HasLogin = hasLogin,
                 VerdictBytes = memory.VerdictBytes,
-                AllowsWithoutAcl = options.AllowsWithoutAcl.IsSome ? options.AllowsWithoutAcl.Value : null,
+                AllowsWithoutAcl = options.Get(BrokerFlags.AllowEveryoneIfNoAclFound),
             },
-            LogLevel = options.LogLevel,
-            DefaultPartitions = options.DefaultPartitions,
-            Groups = new GroupSettings(
-                options.GroupMinSessionTimeoutMs,
-                options.GroupMaxSessionTimeoutMs,
-                options.GroupMaxSize,
-                options.OffsetMetadataMaxBytes,
-                options.OffsetsRetentionMinutes * 60_000L),
-            Transactions = new TransactionSettings(options.TransactionalIdExpirationMs, options.TransactionMaxTimeoutMs),
-            GroupInitialRebalanceDelayMs = options.GroupInitialRebalanceDelayMs,
             Login = LoginSettings.From(options.Login),
         };
     }

@@ -20,10 +20,10 @@ internal static class BrokerWiring
         MaxBeginningBytes = memory.BeginningBytes,
         MaxLargeRequestBytes = memory.LargeRequestBytes,
         MaxConnections = memory.MaxConnections,
-        MaxConnectionsPerAddress = options.MaxConnectionsPerIp,
-        MaxRequestBytesBeforeLogin = options.Login.TokenKeysUrl is null ? 8 * 1024 : FrameBuffer.FirstBytes,
-        SlowClientTimeout = TimeSpan.FromMilliseconds(options.SlowClientMs),
-        IdleTimeout = TimeSpan.FromMilliseconds(options.ConnectionIdleMs),
+        MaxConnectionsPerAddress = options.Get(BrokerFlags.MaxConnectionsPerIp),
+        MaxRequestBytesBeforeLogin = options.Has(BrokerFlags.OauthJwksUrl) ? FrameBuffer.FirstBytes : 8 * 1024,
+        SlowClientTimeout = options.Get(BrokerFlags.SlowClient),
+        IdleTimeout = options.Get(BrokerFlags.ConnectionIdle),
     };
 
     /// <summary>Stores what logins need. To be called before the broker serves clients.</summary>
@@ -41,8 +41,8 @@ internal static class BrokerWiring
     public static RequestDispatcher DispatcherOf(Broker broker, ApiTable apis, BrokerOptions options) => new(apis, broker.Log)
     {
         ReplyBudget = broker.FetchBudget,
-        SlowRequests = options.SlowRequestMs > 0
-            ? new SlowRequestLog(TimeSpan.FromMilliseconds(options.SlowRequestMs), new RateLimitedLog(broker.Log, broker.TimeProvider))
+        SlowRequests = options.Get(BrokerFlags.SlowRequest) is { Ticks: > 0 } slow
+            ? new SlowRequestLog(slow, new RateLimitedLog(broker.Log, broker.TimeProvider))
             : null,
         Quotas = broker.Quotas,
     };

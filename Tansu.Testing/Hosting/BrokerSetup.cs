@@ -29,8 +29,9 @@ internal sealed class BrokerSetup
         var variables = VariablesOf(options);
         var command = CommandLine.Parse([], ProgramVersion.Text, name => variables.GetValueOrDefault(name), null);
         Options = command is Command.RunBroker broker ? broker.options : throw new ArgumentException(((Command.Refuse)command).text, nameof(options));
+        var level = Options.Get(BrokerFlags.LoggingLevel);
         Log = options.Log is { } write
-            ? new LoggerConfiguration().MinimumLevel.Is((LogEventLevel)(int)Options.LogLevel).WriteTo.Sink(new LineSink(write)).CreateLogger()
+            ? new LoggerConfiguration().MinimumLevel.Is((LogEventLevel)(int)level).WriteTo.Sink(new LineSink(write)).CreateLogger()
             : Serilog.Core.Logger.None;
     }
 
@@ -57,7 +58,7 @@ internal sealed class BrokerSetup
     private static Dictionary<string, string> VariablesOf(TansuBrokerOptions options)
     {
         var variables = new Dictionary<string, string>(options.Settings);
-        var allowed = SettingModule.all.Select(static setting => setting.Variable)
+        var allowed = BrokerFlags.All.Select(static flag => flag.Variable)
             .Where(static name => !Array.Exists(Fixed, beginning => name.StartsWith(beginning, StringComparison.Ordinal)))
             .ToArray();
         if (variables.Keys.Except(allowed).FirstOrDefault() is { } unknown)

@@ -145,8 +145,8 @@ let tests =
                 use scratch = new Scratch()
 
                 let arguments = [
-                    for setting in Tansu.Host.CommandLine.Setting.all do
-                        setting.Flag
+                    for flag in Tansu.Host.CommandLine.BrokerFlags.All do
+                        flag.Name
                         // The broker reads all flags before it refuses the value of the last one.
                         "x"
                 ]

@@ -1,5 +1,6 @@
 using System.Globalization;
 using Tansu.Domain;
+using Tansu.Host.CommandLine;
 using Tansu.Host.Handlers;
 
 namespace Tansu.Host.Configs;
@@ -35,7 +36,7 @@ internal static class BrokerConfigs
         var mechanisms = settings.Acls.HasLogin ? string.Join(',', settings.Login.Mechanisms) : "";
         yield return Row("advertised.listeners", ConfigType.List, advertised, null, "Where clients are told to connect (--advertised-listener-url).");
         yield return Row("authorizer.class.name", ConfigType.String, "", "", "Tansu judges by Kafka's ACLs itself, and needs no class for that (--super-users).");
-        yield return Row("connections.max.idle.ms", ConfigType.Long, Text(settings.ConnectionIdleMs), "600000", "A connection on which nothing happened for this long is closed (--connection-idle-ms).");
+        yield return Row("connections.max.idle.ms", ConfigType.Long, Text(settings.Milliseconds(BrokerFlags.ConnectionIdle)), "600000", "A connection on which nothing happened for this long is closed (--connection-idle-ms).");
         yield return Row("connections.max.reauth.ms", ConfigType.Long, Text((long)settings.Login.MaxSession.TotalMilliseconds), "0", "The time after which a client must log in again; 0 for never (--connections-max-reauth-ms).");
         yield return Row("controller.quota.window.num", ConfigType.Int, Text(settings.Quotas.Samples), "11", "How many samples measure the changes of partitions.");
         yield return Row("controller.quota.window.size.seconds", ConfigType.Int, Text(settings.Quotas.SampleSeconds), "1", "The length of such a sample.");
@@ -44,7 +45,7 @@ internal static class BrokerConfigs
         yield return Row("listeners", ConfigType.List, listeners, "PLAINTEXT://:9092", "Where the broker accepts connections (--listener-url).");
         yield return Row("max.connection.creation.rate", ConfigType.Int, "2147483647", "2147483647", "Connections are accepted as fast as they come.");
         yield return Row("max.connections", ConfigType.Int, Text(settings.MaxConnections), "2147483647", "How many connections may be open (--max-connections).");
-        yield return Row("max.connections.per.ip", ConfigType.Int, Text(settings.MaxConnectionsPerIp), "2147483647", "How many connections one address may have (--max-connections-per-ip).");
+        yield return Row("max.connections.per.ip", ConfigType.Int, Text(settings.Get(BrokerFlags.MaxConnectionsPerIp)), "2147483647", "How many connections one address may have (--max-connections-per-ip).");
         yield return Row("max.connections.per.ip.overrides", ConfigType.String, "", "", "The same holds for every address.");
         yield return Row("quota.window.num", ConfigType.Int, Text(settings.Quotas.Samples), "11", "How many samples measure what clients use of their quotas.");
         yield return Row("quota.window.size.seconds", ConfigType.Int, Text(settings.Quotas.SampleSeconds), "1", "The length of such a sample.");
@@ -83,7 +84,7 @@ internal static class BrokerConfigs
         yield return Row("log.cleaner.enable", ConfigType.Boolean, "true", "true", "Compacted topics are compacted.");
         yield return Row("log.dirs", ConfigType.List, broker.StoreDescription, null, "The store (--storage-engine).");
         yield return Row("log.flush.scheduler.interval.ms", ConfigType.Long, Never, Never, "Every acknowledged record is already durable.");
-        yield return Row("log.retention.check.interval.ms", ConfigType.Long, Text(settings.CompactionIntervalMs), "300000", "How often retention is applied (--compaction-interval).");
+        yield return Row("log.retention.check.interval.ms", ConfigType.Long, Text(settings.Milliseconds(BrokerFlags.CompactionInterval)), "300000", "How often retention is applied (--compaction-interval).");
         yield return Row("log.retention.hours", ConfigType.Int, "168", "168", "How long records are kept where log.retention.ms is not set.");
         yield return Row("log.retention.minutes", ConfigType.Int, null, null, "Use log.retention.ms.");
         yield return Row("log.roll.hours", ConfigType.Int, "168", "168", "Segments are shared by many partitions.");
@@ -97,13 +98,13 @@ internal static class BrokerConfigs
     {
         var settings = broker.Settings;
         yield return Row("group.coordinator.rebalance.protocols", ConfigType.List, "classic", "classic,consumer,streams", "The protocols of groups that are served.");
-        yield return Row("group.initial.rebalance.delay.ms", ConfigType.Int, Text(settings.GroupInitialRebalanceDelayMs), "3000", "How long the first rebalance of an empty group waits after each member that joins (--group-initial-rebalance-delay-ms).");
+        yield return Row("group.initial.rebalance.delay.ms", ConfigType.Int, Text(settings.Milliseconds(BrokerFlags.GroupInitialRebalanceDelay)), "3000", "How long the first rebalance of an empty group waits after each member that joins (--group-initial-rebalance-delay-ms).");
         yield return Row("group.max.session.timeout.ms", ConfigType.Int, Text(settings.Groups.MaxSessionTimeoutMs), "1800000", "The longest session timeout of a group's member (--group-max-session-timeout-ms).");
         yield return Row("group.max.size", ConfigType.Int, Text(settings.Groups.MaxSize), "2147483647", "The most members of one group (--group-max-size).");
         yield return Row("group.min.session.timeout.ms", ConfigType.Int, Text(settings.Groups.MinSessionTimeoutMs), "6000", "The shortest session timeout of a group's member (--group-min-session-timeout-ms).");
         yield return Row("offset.metadata.max.bytes", ConfigType.Int, Text(settings.Groups.MaxMetadataLength), "4096", "The longest text kept with a committed offset (--offset-metadata-max-bytes).");
         yield return Row("offsets.commit.timeout.ms", ConfigType.Int, Text((long)settings.CoordinatorTimeout.TotalMilliseconds), "5000", "How long a request about a group waits for the store.");
-        yield return Row("offsets.retention.check.interval.ms", ConfigType.Long, Text(settings.CompactionIntervalMs), "600000", "How often offsets that have expired are looked for (--compaction-interval).");
+        yield return Row("offsets.retention.check.interval.ms", ConfigType.Long, Text(settings.Milliseconds(BrokerFlags.CompactionInterval)), "600000", "How often offsets that have expired are looked for (--compaction-interval).");
         yield return Row("offsets.retention.minutes", ConfigType.Int, Text(settings.Groups.OffsetsRetentionMs / 60_000), "10080", "How long committed offsets are kept after their group has emptied (--offsets-retention-minutes).");
     }
 

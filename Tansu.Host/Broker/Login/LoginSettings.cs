@@ -17,7 +17,7 @@ internal sealed record LoginSettings
     /// The least time from a wrong login to its answer (<c>connection.failed.authentication.delay.ms</c>). It also
     /// hides whether the user exists, since some checks take longer than others.
     /// </summary>
-    public TimeSpan FailureDelay { get; init; } = TimeSpan.FromMilliseconds(100);
+    public TimeSpan FailureDelay { get; init; } = BrokerFlags.FailedAuthenticationDelay.Default;
 
     /// <summary>
     /// The time after which a client must log in again (<c>connections.max.reauth.ms</c>, KIP-368); zero for never.

@@ -1,3 +1,5 @@
+using Tansu.Host.CommandLine;
+
 namespace Tansu.Host.Login;
 
 /// <summary>How tokens are judged. The names in brackets are Kafka's, after <c>sasl.oauthbearer.</c></summary>
@@ -13,8 +15,8 @@ internal sealed record TokenSettings
     public string? Audience { get; init; }
 
     /// <summary>The claim that names the user (<c>sub.claim.name</c>).</summary>
-    public string PrincipalClaim { get; init; } = "sub";
+    public string PrincipalClaim { get; init; } = BrokerFlags.OauthPrincipalClaim.Default;
 
     /// <summary>How far the clocks of issuer and broker may differ (<c>clock.skew.seconds</c>).</summary>
-    public TimeSpan ClockSkew { get; init; } = TimeSpan.FromSeconds(30);
+    public TimeSpan ClockSkew { get; init; } = BrokerFlags.OauthClockSkew.Default;
 }

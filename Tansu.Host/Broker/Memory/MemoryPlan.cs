@@ -8,6 +8,12 @@ namespace Tansu.Host.Memory;
 /// </summary>
 internal sealed record MemoryPlan
 {
+    /// <summary>The largest request, unless a flag or a small heap says otherwise. 100 MiB.</summary>
+    public const int UsualRequestBytes = 100 * 1024 * 1024;
+
+    /// <summary>The most open connections, unless a flag or a small heap says otherwise.</summary>
+    public const int UsualConnections = 20_000;
+
     private const long MiB = 1024 * 1024;
 
     /// <summary>The memory of an idle connection: its loops, its socket and their buffers. 32 KiB.</summary>
@@ -67,23 +73,26 @@ internal sealed record MemoryPlan
     public static MemoryPlan For(BrokerOptions options, long heapBytes)
     {
         var largeRequestBytes = Math.Min(512 * MiB, heapBytes / 4);
-        var hasTls = options.Tls.Certificate is not null || options.Tls.SelfSigned is not null;
+        var connectionBytes = ConnectionBytes + (options.HasCertificate ? TlsConnectionBytes : 0);
         return new MemoryPlan
         {
             StateBytes = heapBytes / 8 * 3,
             EntryBatches = (int)Math.Min(65_536, heapBytes / 32 / 1024),
-            CacheBytes = options.CacheBytes >= 0 ? options.CacheBytes : Math.Min(64 * MiB, heapBytes / 20),
-            CompactionBytes = options.CompactionMemoryBytes >= 0 ? options.CompactionMemoryBytes : Math.Min(MemoryLimit.UsualCompactionBytes, heapBytes / 16),
+            CacheBytes = options.Get(BrokerFlags.CacheBytes) ?? Math.Min(64 * MiB, heapBytes / 20),
+            CompactionBytes = options.Get(BrokerFlags.CompactionMemory)
+                ?? Math.Min(MemoryLimit.UsualCompactionBytes, heapBytes / 16),
             SmallRequestBytes = Math.Min(128 * MiB, heapBytes / 16),
             BeginningBytes = Math.Min(32 * MiB, heapBytes / 32),
             LargeRequestBytes = largeRequestBytes,
-            MaxRequestBytes = options.MaxRequestBytes >= 0 ? options.MaxRequestBytes : (int)Math.Min(100 * MiB, largeRequestBytes),
+            MaxRequestBytes = options.Get(BrokerFlags.MaxRequestBytes)
+                ?? (int)Math.Min(UsualRequestBytes, largeRequestBytes),
             FetchBytes = Math.Min(256 * MiB, heapBytes / 8),
             MessageBytes = Math.Min(1024 * MiB, heapBytes / 4),
             VerdictBytes = Math.Min(16 * MiB, heapBytes / 32),
             FetchSessionPartitions = Math.Min(1_000_000, heapBytes / 64 / SessionPartitionBytes),
             EntryBytes = (int)Math.Min(8 * MiB, heapBytes / 64),
-            MaxConnections = options.MaxConnections >= 0 ? options.MaxConnections : (int)Math.Min(20_000, heapBytes / 4 / (ConnectionBytes + (hasTls ? TlsConnectionBytes : 0))),
+            MaxConnections = options.Get(BrokerFlags.MaxConnections)
+                ?? (int)Math.Min(UsualConnections, heapBytes / 4 / connectionBytes),
         };
     }
 }

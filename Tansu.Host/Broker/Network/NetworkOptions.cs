@@ -1,3 +1,4 @@
+using Tansu.Host.CommandLine;
 using Tansu.Host.Memory;
 
 namespace Tansu.Host.Network;
@@ -9,7 +10,7 @@ public sealed record NetworkOptions
     public const int MinRequestBytes = 10;
 
     /// <summary>The largest request allowed, in bytes after the length. 100 MiB.</summary>
-    public int MaxRequestBytes { get; init; } = 100 * 1024 * 1024;
+    public int MaxRequestBytes { get; init; } = MemoryPlan.UsualRequestBytes;
 
     /// <summary>
     /// The most unanswered requests of one connection. At this limit the broker reads no more from it.
@@ -39,15 +40,15 @@ public sealed record NetworkOptions
     public long MaxLargeRequestBytes { get; init; } = 512L * 1024 * 1024;
 
     /// <summary>The most open connections. Further ones are closed as soon as they are accepted.</summary>
-    public int MaxConnections { get; init; } = 20_000;
+    public int MaxConnections { get; init; } = MemoryPlan.UsualConnections;
 
     /// <summary>
     /// The most open connections of one address. Further ones are closed as soon as they are accepted.
     /// </summary>
-    public int MaxConnectionsPerAddress { get; init; } = int.MaxValue;
+    public int MaxConnectionsPerAddress { get; init; } = BrokerFlags.MaxConnectionsPerIp.Default;
 
     /// <summary>The time after which an idle connection that waits for no reply is closed.</summary>
-    public TimeSpan IdleTimeout { get; init; } = TimeSpan.FromMinutes(10);
+    public TimeSpan IdleTimeout { get; init; } = BrokerFlags.ConnectionIdle.Default;
 
     /// <summary>
     /// The time in which a client must send the rest of a request, or another <see cref="FrameBuffer.FirstBytes"/> of
@@ -59,7 +60,7 @@ public sealed record NetworkOptions
     /// The time in which a client must take the rest of its replies, or another 256 KiB of them. Otherwise the
     /// connection is closed, since the replies hold memory.
     /// </summary>
-    public TimeSpan SlowClientTimeout { get; init; } = TimeSpan.FromMinutes(1);
+    public TimeSpan SlowClientTimeout { get; init; } = BrokerFlags.SlowClient.Default;
 
     /// <summary>
     /// The limit of <see cref="StallTimeout"/> and <see cref="SlowClientTimeout"/> while other clients wait for the

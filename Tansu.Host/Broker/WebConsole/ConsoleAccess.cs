@@ -73,7 +73,7 @@ internal sealed class ConsoleAccess(Broker broker, BrokerOptions options)
     /// <summary>Refuses a visitor who may not read <c>/metrics</c>.</summary>
     public void RequireMetrics(Visitor visitor)
     {
-        if (options.MetricsAuth != MetricsAuth.None)
+        if (options.Get(BrokerFlags.MetricsAuthentication) != MetricsAuth.None)
         {
             Require(visitor, Operation.Describe);
         }
@@ -116,7 +116,7 @@ internal sealed class ConsoleAccess(Broker broker, BrokerOptions options)
     {
         if (broker.Settings.Acls.HasLogin
             || options.Tls.ClientAuth != TlsClientAuth.None
-            || options.MetricsAuth != MetricsAuth.None
+            || options.Get(BrokerFlags.MetricsAuthentication) != MetricsAuth.None
             || broker.Authorizer is not AclAuthorizer { IsOpenToAll: true })
         {
             throw new ConsoleException(

@@ -26,15 +26,15 @@ module internal ClientCommands =
         flag
             BootstrapServer
             "host"
-            $"The brokers to ask for all others: host:port, several with commas between; tls://host:port, sasl+tcp:// and sasl+tls:// for encryption and login. -b is the same. [environment: {BootstrapVariable}; default: {DefaultBootstrapServer}]"
+            $"The brokers to connect to first: host:port, separated by commas. For TLS or SASL, put tls://, sasl+tcp:// or sasl+tls:// in front. Alias: -b. [environment: {BootstrapVariable}; default: {DefaultBootstrapServer}]"
         flag
             CommandConfig
             "file"
-            $"Kafka's client properties, which say how to encrypt and log in. Without them BOOTSTRAP_USER, BOOTSTRAP_PASSWORD, BOOTSTRAP_MECHANISM, BOOTSTRAP_TOKEN and BOOTSTRAP_CA do. [environment: {CommandConfigVariable}]"
+            $"A Kafka client properties file with the TLS and SASL settings. Without it, they come from the variables BOOTSTRAP_USER, BOOTSTRAP_PASSWORD, BOOTSTRAP_MECHANISM, BOOTSTRAP_TOKEN and BOOTSTRAP_CA. [environment: {CommandConfigVariable}]"
         flag
             "--timeout-ms"
             "milliseconds"
-            $"How long to try, in milliseconds or with a unit such as 5s. [default: {DefaultTimeoutMs}]"
+            $"How long to retry before failing, in milliseconds or with a unit such as 5s. [default: {DefaultTimeoutMs}]"
         flag "--json" "" "Print one JSON document instead of tables."
     ]
 
@@ -48,15 +48,21 @@ module internal ClientCommands =
 
     let private owners = [
         flag "--topic" "name" "The configurations of this topic."
-        flag "--broker" "id|default" "The configurations of the broker with this id, or with 'default' of all brokers."
-        flag "--group" "name" "The configurations of this group."
+        flag
+            "--broker"
+            "id|default"
+            "The configurations of the broker with this id; 'default' means the cluster-wide defaults."
+        flag "--group" "name" "The configurations of this consumer group."
     ]
 
     let private topics = [
         command "topic create" "Create topics." [
             flag "" "name" "The topic to create; may be given several times."
-            flag "--partitions" "count" "How many partitions. [default: the broker's]"
-            flag "--replication-factor" "count" "How many copies of each partition. [default: the broker's]"
+            flag "--partitions" "count" "The number of partitions. [default: the broker's num.partitions]"
+            flag
+                "--replication-factor"
+                "count"
+                "The number of replicas of each partition. [default: the broker's default.replication.factor]"
             flag
                 "--config"
                 "name=value"
@@ -64,85 +70,88 @@ module internal ClientCommands =
             flag
                 "--assignment"
                 "brokers"
-                "The brokers of each partition, instead of their numbers: 0:1,1:0 is two partitions with two copies each. --replica-assignment is the same."
-            flag "--if-not-exists" "" "A topic that is there already is left as it is, and is no failure."
+                "The broker ids of each partition's replicas, instead of --partitions and --replication-factor: 0:1,1:0 is two partitions with two replicas each. Alias: --replica-assignment."
+            flag "--if-not-exists" "" "Do not fail if the topic exists; leave it unchanged."
         ]
         command "topic list" "List the topics with their sizes." [
             flag
                 ""
                 "pattern"
-                "A part of the name, or the whole with * and ?, such as 'orders-*'; may be given several times. [default: all]"
+                "A part of a topic's name, or a pattern with * and ?, such as 'orders-*'; may be given several times. [default: all]"
         ]
         command "topic describe" "Show partitions, leaders, offsets and configurations of topics." [
             flag "" "name" "The topic to describe; may be given several times. [default: all]"
         ]
-        command "topic alter" "Give topics more partitions or other configurations." [
+        command "topic alter" "Add partitions to topics, or change their configurations." [
             flag "" "name" "The topic to alter; may be given several times."
-            flag "--partitions" "count" "How many partitions it is to have altogether: more than it has."
+            flag "--partitions" "count" "The new total number of partitions. It can only grow."
             flag "--config" "name=value" "A configuration to set, such as retention.ms=7d; may be given several times."
-            flag
-                "--delete-config"
-                "name"
-                "A configuration that is to have its default again; may be given several times."
+            flag "--delete-config" "name" "A configuration to reset to its default; may be given several times."
         ]
         command "topic delete" "Delete topics with all their records." [
             flag "" "name" "The topic to delete, with all its records; may be given several times."
-            flag "--if-exists" "" "A topic that is not there is no failure."
+            flag "--if-exists" "" "Do not fail if the topic does not exist."
         ]
         command "topic delete-records" "Delete the oldest records of topics." [
             flag
                 ""
                 "name:partitions"
                 "A topic, or some of its partitions, such as orders:0,2; may be given several times."
-            flag "--before" "position" "The records before this offset, or before a time such as 2026-01-31T12:00:00Z."
-            flag "--older-than" "duration" "The records that are older than this, such as 12h or 7d."
-            flag "--all" "" "All records."
-            flag "--execute" "" "Do it. Without this flag it is only shown."
+            flag
+                "--before"
+                "position"
+                "Delete the records before this offset, or before a time such as 2026-01-31T12:00:00Z."
+            flag "--older-than" "duration" "Delete the records that are older than this, such as 12h or 7d."
+            flag "--all" "" "Delete all records."
+            flag "--execute" "" "Apply the change. Without this flag the command is a dry run."
         ]
     ]
 
     let private groups = [
         command "group list" "List the consumer groups." [
-            flag "--state" "name" "Only groups in this state, such as Stable or Empty; several with commas between."
-            flag "--type" "name" "Only groups of this type, classic or consumer; several with commas between."
-            flag "--lag" "" "Show also the total lag of each group."
+            flag "--state" "name" "Only groups in this state, such as Stable or Empty; separate several by commas."
+            flag "--type" "name" "Only groups of this type, classic or consumer; separate several by commas."
+            flag "--lag" "" "Also show the total lag of each group."
         ]
         command "group describe" "Show members, assignments, committed offsets and lag of consumer groups." [
             flag "" "name" "The group to describe; may be given several times. [default: all]"
             flag "--members" "" "Show only the members, without offsets and lag."
         ]
-        command "group reset-offsets" "Set the committed offsets of consumer groups that have no members." [
-            flag "" "name" "The group, which may have no members; may be given several times."
+        command "group reset-offsets" "Set the committed offsets of consumer groups that have no active members." [
+            flag "" "name" "The group, which must have no active members; may be given several times."
             scope
-            flag "--all-topics" "" "All topics for which the group has committed something."
-            flag "--to-earliest" "" "To the first record of each partition."
-            flag "--to-latest" "" "Behind the last record of each partition."
-            flag "--to-current" "" "To what is committed, brought back into the partition where it has left it."
-            flag "--to-offset" "offset" "To this offset, or the nearest that the partition has."
+            flag "--all-topics" "" "All topics for which the group has committed offsets."
+            flag "--to-earliest" "" "Reset to the earliest offset of each partition."
+            flag "--to-latest" "" "Reset to the latest offset of each partition, skipping all records."
+            flag
+                "--to-current"
+                ""
+                "Keep the committed offsets, but move those that are out of range to the nearest valid offset."
+            flag "--to-offset" "offset" "Reset to this offset, or to the nearest valid one if it is out of range."
             flag
                 "--to-datetime"
                 "time"
-                "To the first record that is not older, such as 2026-01-31T12:00:00Z; UTC without a zone."
-            flag "--shift-by" "records" "So many records forward or, with a minus, back from what is committed."
+                "Reset to the first record at or after this time, such as 2026-01-31T12:00:00Z. A time without a zone is UTC."
+            flag "--shift-by" "records" "Move the committed offsets forward by this number, or back if it is negative."
             flag
                 "--by-duration"
                 "duration"
-                "To the first record that is not older than this before now, such as 90m, 7d or PT1H30M."
-            flag "--execute" "" "Do it. Without this flag it is only shown."
-            flag "--dry-run" "" "Only show what would be done, as without --execute."
+                "Reset to the first record that is at most this old, such as 90m, 7d or PT1H30M."
+            flag "--execute" "" "Apply the change. Without this flag the command is a dry run."
+            flag "--dry-run" "" "Only show the new offsets. This is the default."
         ]
-        command "group delete" "Delete consumer groups that have no members." [
+        command "group delete" "Delete consumer groups that have no active members." [
             flag "" "name" "The group to delete, with its offsets; may be given several times."
         ]
         command "group delete-offsets" "Delete committed offsets of a consumer group." [
-            flag "" "name" "The group, which may not be subscribed to the topic."
+            flag "" "name" "The group, which must not be subscribed to the topic."
             scope
         ]
     ]
 
     let private transactions = [
-        command "transaction list" "List the transactional ids, and for how long their transactions are open." [
-            flag "--state" "name" "Only those in this state, such as Ongoing; several with commas between."
+        command "transaction list" "List the transactional ids, and how long their transactions have been open." [
+            flag "--state" "name" "Only transactions in this state, such as Ongoing; separate several by commas."
         ]
         command "transaction abort" "Abort open transactions, and fence their producers." [
             flag "" "transactional-id" "The transactional id; may be given several times."
@@ -154,24 +163,30 @@ module internal ClientCommands =
 
     let private configs = [
         command "config get" "Show configurations of a topic, a broker or a consumer group." [
-            flag "" "name" "The configuration to show; may be given several times. [default: all that somebody has set]"
+            flag
+                ""
+                "name"
+                "The configuration to show; may be given several times. [default: all that are set explicitly]"
             yield! owners
-            flag "--all" "" "Show also what nobody has set."
-            flag "--describe" "" "Say of each its type, where else it has a value, and what it is for."
+            flag "--all" "" "Also show the configurations that have their default values."
+            flag "--describe" "" "Also show the type, the synonyms and the documentation of each configuration."
         ]
         command "config set" "Set or delete configurations of a topic, a broker or a consumer group." [
-            flag "" "name=value" "What to set, or with nothing after the = to delete; may be given several times."
+            flag
+                ""
+                "name=value"
+                "The configuration to set; an empty value resets it to its default; may be given several times."
             yield! owners
-            flag "--delete" "name" "A configuration that is to have its default again; may be given several times."
+            flag "--delete" "name" "A configuration to reset to its default; may be given several times."
         ]
     ]
 
     let private users = [
-        command "user create" "Create a user who logs in with a password, or give one a new password." [
+        command "user create" "Create a user for SASL authentication (SCRAM and PLAIN), or change a user's password." [
             flag "" "name" "The user."
             flag "--password-file" "path" "The file with the password. [default: standard input]"
         ]
-        command "user list" "List the users who log in with a password." []
+        command "user list" "List the users that have SCRAM credentials." []
         command "user delete" "Delete users." [ flag "" "name" "The user to delete; may be given several times." ]
     ]
 
@@ -179,33 +194,30 @@ module internal ClientCommands =
         flag "--topic" "name" "The topic, or '*' for all; may be given several times."
         flag "--group" "name" "The consumer group, or '*' for all; may be given several times."
         flag "--transactional-id" "name" "The transactional id, or '*' for all; may be given several times."
-        flag "--cluster" "" "The cluster as a whole."
+        flag "--cluster" "" "The cluster resource."
     ]
 
     let private grants = [
         yield! resources
-        flag "--producer" "" "All that a producer needs for the topics and the transactional id."
-        flag "--consumer" "" "All that a consumer needs for the topics and the group."
-        flag
-            "--operation"
-            "name"
-            "An operation, such as read, write or describe; several with commas between. 'all' stands for all of them."
-        flag "--prefixed" "" "The names stand for all names that begin like this."
-        flag "--deny" "" "The users may not do it, whatever else allows it."
-        flag "--host" "address" "Clients of this address only, or of a range such as 10.0.0.0/8. [default: all]"
+        flag "--producer" "" "The ACLs that a producer needs on the topics and the transactional id."
+        flag "--consumer" "" "The ACLs that a consumer needs on the topics and the group."
+        flag "--operation" "name" "An operation, such as read, write, describe or all; separate several by commas."
+        flag "--prefixed" "" "Treat the resource names as prefixes (pattern type PREFIXED)."
+        flag "--deny" "" "Deny instead of allow. A deny ACL overrides every allow ACL."
+        flag "--host" "address" "The IP address of the clients, or a range such as 10.0.0.0/8. [default: all]"
     ]
 
     let private acls = [
-        command "acl create" "Allow users something, or deny it." [
-            flag "" "user" "The user, or '*' for everybody; may be given several times."
+        command "acl create" "Create ACLs that allow or deny operations on resources." [
+            flag "" "user" "The principal, or '*' for all users; may be given several times."
             yield! grants
         ]
-        command "acl list" "List who may do what." [
-            flag "" "user" "Only permissions of this user; may be given several times."
+        command "acl list" "List ACLs." [
+            flag "" "user" "Only the ACLs of this principal; may be given several times."
             yield! resources
         ]
-        command "acl delete" "Delete permissions: those that fit all that is given." [
-            flag "" "user" "The user; may be given several times."
+        command "acl delete" "Delete the ACLs that match all given arguments." [
+            flag "" "user" "The principal; may be given several times."
             yield! grants
         ]
     ]
@@ -215,7 +227,7 @@ module internal ClientCommands =
         flag
             BootstrapServer
             "host"
-            "Ask this broker of Tansu instead of opening the store; needs the permission to alter the cluster. -b is the same."
+            "Read through this Tansu broker instead of opening the store. The user must be authorized to ALTER the cluster. Alias: -b."
         yield!
             common
             |> List.filter (fun flag -> flag.Flag <> BootstrapServer && flag.Flag <> "--json")
@@ -231,36 +243,37 @@ module internal ClientCommands =
 
     let private mirror: ClientCommand = {
         Name = "mirror"
-        Purpose = "Copy topics, records and the offsets of groups to another cluster. Tansu keeps all offsets."
+        Purpose =
+            "Copy topics, records and committed offsets to another cluster. If the target is Tansu, records keep their offsets."
         Flags = [
             flag
                 ""
                 "from"
-                "The source: host:port, several with commas between; tls://, sasl+tcp:// and sasl+tls:// for encryption and login."
-            flag "" "to" "The target, in the same form."
+                "The source cluster: host:port, separated by commas. For TLS or SASL, put tls://, sasl+tcp:// or sasl+tls:// in front."
+            flag "" "to" "The target cluster, in the same form."
             flag
                 "--topic"
                 "pattern"
-                "A topic, or a name with * and ?; may be given several times. -t is the same. [default: all]"
+                "A topic, or a pattern with * and ?; may be given several times. Alias: -t. [default: all]"
             flag
                 "--rename"
                 "old=new"
-                "Another name at the target, also for many: 'shop.*=eu.*'; may be given several times."
+                "Rename a topic at the target, or several by a pattern such as 'shop.*=eu.*'; may be given several times."
             flag
                 "--config"
                 "name=value"
-                "A configuration that the topics get instead of the source's; may be given several times."
-            flag "--follow" "" "Go on copying until Ctrl+C, then copy the rest and check."
-            flag "--no-check" "" "Do not read the copy back to compare it."
-            flag "--renumber" "" "Let the target choose new offsets, as Kafka always does."
+                "A topic configuration for the target, which overrides the source's; may be given several times."
+            flag "--follow" "" "Keep copying new records until Ctrl+C, then copy the rest and verify the copy."
+            flag "--no-check" "" "Do not verify the copy by reading it back."
+            flag "--renumber" "" "Let the target assign new offsets. A Kafka target always does."
             flag
                 "--from-config"
                 "file"
-                "Kafka's client properties for the source. Without them FROM_BOOTSTRAP_USER, FROM_BOOTSTRAP_PASSWORD and so on count. [environment: FROM_COMMAND_CONFIG]"
+                "A Kafka client properties file for the source. Without it, the variables FROM_BOOTSTRAP_USER, FROM_BOOTSTRAP_PASSWORD and so on apply. [environment: FROM_COMMAND_CONFIG]"
             flag
                 "--to-config"
                 "file"
-                "The same for the target, with TO_BOOTSTRAP_USER and so on. [environment: TO_COMMAND_CONFIG]"
+                "A Kafka client properties file for the target. Without it, the variables TO_BOOTSTRAP_USER, TO_BOOTSTRAP_PASSWORD and so on apply. [environment: TO_COMMAND_CONFIG]"
             yield!
                 common
                 |> List.filter (fun flag -> flag.Flag <> BootstrapServer && flag.Flag <> CommandConfig)

@@ -32,23 +32,14 @@ type internal ParsedArguments =
     /// Wrong usage that Argu accepts.
     | WrongArguments of line: string
 
-/// Splits the arguments of each command with Argu.
+/// Splits the arguments of the commands of the tool with Argu.
 module internal ArgumentParsing =
-    // Argu expects `--flag=value` as two arguments.
-    let private split (argument: string) =
-        match argument.IndexOf '=' with
-        | equals when equals > 2 && argument.StartsWith("--", StringComparison.Ordinal) -> [|
-            argument.Substring(0, equals)
-            argument.Substring(equals + 1)
-          |]
-        | _ -> [| argument |]
-
     // Argu reads a union by reflection when it parses one, so create a parser only for the typed command.
     let private results<'Argument when 'Argument :> IArgParserTemplate> (command: string) (arguments: string array) =
         let parser =
             ArgumentParser.Create<'Argument>(programName = $"tansu {command}", errorHandler = ExceptionExiter())
 
-        parser.ParseCommandLine(Array.collect split arguments).GetAllResults()
+        parser.ParseCommandLine(Array.collect BrokerArguments.split arguments).GetAllResults()
 
     // Find mistakes that Argu lets pass. It accepts flags of other commands, treats unknown flags as arguments, and
     // takes a value after a switch.
@@ -82,18 +73,10 @@ module internal ArgumentParsing =
         | Some line -> WrongArguments line
         | None -> Client(command.Name, typed)
 
-    let private broker arguments =
-        let flags =
-            results<BrokerArgument> "broker" arguments
-            |> Seq.map (fun flag -> (BrokerArgument.SettingOf flag).Flag, BrokerArgument.ValueOf flag)
-            |> Map.ofSeq
-
-        Server(flags, None)
-
     let private verifyStore arguments =
         let folder (flags, rounds, json) argument =
             match argument with
-            | VerifyArgument.Storage_Engine url -> Map.add Setting.storageEngine.Flag url flags, rounds, json
+            | VerifyArgument.Storage_Engine url -> Map.add BrokerFlags.StorageEngine.Name url flags, rounds, json
             | VerifyArgument.Rounds rounds -> flags, rounds, json
             | VerifyArgument.Json -> flags, rounds, true
 
@@ -107,43 +90,17 @@ module internal ArgumentParsing =
     let flagsOf (command: string) =
         match ClientCommands.tryFind command with
         | Some command -> command.Flags |> List.map _.Flag
-        | None when command = "broker" -> "--help" :: "--version" :: (Setting.all |> List.map _.Flag)
-        | None -> [ Setting.storageEngine.Flag; "--rounds"; "--json" ]
+        | None when command = "broker" -> "--help" :: "--version" :: (BrokerFlags.All |> List.map _.Name)
+        | None -> [ BrokerFlags.StorageEngine.Name; "--rounds"; "--json" ]
 
     /// Splits the arguments of a command.
     let parse (command: string) (arguments: string array) =
         match command with
-        | "broker" -> broker arguments
         | "verify-store" -> verifyStore arguments
         | _ ->
             match ClientCommands.tryFind command with
             | Some command -> client command arguments
             | None -> invalidArg (nameof command) command
-
-/// Splits the flags of a broker without Argu, whose reflection takes 8 MB and milliseconds of each start.
-module internal BrokerFlags =
-    /// Returns the flags; none if there is anything but known flags with values. Argu then names the mistake.
-    let trySplit (arguments: string list) : Map<string, string> option =
-        let isValue (text: string) = text <> "" && not (text.StartsWith '-')
-
-        let isKnown flag =
-            Setting.all |> List.exists (fun setting -> setting.Flag = flag)
-
-        let rec next (flags: Map<string, string>) (left: string list) =
-            match left with
-            | [] -> Some flags
-            | flag :: value :: rest when isKnown flag && isValue value -> next (flags.Add(flag, value)) rest
-            | joined :: rest ->
-                match joined.IndexOf '=' with
-                | equals when
-                    equals > 0
-                    && isKnown (joined.Substring(0, equals))
-                    && isValue (joined.Substring(equals + 1))
-                    ->
-                    next (flags.Add(joined.Substring(0, equals), joined.Substring(equals + 1))) rest
-                | _ -> None
-
-        next Map.empty arguments
 
 /// The `tansu` command line.
 [<AbstractClass; Sealed>]
@@ -173,7 +130,7 @@ type CommandLine private () =
 
         refuseWith hint $"tansu {command}" line
 
-    // Argu is slow to start. A start without arguments must not load it, so no other method may inline this one.
+    // Argu is slow to start. A broker must not load it, so no other method may inline this one.
     [<MethodImpl(MethodImplOptions.NoInlining)>]
     static let parseCommand (command: string) (arguments: string array) : Choice<ParsedArguments, Command> =
         try
@@ -187,9 +144,10 @@ type CommandLine private () =
                 Choice2Of2(refuseArguments command (firstLine refusal.Message))
 
     static let parseBroker (arguments: string array) =
-        match BrokerFlags.trySplit (List.ofArray arguments) with
-        | Some flags -> Choice1Of2(Server(flags, None))
-        | None -> parseCommand "broker" arguments
+        match BrokerArguments.read arguments with
+        | BrokerArguments.Flags flags -> Choice1Of2(Server(flags, None))
+        | BrokerArguments.HelpWanted -> Choice2Of2(Print(Help.ofBroker ()))
+        | BrokerArguments.Mistake line -> Choice2Of2(refuseArguments "broker" line)
 
     // Without a command, or with flags only, the command is `broker`.
     static let parseWords (version: string) (arguments: string array) : Choice<ParsedArguments, Command> =
@@ -241,7 +199,7 @@ type CommandLine private () =
         // Libraries read the process's environment, which others may see. They need no password of a user.
         let missing =
             dotEnv
-            |> Map.filter (fun name _ -> (variable name).IsNone && name <> Setting.AdminPasswordVariable)
+            |> Map.filter (fun name _ -> (variable name).IsNone && name <> BrokerFlags.AdminPasswordVariable)
 
         let withStore flags next =
             match Configuration.broker { Flag = flags; Variable = merged } with
@@ -266,10 +224,11 @@ type CommandLine private () =
                 || ClientReading.has ClientCommands.CommandConfig typed
 
             match RecordReading.dump typed with
-            | Ok _ when asksBroker && ClientReading.has Setting.storageEngine.Flag typed ->
+            | Ok _ when asksBroker && ClientReading.has BrokerFlags.StorageEngine.Name typed ->
                 refuse "tansu dump" "either --storage-engine or a broker may be given"
             | Ok task when asksBroker -> withCluster (fun _ _ -> DumpThroughBroker task) "dump" typed
-            | Ok task -> withStore engine (fun options -> DumpStore(options.StorageEngine, task, missing))
+            | Ok task ->
+                withStore engine (fun options -> DumpStore(options.Get BrokerFlags.StorageEngine, task, missing))
             | Error line -> refuse "tansu dump" line
         | Client("mirror", typed) ->
             match MirrorReading.read merged typed with
@@ -282,7 +241,7 @@ type CommandLine private () =
                 | None -> RunBroker(options, missing)
                 | Some(rounds, json) ->
                     match Value.wholeNumber 1 Verification.MaxRounds rounds with
-                    | Ok rounds -> VerifyStore(options.StorageEngine, rounds, json, missing)
+                    | Ok rounds -> VerifyStore(options.Get BrokerFlags.StorageEngine, rounds, json, missing)
                     | Error allowed -> Refuse($"tansu: --rounds: allowed is {allowed}", 2))
 
     /// Reads a command line. `variable` reads the process's environment, and returns null for a variable that is not

@@ -3,8 +3,8 @@ namespace Tansu.Host.CommandLine
 open System
 open System.Text
 
-/// Writes the help of `tansu`, of a group of commands, and of a command for a cluster. Argu writes the help of `broker`
-/// and `verify-store`.
+/// Writes the help of `tansu`, of a group of commands, of a command for a cluster, and of `broker`. Argu writes the
+/// help of `verify-store`.
 module internal Help =
     let private width = 100
 
@@ -21,13 +21,13 @@ module internal Help =
         "topic delete-records", "empty a topic, or drop its old records"
         "group list|describe", "see consumer groups, their members and lag"
         "group reset-offsets", "make a group read again, or skip records"
-        "group delete|delete-offsets", "forget a group, or its offsets"
-        "transaction list|abort", "find and end transactions that hang"
+        "group delete|delete-offsets", "delete a group, or its committed offsets"
+        "transaction list|abort", "find and abort hanging transactions"
         "config get|set", "see and change retention and other settings"
-        "user create|list|delete", "manage logins and passwords"
-        "acl create|list|delete", "manage permissions"
+        "user create|list|delete", "manage SASL users and passwords"
+        "acl create|list|delete", "manage ACLs (permissions)"
         "mirror", "move topics and groups from or to Kafka"
-        "perf produce|consume|latency", "measure speed"
+        "perf produce|consume|latency", "measure speed: throughput and latency"
         "verify-store", "check that a store is safe for Tansu"
         "dump", "print a log of the store, for support"
     ]
@@ -35,7 +35,7 @@ module internal Help =
     let private exitCodes =
         "EXIT CODES:\n\
          \x20   0  done\n\
-         \x20   1  something failed, if only for one of several topics or groups: standard error says what\n\
+         \x20   1  failed, even if only for one of several topics or groups; standard error has the reason\n\
          \x20   2  wrong usage"
 
     let private lines (chosen: (string * string) list) =
@@ -103,6 +103,26 @@ module internal Help =
             used <- used + word.Length
 
         result.ToString()
+
+    /// The text of `tansu broker --help`.
+    let ofBroker () =
+        let explained (flag: BrokerFlag) =
+            let text =
+                wrapped 8 flag.Purpose
+                + "\n        "
+                + wrapped 8 $"[environment: {flag.Variable}; default: {flag.DefaultText}]"
+
+            $"    {flag.Name} <{flag.Placeholder}>\n        {text}"
+
+        String.concat "\n" [
+            "Run a broker.\n\nUSAGE: tansu broker [flags]\n"
+            "A flag overrides its environment variable, which overrides the file .env in the working directory."
+            "Sizes and times may have a unit, as in 512MiB, 30s or 7d."
+
+            for group, flags in List.groupBy (fun (flag: BrokerFlag) -> flag.Group) BrokerFlags.All do
+                $"\n{group.ToUpperInvariant()}:"
+                yield! List.map explained flags
+        ]
 
     /// The text of `tansu topic create --help` and of other commands for a cluster.
     let ofCommand (command: ClientCommand) =

@@ -30,27 +30,33 @@ module internal RecordCommands =
         flag
             "--compression"
             "codec"
-            "How batches are compressed: none, gzip, snappy, lz4 or zstd. --codec is the same. [default: none]"
+            "The compression of batches: none, gzip, snappy, lz4 or zstd. Alias: --codec. [default: none]"
 
     let private acks =
         flag
             "--acks"
             "replicas"
-            "Which acknowledgement to wait for: all (nothing is written twice), 1 or 0. [default: all]"
+            "The producer's acks: all, 1 or 0. With all, the producer is idempotent. [default: all]"
 
     let private batching = [
-        flag "--batch-bytes" "bytes" "A batch is sent when it has so many bytes. [default: 131072]"
-        flag "--linger-ms" "milliseconds" "How long a record waits for others to go with it. [default: 5]"
+        flag
+            "--batch-bytes"
+            "bytes"
+            "The size at which a batch is sent, as the producer's batch.size. [default: 131072]"
+        flag
+            "--linger-ms"
+            "milliseconds"
+            "How long a batch waits for more records, as the producer's linger.ms. [default: 5]"
     ]
 
     let private isolation fallback =
         flag
             "--isolation"
             "level"
-            $"Whether records of open and aborted transactions are read: read_committed or read_uncommitted. [default: {fallback}]"
+            $"The isolation level: read_committed, or read_uncommitted to also read open and aborted transactions. [default: {fallback}]"
 
     let private topic =
-        flag "--topic" "name" "Another way to name a topic. -t is the same."
+        flag "--topic" "name" "The topic, as a flag instead of an argument. Alias: -t."
 
     let private topics = [
         flag "" "topic" "The topics."
@@ -58,102 +64,129 @@ module internal RecordCommands =
         flag
             "--from-beginning"
             ""
-            "Begin at the first record, as without this flag. In a group only where nothing is committed."
+            "Start at the earliest offset, which is the default. With --group, committed offsets take precedence."
     ]
 
     let private cat = [
-        command "cat produce" "Write records to a topic: each line of standard input is one." [
-            flag "" "topic" "The topic, which the broker creates if it does so for producers."
+        command "cat produce" "Produce a record for each line of standard input." [
+            flag "" "topic" "The topic. The broker creates it if auto.create.topics.enable is true."
             topic
             flag
                 "--key-separator"
                 "text"
-                "What stands between key and value of a line; \\t is a tabulator, and one blank is any run of blanks and tabulators."
+                "The text between the key and the value of a line. \\t means a tab, and a single space means any run of spaces and tabs."
             flag "--key" "text" "The key of every record."
             flag "--header" "name=value" "A header of every record; may be given several times."
-            flag "--partition" "number" "The partition. [default: by the key, without one in turn]"
-            flag "--null-value" "text" "A value, or key, that stands for null: a tombstone in a compacted topic."
+            flag
+                "--partition"
+                "number"
+                "The partition. [default: by the hash of the key; round robin for records without a key]"
+            flag
+                "--null-value"
+                "text"
+                "A key or value equal to this text is sent as null. A null value is a tombstone in a compacted topic."
             flag
                 "--format"
                 "format"
-                "text, or json: each line is an object with key or keyBase64, value or valueBase64, headers, partition and timestamp, as 'cat consume' prints it. [default: text]"
+                "text or json. With json, each line is an object with key or keyBase64, value or valueBase64, headers, partition and timestamp, as 'cat consume' prints it. [default: text]"
             flag "--json" "" "The same as --format json."
-            flag "--keep-partitions" "" "Write each record of JSON to the partition that it names, whatever its key."
-            flag "--raw" "" "Keep bytes and timestamps as they are, also byte-order marks, \\r and UTF-16."
-            flag "--only-lines" "numbers" "Write only these lines, such as 3,7-9,120-. A run that fails prints them."
+            flag
+                "--keep-partitions"
+                ""
+                "With JSON input, write each record to the partition in its 'partition' field, regardless of its key."
+            flag
+                "--raw"
+                ""
+                "Send the input unchanged: keep byte-order marks and \\r, and do not convert UTF-16 or timestamps."
+            flag
+                "--only-lines"
+                "numbers"
+                "Produce only these lines of the input, such as 3,7-9,120-. A failed run prints the lines to retry in this form."
             compression
             acks
             yield! batching
-            flag "--transactional-id" "name" "Write all records in one transaction, which counts if all were written."
-        ]
-        command "cat consume" "Read records of topics to standard output, in the order of each partition." [
-            yield! topics
             flag
-                "--from"
-                "position"
-                "Where to begin: beginning, end, an offset, -N for the last N of each partition, a time such as 2026-01-31T12:00:00Z, or @milliseconds since 1970. In a group only where nothing is committed. [default: beginning]"
-            flag "--until" "position" "end: stop where the partitions ended when reading began. [default: end]"
-            flag "--follow" "" "Do not stop at the end, but wait for more."
-            flag "--count" "records" "Stop after so many records."
-            flag "--partition" "number" "The partition; several with commas between. [default: all]"
-            flag
-                "--group"
+                "--transactional-id"
                 "name"
-                "Read as a member of this group, which shares out the partitions and keeps the offsets. -g is the same."
-            isolation "read_committed"
-            flag
-                "--format"
-                "format"
-                "json for an object in each line, or a text in which %k stands for the key, %v or %s for the value, %K and %S for their lengths, %t topic, %p partition, %o offset, %T timestamp, %h headers, %% percent, \\n \\t \\xNN characters; nothing is added to it. [default: the value and a line end]"
-            flag "--json" "" "The same as --format json."
-            flag "--null-value" "text" "What is printed for a key or value that is null. [default: nothing]"
+                "Produce all records in one transaction, which is committed only if all were written."
         ]
+        command
+            "cat consume"
+            "Consume records and print them to standard output, in offset order within each partition."
+            [
+                yield! topics
+                flag
+                    "--from"
+                    "position"
+                    "Where to start: beginning, end, an offset, -N for the last N of each partition, a time such as 2026-01-31T12:00:00Z, or @milliseconds since 1970. With --group, committed offsets take precedence. [default: beginning]"
+                flag
+                    "--until"
+                    "position"
+                    "The only value is end: stop at the end offsets that the partitions had at the start. [default: end]"
+                flag "--follow" "" "Do not stop at the end, but wait for new records."
+                flag "--count" "records" "Stop after this many records."
+                flag "--partition" "number" "The partition; separate several by commas. [default: all]"
+                flag "--group" "name" "Consume as a member of this consumer group, and commit offsets. Alias: -g."
+                isolation "read_committed"
+                flag
+                    "--format"
+                    "format"
+                    "json for one object per line, or a template with %k key, %v or %s value, %K and %S their lengths, %t topic, %p partition, %o offset, %T timestamp, %h headers, %% percent, \\n \\t \\xNN characters. No newline is added to a template. [default: the value and a newline]"
+                flag "--json" "" "The same as --format json."
+                flag "--null-value" "text" "The text to print for a null key or value. [default: nothing]"
+            ]
     ]
 
     let private load = [
-        flag "--records" "count" "How many records."
-        flag "--duration" "seconds" "For how long, in seconds."
+        flag "--records" "count" "The number of records."
+        flag "--duration" "seconds" "How long to run, in seconds."
     ]
 
     let private creating = [
-        flag "--create" "" "Create the topic if it is not there."
-        flag "--partitions" "count" "How many partitions it is created with. [default: the broker's]"
+        flag "--create" "" "Create the topic if it does not exist."
+        flag "--partitions" "count" "The number of partitions for --create. [default: the broker's num.partitions]"
     ]
 
     let private json = flag "--json" "" "Print the summary as one JSON document."
 
     let private rate =
-        flag "--throughput" "records" "How many records a second, all together. [default: as many as possible]"
+        flag "--throughput" "records" "Throttle to this many records per second in total. [default: no limit]"
 
     let private size fallback =
         flag "--record-size" "bytes" $"The length of each value, in bytes. [default: {fallback}]"
 
     let private perf = [
-        command "perf produce" "Measure how fast records are written, and how long they take." [
+        command "perf produce" "Measure producer throughput and latency." [
             flag "" "topic" "The topic."
             topic
             yield! load
             size 100
-            flag "--producers" "count" "How many producers at once, with a connection each. [default: 1]"
+            flag "--producers" "count" "The number of concurrent producers, each with its own connection. [default: 1]"
             rate
-            flag "--target-mb" "megabytes" "How many million bytes a second, instead of --throughput."
+            flag
+                "--target-mb"
+                "megabytes"
+                "Throttle to this many MB (million bytes) per second, instead of --throughput."
             compression
             acks
             yield! batching
-            flag "--in-flight" "batches" "How many batches of a producer are under way at once. [default: 5]"
-            flag "--transaction-records" "count" "Write in transactions of so many records."
+            flag "--in-flight" "batches" "The maximum number of unacknowledged batches of each producer. [default: 5]"
+            flag "--transaction-records" "count" "Produce in transactions of this many records."
             yield! creating
             json
         ]
-        command "perf consume" "Measure how fast records are read, from the beginning." [
+        command "perf consume" "Measure consumer throughput, from the earliest offsets." [
             yield! topics
-            flag "--group" "name" "Begin at the offsets of this group, and commit them at the end. -g is the same."
+            flag "--group" "name" "Start at the committed offsets of this group, and commit at the end. Alias: -g."
             yield! load
-            flag "--consumers" "count" "How many consumers at once, which share out the partitions. [default: 1]"
+            flag
+                "--consumers"
+                "count"
+                "The number of concurrent consumers, which divide the partitions among them. [default: 1]"
             isolation "read_uncommitted"
             json
         ]
-        command "perf latency" "Measure how long one record takes, from producer to broker and on to a consumer." [
+        command "perf latency" "Measure the end-to-end latency of single records, from producer to consumer." [
             flag "" "topic" "The topic."
             topic
             yield! load
@@ -170,14 +203,20 @@ module internal RecordCommands =
 
     /// The command that prints the content of a store.
     let dump =
-        command "dump" "Print a log of a store, its entries or its snapshots, for support. Nothing is written." [
-            flag
-                "--storage-engine"
-                "url"
-                $"The store; a file store only while no broker runs. [environment: {Setting.storageEngine.Variable}; default: {Setting.storageEngine.Default}]"
-            flag "--log" "name" "catalog, or shard-0 and so on. [default: catalog]"
-            flag "--from" "number" "The first entry. [default: the oldest that is there]"
-            flag "--count" "entries" "How many entries at most. [default: all]"
-            flag "--snapshots" "" "Print the snapshots instead: number, time, size and how much is in them."
-            flag "--json" "" "Print an object for each, one in a line."
-        ]
+        command
+            "dump"
+            "Print the entries or snapshots of a log in the store, for troubleshooting. The store is only read."
+            [
+                flag
+                    "--storage-engine"
+                    "url"
+                    $"The store. A file:// store can be opened only while no broker runs on it. [environment: {BrokerFlags.StorageEngine.Variable}; default: {BrokerFlags.StorageEngine.DefaultText}]"
+                flag
+                    "--log"
+                    "name"
+                    "The log: catalog (the cluster's metadata), or shard-0, shard-1 and so on. [default: catalog]"
+                flag "--from" "number" "The number of the first entry to print. [default: the oldest]"
+                flag "--count" "entries" "The maximum number of entries to print. [default: all]"
+                flag "--snapshots" "" "Print the snapshots instead: number, time, size and a summary of the contents."
+                flag "--json" "" "Print one JSON object per line."
+            ]

@@ -5,7 +5,6 @@
   <Application>
     <Assembly Name="Argu">
       <Type Name="Argu.Utils+Existential`1[[System.String, System.Private.CoreLib]]" Dynamic="Required All" />
-      <Type Name="Argu.Utils+ShapeArgumentTemplate`1[[Tansu.Host.CommandLine.BrokerArgument, Tansu.Host.CommandLine]]" Dynamic="Required All" />
       <Type Name="Argu.Utils+ShapeArgumentTemplate`1[[Tansu.Host.CommandLine.VerifyArgument, Tansu.Host.CommandLine]]" Dynamic="Required All" />
       <Type Name="Argu.Utils+ShapeArgumentTemplate`1[[Tansu.Host.CommandLine.ClientArgument, Tansu.Host.CommandLine]]" Dynamic="Required All" />
     </Assembly>

@@ -12,7 +12,7 @@ let tests =
         testCase "every flag has a row"
         <| fun () ->
             let missing =
-                Setting.all |> List.map _.Flag |> List.except (rows |> List.map _.flag)
+                BrokerFlags.All |> List.map _.Name |> List.except (rows |> List.map _.flag)
 
             Expect.equal missing [] "flags without a row in property-tests/EndToEnd/Flags"
 

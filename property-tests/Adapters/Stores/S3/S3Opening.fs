@@ -169,7 +169,7 @@ let tests =
                 Expect.stringStarts store.Description $"s3 {place} at http://127.0.0.1:" "description"
 
                 Expect.stringContains
-                    Tansu.Host.CommandLine.Setting.commitInterval.Default
+                    (" " + Tansu.Host.CommandLine.BrokerFlags.CommitInterval.DefaultText)
                     $" {store.Limits.DefaultCommitInterval.TotalMilliseconds} for s3"
                     "the help names the interval"
 

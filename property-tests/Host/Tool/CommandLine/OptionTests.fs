@@ -1,4 +1,4 @@
-/// Flags, environment variables and `.env` file of the broker. Tests BrokerOptions.fs and its neighbours.
+/// Flags, environment variables and `.env` file of the broker. Tests BrokerFlags.fs and its neighbours.
 module Tansu.PropertyTests.Host.OptionTests
 
 open System
@@ -21,6 +21,9 @@ let private options arguments environment dotEnv =
     | Print text -> failtest $"printed {text}"
     | Refuse(text, _) -> failtest $"refused: {text}"
 
+let private clusterId arguments environment dotEnv =
+    (options arguments environment dotEnv).Get BrokerFlags.ClusterId
+
 let private refusal arguments environment dotEnv =
     match parse arguments environment dotEnv with
     | Refuse(text, exitCode) -> text, exitCode
@@ -30,196 +33,15 @@ let private refusal arguments environment dotEnv =
     | UseCluster _
     | RunBroker _ -> failtest "accepted"
 
-let private noTls = {
-    Certificate = null
-    Key = null
-    SelfSigned = null
-    ClientAuth = TlsClientAuth.None
-    ClientAuthorities = null
-    PrincipalMappingRules = "DEFAULT"
-}
+let private defaults = BrokerOptions.Defaults
 
-let private defaults = {
-    ClusterId = null
-    Listeners = [ Listener.Unnamed(ListenerProtocol.Tcp, { Host = "::"; Port = 9092 }) ]
-    MetricsListener = { Host = "::"; Port = 9100 }
-    NeedsMetricsListener = false
-    MetricsAuth = MetricsAuth.None
-    HasWebConsole = true
-    Tls = noTls
-    StorageEngine = "file://./tansu-data"
-    Shards = 1
-    CommitIntervalMs = -1
-    NodeLeaseMs = -1
-    MemoryLimitBytes = 0L
-    CacheBytes = -1L
-    CompactionIntervalMs = 300000
-    CompactionMemoryBytes = -1L
-    GcGraceMs = 3600000
-    MaxRequestBytes = -1
-    MaxConnections = -1
-    MaxConnectionsPerIp = 2147483647
-    ConnectionIdleMs = 600000
-    SlowClientMs = 60000
-    SlowRequestMs = 0
-    SuperUsers = Set.empty
-    AllowsWithoutAcl = ValueNone
-    AutoCreateTopics = true
-    DefaultPartitions = 1
-    GroupInitialRebalanceDelayMs = 200
-    GroupMinSessionTimeoutMs = 6000
-    GroupMaxSessionTimeoutMs = 1800000
-    GroupMaxSize = 2147483647
-    OffsetsRetentionMinutes = 10080
-    OffsetMetadataMaxBytes = 4096
-    TransactionMaxTimeoutMs = 900000
-    TransactionalIdExpirationMs = 604800000
-    Login = {
-        AdminUser = null
-        AdminPassword = null
-        AdminPasswordFile = null
-        Mechanisms = [||]
-        MaxReauthMs = 0
-        FailureDelayMs = 100
-        TokenKeysUrl = null
-        TokenIssuer = null
-        TokenAudience = null
-        TokenPrincipalClaim = "sub"
-        TokenClockSkewSeconds = 30
-    }
-    LogLevel = LogLevel.Information
-}
+let private ms (count: int) = TimeSpan.FromMilliseconds(float count)
 
-/// The defaults with other settings for logins.
-let private login (change: LoginOptions -> LoginOptions) = { defaults with Login = change defaults.Login }
+let private listening protocol host port = [ Listener.Unnamed(protocol, { Host = host; Port = port }) ]
 
-/// The defaults with a certificate: the broker then speaks TLS.
-let private encrypting (tls: TlsOptions) = {
-    defaults with
-        Tls = tls
-        Listeners = [ Listener.Unnamed(ListenerProtocol.Tls, defaults.Listeners.Head.Address) ]
-}
+let private loopback = listening ListenerProtocol.Tcp "::1" 0
 
-/// Every setting: its flag, its variable, a value, and the options that result.
-let private settings: (string * string * string * BrokerOptions) list = [
-    "--cluster-id", "CLUSTER_ID", "c-1", { defaults with ClusterId = "c-1" }
-    "--listener-url",
-    "LISTENER_URL",
-    "tcp://[::1]:0",
-    { defaults with Listeners = [ Listener.Unnamed(ListenerProtocol.Tcp, { Host = "::1"; Port = 0 }) ] }
-    "--advertised-listener-url",
-    "ADVERTISED_LISTENER_URL",
-    "tcp://kafka.example:19092",
-    {
-        defaults with
-            Listeners = [
-                { defaults.Listeners.Head with Advertised = { Host = "kafka.example"; Port = 19092 } }
-            ]
-    }
-    "--metrics-listener-url", "METRICS_LISTENER_URL", "tcp://[::]", { defaults with NeedsMetricsListener = true }
-    "--metrics-auth", "METRICS_AUTH", "Metrics", { defaults with MetricsAuth = MetricsAuth.Metrics }
-    "--web-console", "WEB_CONSOLE", "false", { defaults with HasWebConsole = false }
-    "--tls-certificate", "TLS_CERTIFICATE", "a.pem,b", encrypting { noTls with Certificate = "a.pem,b" }
-    "--tls-key", "TLS_KEY", "a.key", encrypting { noTls with Certificate = "c.pem"; Key = "a.key" }
-    "--tls-self-signed", "TLS_SELF_SIGNED", "tls", encrypting { noTls with SelfSigned = "tls" }
-    "--tls-client-auth",
-    "TLS_CLIENT_AUTH",
-    "Wanted",
-    encrypting { noTls with Certificate = "c.pem"; ClientAuth = TlsClientAuth.Wanted }
-    "--tls-client-ca",
-    "TLS_CLIENT_CA",
-    "ca.pem",
-    encrypting {
-        noTls with
-            Certificate = "c.pem"
-            ClientAuthorities = "ca.pem"
-            ClientAuth = TlsClientAuth.Required
-    }
-    "--tls-principal-mapping-rules",
-    "TLS_PRINCIPAL_MAPPING_RULES",
-    "RULE:^CN=(.*?),.*$/$1/L,DEFAULT",
-    { defaults with Tls = { noTls with PrincipalMappingRules = "RULE:^CN=(.*?),.*$/$1/L,DEFAULT" } }
-    "--storage-engine", "STORAGE_ENGINE", "memory://", { defaults with StorageEngine = "memory://" }
-    "--shards", "SHARDS", "16", { defaults with Shards = 16 }
-    "--commit-interval", "COMMIT_INTERVAL", "50", { defaults with CommitIntervalMs = 50 }
-    "--node-lease-ms", "NODE_LEASE_MS", "5000", { defaults with NodeLeaseMs = 5000 }
-    "--memory-limit", "MEMORY_LIMIT", "256MiB", { defaults with MemoryLimitBytes = 268435456L }
-    "--cache-bytes", "CACHE_BYTES", "1GiB", { defaults with CacheBytes = 1073741824L }
-    "--compaction-interval", "COMPACTION_INTERVAL", "1000", { defaults with CompactionIntervalMs = 1000 }
-    "--compaction-memory", "COMPACTION_MEMORY", "8MiB", { defaults with CompactionMemoryBytes = 8388608L }
-    "--gc-grace", "GC_GRACE", "60000", { defaults with GcGraceMs = 60000 }
-    "--max-request-bytes", "MAX_REQUEST_BYTES", "1048576", { defaults with MaxRequestBytes = 1048576 }
-    "--max-connections", "MAX_CONNECTIONS", "100", { defaults with MaxConnections = 100 }
-    "--max-connections-per-ip", "MAX_CONNECTIONS_PER_IP", "10", { defaults with MaxConnectionsPerIp = 10 }
-    "--slow-client-ms", "SLOW_CLIENT_MS", "5000", { defaults with SlowClientMs = 5000 }
-    "--slow-request-ms", "SLOW_REQUEST_MS", "5000", { defaults with SlowRequestMs = 5000 }
-    "--connection-idle-ms", "CONNECTION_IDLE_MS", "5000", { defaults with ConnectionIdleMs = 5000 }
-    "--group-initial-rebalance-delay-ms",
-    "GROUP_INITIAL_REBALANCE_DELAY_MS",
-    "50",
-    { defaults with GroupInitialRebalanceDelayMs = 50 }
-    "--group-min-session-timeout-ms",
-    "GROUP_MIN_SESSION_TIMEOUT_MS",
-    "1000",
-    { defaults with GroupMinSessionTimeoutMs = 1000 }
-    "--group-max-session-timeout-ms",
-    "GROUP_MAX_SESSION_TIMEOUT_MS",
-    "60000",
-    { defaults with GroupMaxSessionTimeoutMs = 60000 }
-    "--group-max-size", "GROUP_MAX_SIZE", "100", { defaults with GroupMaxSize = 100 }
-    "--offsets-retention-minutes", "OFFSETS_RETENTION_MINUTES", "60", { defaults with OffsetsRetentionMinutes = 60 }
-    "--offset-metadata-max-bytes", "OFFSET_METADATA_MAX_BYTES", "100", { defaults with OffsetMetadataMaxBytes = 100 }
-    "--transaction-max-timeout-ms",
-    "TRANSACTION_MAX_TIMEOUT_MS",
-    "60000",
-    { defaults with TransactionMaxTimeoutMs = 60000 }
-    "--transactional-id-expiration-ms",
-    "TRANSACTIONAL_ID_EXPIRATION_MS",
-    "86400000",
-    { defaults with TransactionalIdExpirationMs = 86400000 }
-    "--super-users",
-    "SUPER_USERS",
-    "User:root; User:CN=a,O=b",
-    { defaults with SuperUsers = set [ "User:root"; "User:CN=a,O=b" ] }
-    "--allow-everyone-if-no-acl-found",
-    "ALLOW_EVERYONE_IF_NO_ACL_FOUND",
-    "false",
-    { defaults with AllowsWithoutAcl = ValueSome false }
-    "--auto-create-topics", "AUTO_CREATE_TOPICS", "False", { defaults with AutoCreateTopics = false }
-    "--default-partitions", "DEFAULT_PARTITIONS", "12", { defaults with DefaultPartitions = 12 }
-    "--admin-user",
-    "ADMIN_USER",
-    "root",
-    {
-        login (fun it -> { it with AdminUser = "root" }) with
-            Listeners = [ Listener.Unnamed(ListenerProtocol.SaslTcp, { Host = "::"; Port = 1 }) ]
-    }
-    "--admin-password-file",
-    "ADMIN_PASSWORD_FILE",
-    "/run/secrets/a",
-    login (fun it -> { it with AdminPasswordFile = "/run/secrets/a" })
-    "--sasl-enabled-mechanisms",
-    "SASL_ENABLED_MECHANISMS",
-    "scram-sha-256, PLAIN",
-    login (fun it -> { it with Mechanisms = [| "SCRAM-SHA-256"; "PLAIN" |] })
-    "--connections-max-reauth-ms",
-    "CONNECTIONS_MAX_REAUTH_MS",
-    "3600000",
-    login (fun it -> { it with MaxReauthMs = 3600000 })
-    "--failed-authentication-delay-ms",
-    "FAILED_AUTHENTICATION_DELAY_MS",
-    "0",
-    login (fun it -> { it with FailureDelayMs = 0 })
-    "--oauth-jwks-url", "OAUTH_JWKS_URL", "https://a/b", login (fun it -> { it with TokenKeysUrl = Uri "https://a/b" })
-    "--oauth-issuer", "OAUTH_ISSUER", "i", login (fun it -> { it with TokenIssuer = "i" })
-    "--oauth-audience", "OAUTH_AUDIENCE", "a", login (fun it -> { it with TokenAudience = "a" })
-    "--oauth-principal-claim", "OAUTH_PRINCIPAL_CLAIM", "c", login (fun it -> { it with TokenPrincipalClaim = "c" })
-    "--oauth-clock-skew-seconds",
-    "OAUTH_CLOCK_SKEW_SECONDS",
-    "5",
-    login (fun it -> { it with TokenClockSkewSeconds = 5 })
-    "--log-level", "LOG_LEVEL", "Debug", { defaults with LogLevel = LogLevel.Debug }
-]
+let private encrypting = listening ListenerProtocol.Tls "::" 9092
 
 /// Variables without which a setting is refused, because it would have no effect.
 let private companions flag =
@@ -230,12 +52,151 @@ let private companions flag =
     | "--admin-user" -> [ "LISTENER_URL", "sasl+tcp://[::]:1" ]
     | _ -> []
 
+/// A flag with a text for it.
+type private Row = {
+    Name: string
+    Text: string
+    /// Sets the value of the text.
+    Change: BrokerOptions -> BrokerOptions
+    /// Checks the flag's default, and its value in options that were read from the text.
+    Check: BrokerOptions -> unit
+}
+
+let private row name (flag: BrokerFlag<'value>) (fallback: 'value) text (value: 'value) = {
+    Name = name
+    Text = text
+    Change = fun it -> it.With(flag, value)
+    Check =
+        fun it ->
+            Expect.equal (defaults.Get flag) fallback "the default"
+            Expect.equal (it.Get flag) value "the value"
+}
+
+let private also change (row: Row) = { row with Change = row.Change >> change }
+
+/// The released flags: name, declaration, default, a text, and the value of that text.
+let private rows = [
+    row "--cluster-id" BrokerFlags.ClusterId null "c-1" "c-1"
+    row "--listener-url" BrokerFlags.ListenerUrl defaults.Listeners "tcp://[::1]:0" loopback
+    |> also (fun it -> { it with Listeners = loopback })
+    row
+        "--advertised-listener-url"
+        BrokerFlags.AdvertisedListenerUrl
+        null
+        "tcp://kafka.example:19092"
+        "tcp://kafka.example:19092"
+    |> also (fun it -> {
+        it with
+            Listeners = [
+                { it.Listeners.Head with Advertised = { Host = "kafka.example"; Port = 19092 } }
+            ]
+    })
+    row "--metrics-listener-url" BrokerFlags.MetricsListenerUrl { Host = "::"; Port = 9100 } "tcp://[::]" {
+        Host = "::"
+        Port = 9100
+    }
+    row "--metrics-auth" BrokerFlags.MetricsAuthentication MetricsAuth.None "Metrics" MetricsAuth.Metrics
+    row "--web-console" BrokerFlags.WebConsole true "false" false
+    row "--tls-certificate" BrokerFlags.TlsCertificate null "a.pem,b" "a.pem,b"
+    |> also (fun it -> { it with Listeners = encrypting })
+    row "--tls-key" BrokerFlags.TlsKey null "a.key" "a.key"
+    row "--tls-self-signed" BrokerFlags.TlsSelfSigned null "tls" "tls"
+    |> also (fun it -> { it with Listeners = encrypting })
+    row "--tls-client-auth" BrokerFlags.TlsClientAuthentication (Nullable()) "Wanted" (Nullable TlsClientAuth.Wanted)
+    row "--tls-client-ca" BrokerFlags.TlsClientCa null "ca.pem" "ca.pem"
+    row
+        "--tls-principal-mapping-rules"
+        BrokerFlags.TlsPrincipalMappingRules
+        "DEFAULT"
+        "RULE:^CN=(.*?),.*$/$1/L,DEFAULT"
+        "RULE:^CN=(.*?),.*$/$1/L,DEFAULT"
+    row "--storage-engine" BrokerFlags.StorageEngine "file://./tansu-data" "memory://" "memory://"
+    row "--shards" BrokerFlags.Shards 1 "16" 16
+    row "--commit-interval" BrokerFlags.CommitInterval (Nullable()) "50" (Nullable(ms 50))
+    row "--node-lease-ms" BrokerFlags.NodeLease (Nullable()) "5000" (Nullable(ms 5000))
+    row "--memory-limit" BrokerFlags.MemoryLimit (Nullable()) "256MiB" (Nullable 268435456L)
+    row "--cache-bytes" BrokerFlags.CacheBytes (Nullable()) "1GiB" (Nullable 1073741824L)
+    row "--compaction-interval" BrokerFlags.CompactionInterval (ms 300000) "1000" (ms 1000)
+    row "--compaction-memory" BrokerFlags.CompactionMemory (Nullable()) "8MiB" (Nullable 8388608L)
+    row "--gc-grace" BrokerFlags.GcGrace (ms 3600000) "60000" (ms 60000)
+    row "--max-request-bytes" BrokerFlags.MaxRequestBytes (Nullable()) "1048576" (Nullable 1048576)
+    row "--max-connections" BrokerFlags.MaxConnections (Nullable()) "100" (Nullable 100)
+    row "--max-connections-per-ip" BrokerFlags.MaxConnectionsPerIp 2147483647 "10" 10
+    row "--slow-client-ms" BrokerFlags.SlowClient (ms 60000) "5000" (ms 5000)
+    row "--slow-request-ms" BrokerFlags.SlowRequest (ms 0) "5000" (ms 5000)
+    row "--connection-idle-ms" BrokerFlags.ConnectionIdle (ms 600000) "5000" (ms 5000)
+    row "--group-initial-rebalance-delay-ms" BrokerFlags.GroupInitialRebalanceDelay (ms 200) "50" (ms 50)
+    row "--group-min-session-timeout-ms" BrokerFlags.GroupMinSessionTimeout (ms 6000) "1000" (ms 1000)
+    row "--group-max-session-timeout-ms" BrokerFlags.GroupMaxSessionTimeout (ms 1800000) "60000" (ms 60000)
+    row "--group-max-size" BrokerFlags.GroupMaxSize 2147483647 "100" 100
+    row "--offsets-retention-minutes" BrokerFlags.OffsetsRetention (TimeSpan.FromDays 7.0) "60" (TimeSpan.FromHours 1.0)
+    row "--offset-metadata-max-bytes" BrokerFlags.OffsetMetadataMaxBytes 4096 "100" 100
+    row "--transaction-max-timeout-ms" BrokerFlags.TransactionMaxTimeout (ms 900000) "60000" (ms 60000)
+    row "--transactional-id-expiration-ms" BrokerFlags.TransactionalIdExpiration (ms 604800000) "86400000" (ms 86400000)
+    row
+        "--super-users"
+        BrokerFlags.SuperUsers
+        Set.empty
+        "User:root; User:CN=a,O=b"
+        (set [ "User:root"; "User:CN=a,O=b" ])
+    row "--allow-everyone-if-no-acl-found" BrokerFlags.AllowEveryoneIfNoAclFound (Nullable()) "false" (Nullable false)
+    row "--auto-create-topics" BrokerFlags.AutoCreateTopics true "False" false
+    row "--default-partitions" BrokerFlags.DefaultPartitions 1 "12" 12
+    row "--admin-user" BrokerFlags.AdminUser null "root" "root"
+    row "--admin-password-file" BrokerFlags.AdminPasswordFile null "/run/secrets/a" "/run/secrets/a"
+    row "--sasl-enabled-mechanisms" BrokerFlags.SaslMechanisms [||] "scram-sha-256, PLAIN" [|
+        "SCRAM-SHA-256"
+        "PLAIN"
+    |]
+    row "--connections-max-reauth-ms" BrokerFlags.ConnectionsMaxReauth (ms 0) "3600000" (ms 3600000)
+    row "--failed-authentication-delay-ms" BrokerFlags.FailedAuthenticationDelay (ms 100) "0" (ms 0)
+    row "--oauth-jwks-url" BrokerFlags.OauthJwksUrl null "https://a/b" (Uri "https://a/b")
+    row "--oauth-issuer" BrokerFlags.OauthIssuer null "i" "i"
+    row "--oauth-audience" BrokerFlags.OauthAudience null "a" "a"
+    row "--oauth-principal-claim" BrokerFlags.OauthPrincipalClaim "sub" "c" "c"
+    row "--oauth-clock-skew-seconds" BrokerFlags.OauthClockSkew (ms 30000) "5" (ms 5000)
+    row "--log-level" BrokerFlags.LoggingLevel LogLevel.Information "Debug" LogLevel.Debug
+]
+
+/// Every row as its flag, its variable, a value, and the options that result.
+let private settings () = [
+    for row in rows ->
+        let variable = row.Name.TrimStart('-').Replace('-', '_').ToUpperInvariant()
+        row.Name, variable, row.Text, row.Change(options [] (companions row.Name) null)
+]
+
 let private everySetting =
     testList "every setting" [
         testCase "nothing said: the defaults"
-        <| fun () -> Expect.equal (options [] [] null) defaults "defaults"
+        <| fun () ->
+            Expect.equal (options [] [] null) defaults "defaults"
+            Expect.equal defaults.Listeners (listening ListenerProtocol.Tcp "::" 9092) "the listener"
 
-        for flag, variable, value, expected in settings do
+        for row in rows do
+            testCase $"{row.Name} has its default, and takes another value"
+            <| fun () -> row.Check(options [ row.Name; row.Text ] (companions row.Name) null)
+
+        testCase "no flag is declared twice"
+        <| fun () ->
+            let names = BrokerFlags.All |> List.map _.Name
+            Expect.equal (List.distinct names) names "names"
+
+        testCase "clients need a certificate if there is a CA for them, unless a flag says otherwise"
+        <| fun () ->
+            let auth flags =
+                (options flags [ "TLS_CERTIFICATE", "c.pem" ] null).Tls.ClientAuth
+
+            Expect.equal (auth []) TlsClientAuth.None "without a CA"
+            Expect.equal (auth [ "--tls-client-ca=a" ]) TlsClientAuth.Required "with a CA"
+            Expect.equal (auth [ "--tls-client-ca=a"; "--tls-client-auth=wanted" ]) TlsClientAuth.Wanted "wanted"
+
+        testCase "the broker needs its metrics port only if the user named it"
+        <| fun () ->
+            let named = options [ "--metrics-listener-url"; "tcp://[::]:9100" ] [] null
+            Expect.isTrue (named.Has BrokerFlags.MetricsListenerUrl) "named"
+            Expect.isFalse (defaults.Has BrokerFlags.MetricsListenerUrl) "by default"
+
+        for flag, variable, value, expected in settings () do
             testCase $"{flag} and {variable} say the same"
             <| fun () ->
                 let others = companions flag
@@ -322,7 +283,7 @@ let private refusals =
         <| fun () ->
             Expect.equal
                 (options [ "broker"; "--metrics-listener-url"; "none" ] [] null)
-                { defaults with MetricsListener = null }
+                (defaults.With(BrokerFlags.MetricsListenerUrl, Unchecked.defaultof<Endpoint>))
                 "none"
 
         testCase "a certificate of one's own and one that the broker makes exclude each other"
@@ -337,7 +298,7 @@ let private refusals =
             for text in [ "\"s3://bucket/a\""; " 's3://bucket/a' "; "\" s3://bucket/a \"" ] do
                 Expect.equal
                     (options [ "broker" ] [ "STORAGE_ENGINE", text ] null)
-                    { defaults with StorageEngine = "s3://bucket/a" }
+                    (defaults.With(BrokerFlags.StorageEngine, "s3://bucket/a"))
                     text
 
         testCase "quotes around a value do not count, as Docker leaves them when it reads a .env file"
@@ -349,14 +310,16 @@ let private refusals =
                 "LISTENER_URL", "'sasl+tcp://[::]:1'"
             ]
 
-            let expected = {
-                login (fun it -> { it with AdminUser = "root"; AdminPassword = " x'" }) with
-                    SuperUsers = set [ "User:ops" ]
-                    Listeners = [ Listener.Unnamed(ListenerProtocol.SaslTcp, { Host = "::"; Port = 1 }) ]
-            }
+            let listeners = listening ListenerProtocol.SaslTcp "::" 1
+
+            let expected =
+                { defaults with AdminPassword = " x'"; Listeners = listeners }
+                    .With(BrokerFlags.AdminUser, "root")
+                    .With(BrokerFlags.SuperUsers, set [ "User:ops" ])
+                    .With(BrokerFlags.ListenerUrl, listeners)
 
             Expect.equal (options [] quoted null) expected "variables"
-            Expect.equal (options [ "--cluster-id"; "\"a\"" ] [] null).ClusterId "a" "a flag"
+            Expect.equal (clusterId [ "--cluster-id"; "\"a\"" ] [] null) "a" "a flag"
             Expect.equal (options [] [] "ADMIN_PASSWORD='\"x\"'").Login.AdminPassword "\"x\"" ".env has its own quotes"
 
             match parse [ "topic"; "list" ] [ "BOOTSTRAP_PASSWORD", "\"x\"" ] null with
@@ -375,7 +338,7 @@ let private refusals =
 
         testCase "the first user's password comes from the environment or .env, as it is, and no library gets it"
         <| fun () ->
-            let expected = login (fun it -> { it with AdminPassword = " ${x " })
+            let expected = { defaults with AdminPassword = " ${x " }
             Expect.equal (options [] [ "ADMIN_PASSWORD", " ${x " ] null) expected "variable"
 
             match parse [] [] "ADMIN_PASSWORD=secret\nAWS_REGION=x" with
@@ -409,7 +372,18 @@ let private refusals =
                 Expect.equal (text.Split('\n').Length) 1 "one line"
 
         testCase "a flag without its value ends with 2"
-        <| fun () -> Expect.equal (snd (refusal [ "--shards" ] [] null)) 2 "exit code"
+        <| fun () ->
+            for arguments, line in
+                [
+                    [ "--shards" ], "argument '--shards' must be followed by <count>"
+                    [ "--shards"; "--help" ], "parameter '--shards' must be followed by <count>, but was '--help'"
+                    [ "--shards"; "--log-level=info" ],
+                    "parameter '--shards' must be followed by <count>, but was '--log-level'"
+                ] do
+                Expect.equal (refusal arguments [] null) ($"tansu: {line}. Try 'tansu broker --help'.", 2) line
+
+        testCase "the last value of a repeated flag counts"
+        <| fun () -> Expect.equal (clusterId [ "--cluster-id"; "a"; "--cluster-id"; "-b" ] [] null) "-b" "value"
 
         testCase "--version prints the version"
         <| fun () ->
@@ -426,9 +400,9 @@ let private files =
                 "# first\n\n export SHARDS = \"4\" \r\nCLUSTER_ID='x' \nLOG_LEVEL=debug # loud\n"
 
             let options = options [] [] text
-            Expect.equal options.Shards 4 "quoted"
-            Expect.equal options.ClusterId "x" "single quotes"
-            Expect.equal options.LogLevel LogLevel.Debug "comment after the value"
+            Expect.equal (options.Get BrokerFlags.Shards) 4 "quoted"
+            Expect.equal (options.Get BrokerFlags.ClusterId) "x" "single quotes"
+            Expect.equal (options.Get BrokerFlags.LoggingLevel) LogLevel.Debug "comment after the value"
 
         testCase "a line that says nothing is named"
         <| fun () -> Expect.stringContains (fst (refusal [] [] "A=1\nnonsense")) ".env line 2" "line"
@@ -441,9 +415,9 @@ let private files =
 
         testCase "${VAR} is expanded in flags, variables and .env, from either"
         <| fun () ->
-            Expect.equal (options [ "--cluster-id"; "${A}-${B}" ] [ "A", "x" ] "B=y").ClusterId "x-y" "flag"
-            Expect.equal (options [] [ "CLUSTER_ID", "${A}"; "A", "${B}"; "B", "deep" ] null).ClusterId "deep" "nested"
-            Expect.equal (options [] [ "A", "real" ] "A=file\nCLUSTER_ID=${A}").ClusterId "real" "the environment wins"
+            Expect.equal (clusterId [ "--cluster-id"; "${A}-${B}" ] [ "A", "x" ] "B=y") "x-y" "flag"
+            Expect.equal (clusterId [] [ "CLUSTER_ID", "${A}"; "A", "${B}"; "B", "deep" ] null) "deep" "nested"
+            Expect.equal (clusterId [] [ "A", "real" ] "A=file\nCLUSTER_ID=${A}") "real" "the environment wins"
 
         testCase "what cannot be expanded is said"
         <| fun () ->
@@ -475,7 +449,7 @@ let private units =
     testList "units" [
         testCase "every size and time of the broker takes one"
         <| fun () ->
-            for flag, _, value, expected in settings do
+            for flag, _, value, expected in settings () do
                 for ending, unit in
                     [
                         "-ms", "ms"

@@ -7,6 +7,9 @@ open System.Text.RegularExpressions
 /// Reads the addresses of listeners: one URL, or a list `name=protocol://host:port,...`. Errors say what is expected,
 /// as in `Value`, and name the cause.
 module internal Listeners =
+    /// The address of the listener if the user names none.
+    let usualAddress = { Host = "::"; Port = 9092 }
+
     /// The listener if the user names none. With a certificate it speaks TLS.
     let usual hasCertificate =
         let protocol =
@@ -15,7 +18,7 @@ module internal Listeners =
             else
                 ListenerProtocol.Tcp
 
-        [ Listener.Unnamed(protocol, { Host = "::"; Port = 9092 }) ]
+        [ Listener.Unnamed(protocol, usualAddress) ]
 
     /// A listener as the user wrote it.
     [<NoComparison>]
@@ -149,9 +152,9 @@ module internal Listeners =
         if item.Given = "" then
             $"an address for each listener, as in {first.Name}=tcp://host:port, because there are {names}"
         elif first.Name = first.KafkaProtocol then
-            $"tcp://host:port without a name, because the listener has none; or name it too, with {Setting.listenerUrl.Flag} {item.Given}={first.Address.Url}"
+            $"tcp://host:port without a name, because the listener has none; or name it too, with --listener-url {item.Given}={first.Address.Url}"
         else
-            $"names of listeners, which are {names} by {Setting.listenerUrl.Flag}, not '{item.Given}'"
+            $"names of listeners, which are {names} by --listener-url, not '{item.Given}'"
 
     /// Reads the addresses that clients are told, and gives each to the listener of its name.
     let advertise (listeners: Listener list) (text: string) : Result<Listener list, string> =
