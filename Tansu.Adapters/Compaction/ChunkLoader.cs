@@ -10,9 +10,9 @@ namespace Tansu.Adapters.Compaction;
 /// Reads many chunks for a compactor, neighbours with one request. Uses chunks from the record cache, but adds none to
 /// it, since compacted records are mostly old.
 /// </summary>
-/// <param name="log">The log, for payloads of entries.</param>
+/// <param name="log">The log, for its name in messages.</param>
 /// <param name="blobs">The store's objects, for data objects and segments.</param>
-/// <param name="reader">Finds chunks in the record cache.</param>
+/// <param name="reader">Finds chunks in the record cache, and reads payloads of entries.</param>
 /// <param name="blocks">Memory for neighbours that are read together.</param>
 /// <param name="parallelReads">The most requests at a time.</param>
 /// <param name="memoryBytes">
@@ -63,9 +63,14 @@ internal sealed class ChunkLoader(IEventLog log, IBlobStore blobs, RecordsReader
 
         missing.Sort((left, right) => Compare(chunks[left], chunks[right]));
         await ReadAsync(chunks, missing, loaded, cancellationToken);
-        foreach (var index in missing)
+        for (var index = 0; index < loaded.Length; index++)
         {
-            loaded[index] = loaded[index] with { IsDamaged = !TryPlace(chunks[index], loaded[index].Bytes.Span) };
+            // Check cached chunks too: the new segment will be their only copy.
+            if (ChunkCheck.Prepare(chunks[index], loaded[index].Bytes.Span) is { } finding)
+            {
+                loaded[index] = loaded[index] with { Damage = ChunkCheck.Describe(chunks[index], log.Name, finding) };
+                reader.CountDamage();
+            }
         }
 
         return loaded;
@@ -127,58 +132,17 @@ internal sealed class ChunkLoader(IEventLog log, IBlobStore blobs, RecordsReader
         }
     }
 
-    /// <summary>Checks all batches of a chunk, so that damage is found before anything replaces the chunk.</summary>
+    /// <summary>Refuses a damaged chunk, so that nothing replaces it.</summary>
     /// <exception cref="RecordFormatException">
     /// The bytes are not whole, undamaged batches of the chunk's offsets.
     /// </exception>
-    public static void Check(Chunk chunk, LoadedChunk loaded)
+    public static void Check(LoadedChunk loaded)
     {
-        if (loaded.IsDamaged)
+        if (loaded.Damage is { } damage)
         {
-            throw Damaged(chunk);
-        }
-
-        var bytes = loaded.Bytes;
-        var next = chunk.BaseOffset;
-        var batches = new RecordBatches(bytes).GetEnumerator();
-        while (batches.MoveNext())
-        {
-            var batch = bytes.Span.Slice(batches.Current.Position, batches.Current.TotalLength);
-            var header = batches.Current.Header;
-            if (header.BaseOffset < next || header.LastOffset > chunk.LastOffset || !header.IsIntact(batch))
-            {
-                throw Damaged(chunk);
-            }
-
-            next = header.LastOffset + 1;
-        }
-
-        if (batches.ConsumedBytes != bytes.Length)
-        {
-            throw Damaged(chunk);
+            throw new RecordFormatException(damage);
         }
     }
-
-    private static bool TryPlace(Chunk chunk, Span<byte> bytes)
-    {
-        if (chunk.Source.IsSegment)
-        {
-            return true;
-        }
-
-        try
-        {
-            BatchOffsets.Place(bytes, chunk.BaseOffset);
-            return true;
-        }
-        catch (StoreRefusedException)
-        {
-            return false;
-        }
-    }
-
-    private static RecordFormatException Damaged(Chunk chunk) =>
-        new($"the stored records from offset {chunk.BaseOffset} to {chunk.LastOffset} are damaged");
 
     private static int Compare(Chunk left, Chunk right)
     {
@@ -232,7 +196,7 @@ internal sealed class ChunkLoader(IEventLog log, IBlobStore blobs, RecordsReader
         {
             if (first.Source.IsInlineEntry)
             {
-                await log.ReadPayloadAsync(first.Source.entryNumber, first.Position, bytes, cancellationToken);
+                await reader.ReadPayloadAsync(first, first.Position, bytes, cancellationToken);
             }
             else
             {
@@ -256,5 +220,5 @@ internal sealed class ChunkLoader(IEventLog log, IBlobStore blobs, RecordsReader
 /// <summary>The bytes of a chunk.</summary>
 /// <param name="Bytes">Whole batches, with base offsets set.</param>
 /// <param name="IsCached">Whether the record cache had the chunk.</param>
-/// <param name="IsDamaged">Whether the bytes are not whole batches, so that offsets could not be set.</param>
-internal readonly record struct LoadedChunk(Memory<byte> Bytes, bool IsCached, bool IsDamaged = false);
+/// <param name="Damage">The description of the damage; null if the bytes are right.</param>
+internal readonly record struct LoadedChunk(Memory<byte> Bytes, bool IsCached, string? Damage = null);

@@ -35,7 +35,7 @@ internal sealed class ChunkMerger(CompactionScope scope)
             lastTopic = topic;
             var parts = loaded.AsMemory(first, chunks.Length);
             first += chunks.Length;
-            if (!AreIntact(range.Partition, chunks, parts.Span))
+            if (!AreIntact(range.Partition, parts.Span))
             {
                 continue;
             }
@@ -74,13 +74,13 @@ internal sealed class ChunkMerger(CompactionScope scope)
         return bytes;
     }
 
-    private bool AreIntact(TopicPartition partition, Chunk[] chunks, ReadOnlySpan<LoadedChunk> parts)
+    private bool AreIntact(TopicPartition partition, ReadOnlySpan<LoadedChunk> parts)
     {
         try
         {
             for (var index = 0; index < parts.Length; index++)
             {
-                ChunkLoader.Check(chunks[index], parts[index]);
+                ChunkLoader.Check(parts[index]);
             }
 
             return true;

@@ -234,7 +234,7 @@ internal sealed class PartitionCleaner(CompactionScope scope, CompactorOptions o
     private async ValueTask<ReadOnlyMemory<byte>> LoadAsync(Chunk chunk, ScratchMemory? memory, CancellationToken cancellationToken)
     {
         var loaded = (await scope.Loader.LoadAsync([chunk], memory, cancellationToken))[0];
-        ChunkLoader.Check(chunk, loaded);
+        ChunkLoader.Check(loaded);
         return loaded.Bytes;
     }
 }

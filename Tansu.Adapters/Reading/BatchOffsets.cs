@@ -1,4 +1,3 @@
-using Tansu.Adapters.Stores;
 using Tansu.Codec.Records;
 
 namespace Tansu.Adapters.Reading;
@@ -15,21 +14,13 @@ internal static class BatchOffsets
     public const int LeaderEpoch = 0;
 
     /// <summary>Sets the base offsets of consecutive batches.</summary>
-    /// <param name="bytes">Whole batches, end to end.</param>
+    /// <param name="bytes">Whole batches, end to end, that have been checked.</param>
     /// <param name="baseOffset">The offset of the first record.</param>
-    /// <exception cref="StoreRefusedException">
-    /// The bytes are not whole batches: the store has lost or changed them.
-    /// </exception>
     public static void Place(Span<byte> bytes, long baseOffset)
     {
         var next = baseOffset;
-        while (!bytes.IsEmpty)
+        while (RecordBatchHeader.TryRead(bytes, out var header) && header.TotalLength <= bytes.Length)
         {
-            if (!RecordBatchHeader.TryRead(bytes, out var header) || header.TotalLength > bytes.Length)
-            {
-                throw new StoreRefusedException($"the stored record batch at offset {next} is damaged");
-            }
-
             RecordBatchEditor.SetBaseOffset(bytes, next);
             RecordBatchEditor.SetPartitionLeaderEpoch(bytes, LeaderEpoch);
             next += header.LastOffsetDelta + 1L;

@@ -10,7 +10,7 @@ namespace Tansu.Adapters.Reading;
 
 /// <summary>
 /// Reads record batches of a shard's partitions from the cache or the store. Works on a committed state, which refers
-/// only to stored data, so it needs no lock.
+/// only to stored data, so it needs no lock. Checks all bytes from the store before it returns or caches them.
 /// </summary>
 /// <param name="shard">The shard's number.</param>
 /// <param name="log">The shard's log.</param>
@@ -24,6 +24,14 @@ public sealed class RecordsReader(int shard, IEventLog log, IBlobStore blobs, Re
 
     /// <summary>Running loads. Readers of the same chunk share a load.</summary>
     private readonly Dictionary<CacheKey, Loading> _loading = [];
+
+    private long _damagedReads;
+
+    /// <summary>The number of reads that found records or an index page damaged or missing.</summary>
+    public long DamagedReads => Interlocked.Read(ref _damagedReads);
+
+    /// <summary>Counts a read that found damage, or that missed something which the newest state needs.</summary>
+    public void CountDamage() => Interlocked.Increment(ref _damagedReads);
 
     /// <summary>
     /// Whether an exception means that records cannot be read: one of those that <c>ReadAsync</c> documents.
@@ -78,7 +86,18 @@ public sealed class RecordsReader(int shard, IEventLog log, IBlobStore blobs, Re
         // The next records are in the first page that ends at the offset or later. Read no further than that page: if
         // its records do not fit, later ones would leave a gap.
         var page = PartitionModule.pagesBefore(offset, partition);
-        var chunks = page < partition.Pages.Count ? await ListAsync(partition.Pages[page], cancellationToken) : partition.Chunks;
+        var chunks = partition.Chunks;
+        if (page < partition.Pages.Count)
+        {
+            chunks = await ListAsync(partition.Pages[page], cancellationToken);
+            if (chunks.IndexOf(offset) is > 0 and var index && chunks[index].BaseOffset > offset)
+            {
+                // A page without a checksum may show a gap that does not exist. The chunk before the gap proves it.
+                using var proof = new RecordLease();
+                await ReadChunkAsync(chunks[index - 1], proof, cancellationToken);
+            }
+        }
+
         return await ReadAsync(chunks, offset, endOffset, limits, lease, cancellationToken);
     }
 
@@ -89,22 +108,16 @@ public sealed class RecordsReader(int shard, IEventLog log, IBlobStore blobs, Re
     {
         var key = new CacheKey(shard, 0, page.ObjectName, page.Position);
         using var lease = new RecordLease();
-        if (!cache.TryGet(key, lease, out var bytes))
-        {
-            var read = new byte[page.Length];
-            await blobs.ReadAsync(page.ObjectName, page.Position, read, cancellationToken);
-            cache.Add(key, read);
-            bytes = read;
-        }
-
-        try
+        if (cache.TryGet(key, lease, out var bytes))
         {
             return ChunkList.CreateRange(CompactionCodec.DecodePage(bytes));
         }
-        catch (KafkaFormatException malformed)
-        {
-            throw new StoreRefusedException($"the index page at {page.Position} of {page.ObjectName} cannot be read: {malformed.Message}", malformed);
-        }
+
+        var read = new byte[page.Length];
+        await blobs.ReadAsync(page.ObjectName, page.Position, read, cancellationToken);
+        var chunks = Decode(page, read);
+        cache.Add(key, read);
+        return ChunkList.CreateRange(chunks);
     }
 
     /// <summary>
@@ -308,8 +321,27 @@ public sealed class RecordsReader(int shard, IEventLog log, IBlobStore blobs, Re
     /// time limits of its own.
     /// </summary>
     internal ValueTask ReadSourceAsync(Chunk chunk, int position, Memory<byte> bytes) => chunk.Source.IsInlineEntry
-        ? log.ReadPayloadAsync(chunk.Source.entryNumber, position, bytes, CancellationToken.None)
+        ? ReadPayloadAsync(chunk, position, bytes, CancellationToken.None)
         : blobs.ReadAsync(chunk.Source.ObjectName!, position, bytes, CancellationToken.None);
+
+    /// <summary>Reads bytes of a chunk's entry, unchecked.</summary>
+    /// <exception cref="StoreRefusedException">The entry is damaged.</exception>
+    internal async ValueTask ReadPayloadAsync(Chunk chunk, int position, Memory<byte> bytes, CancellationToken cancellationToken)
+    {
+        try
+        {
+            await log.ReadPayloadAsync(chunk.Source.entryNumber, position, bytes, cancellationToken);
+        }
+        catch (ArgumentOutOfRangeException)
+        {
+            throw Damaged(ChunkCheck.Describe(chunk, log.Name, "the entry has lost its end"));
+        }
+        catch (StoreRefusedException refused) when (refused.IsDamage)
+        {
+            CountDamage();
+            throw;
+        }
+    }
 
     /// <summary>The key of a position in a chunk's entry or object.</summary>
     internal CacheKey Key(Chunk chunk, int position) => chunk.Source.IsInlineEntry
@@ -519,14 +551,40 @@ public sealed class RecordsReader(int shard, IEventLog log, IBlobStore blobs, Re
         }
     }
 
-    /// <summary>Reads a chunk from the store, and sets its offsets.</summary>
+    /// <summary>Reads a chunk from the store, checks it, and sets its offsets.</summary>
     private async ValueTask ReadFromStoreAsync(Chunk chunk, Memory<byte> bytes)
     {
         await ReadSourceAsync(chunk, chunk.Position, bytes);
-        if (!chunk.Source.IsSegment)
+        if (ChunkCheck.Prepare(chunk, bytes.Span) is { } finding)
         {
-            BatchOffsets.Place(bytes.Span, chunk.BaseOffset);
+            throw Damaged(ChunkCheck.Describe(chunk, log.Name, finding));
         }
+    }
+
+    private Chunk[] Decode(IndexPage page, ReadOnlyMemory<byte> bytes)
+    {
+        string? finding;
+        try
+        {
+            var chunks = CompactionCodec.DecodePage(bytes);
+            finding = ChunkCheck.Compare(page, chunks);
+            if (finding is null)
+            {
+                return chunks;
+            }
+        }
+        catch (KafkaFormatException malformed)
+        {
+            finding = malformed.Message.TrimEnd('.');
+        }
+
+        throw Damaged($"the index page of the offsets {page.BaseOffset} to {page.LastOffset} in object {page.ObjectName} is damaged: {finding}");
+    }
+
+    private StoreRefusedException Damaged(string message)
+    {
+        CountDamage();
+        return new StoreRefusedException(message) { IsDamage = true };
     }
 
     /// <summary>A running load, with the leases of the readers that wait for it.</summary>

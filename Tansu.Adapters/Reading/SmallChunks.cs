@@ -64,7 +64,7 @@ public sealed class SmallChunks
         }
     }
 
-    /// <summary>A chunk's bytes with its offsets set; empty if they were not loaded.</summary>
+    /// <summary>A chunk's bytes with its offsets set; empty if they were not loaded, or are damaged.</summary>
     internal ReadOnlyMemory<byte> Find(RecordsReader reader, Chunk chunk) =>
         _ranges.TryGetValue(KeyOf(reader, chunk), out var range) ? range.Find(chunk) : default;
 
@@ -104,14 +104,12 @@ public sealed class SmallChunks
             }
 
             var bytes = _bytes.AsMemory(chunk.Position - _start, chunk.Length);
-            if (!chunk.Source.IsSegment)
-            {
-                // The markers of one transaction share their bytes, so each partition needs a copy for its offsets.
-                bytes = IsOneBatchOfRecords(bytes.Span) ? bytes : bytes.ToArray();
-                BatchOffsets.Place(bytes.Span, chunk.BaseOffset);
-            }
 
-            return bytes;
+            // The markers of one transaction share their bytes, so each partition needs a copy for its offsets.
+            bytes = chunk.Source.IsSegment || IsOneBatchOfRecords(bytes.Span) ? bytes : bytes.ToArray();
+
+            // The fetch reads a damaged chunk again by itself, and reports it then.
+            return ChunkCheck.Prepare(chunk, bytes.Span) is null ? bytes : default;
         }
 
         private static bool IsOneBatchOfRecords(ReadOnlySpan<byte> bytes) =>

@@ -1,4 +1,6 @@
+using System.Buffers.Binary;
 using Tansu.Codec;
+using Tansu.Codec.Records;
 using Tansu.Codec.Storage;
 using Tansu.Domain;
 
@@ -108,7 +110,10 @@ internal static class CompactionCodec
             stored.Page.MaxTimestampMs),
         Array.ConvertAll(stored.References, reference => (ObjectTable.NameOf(stored.Objects, reference.Object), reference.Count)));
 
-    /// <summary>Encodes an index page, which lists these chunks.</summary>
+    /// <summary>
+    /// Encodes an index page, which lists these chunks. A CRC-32C follows the message. Version 0.1.0 neither writes nor
+    /// reads it.
+    /// </summary>
     public static byte[] EncodePage(IReadOnlyList<Chunk> chunks)
     {
         var objects = new ObjectTable();
@@ -130,15 +135,23 @@ internal static class CompactionCodec
 
         using var writer = new KafkaWriter();
         EventFrame.WriteVersioned(writer, new IndexPageContent { Objects = objects.Names(), Chunks = stored });
-        return writer.ToArray();
+        byte[] page = [.. writer.ToArray(), 0, 0, 0, 0];
+        BinaryPrimitives.WriteUInt32BigEndian(page.AsSpan(^4), Crc32C.Compute(page.AsSpan(..^4)));
+        return page;
     }
 
     /// <summary>Decodes an index page: the chunks that it lists.</summary>
-    /// <exception cref="KafkaFormatException">The bytes are no index page, or one of a newer version.</exception>
+    /// <exception cref="KafkaFormatException">The page is damaged, or of a newer version.</exception>
     public static Chunk[] DecodePage(ReadOnlyMemory<byte> bytes)
     {
         var reader = new KafkaReader(bytes);
         var content = EventFrame.Read<IndexPageContent>(ref reader);
+        if (reader.Remaining != 0
+            && (reader.Remaining != sizeof(uint) || BinaryPrimitives.ReadUInt32BigEndian(bytes.Span[^4..]) != Crc32C.Compute(bytes.Span[..^4])))
+        {
+            throw new KafkaFormatException("its checksum does not match");
+        }
+
         return Array.ConvertAll(content.Chunks, chunk => new Chunk(
             chunk.BaseOffset,
             chunk.LastOffset,

@@ -76,7 +76,7 @@ public interface IEventLog : IAsyncDisposable
     /// <summary>
     /// Fills <paramref name="destination"/> with bytes from the payload of entry <paramref name="number"/>.
     /// </summary>
-    /// <remarks>The store does not verify these bytes, because record batches carry checksums of their own.</remarks>
+    /// <remarks>The store does not verify these bytes, because their reader does.</remarks>
     /// <param name="number">The number of the entry.</param>
     /// <param name="position">Distance in bytes from the payload's start to the first byte to read.</param>
     /// <param name="destination">

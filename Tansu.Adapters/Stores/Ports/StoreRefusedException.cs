@@ -14,4 +14,7 @@ public sealed class StoreRefusedException : Exception
         : base(message, innerException)
     {
     }
+
+    /// <summary>Whether stored bytes are not those that were written.</summary>
+    public bool IsDamage { get; init; }
 }

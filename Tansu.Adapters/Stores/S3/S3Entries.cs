@@ -249,5 +249,5 @@ internal sealed class S3Entries(S3Client client, S3Keys keys, string logName)
     }
 
     private StoreRefusedException Damaged(long number, string finding) =>
-        new($"{keys.Entry(number)} in {client.Settings.Holder} is damaged: {finding}. Restore the object from a copy or an older version of it.");
+        new($"{keys.Entry(number)} in {client.Settings.Holder} is damaged: {finding}. Restore the object from a copy or an older version of it.") { IsDamage = true };
 }

@@ -514,13 +514,20 @@ internal sealed class FetchReader(RecordAccess broker, RequestContext context, F
         catch (Exception failure) when (RecordsReader.IsFailure(failure) || failure is TimeoutException)
         {
             _isStoreAway |= failure is StoreUnavailableException;
+            if (failure is EntryMissingException or BlobMissingException)
+            {
+                found.Shard.Reader.CountDamage();
+            }
+
             broker.Log.Warning(
                 "Cannot read {Topic}-{Partition} at offset {Offset}: {Reason:l}",
                 partition.Topic?.Name,
                 partition.Key.Partition,
                 partition.FetchOffset,
                 failure.Message);
-            return Failed(partition, ErrorCode.KafkaStorageError);
+
+            // Consumers report CORRUPT_MESSAGE to their application. After KAFKA_STORAGE_ERROR they only ask again.
+            return Failed(partition, failure is StoreRefusedException { IsDamage: true } ? ErrorCode.CorruptMessage : ErrorCode.KafkaStorageError);
         }
     }
 

@@ -264,6 +264,18 @@ internal sealed class RecordFetcher(KafkaClient client, FetcherOptions options, 
             }
 
             var batch = records.Slice(entry.Position, entry.TotalLength);
+            if (!header.IsIntact(batch.Span))
+            {
+                if (_positions[partition] > from)
+                {
+                    // Deliver the batches before this one. The next fetch begins here.
+                    break;
+                }
+
+                throw new KafkaClientException(
+                    $"topic {partition.Topic}, partition {partition.Partition}: the batch at offset {header.BaseOffset} is damaged: it does not match its CRC", isRetriable: false);
+            }
+
             fetched.Bytes += batch.Length;
             if ((options.ShowsEveryBatch || (aborted.IsSeen(header, batch) && header.RecordCount > 0)) && !IsAtEnd(partition, header.BaseOffset))
             {
@@ -280,6 +292,12 @@ internal sealed class RecordFetcher(KafkaClient client, FetcherOptions options, 
     private async Task RecoverAsync(TopicPartition partition, KafkaError error, CancellationToken cancellationToken)
     {
         var named = error with { Message = $"topic {partition.Topic}, partition {partition.Partition}: {error.Message}" };
+        if (error.Code == ErrorCode.CorruptMessage)
+        {
+            throw new KafkaClientException(
+                $"topic {partition.Topic}, partition {partition.Partition}: the stored records are damaged (CORRUPT_MESSAGE); the broker's log says where", isRetriable: false);
+        }
+
         if (error.Code != ErrorCode.OffsetOutOfRange)
         {
             throw new KafkaClientException(named);
