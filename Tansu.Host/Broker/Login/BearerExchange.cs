@@ -1,7 +1,7 @@
 using System.Buffers.Text;
-using System.Security.Cryptography;
 using System.Text;
 using System.Text.Json;
+using Microsoft.IdentityModel.JsonWebTokens;
 using Tansu.Host.Network;
 
 namespace Tansu.Host.Login;
@@ -34,42 +34,45 @@ internal sealed class BearerExchange(TokenSettings settings, TokenKeySource sour
 
         try
         {
-            var step = await JudgeAsync(field[Scheme.Length..].Trim().Split('.'), cancellationToken).ConfigureAwait(false);
+            var step = await JudgeAsync(field[Scheme.Length..].Trim(), cancellationToken).ConfigureAwait(false);
             return step.User is null || asked is "" or "a=" || asked == $"a={step.User}" ? step : LoginStep.Fail(
                 $"user {Names.Printable(step.User)} wants to be another one",
                 "Authentication failed: Client requested an authorization id that is different from the token's principal name");
         }
-        catch (Exception malformed) when (malformed is JsonException or FormatException or InvalidOperationException or CryptographicException or ArgumentException or OverflowException)
+        catch (Exception malformed) when (malformed is JsonException or FormatException or InvalidOperationException
+            or ArgumentException or OverflowException)
         {
             return Refuse("a malformed token");
         }
     }
 
-    private async ValueTask<LoginStep> JudgeAsync(string[] token, CancellationToken cancellationToken)
+    private async ValueTask<LoginStep> JudgeAsync(string text, CancellationToken cancellationToken)
     {
-        if (token.Length != 3)
+        // An encrypted token has five parts, and is kept from the library's code that decrypts and decompresses.
+        if (text.AsSpan().Count('.') != 2)
         {
             return Refuse("a token that is not signed");
         }
 
-        using var header = JsonDocument.Parse(Base64Url.DecodeFromChars(token[0]));
-        using var payload = JsonDocument.Parse(Base64Url.DecodeFromChars(token[1]));
-        var claims = payload.RootElement;
-        if (header.RootElement.TryGetProperty("crit", out _))
+        var token = new JsonWebToken(text);
+        if (token.TryGetHeaderValue<object>("crit", out _))
         {
             return Refuse("a token with an extension that the broker does not know");
         }
 
-        var id = TokenKeys.Text(header.RootElement, "kid");
-        if (await source.GetAsync(id, cancellationToken).ConfigureAwait(false) is not { } keys)
+        if (await source.GetAsync(TokenKeys.IdOf(token), cancellationToken).ConfigureAwait(false) is not { } keys)
         {
             return Refuse("there are no keys to check tokens with");
         }
 
-        var signed = Encoding.ASCII.GetBytes($"{token[0]}.{token[1]}");
-        return !keys.Verify(TokenKeys.Text(header.RootElement, "alg"), id, signed, Base64Url.DecodeFromChars(token[2]))
-            ? Refuse("a token without a valid signature by a known key")
-            : Judge(claims);
+        if (!await keys.HaveSignedAsync(token).ConfigureAwait(false))
+        {
+            return Refuse("a token without a valid signature by a known key");
+        }
+
+        // Take the claims with the types that they were signed with. The library makes a user of a number.
+        using var claims = JsonDocument.Parse(Base64Url.DecodeFromChars(token.EncodedPayload));
+        return Judge(claims.RootElement);
     }
 
     private LoginStep Judge(JsonElement claims)
@@ -90,26 +93,32 @@ internal sealed class BearerExchange(TokenSettings settings, TokenKeySource sour
             return Refuse("a token that is not valid yet");
         }
 
-        if (settings.Issuer is not null && TokenKeys.Text(claims, "iss") != settings.Issuer)
+        if (settings.Issuer is not null && TextOf(claims, "iss") != settings.Issuer)
         {
             return Refuse("a token of another issuer");
         }
 
-        if (settings.Audience is not null && !HasAudience(claims, settings.Audience))
+        if (settings.Audiences.Count > 0 && !settings.Audiences.Any(one => HasAudience(claims, one)))
         {
             return Refuse("a token for another audience");
         }
 
-        return TokenKeys.Text(claims, settings.PrincipalClaim) is { Length: > 0 } user
+        return TextOf(claims, settings.PrincipalClaim) is { Length: > 0 } user
             ? LoginStep.Succeed(user, [], (expires + settings.ClockSkew).ToUnixTimeMilliseconds())
             : Refuse($"a token without the claim {settings.PrincipalClaim}");
     }
+
+    private static string? TextOf(JsonElement claims, string name) =>
+        claims.TryGetProperty(name, out var value) && value.ValueKind == JsonValueKind.String
+            ? value.GetString()
+            : null;
 
     private static DateTimeOffset? TimeOf(JsonElement claims, string name) =>
         claims.TryGetProperty(name, out var value) ? DateTimeOffset.FromUnixTimeSeconds(checked((long)value.GetDouble())) : null;
 
     private static bool HasAudience(JsonElement claims, string wanted) =>
-        claims.TryGetProperty("aud", out var audience) && (audience.ValueKind == JsonValueKind.Array
+        wanted.Length > 0
+        && claims.TryGetProperty("aud", out var audience) && (audience.ValueKind == JsonValueKind.Array
             ? audience.EnumerateArray().Any(one => one.ValueKind == JsonValueKind.String && one.ValueEquals(wanted))
             : audience.ValueKind == JsonValueKind.String && audience.ValueEquals(wanted));
 

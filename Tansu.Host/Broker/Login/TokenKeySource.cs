@@ -1,5 +1,4 @@
 using System.Net;
-using System.Security.Cryptography;
 using System.Text.Json;
 using Serilog;
 
@@ -88,7 +87,7 @@ internal sealed class TokenKeySource(Uri url, ILogger log, TimeProvider timeProv
                 : await _http.GetByteArrayAsync(url).ConfigureAwait(false));
         }
         catch (Exception failure) when (failure is HttpRequestException or OperationCanceledException or IOException or UnauthorizedAccessException
-            or JsonException or FormatException or CryptographicException)
+            or JsonException or FormatException)
         {
             log.Warning("The keys for OAUTHBEARER at {Url} cannot be read, earlier ones stay in force: {Reason:l}", url.GetComponents(UriComponents.SchemeAndServer | UriComponents.Path, UriFormat.UriEscaped), failure.Message);
         }

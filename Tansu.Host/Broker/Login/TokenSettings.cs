@@ -11,8 +11,8 @@ internal sealed record TokenSettings
     /// <summary>The issuer that a token must name; null for any (<c>expected.issuer</c>).</summary>
     public string? Issuer { get; init; }
 
-    /// <summary>The audience that a token must name; null for any (<c>expected.audience</c>).</summary>
-    public string? Audience { get; init; }
+    /// <summary>The audiences of which a token must name one; none for any (<c>expected.audience</c>).</summary>
+    public IReadOnlyList<string> Audiences { get; init; } = [];
 
     /// <summary>The claim that names the user (<c>sub.claim.name</c>).</summary>
     public string PrincipalClaim { get; init; } = BrokerFlags.OauthPrincipalClaim.Default;

@@ -203,7 +203,7 @@ let private tokens = [
         Expect.isFalse (accepts broker (other.Sign(claims 600 ""))) "another key"
 
     tokenRow "--oauth-issuer" "ours" "refuses other issuers" (600L, "iss", "ours") (600L, "iss", "other")
-    tokenRow "--oauth-audience" "ours" "refuses other audiences" (600L, "aud", "ours") (600L, "aud", "other")
+    tokenRow "--oauth-audience" "first, ours" "refuses other audiences" (600L, "aud", "ours") (600L, "aud", "other")
     tokenRow "--oauth-principal-claim" "name" "must be in a token" (600L, "name", "bert") (600L, "other", "bert")
     tokenRow "--oauth-clock-skew-seconds" "300" "admits a late token" (-200L, "iss", "ours") (-301L, "iss", "ours")
 ]

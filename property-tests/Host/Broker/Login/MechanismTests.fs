@@ -8,6 +8,7 @@ open System.Security.Cryptography
 open System.Text
 open System.Threading
 open Expecto
+open Microsoft.IdentityModel.JsonWebTokens
 open Serilog
 open Tansu.Domain
 open Tansu.Host.Login
@@ -240,7 +241,7 @@ let private tokens =
         use source = new TokenKeySource(issuing.Url, log, TimeProvider.System)
 
         let settings =
-            TokenSettings(Keys = issuing.Url, Issuer = issuer, Audience = "tansu")
+            TokenSettings(Keys = issuing.Url, Issuer = issuer, Audiences = [ "first"; "tansu" ])
 
         let tell (settings: TokenSettings) (token: string) =
             answer (BearerExchange(settings, source, TimeProvider.System)) $"n,,\001auth=Bearer {token}\001\001"
@@ -252,24 +253,39 @@ let private tokens =
         Expect.equal (tell settings (issuing.Sign(claims -10 ""))).User "anna" "clocks may differ a little"
         let parts = right.Split '.'
 
-        for name, token in
+        let unsigned = "without a valid signature"
+
+        let withHeader (header: string) =
+            $"{Base64Url.EncodeToString(ReadOnlySpan(Encoding.UTF8.GetBytes header))}.{parts[1]}.{parts[2]}"
+
+        for name, token, cause in
             [
-                "expired", issuing.Sign(claims -60 "")
-                "too early", issuing.Sign(claims 600 $",\"nbf\":{seconds 300}")
-                "never expires", issuing.Sign $$"""{"sub":"anna","iss":"{{issuer}}","aud":"tansu"}"""
-                "another issuer", issuing.Sign((claims 60 "").Replace(issuer, "https://other.example"))
-                "another audience", issuing.Sign((claims 60 "").Replace("tansu", "nobody"))
-                "no user", issuing.Sign((claims 60 "").Replace("sub", "name"))
-                "no algorithm", issuing.Sign(claims 60 "", "none")
-                "a hash under the public key", issuing.Sign(claims 60 "", "HS256")
-                "another type of key", issuing.Sign(claims 60 "", "RS256")
-                "not signed", $"{parts[0]}.{parts[1]}."
-                "two parts", $"{parts[0]}.{parts[1]}"
-                "other claims", $"{parts[0]}.{(issuing.Sign(claims 90 String.Empty)).Split('.')[1]}.{parts[2]}"
-                "nothing", ""
+                "expired", issuing.Sign(claims -60 ""), "expired"
+                "too early", issuing.Sign(claims 600 $",\"nbf\":{seconds 300}"), "not valid yet"
+                "never expires", issuing.Sign $$"""{"sub":"anna","iss":"{{issuer}}","aud":"tansu"}""", "never expires"
+                "a text as the end", issuing.Sign $$"""{"sub":"anna","exp":"{{seconds 60}}"}""", "malformed"
+                "another issuer", issuing.Sign((claims 60 "").Replace(issuer, issuer + "/")), "another issuer"
+                "another audience", issuing.Sign((claims 60 "").Replace("tansu", "tansu/")), "another audience"
+                "no user", issuing.Sign((claims 60 "").Replace("sub", "name")), "without the claim sub"
+                "a number as the user", issuing.Sign((claims 60 "").Replace("\"anna\"", "7")), "without the claim sub"
+                "no algorithm", issuing.Sign(claims 60 "", "none"), unsigned
+                "a hash under the public key", issuing.Sign(claims 60 "", "HS256"), unsigned
+                "another type of key", issuing.Sign(claims 60 "", "RS256"), unsigned
+                "not signed", $"{parts[0]}.{parts[1]}.", unsigned
+                "two parts", $"{parts[0]}.{parts[1]}", "not signed"
+                "encrypted", $"{right}.AA.AA", "not signed"
+                "other claims",
+                $"{parts[0]}.{(issuing.Sign(claims 90 String.Empty)).Split('.')[1]}.{parts[2]}",
+                unsigned
+                "an extension", withHeader """{"alg":"ES256","crit":["b64"]}""", "an extension"
+                "an empty header", withHeader "{}", unsigned
+                "a list as the header", withHeader "[]", "malformed"
+                "no JSON", "a.b.c", "malformed"
+                "nothing", "", "not signed"
             ] do
             let step = tell settings token
             Expect.isNull step.User name
+            Expect.stringContains step.Problem cause name
             Expect.equal step.Told "{\"status\":\"invalid_token\"}" name
 
         Expect.equal
@@ -302,6 +318,21 @@ let private newKeys =
         Expect.equal (tell (issuing.Sign(claims 60 ""))) "anna" "the new key"
         folder.Delete true
 
+let private document (keys: string) = $$"""{"keys":[{{keys}}]}"""
+
+let private keysOf (text: string) =
+    TokenKeys(ReadOnlyMemory(Encoding.UTF8.GetBytes text))
+
+/// Signs a token without claims, and tells whether the keys accept the signature.
+let private isSigned (keys: TokenKeys) (header: string) (sign: byte array -> byte array) =
+    let signed =
+        Base64Url.EncodeToString(ReadOnlySpan(Encoding.UTF8.GetBytes header)) + ".e30"
+
+    let signature =
+        Base64Url.EncodeToString(ReadOnlySpan(sign (Encoding.ASCII.GetBytes signed)))
+
+    keys.HaveSignedAsync(JsonWebToken $"{signed}.{signature}").Result
+
 let private sparseTokens =
     testCase "tokens: keys that cannot be used are left out, and a token without a key's id finds its key"
     <| fun () ->
@@ -315,9 +346,6 @@ let private sparseTokens =
         let modulus = encode (Array.create 256 255uy)
         let x, y = encode point.X, encode point.Y
 
-        let document (keys: string) =
-            ReadOnlyMemory(Encoding.UTF8.GetBytes $$"""{"keys":[{{keys}}]}""")
-
         let broken =
             String.Join(
                 ',',
@@ -325,23 +353,71 @@ let private sparseTokens =
                     $$"""{"kty":"EC","crv":"P-256","x":"{{rubbish}}","y":"{{rubbish}}"}"""
                     $$"""{"kty":"EC","crv":"P-256","x":"?","y":"{{y}}"}"""
                     """{"kty":"EC","crv":"P-256"}"""
+                    """{"kty":7,"x5c":{}}"""
+                    "null"
                     $$"""{"kty":"RSA","n":"{{modulus}}"}"""
                     $$"""{"kty":"RSA","n":"{{modulus}}","e":"AA"}"""
+                    $$"""{"kty":"RSA","n":"{{encode (Array.create 128 255uy)}}","e":"AQAB"}"""
+                    $$"""{"kty":"EC","crv":"P-256","use":"enc","x":"{{x}}","y":"{{y}}"}"""
+                    """{"kty":"oct","k":"AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA"}"""
                 ]
             )
 
         let keys =
-            TokenKeys(document $$"""{{broken}},{"kty":"EC","crv":"P-256","kid":"good","x":"{{x}}","y":"{{y}}"}""")
+            keysOf (document $$"""{{broken}},{"kty":"EC","crv":"P-256","kid":"good","x":"{{x}}","y":"{{y}}"}""")
 
-        let signed = Encoding.UTF8.GetBytes "signed"
-        let signature = key.SignData(signed, HashAlgorithmName.SHA256)
+        let sign (bytes: byte array) =
+            key.SignData(bytes, HashAlgorithmName.SHA256)
 
-        for id in [ null; "good" ] do
-            Expect.isTrue (keys.Verify("ES256", id, signed, signature)) $"{id}"
+        for header in [ """{"alg":"ES256"}"""; """{"alg":"ES256","kid":"good"}""" ] do
+            Expect.isTrue (isSigned keys header sign) header
 
-        Expect.isFalse (keys.Verify("ES256", "other", signed, signature)) "another key"
-        Expect.isFalse (keys.Verify("ES384", null, signed, signature)) "another algorithm"
-        Expect.throwsT<FormatException> (fun () -> TokenKeys(document broken) |> ignore) "no key can be used"
+        Expect.isFalse (isSigned keys """{"alg":"ES256","kid":"other"}""" sign) "another key"
+
+        Expect.isFalse
+            (isSigned keys """{"alg":"ES384"}""" (fun bytes -> key.SignData(bytes, HashAlgorithmName.SHA384)))
+            "the algorithm of another curve"
+
+        for text in
+            [
+                document broken
+                "[]"
+                """{"error":"busy"}"""
+                """{"keys":7}"""
+                """{"keys":null}"""
+            ] do
+            Expect.throwsT<FormatException> (fun () -> keysOf text |> ignore) text
+
+        Expect.isFalse ((keysOf (document "")).Has "good") "an issuer may remove all its keys"
+
+let private algorithms =
+    testCase "tokens: every algorithm for RSA and EC keys is checked"
+    <| fun () ->
+        let encode (bytes: byte array) =
+            Base64Url.EncodeToString(ReadOnlySpan bytes)
+
+        let check (algorithm: string) (key: string) (sign: byte array -> byte array) =
+            let keys = keysOf (document key)
+            let header = $$"""{"alg":"{{algorithm}}"}"""
+            Expect.isTrue (isSigned keys header sign) algorithm
+            Expect.isFalse (isSigned keys header (Array.rev >> sign)) $"{algorithm} of other bytes"
+
+        use rsa = RSA.Create 2048
+
+        let ofRsa =
+            $$"""{"kty":"RSA","n":"{{encode (rsa.ExportParameters false).Modulus}}","e":"AQAB"}"""
+
+        for bits, curve in [ 256, 256; 384, 384; 512, 521 ] do
+            let hash = HashAlgorithmName $"SHA{bits}"
+            check $"RS{bits}" ofRsa (fun bytes -> rsa.SignData(bytes, hash, RSASignaturePadding.Pkcs1))
+            check $"PS{bits}" ofRsa (fun bytes -> rsa.SignData(bytes, hash, RSASignaturePadding.Pss))
+            use key = ECDsa.Create(ECCurve.CreateFromFriendlyName $"nistP{curve}")
+            let point = key.ExportParameters(false).Q
+
+            let ofEc =
+                $$"""{"kty":"EC","crv":"P-{{curve}}","x":"{{encode point.X}}","y":"{{encode point.Y}}"}"""
+
+            check $"ES{bits}" ofEc (fun bytes -> key.SignData(bytes, hash))
 
 let private hostile =
     Check.property "random messages log nobody in, and break nothing" (fun (messages: byte array list) (cut: int) ->
@@ -376,4 +452,14 @@ let private hostile =
                 Expect.isNull step.User "nobody")
 
 let tests =
-    testList "login mechanisms" [ vector; passwords; plain; stored; tokens; newKeys; sparseTokens; hostile ]
+    testList "login mechanisms" [
+        vector
+        passwords
+        plain
+        stored
+        tokens
+        newKeys
+        sparseTokens
+        algorithms
+        hostile
+    ]
