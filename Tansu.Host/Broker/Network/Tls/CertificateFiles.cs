@@ -31,6 +31,9 @@ internal sealed class CertificateFiles
     /// <summary>A hash of all files, which tells whether one has changed.</summary>
     public string Fingerprint { get; }
 
+    /// <summary>The paths of the files.</summary>
+    public IEnumerable<string> Paths => _files.Select(static file => file.Path);
+
     /// <summary>Reads the files.</summary>
     /// <param name="certificates">Files with certificates, or directories, separated by commas.</param>
     /// <param name="keys">Files with keys, or directories, separated by commas; null if they are with the
@@ -101,6 +104,16 @@ internal sealed class CertificateFiles
                 key.Dispose();
             }
         }
+    }
+
+    /// <summary>Returns all certificates in the files, for use as CAs.</summary>
+    /// <exception cref="TlsFileException">A certificate is damaged, or there is none.</exception>
+    public X509Certificate2Collection LoadAuthorities()
+    {
+        X509Certificate2Collection all = [.. _files.SelectMany(static file => Chain(file.Path, file.Text))];
+        return all.Count > 0
+            ? all
+            : throw new TlsFileException("clients are to show a certificate, and --tls-client-ca names no CA for it");
     }
 
     /// <summary>Returns all keys in the files, by their public keys.</summary>

@@ -1,43 +1,36 @@
 using System.Globalization;
 using System.Net.Security;
 using System.Security.Authentication;
-using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
+using Serilog;
 using Tansu.Host.CommandLine;
 
 namespace Tansu.Host.Network;
 
 /// <summary>Checks the certificates of clients, and makes principals from them.</summary>
-internal sealed class ClientCertificates
+internal sealed class ClientCertificates : IDisposable
 {
     private readonly TlsClientAuth _auth;
-    private readonly X509Certificate2Collection _authorities = [];
     private readonly PrincipalMapping _mapping;
 
+    /// <summary>The CAs of clients; null if clients are not asked for a certificate.</summary>
+    private readonly WatchedFiles<X509Certificate2Collection>? _authorities;
+
     /// <param name="auth">Whether clients have to show a certificate.</param>
-    /// <param name="authorities">PEM files with the authorities of clients, separated by commas; null for none.</param>
-    /// <param name="mappingRules">Kafka's <c>ssl.principal.mapping.rules</c>.</param>
-    /// <exception cref="TlsFileException">The authorities or rules cannot be used.</exception>
-    public ClientCertificates(TlsClientAuth auth, string? authorities, string mappingRules)
+    /// <param name="options">The files with the CAs of clients, and the rules for principals.</param>
+    /// <param name="log">The log, which tells of new CAs.</param>
+    /// <param name="timeProvider">The clock for looking at the files again.</param>
+    /// <exception cref="TlsFileException">The CAs or rules cannot be used.</exception>
+    public ClientCertificates(TlsClientAuth auth, TlsOptions options, ILogger log, TimeProvider timeProvider)
     {
         _auth = auth;
-        _mapping = PrincipalMapping.Parse(mappingRules);
-        foreach (var path in CertificateFiles.Split(authorities ?? ""))
-        {
-            try
-            {
-                _authorities.ImportFromPem(CertificateFiles.Text(path));
-            }
-            catch (CryptographicException error)
-            {
-                throw new TlsFileException($"{path}: the certificate cannot be read ({error.Message})", error);
-            }
-        }
-
-        if (auth != TlsClientAuth.None && _authorities.Count == 0)
-        {
-            throw new TlsFileException("clients are to show a certificate, and --tls-client-ca names no authority for it");
-        }
+        _mapping = PrincipalMapping.Parse(options.PrincipalMappingRules);
+        _authorities = auth == TlsClientAuth.None ? null : new WatchedFiles<X509Certificate2Collection>(
+            "CAs of clients",
+            () => CertificateFiles.Read(options.ClientAuthorities ?? "", keys: null),
+            static files => files.LoadAuthorities(),
+            log,
+            timeProvider);
     }
 
     /// <summary>Returns the options of one handshake.</summary>
@@ -48,7 +41,10 @@ internal sealed class ClientCertificates
         ServerCertificateContext = certificate.Context,
         EnabledSslProtocols = SslProtocols.Tls12 | SslProtocols.Tls13,
         ClientCertificateRequired = _auth != TlsClientAuth.None,
-        CertificateChainPolicy = _auth == TlsClientAuth.None ? null : Policy(),
+
+        // A resumed session has the client's certificate without its chain, so an intermediate CA would be missing.
+        AllowTlsResume = _auth == TlsClientAuth.None,
+        CertificateChainPolicy = _authorities is null ? null : Policy(_authorities.Loaded),
         RemoteCertificateValidationCallback = _auth == TlsClientAuth.None ? null : isAccepted,
     };
 
@@ -97,6 +93,9 @@ internal sealed class ClientCertificates
             : throw new TlsRefusedException(
                 $"no rule of --tls-principal-mapping-rules gives the client's certificate a name: {DistinguishedName.Printable(certificate.SubjectName)}");
 
+    /// <summary>Stops looking for changed files.</summary>
+    public void Dispose() => _authorities?.Dispose();
+
     /// <summary>
     /// Whether the chain is sound and leads to a named authority below another one. .NET trusts no such authority. Java
     /// does, and so it can be named here too.
@@ -104,12 +103,13 @@ internal sealed class ClientCertificates
     private bool IsFromIntermediate(X509Chain? chain, SslPolicyErrors errors) =>
         errors == SslPolicyErrors.RemoteCertificateChainErrors
         && chain is not null
+        && _authorities?.Loaded is { } named
         && Array.TrueForAll(chain.ChainStatus, static one => one.Status is X509ChainStatusFlags.PartialChain or X509ChainStatusFlags.UntrustedRoot)
         && chain.ChainElements.Skip(1).Any(element =>
-            _authorities.Any(one => one.RawDataMemory.Span.SequenceEqual(element.Certificate.RawDataMemory.Span)));
+            named.Any(one => one.RawDataMemory.Span.SequenceEqual(element.Certificate.RawDataMemory.Span)));
 
     // Make a policy for each handshake: SslStream adds the client's own chain to it.
-    private X509ChainPolicy Policy()
+    private static X509ChainPolicy Policy(X509Certificate2Collection authorities)
     {
         var policy = new X509ChainPolicy
         {
@@ -117,10 +117,10 @@ internal sealed class ClientCertificates
             RevocationMode = X509RevocationMode.NoCheck,
             DisableCertificateDownloads = true,
         };
-        policy.CustomTrustStore.AddRange(_authorities);
+        policy.CustomTrustStore.AddRange(authorities);
 
-        // .NET knows a resumed TLS session's certificate without its chain.
-        policy.ExtraStore.AddRange(_authorities);
+        // A client need not send an intermediate CA that the broker has.
+        policy.ExtraStore.AddRange(authorities);
         return policy;
     }
 }

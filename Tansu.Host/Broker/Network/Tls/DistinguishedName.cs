@@ -1,6 +1,7 @@
 using System.Formats.Asn1;
 using System.Security.Cryptography.X509Certificates;
 using System.Text;
+using System.Text.Unicode;
 
 namespace Tansu.Host.Network;
 
@@ -70,15 +71,29 @@ internal static class DistinguishedName
         _ => null,
     };
 
+    /// <summary>
+    /// Decodes a string; null for other values. As in Java, the letters need not be of the string's type: some CAs put
+    /// <c>_</c>, <c>@</c> or <c>*</c> into a PrintableString.
+    /// </summary>
     private static string? Text(ReadOnlyMemory<byte> encoded)
     {
         var reader = new AsnReader(encoded, AsnEncodingRules.BER);
-        var tag = reader.PeekTag();
-        return tag.TagClass == TagClass.Universal && (UniversalTagNumber)tag.TagValue is
+        if (reader.PeekTag() is not { TagClass: TagClass.Universal, IsConstructed: false } tag)
+        {
+            return null;
+        }
+
+        // Never replace bytes that make no sense, since two subjects would then be one principal.
+        var bytes = reader.PeekContentBytes().Span;
+        return (UniversalTagNumber)tag.TagValue switch
+        {
             UniversalTagNumber.UTF8String or UniversalTagNumber.PrintableString or UniversalTagNumber.IA5String
-            or UniversalTagNumber.T61String or UniversalTagNumber.BMPString
-            ? reader.ReadCharacterString((UniversalTagNumber)tag.TagValue)
-            : null;
+                or UniversalTagNumber.T61String or UniversalTagNumber.GeneralString =>
+                (Utf8.IsValid(bytes) ? Encoding.UTF8 : Encoding.Latin1).GetString(bytes),
+            UniversalTagNumber.BMPString when Encoding.BigEndianUnicode.GetString(bytes) is var text
+                && bytes.SequenceEqual(Encoding.BigEndianUnicode.GetBytes(text)) => text,
+            _ => null,
+        };
     }
 
     private static string Escape(string text)

@@ -2,42 +2,20 @@ using Serilog;
 
 namespace Tansu.Host.Network;
 
-/// <summary>
-/// The certificates of the broker, by server name. Looks every few seconds whether a file has changed. If the new files
-/// cannot be used, the old certificates stay.
-/// </summary>
+/// <summary>The certificates of the broker, by server name. Changed files count without a restart.</summary>
 internal sealed class ServerCertificates : IDisposable
 {
-    /// <summary>
-    /// The time between two looks at the files. New ones are used when two looks have found the same, since certificate
-    /// and key are seldom written at the same moment.
-    /// </summary>
-    public static readonly TimeSpan LookEvery = TimeSpan.FromSeconds(5);
-
-    private readonly string _certificates;
-    private readonly string? _keys;
-    private readonly ILogger _log;
-    private readonly ITimer _timer;
-    private volatile List<ServerCertificate> _loaded;
-    private string _current;
-    private string _seen;
+    private readonly WatchedFiles<List<ServerCertificate>> _files;
 
     /// <summary>Loads the certificates; see <see cref="CertificateFiles.Read"/> for the paths.</summary>
     /// <exception cref="TlsFileException">The files cannot be used.</exception>
-    public ServerCertificates(string certificates, string? keys, ILogger log, TimeProvider timeProvider)
-    {
-        _certificates = certificates;
-        _keys = keys;
-        _log = log;
-        var files = CertificateFiles.Read(certificates, keys);
-        _loaded = files.Load();
-        _current = _seen = files.Fingerprint;
-        WarnOfExpired();
-        _timer = timeProvider.CreateTimer(_ => Look(), null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
-
-        // Start the timer only now that its callback can find it.
-        _timer.Change(LookEvery, Timeout.InfiniteTimeSpan);
-    }
+    public ServerCertificates(string certificates, string? keys, ILogger log, TimeProvider timeProvider) =>
+        _files = new WatchedFiles<List<ServerCertificate>>(
+            "TLS certificates",
+            () => CertificateFiles.Read(certificates, keys),
+            files => Load(files, log),
+            log,
+            timeProvider);
 
     /// <summary>
     /// Returns the certificate for a server name. The first one is for names that no certificate has, and for clients
@@ -45,7 +23,7 @@ internal sealed class ServerCertificates : IDisposable
     /// </summary>
     public ServerCertificate For(string? serverName)
     {
-        var loaded = _loaded;
+        var loaded = _files.Loaded;
         if (loaded.Count > 1 && !string.IsNullOrEmpty(serverName))
         {
             foreach (var one in loaded)
@@ -61,7 +39,7 @@ internal sealed class ServerCertificates : IDisposable
     }
 
     /// <inheritdoc/>
-    public void Dispose() => _timer.Dispose();
+    public void Dispose() => _files.Dispose();
 
     private static bool Matches(ServerCertificate certificate, string serverName)
     {
@@ -76,66 +54,17 @@ internal sealed class ServerCertificates : IDisposable
         }
     }
 
-    private void Look()
+    private static List<ServerCertificate> Load(CertificateFiles files, ILogger log)
     {
-        var (files, found) = Read();
-        if (found != _current && found == _seen)
-        {
-            _current = found;
-            Use(files, found);
-        }
-
-        _seen = found;
-        try
-        {
-            _timer.Change(LookEvery, Timeout.InfiniteTimeSpan);
-        }
-        catch (ObjectDisposedException)
-        {
-            // The broker stops.
-        }
-    }
-
-    /// <summary>
-    /// Reads the files. Returns them with their hash, or without them the reason why they cannot be read.
-    /// </summary>
-    private (CertificateFiles? Files, string Found) Read()
-    {
-        try
-        {
-            var files = CertificateFiles.Read(_certificates, _keys);
-            return (files, files.Fingerprint);
-        }
-        catch (TlsFileException error)
-        {
-            return (null, error.Message);
-        }
-    }
-
-    private void Use(CertificateFiles? files, string found)
-    {
-        try
-        {
-            _loaded = files?.Load() ?? throw new TlsFileException(found);
-            _log.Information("New TLS certificates are in use: {Files:l}", string.Join(", ", _loaded.Select(one => one.File)));
-            WarnOfExpired();
-        }
-#pragma warning disable CA1031 // An exception on a timer would end the process, and the old certificates still serve.
-        catch (Exception error)
-#pragma warning restore CA1031
-        {
-            _log.Warning("The TLS certificates stay as they were, since the new ones cannot be used: {Reason:l}", error.Message);
-        }
-    }
-
-    private void WarnOfExpired()
-    {
-        foreach (var one in _loaded)
+        var loaded = files.Load();
+        foreach (var one in loaded)
         {
             if (one.Expired is { } expired)
             {
-                _log.Warning("The TLS certificate has expired, and clients will refuse it: {Certificate:l}", expired);
+                log.Warning("The TLS certificate has expired, and clients will refuse it: {Certificate:l}", expired);
             }
         }
+
+        return loaded;
     }
 }

@@ -49,17 +49,11 @@ public sealed class ServerTls : IDisposable
 
         try
         {
-            var clients = new ClientCertificates(options.ClientAuth, options.ClientAuthorities, options.PrincipalMappingRules);
+            var clients = new ClientCertificates(options.ClientAuth, options, log, timeProvider);
             var certificate = options.Certificate ?? TrialCertificate.Ensure(options.SelfSigned!, hosts, log);
-            var forLogins = options.ClientAuth == TlsClientAuth.None ? null : WithoutClients();
-            return new ServerTls(new ServerCertificates(certificate, options.Key, log, timeProvider), clients, forLogins);
-
-            // Load the certificates once more. .NET keeps TLS sessions with them, and a client without a certificate
-            // must not resume its session where one is required.
-            ServerTls WithoutClients() => new(
-                new ServerCertificates(certificate, options.Key, Serilog.Core.Logger.None, timeProvider),
-                new ClientCertificates(TlsClientAuth.None, null, options.PrincipalMappingRules),
-                forLogins: null);
+            var own = new ServerCertificates(certificate, options.Key, log, timeProvider);
+            var withoutClients = new ClientCertificates(TlsClientAuth.None, options, log, timeProvider);
+            return new ServerTls(own, clients, new ServerTls(own, withoutClients, forLogins: null));
         }
         catch (TlsFileException error)
         {
@@ -71,6 +65,6 @@ public sealed class ServerTls : IDisposable
     public void Dispose()
     {
         Certificates.Dispose();
-        ForLogins.Certificates.Dispose();
+        Clients.Dispose();
     }
 }

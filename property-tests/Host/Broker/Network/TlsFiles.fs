@@ -66,6 +66,10 @@ let authorityBelow (issuer: Issued) (name: string) =
 let issue (issuer: Issued) (subject: string) (hosts: string list) (days: float * float) =
     make (X500DistinguishedName subject) (Some issuer) hosts days false
 
+/// Issues a client's certificate for a subject that has no form as text.
+let issueTo (issuer: Issued) (subject: X500DistinguishedName) =
+    make subject (Some issuer) [] valid false
+
 /// Temporary directory with PEM files, which is deleted at the end of the test.
 type Files() =
     let path = Directory.CreateTempSubdirectory("tansu-tls-").FullName
