@@ -14,6 +14,8 @@ let tests =
         AbuseTests.tests
         StallTests.tests
         TlsTests.tests
+        ClientCaTests.tests
+        ProxyTests.tests
         QuotaTests.tests
         ApiVersionsTests.tests
         MetricsTests.tests

@@ -344,6 +344,7 @@ internal sealed class FrameReader : IDisposable
         0x47455420 or 0x504f5354 or 0x48454144 or 0x50555420 => "this looks like HTTP, and the listener speaks Kafka's protocol",
         (>= 0x15030000 and <= 0x150304ff) or (>= 0x16030000 and <= 0x160304ff) =>
             "this looks like TLS, which this listener does not speak (clients: security.protocol=PLAINTEXT or SASL_PLAINTEXT)",
+        0x50524f58 or 0x0d0a0d0a => ProxyHeader.Unexpected,
         _ => null,
     };
 }

@@ -12,7 +12,7 @@ namespace Tansu.Host.Network;
 /// Accepts connections and serves them. <see cref="Bind(Endpoint, NetworkOptions, ILogger)"/> claims the address.
 /// Clients that connect before <see cref="Start(IRequestProcessor)"/> wait.
 /// </summary>
-public sealed class KafkaListener : IAsyncDisposable
+public sealed partial class KafkaListener : IAsyncDisposable
 {
     private const string Flag = "--listener-url";
 
@@ -101,7 +101,7 @@ public sealed class KafkaListener : IAsyncDisposable
     {
         ArgumentNullException.ThrowIfNull(processor);
         _resources.StartThreads();
-        _accepting = AcceptAsync(processor);
+        _accepting = AcceptAllAsync(processor);
     }
 
     /// <summary>
@@ -145,6 +145,14 @@ public sealed class KafkaListener : IAsyncDisposable
         _stopping.Dispose();
     }
 
+    /// <summary>Completes when no more connections can begin, also none whose PROXY header was still to come.</summary>
+    private async Task AcceptAllAsync(IRequestProcessor processor)
+    {
+        await AcceptAsync(processor).ConfigureAwait(false);
+        EndOpening();
+        await _allOpened.Task.ConfigureAwait(false);
+    }
+
     private async Task AcceptAsync(IRequestProcessor processor)
     {
         using var watching = new StallWatch(_connections.Select(static pair => pair.Value), Budget, processor.ReplyBudget).Start(_options);
@@ -172,31 +180,22 @@ public sealed class KafkaListener : IAsyncDisposable
     {
         try
         {
-            var endpoint = (IPEndPoint)socket.RemoteEndPoint!;
-            var address = endpoint.Address.IsIPv4MappedToIPv6 ? endpoint.Address.MapToIPv4() : endpoint.Address;
-            var remote = new IPEndPoint(address, endpoint.Port).ToString();
+            var peer = Unmapped((IPEndPoint)socket.RemoteEndPoint!);
             socket.NoDelay = true;
             // Listeners that accept at the same moment may exceed the limit by one connection each.
             if (_resources.ConnectionCount >= _options.MaxConnections)
             {
-                Refuse(socket, "Refusing the connection from {RemoteAddress}: {Count} are open", remote, _resources.ConnectionCount);
-                return;
+                const string Why = "Refusing the connection from {RemoteAddress}: {Count} are open";
+                Refuse(socket, Why, peer.ToString(), _resources.ConnectionCount);
             }
-
-            if (!_resources.Addresses.TryAdd(address))
+            else if (IsProxy(peer.Address))
             {
-                Refuse(socket, "Refusing the connection from {RemoteAddress}: its address has {Count} open", remote, _options.MaxConnectionsPerAddress);
-                return;
+                _ = OpenProxiedAsync(socket, peer, processor);
             }
-
-            if (processor.Admit(address) is { Ticks: > 0 } delay)
+            else
             {
-                _resources.Addresses.Remove(address);
-                Delay(socket, delay, remote);
-                return;
+                Admit(socket, peer, processor);
             }
-
-            Start(socket, address, remote, processor);
         }
         catch (SocketException)
         {
@@ -207,6 +206,29 @@ public sealed class KafkaListener : IAsyncDisposable
         {
             socket.Dispose();
             throw;
+        }
+    }
+
+    private static IPEndPoint Unmapped(IPEndPoint endpoint) =>
+        endpoint.Address.IsIPv4MappedToIPv6 ? new IPEndPoint(endpoint.Address.MapToIPv4(), endpoint.Port) : endpoint;
+
+    /// <summary>Serves a client, unless its address has or opens too many connections.</summary>
+    private void Admit(Socket socket, IPEndPoint client, IRequestProcessor processor)
+    {
+        var (address, remote) = (client.Address, client.ToString());
+        if (!_resources.Addresses.TryAdd(address))
+        {
+            const string Why = "Refusing the connection from {RemoteAddress}: its address has {Count} open";
+            Refuse(socket, Why, remote, _options.MaxConnectionsPerAddress);
+        }
+        else if (processor.Admit(address) is { Ticks: > 0 } delay)
+        {
+            _resources.Addresses.Remove(address);
+            Delay(socket, delay, remote);
+        }
+        else
+        {
+            Start(socket, address, remote, processor);
         }
     }
 

@@ -26,6 +26,7 @@ internal sealed class KafkaListeners(NetworkOptions options, ILogger log) : IAsy
             {
                 Tls = !listener.Encrypts ? null : listener.RequiresLogin ? options.Tls?.ForLogins : options.Tls,
                 RequiresLogin = listener.RequiresLogin,
+                Proxies = [.. listener.Proxies],
             };
             _all.Add(KafkaListener.Bind(listener, own, _resources, log));
         }

@@ -1,3 +1,4 @@
+using System.Net;
 using Tansu.Host.CommandLine;
 using Tansu.Host.Memory;
 
@@ -80,7 +81,10 @@ public sealed record NetworkOptions
     /// <summary>The certificates and rules of TLS; null for connections without TLS.</summary>
     public ServerTls? Tls { get; init; }
 
-    /// <summary>The time for which a TLS handshake waits for the client. Then the connection is closed.</summary>
+    /// <summary>The addresses of proxies, whose connections must begin with a PROXY header. No other may.</summary>
+    public IReadOnlyList<IPNetwork> Proxies { get; init; } = [];
+
+    /// <summary>The time for which a TLS handshake waits for the client, and the time for a PROXY header.</summary>
     public TimeSpan HandshakeTimeout { get; init; } = TimeSpan.FromSeconds(10);
 
     /// <summary>Whether clients must log in before anything else.</summary>

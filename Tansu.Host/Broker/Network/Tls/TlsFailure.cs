@@ -65,6 +65,7 @@ internal static partial class TlsFailure
 
     private static string NotTls(byte[] first) => first switch
     {
+        _ when ProxyHeader.Begins(first) => ProxyHeader.Unexpected,
         [(byte)'G', (byte)'E', (byte)'T', ..] or [(byte)'P', (byte)'O' or (byte)'U', ..] or [(byte)'H', (byte)'E', ..] =>
             "this listener speaks TLS, and the client speaks HTTP",
         _ => "this listener speaks TLS, and the client does not (Kafka's clients do with security.protocol=SSL or SASL_SSL)",

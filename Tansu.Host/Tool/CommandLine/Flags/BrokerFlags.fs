@@ -82,7 +82,8 @@ let ListenerUrl =
         (Kind.make "url" Listeners.parse)
         (Described(Listeners.usual false, Listeners.usualAddress.Url))
         "The address on which the broker accepts Kafka clients, or a list name=tcp://host:port,... of several. The \
-         scheme is tcp, tls, sasl+tcp or sasl+tls. Port 0 picks a free port. Kafka: listeners."
+         scheme is tcp, tls, sasl+tcp or sasl+tls. Port 0 picks a free port. With ?proxy-from=10.0.0.0/8 after a URL, \
+         connections from these addresses must use the PROXY protocol. Kafka: listeners."
     |> explained "See [Several addresses](#several-addresses)."
 
 let AdvertisedListenerUrl =
@@ -250,9 +251,10 @@ let OauthAudience =
     flag
         authentication
         "--oauth-audience"
-        (Kind.text "name")
+        (Kind.text "names")
         (Unset "any audience")
-        "The audience (aud) that a token must have. Kafka: sasl.oauthbearer.expected.audience."
+        "The audiences (aud), separated by commas, of which a token must have one. \
+         Kafka: sasl.oauthbearer.expected.audience."
     |> explained "Set it if the issuer also issues tokens for other services."
 
 let OauthPrincipalClaim =

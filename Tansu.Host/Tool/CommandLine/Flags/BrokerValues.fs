@@ -42,6 +42,8 @@ type Listener = {
     Address: Endpoint
     /// The address that clients are told to connect to; null for localhost and the listener's port.
     Advertised: Endpoint | null
+    /// The addresses of proxies that name their clients by the PROXY protocol.
+    Proxies: Net.IPNetwork list
 } with
 
     /// Kafka's name of the protocol.
@@ -66,6 +68,7 @@ type Listener = {
         Protocol = protocol
         Address = address
         Advertised = null
+        Proxies = []
     }
 
     /// Kafka's name of the protocol.

@@ -27,6 +27,7 @@ module internal Listeners =
         Given: string
         Speaks: ListenerProtocol
         At: Endpoint
+        Trusts: IPNetwork list
     }
 
     let private protocols = [
@@ -52,7 +53,7 @@ module internal Listeners =
             $"; a name stands before the URL, as in {scheme}=tcp://host:port"
         | None -> ""
 
-    let private item (lowestPort: int) (text: string) : Result<Item, string> =
+    let private itemWithoutOption (lowestPort: int) (text: string) : Result<Item, string> =
         let name, url =
             match text.IndexOf '=' with
             | -1 -> "", text
@@ -72,8 +73,39 @@ module internal Listeners =
             let address = if protocol.IsSome then "tcp" + rest else url
 
             match protocol, Value.endpoint lowestPort address with
-            | _, Ok address -> Ok { Given = name; Speaks = defaultArg protocol ListenerProtocol.Tcp; At = address }
+            | _, Ok address ->
+                Ok { Given = name; Speaks = defaultArg protocol ListenerProtocol.Tcp; At = address; Trusts = [] }
             | _, Error allowed -> Error $"{allowed}{place}{hint scheme rest}"
+
+    /// Reads an address or a range. Short forms are refused, since .NET takes `10/8` for `0.0.0.10/8`.
+    let private tryRange (text: string) =
+        let isWhole =
+            Regex.IsMatch(text, @"^((0|[1-9][0-9]*)(\.(0|[1-9][0-9]*)){3}|[0-9A-Fa-f]*:[0-9A-Fa-f:]+)(/|\z)")
+
+        let range =
+            if text.Contains '/' then text
+            elif text.Contains ':' then text + "/128"
+            else text + "/32"
+
+        match IPNetwork.TryParse range with
+        | true, network when isWhole -> Some network
+        | _ -> None
+
+    /// Reads a URL, after which `?proxy-from=range+range` may stand.
+    let private item (lowestPort: int) (text: string) : Result<Item, string> =
+        match text.Split('?', 2) with
+        | [| url; option |] ->
+            let ranges =
+                match option.Split('=', 2) with
+                | [| "proxy-from"; ranges |] -> ranges.Split '+' |> List.ofArray |> List.map tryRange
+                | _ -> [ None ]
+
+            match itemWithoutOption lowestPort url with
+            | Ok _ when List.contains None ranges ->
+                Error
+                    "proxy-from after '?', with the proxies' addresses or ranges, as in ?proxy-from=10.0.0.0/8+fd00::1"
+            | found -> found |> Result.map (fun item -> { item with Trusts = List.choose id ranges })
+        | _ -> itemWithoutOption lowestPort text
 
     /// Reads a list, in which a comma may also stand at the end.
     let private items lowestPort (text: string) : Result<Item list, string> =
@@ -127,7 +159,7 @@ module internal Listeners =
     /// Reads the addresses on which the broker accepts connections.
     let parse (text: string) : Result<Listener list, string> =
         let listener item =
-            let unnamed = Listener.Unnamed(item.Speaks, item.At)
+            let unnamed = { Listener.Unnamed(item.Speaks, item.At) with Proxies = item.Trusts }
 
             if item.Given = "" then
                 unnamed
@@ -166,6 +198,8 @@ module internal Listeners =
 
         let told (items: Item list) (listener: Listener) =
             match items |> List.tryFind (fun item -> tryListener item = Some listener) with
+            | Some item when not item.Trusts.IsEmpty ->
+                Error "an address without proxy-from, which belongs in --listener-url"
             | Some item when item.Speaks = listener.Protocol -> Ok { listener with Advertised = item.At }
             | Some _ -> Error $"the protocol of the listener, {Listener.SchemeOf listener.Protocol}://host:port"
             | None ->

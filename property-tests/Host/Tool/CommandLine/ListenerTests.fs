@@ -92,6 +92,12 @@ let private wrongListeners = [
     "tcp://:9092", "[::] as the host stands for all addresses"
     "INSIDE://h:9092", "INSIDE=tcp://host:port"
     ",", "tcp://host:port"
+    "tcp://h:1?proxy=10.0.0.1", "as in ?proxy-from=10.0.0.0/8"
+    "tcp://h:1?proxy-from=", "the proxies' addresses or ranges"
+    "tcp://h:1?proxy-from=10/8", "the proxies' addresses or ranges"
+    "tcp://h:1?proxy-from=010.0.0.1", "the proxies' addresses or ranges"
+    "tcp://h:1?proxy-from=10.0.0.0/33", "the proxies' addresses or ranges"
+    "tcp://h:1?proxy-from=10.0.0.1+proxy.example", "the proxies' addresses or ranges"
 ]
 
 /// Mistakes in ADVERTISED_LISTENER_URL, with the listeners and the cause that the error names.
@@ -100,6 +106,7 @@ let private wrongAdvertised = [
     "", "tcp://[::]:9092", "write this machine's name or IP address"
     "", "tcp://[0:0:0:0:0:0:0:0]:9092", "write this machine's name or IP address"
     two, "inside=tcp://a:1,outside=tcp://0.0.0.0:2", "write this machine's name or IP address"
+    "", "tcp://a:1?proxy-from=10.0.0.1", "belongs in --listener-url"
     "", "outside=tcp://a:1", "without a name, because the listener has none"
     two, "tcp://a:1", "an address for each listener, as in inside=tcp://host:port"
     two, "inside=tcp://a:1", "'outside' has none: add outside=tcp://host:port"
