@@ -1,4 +1,5 @@
 using Tansu.Domain;
+using Tansu.Host.Commands;
 using Tansu.Testing.Hosting;
 
 namespace Tansu.Testing;
@@ -58,7 +59,8 @@ public sealed partial class TansuBroker
     {
         RequireLogin(user);
         var entry = new AclEntry($"User:{user}", "*", operation, PermissionType.Allow);
-        var acls = Array.ConvertAll(resources, resource => new Acl(new ResourcePattern(resource.Type, resource.Name, PatternType.Literal), entry));
+        var acls = Array.ConvertAll(resources, resource =>
+            new Acl(new ResourcePattern(resource.Type, resource.Name, PatternType.Literal), entry).ToBinding());
         return ChangeAsync($"give '{user}' the permission", admin => admin.CreateAclsAsync(acls, CancellationToken.None));
     }
 

@@ -1,5 +1,5 @@
 using Tansu.Adapters.Stores;
-using Tansu.Host.Client;
+using Tansu.Client;
 using Tansu.Testing.Hosting;
 
 namespace Tansu.Testing;

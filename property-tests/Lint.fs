@@ -66,6 +66,7 @@ let tests =
                 "Tansu.Adapters"
                 "Tansu.Host"
                 "Tansu.Codec"
+                "Tansu.Client"
                 "property-tests"
                 "benchmarks"
             ]

@@ -1,4 +1,5 @@
 using System.Reflection;
+using Tansu.Client;
 
 namespace Tansu.Host;
 
@@ -6,7 +7,7 @@ namespace Tansu.Host;
 internal static class ProgramVersion
 {
     /// <summary>The broker's configuration with the version. Only a request for this key alone gets it.</summary>
-    public const string ConfigName = "tansu.version";
+    public const string ConfigName = KafkaAdmin.VersionConfig;
 
     /// <summary>The version, such as <c>0.1.0</c>.</summary>
     public static string Text { get; } =

@@ -1,7 +1,8 @@
 using Tansu.Adapters;
+using Tansu.Client;
 using Tansu.Host;
-using Tansu.Host.Client;
 using Tansu.Host.CommandLine;
+using Tansu.Host.Commands;
 using Tansu.Host.Handlers;
 using Tansu.Host.Memory;
 using Tansu.Host.Network;
@@ -21,7 +22,8 @@ internal sealed class RunningBroker(Broker broker, KafkaListeners listeners) : I
     public Cluster Cluster => broker.Cluster;
 
     /// <summary>A client that goes around the relay and its faults, and needs no login.</summary>
-    public KafkaClient Client { get; } = new(new ClientOptions { BootstrapServers = [listeners.All[1].Endpoint] });
+    public KafkaClient Client { get; } =
+        new(new ClientOptions { BootstrapServers = [listeners.All[1].Endpoint.ToAddress()] });
 
     /// <summary>Starts a broker that tells the test's clients the relay's address.</summary>
     public static async Task<RunningBroker> StartAsync(BrokerSetup setup, Endpoint relay)

@@ -1,8 +1,9 @@
 using System.Text;
+using Tansu.Client;
 using Tansu.Codec;
 using Tansu.Codec.Records;
-using Tansu.Host.Client;
 using Tansu.Host.CommandLine;
+using Tansu.Host.Commands.Records;
 
 namespace Tansu.Testing.Hosting;
 

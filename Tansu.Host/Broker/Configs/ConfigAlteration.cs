@@ -78,12 +78,12 @@ internal static class ConfigAlteration
 
     private static AlteredResult Check(ClusterAccess broker, RequestContext context, AlteredResource resource)
     {
-        if (!Enum.IsDefined((ConfigResource)resource.Type))
+        if (!Enum.IsDefined((ConfigResourceType)resource.Type))
         {
             return Invalid($"Unknown resource type {resource.Type}");
         }
 
-        var (type, name) = ConfigResources.ProtectedBy((ConfigResource)resource.Type, resource.Name);
+        var (type, name) = ConfigResources.ProtectedBy((ConfigResourceType)resource.Type, resource.Name);
         if (broker.Check(context, Operation.AlterConfigs, type, name) is var denied and not ErrorCode.None)
         {
             return new AlteredResult(denied, null);
@@ -106,16 +106,16 @@ internal static class ConfigAlteration
             return Invalid($"Unknown operations type {unknown.Operation}");
         }
 
-        return (ConfigResource)resource.Type switch
+        return (ConfigResourceType)resource.Type switch
         {
-            ConfigResource.Topic => new AlteredResult(ErrorCode.None, null),
-            ConfigResource.Broker when resource.Name.Length > 0 && ConfigResources.CheckBroker(broker, resource.Name) is { } problem => Invalid(problem),
-            ConfigResource.Group when resource.Name.Length == 0 => Invalid("Group name must not be empty"),
+            ConfigResourceType.Topic => new AlteredResult(ErrorCode.None, null),
+            ConfigResourceType.Broker when resource.Name.Length > 0 && ConfigResources.CheckBroker(broker, resource.Name) is { } problem => Invalid(problem),
+            ConfigResourceType.Group when resource.Name.Length == 0 => Invalid("Group name must not be empty"),
 
             // The catalog uses group names with a leading zero byte for the configurations of single brokers.
-            ConfigResource.Group when resource.Name[0] == '\0' => Invalid("Group name must not begin with a zero byte"),
-            ConfigResource.Broker or ConfigResource.Group => new AlteredResult(ErrorCode.None, null),
-            ConfigResource.BrokerLogger => Invalid("The log level is set by --log-level when the broker starts; it cannot be changed while it runs."),
+            ConfigResourceType.Group when resource.Name[0] == '\0' => Invalid("Group name must not begin with a zero byte"),
+            ConfigResourceType.Broker or ConfigResourceType.Group => new AlteredResult(ErrorCode.None, null),
+            ConfigResourceType.BrokerLogger => Invalid("The log level is set by --log-level when the broker starts; it cannot be changed while it runs."),
             _ => Invalid("This broker asks for no client metrics."),
         };
     }

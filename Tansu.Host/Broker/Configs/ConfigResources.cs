@@ -1,27 +1,9 @@
 using System.Globalization;
+using Tansu.Codec;
 using Tansu.Domain;
 using Tansu.Host.Access;
 
 namespace Tansu.Host.Configs;
-
-/// <summary>The types of owners of configurations; the numbers are those of the config APIs.</summary>
-internal enum ConfigResource : sbyte
-{
-    /// <summary>A topic.</summary>
-    Topic = 2,
-
-    /// <summary>A broker; with an empty name, all brokers.</summary>
-    Broker = 4,
-
-    /// <summary>The loggers of a broker.</summary>
-    BrokerLogger = 8,
-
-    /// <summary>A subscription to client metrics (KIP-714).</summary>
-    ClientMetrics = 16,
-
-    /// <summary>A consumer group (KIP-848).</summary>
-    Group = 32,
-}
 
 /// <summary>Checks resources for all config APIs.</summary>
 internal static class ConfigResources
@@ -30,21 +12,21 @@ internal static class ConfigResources
     /// Returns the owner under which the catalog keeps the resource's configurations; null for topics and resources
     /// without any.
     /// </summary>
-    public static ConfigOwner? OwnerOf(AlteredResource resource) => (ConfigResource)resource.Type switch
+    public static ConfigOwner? OwnerOf(AlteredResource resource) => (ConfigResourceType)resource.Type switch
     {
-        ConfigResource.Broker when resource.Name.Length == 0 => ConfigOwner.AllBrokers,
-        ConfigResource.Broker => ConfigOwner.NewOneBroker(int.Parse(resource.Name, NumberStyles.AllowLeadingSign, CultureInfo.InvariantCulture)),
-        ConfigResource.Group => ConfigOwner.NewOneGroup(resource.Name),
+        ConfigResourceType.Broker when resource.Name.Length == 0 => ConfigOwner.AllBrokers,
+        ConfigResourceType.Broker => ConfigOwner.NewOneBroker(int.Parse(resource.Name, NumberStyles.AllowLeadingSign, CultureInfo.InvariantCulture)),
+        ConfigResourceType.Group => ConfigOwner.NewOneGroup(resource.Name),
         _ => null,
     };
 
     /// <summary>
     /// The resource for which a request about configurations needs permission: a topic, a group, or else the cluster.
     /// </summary>
-    public static (ResourceType Type, string? Name) ProtectedBy(ConfigResource type, string name) => type switch
+    public static (ResourceType Type, string? Name) ProtectedBy(ConfigResourceType type, string name) => type switch
     {
-        ConfigResource.Topic => (ResourceType.Topic, name),
-        ConfigResource.Group => (ResourceType.Group, name),
+        ConfigResourceType.Topic => (ResourceType.Topic, name),
+        ConfigResourceType.Group => (ResourceType.Group, name),
         _ => (ResourceType.Cluster, null),
     };
 

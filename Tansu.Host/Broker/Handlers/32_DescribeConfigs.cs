@@ -48,7 +48,7 @@ internal sealed class DescribeConfigsHandler(
         DescribeConfigsRequest request,
         DescribeConfigsRequest.DescribeConfigsResource resource)
     {
-        var type = (ConfigResource)resource.ResourceType;
+        var type = (ConfigResourceType)resource.ResourceType;
         var (owner, name) = ConfigResources.ProtectedBy(type, resource.ResourceName);
         if (Enum.IsDefined(type) && topicAccess.Check(context, Operation.DescribeConfigs, owner, name) is var denied and not ErrorCode.None)
         {
@@ -62,19 +62,19 @@ internal sealed class DescribeConfigsHandler(
 
         return type switch
         {
-            ConfigResource.Topic => DescribeTopic(context, request, resource),
-            ConfigResource.Group => DescribeGroup(context, request, resource),
+            ConfigResourceType.Topic => DescribeTopic(context, request, resource),
+            ConfigResourceType.Group => DescribeGroup(context, request, resource),
             _ => DescribeBroker(context, request, resource, type),
         };
     }
 
-    private string? CheckName(ConfigResource type, string name) => type switch
+    private string? CheckName(ConfigResourceType type, string name) => type switch
     {
-        ConfigResource.Topic => null,
-        ConfigResource.Broker => name.Length == 0 ? null : ConfigResources.CheckBroker(clusterAccess, name),
-        ConfigResource.BrokerLogger => name.Length == 0 ? "Broker id must not be empty" : ConfigResources.CheckBroker(clusterAccess, name),
-        ConfigResource.ClientMetrics => name.Length == 0 ? "Client metrics subscription name must not be empty" : null,
-        ConfigResource.Group => name.Length == 0 ? "Group name must not be empty" : null,
+        ConfigResourceType.Topic => null,
+        ConfigResourceType.Broker => name.Length == 0 ? null : ConfigResources.CheckBroker(clusterAccess, name),
+        ConfigResourceType.BrokerLogger => name.Length == 0 ? "Broker id must not be empty" : ConfigResources.CheckBroker(clusterAccess, name),
+        ConfigResourceType.ClientMetrics => name.Length == 0 ? "Client metrics subscription name must not be empty" : null,
+        ConfigResourceType.Group => name.Length == 0 ? "Group name must not be empty" : null,
         _ => $"Unsupported resource type: {(sbyte)type}",
     };
 
@@ -106,14 +106,14 @@ internal sealed class DescribeConfigsHandler(
         RequestContext context,
         DescribeConfigsRequest request,
         DescribeConfigsRequest.DescribeConfigsResource resource,
-        ConfigResource type)
+        ConfigResourceType type)
     {
         var (whole, error) = clusterAccess.EnterCluster(context, Operation.DescribeConfigs);
         return whole is null ? Failed(error, null) : type switch
         {
-            ConfigResource.Broker when resource.ConfigurationKeys is [ProgramVersion.ConfigName] => Select(request, resource, [BrokerConfigs.Version]),
-            ConfigResource.Broker => Select(request, resource, BrokerConfigs.Of(whole, ofAllBrokers: resource.ResourceName.Length == 0)),
-            ConfigResource.BrokerLogger => Select(request, resource, [DescribedConfig.OfRootLogger(topicAccess.Settings.LogLevel)]),
+            ConfigResourceType.Broker when resource.ConfigurationKeys is [ProgramVersion.ConfigName] => Select(request, resource, [BrokerConfigs.Version]),
+            ConfigResourceType.Broker => Select(request, resource, BrokerConfigs.Of(whole, ofAllBrokers: resource.ResourceName.Length == 0)),
+            ConfigResourceType.BrokerLogger => Select(request, resource, [DescribedConfig.OfRootLogger(topicAccess.Settings.LogLevel)]),
             _ => new DescribeConfigsResponse.DescribeConfigsResult(),
         };
     }

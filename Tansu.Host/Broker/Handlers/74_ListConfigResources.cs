@@ -13,7 +13,7 @@ namespace Tansu.Host.Handlers;
 /// </summary>
 internal sealed class ListConfigResourcesHandler(ClusterAccess broker) : Handler<ListConfigResourcesRequest, ListConfigResourcesResponse>
 {
-    private static readonly sbyte[] AllTypes = [.. Enum.GetValues<ConfigResource>().Select(static type => (sbyte)type)];
+    private static readonly sbyte[] AllTypes = [.. Enum.GetValues<ConfigResourceType>().Select(static type => (sbyte)type)];
 
     public override async ValueTask<ListConfigResourcesResponse?> HandleAsync(
         RequestContext context,
@@ -40,16 +40,16 @@ internal sealed class ListConfigResourcesHandler(ClusterAccess broker) : Handler
         var types = request.ResourceTypes.Length == 0 ? AllTypes : request.ResourceTypes;
         return new ListConfigResourcesResponse
         {
-            ConfigResources = [.. types.Distinct().SelectMany(type => NamesOf(whole, (ConfigResource)type).Select(name =>
+            ConfigResources = [.. types.Distinct().SelectMany(type => NamesOf(whole, (ConfigResourceType)type).Select(name =>
                 new ListConfigResourcesResponse.ConfigResource { ResourceName = name, ResourceType = type }))],
         };
     }
 
-    private static IEnumerable<string> NamesOf(Broker broker, ConfigResource type) => type switch
+    private static IEnumerable<string> NamesOf(Broker broker, ConfigResourceType type) => type switch
     {
-        ConfigResource.Topic => broker.Topics.Select(static topic => topic.Name),
-        ConfigResource.Broker or ConfigResource.BrokerLogger => broker.Cluster.Nodes.All.Select(static node => node.Id.ToString(CultureInfo.InvariantCulture)),
-        ConfigResource.Group => broker.Cluster.Catalog.GroupConfigs.Keys,
+        ConfigResourceType.Topic => broker.Topics.Select(static topic => topic.Name),
+        ConfigResourceType.Broker or ConfigResourceType.BrokerLogger => broker.Cluster.Nodes.All.Select(static node => node.Id.ToString(CultureInfo.InvariantCulture)),
+        ConfigResourceType.Group => broker.Cluster.Catalog.GroupConfigs.Keys,
         _ => [],
     };
 }

@@ -1,5 +1,5 @@
 using System.Text.Json;
-using Tansu.Host.Client;
+using Tansu.Client;
 using Tansu.Host.CommandLine;
 using Tansu.Host.Commands;
 using Tansu.Host.Http;

@@ -1,4 +1,4 @@
-using Tansu.Host.Client;
+using Tansu.Client;
 using Tansu.Host.Network;
 
 namespace Tansu.Host.WebConsole;

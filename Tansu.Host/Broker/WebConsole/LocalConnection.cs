@@ -1,8 +1,8 @@
 using System.Buffers;
 using System.Buffers.Binary;
+using Tansu.Client;
 using Tansu.Codec;
-using Tansu.Host.Client;
-using Tansu.Host.CommandLine;
+using Tansu.Host.Commands;
 using Tansu.Host.Memory;
 using Tansu.Host.Network;
 using Tansu.Host.Requests;
@@ -36,13 +36,14 @@ internal sealed class LocalConnection(Broker broker, RequestDispatcher dispatche
     /// <summary>Creates a client that uses this connection for every address.</summary>
     public KafkaClient CreateClient() => new(new ClientOptions
     {
-        BootstrapServers = [broker.Settings.Listeners[0].Told],
+        BootstrapServers = [broker.Settings.Listeners[0].Told.ToAddress()],
         ClientId = "tansu-console",
         Timeout = ClientTimeout,
         InProcess = ExchangeAsync,
     });
 
-    private async Task<ReplyFrame> ExchangeAsync(Endpoint address, KafkaWriter request, CancellationToken cancellationToken)
+    private async Task<ReplyFrame> ExchangeAsync(
+        BrokerAddress address, KafkaWriter request, CancellationToken cancellationToken)
     {
         using var frame = await FrameBuffer.RentAsync(budget, request.Length, cancellationToken);
         if (frame.Free.Length < request.Length)

@@ -1,9 +1,9 @@
 using System.Text;
 using System.Text.Json;
 using System.Text.Unicode;
+using Tansu.Client;
 using Tansu.Codec.Messages;
 using Tansu.Codec.Records;
-using Tansu.Host.Client;
 using Tansu.Host.Http;
 
 namespace Tansu.Host.WebConsole;

@@ -1,8 +1,8 @@
 using System.Text.Json;
+using Tansu.Client;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Codec.Records;
-using Tansu.Host.Client;
 using Tansu.Host.Commands.Records;
 using Tansu.Host.Http;
 

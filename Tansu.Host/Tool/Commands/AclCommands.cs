@@ -1,7 +1,7 @@
 using System.Text.Json;
+using Tansu.Client;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
-using Tansu.Host.Client;
 using Tansu.Host.CommandLine;
 
 namespace Tansu.Host.Commands;
@@ -38,7 +38,7 @@ internal sealed class AclCommands(KafkaClient client, CommandOutput output)
                    new ResourcePattern(TypeOf(grant.Kind), grant.Name, choice.IsPrefixed ? PatternType.Prefixed : PatternType.Literal),
                    new AclEntry(principal, host, OperationOf(grant.Operation), choice.IsDenied ? PermissionType.Deny : PermissionType.Allow)),
         ];
-        Write(await _admin.CreateAclsAsync(acls, cancellationToken), "created");
+        Write(await _admin.CreateAclsAsync(Array.ConvertAll(acls, ClientValues.ToBinding), cancellationToken), "created");
     }
 
     private async Task DeleteAsync(AclChoice choice, CancellationToken cancellationToken)
@@ -70,7 +70,7 @@ internal sealed class AclCommands(KafkaClient client, CommandOutput output)
 
     private async Task ListAsync(AclChoice choice, CancellationToken cancellationToken)
     {
-        var found = new HashSet<Acl>();
+        var found = new HashSet<AclBinding>();
         foreach (var principal in OrAny(choice.Principals))
         {
             foreach (var grant in OrAny(choice.Grants))
@@ -89,7 +89,12 @@ internal sealed class AclCommands(KafkaClient client, CommandOutput output)
             }
         }
 
-        Acl[] acls = [.. found.OrderBy(static acl => acl.Entry.Principal, StringComparer.Ordinal).ThenBy(static acl => acl)];
+        Acl[] acls =
+        [
+            .. found.Select(ClientValues.ToAcl)
+                .OrderBy(static acl => acl.Entry.Principal, StringComparer.Ordinal)
+                .ThenBy(static acl => acl),
+        ];
         var table = new TextTable("USER", "MAY", "OPERATION", "RESOURCE", "NAME", "FROM");
         foreach (var acl in acls)
         {
@@ -106,23 +111,23 @@ internal sealed class AclCommands(KafkaClient client, CommandOutput output)
         output.Document(json => json.WriteObjects("acls", acls, acl => WriteJson(json, acl)));
     }
 
-    private void Write(Outcome<Acl>[] outcomes, string done)
+    private void Write(Outcome<AclBinding>[] outcomes, string done)
     {
         foreach (var (acl, error) in outcomes)
         {
             if (error is null)
             {
-                output.Line($"{Describe(acl)}: {done}");
+                output.Line($"{Describe(acl.ToAcl())}: {done}");
             }
             else
             {
-                output.Fail($"{Describe(acl)}: {error}");
+                output.Fail($"{Describe(acl.ToAcl())}: {error}");
             }
         }
 
         output.Document(json => json.WriteObjects("acls", outcomes, outcome =>
         {
-            WriteJson(json, outcome.Key);
+            WriteJson(json, outcome.Key.ToAcl());
             json.WriteString("result", outcome.Error is null ? done : "failed");
             json.WriteError(outcome.Error);
         }));

@@ -1,6 +1,7 @@
-using Tansu.Host.Client;
+using Tansu.Client;
 using Tansu.Host.CommandLine;
 using Tansu.Host.Commands.Mirror;
+using Tansu.Host.Commands.Security;
 
 namespace Tansu.Host.Commands;
 
@@ -52,9 +53,10 @@ public static class ClusterCommand
     internal static ClientOptions OptionsOf(ClientSettings settings, string version)
     {
         var protection = ClientProtection.Read(settings.Security, PasswordPrompt.Ask);
+        var servers = settings.HasBootstrapServers ? null : protection.BootstrapServers;
         return new ClientOptions
         {
-            BootstrapServers = settings.HasBootstrapServers ? settings.BootstrapServers : protection.BootstrapServers ?? settings.BootstrapServers,
+            BootstrapServers = [.. (servers ?? settings.BootstrapServers).Select(ClientValues.ToAddress)],
             Timeout = TimeSpan.FromMilliseconds(settings.TimeoutMs),
             Tls = protection.Tls,
             Login = protection.Login,

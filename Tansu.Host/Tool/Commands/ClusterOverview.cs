@@ -1,4 +1,5 @@
-using Tansu.Host.Client;
+using Tansu.Client;
+
 using static Tansu.Host.Commands.TopicCommands;
 
 namespace Tansu.Host.Commands;
@@ -18,7 +19,7 @@ internal sealed class ClusterOverview(KafkaClient client, CommandOutput output)
         long? bytes = 0;
         foreach (var id in new SortedSet<int>(metadata.Nodes.Keys))
         {
-            var row = new Row(id, KafkaConnection.NameOf(metadata.Nodes[id]), partitions.Count(partition => partition.LeaderId == id));
+            var row = new Row(id, metadata.Nodes[id].Text, partitions.Count(partition => partition.LeaderId == id));
             brokers.Add(await WithDetailsAsync(row, cancellationToken));
             bytes += brokers[^1].Bytes;
         }

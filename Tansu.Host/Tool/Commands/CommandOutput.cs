@@ -2,8 +2,8 @@ using System.Buffers;
 using System.Text;
 using System.Text.Encodings.Web;
 using System.Text.Json;
+using Tansu.Client;
 using Tansu.Codec;
-using Tansu.Host.Client;
 
 namespace Tansu.Host.Commands;
 

@@ -1,6 +1,6 @@
-using Tansu.Host.Client;
+using Tansu.Client;
+using Tansu.Codec;
 using Tansu.Host.CommandLine;
-using Tansu.Host.Configs;
 using Config = Tansu.Codec.Messages.DescribeConfigsResponse.DescribeConfigsResourceResult;
 
 namespace Tansu.Host.Commands;
@@ -99,7 +99,7 @@ internal sealed class ConfigCommands(KafkaClient client, CommandOutput output)
     {
         try
         {
-            await _admin.AlterConfigsAsync(owner.Resource, owner.Name, changes, cancellationToken);
+            await _admin.AlterConfigsAsync(owner.Resource, owner.Name, changes.ToPairs(), cancellationToken);
         }
         catch (KafkaClientException failure) when (failure.Error is not null)
         {
@@ -139,14 +139,14 @@ internal sealed class ConfigCommands(KafkaClient client, CommandOutput output)
     private static string? ValueOf(Config config) => config.IsSensitive ? "(hidden)" : config.Value;
 
     /// <summary>The owner of configurations, as the config APIs name it.</summary>
-    private sealed record Owner(ConfigResource Resource, string Word, string Name)
+    private sealed record Owner(ConfigResourceType Resource, string Word, string Name)
     {
         public static Owner Of(ConfigOwner owner) => owner switch
         {
-            ConfigOwner.OfTopic topic => new Owner(ConfigResource.Topic, "topic", topic.name),
-            ConfigOwner.OfBroker broker => new Owner(ConfigResource.Broker, "broker", TopicCommands.Number(broker.id)),
-            ConfigOwner.OfGroup group => new Owner(ConfigResource.Group, "group", group.name),
-            _ => new Owner(ConfigResource.Broker, "broker", ""),
+            ConfigOwner.OfTopic topic => new Owner(ConfigResourceType.Topic, "topic", topic.name),
+            ConfigOwner.OfBroker broker => new Owner(ConfigResourceType.Broker, "broker", TopicCommands.Number(broker.id)),
+            ConfigOwner.OfGroup group => new Owner(ConfigResourceType.Group, "group", group.name),
+            _ => new Owner(ConfigResourceType.Broker, "broker", ""),
         };
 
         public override string ToString() => Name.Length == 0 ? "all brokers" : $"{Word} {Name}";

@@ -1,5 +1,5 @@
 using System.Text.Json;
-using Tansu.Host.Client;
+using Tansu.Client;
 using static Tansu.Host.Commands.TopicCommands;
 
 namespace Tansu.Host.Commands;
@@ -30,7 +30,7 @@ internal sealed class DescribedGroup(GroupDescription group, GroupOffset[] offse
     {
         var assignor = group.Assignor.Length == 0 ? "" : $", assignor {group.Assignor}";
         output.Line($"group {group.GroupId}, type {group.Type}, state {group.State}{assignor}, "
-            + $"coordinator {KafkaConnection.NameOf(group.Coordinator)}");
+            + $"coordinator {group.Coordinator.Text}");
         var members = new TextTable("MEMBER", "INSTANCE", "CLIENT", "HOST", "PARTITIONS");
         foreach (var member in group.Members)
         {
@@ -65,7 +65,7 @@ internal sealed class DescribedGroup(GroupDescription group, GroupOffset[] offse
         json.WriteString("state", group.State);
         json.WriteString("protocolType", group.ProtocolType);
         json.WriteString("assignor", group.Assignor);
-        json.WriteString("coordinator", KafkaConnection.NameOf(group.Coordinator));
+        json.WriteString("coordinator", group.Coordinator.Text);
         json.WriteObjects("members", group.Members, member =>
         {
             json.WriteString("memberId", member.MemberId);

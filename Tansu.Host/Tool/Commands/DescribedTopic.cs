@@ -1,11 +1,11 @@
 using System.Text.Json;
-using Tansu.Host.Client;
+using Tansu.Client;
 using Tansu.Host.Configs;
 using Tansu.Host.Handlers;
 using static Tansu.Host.Commands.TopicCommands;
 using Config = Tansu.Codec.Messages.DescribeConfigsResponse.DescribeConfigsResourceResult;
 using MetadataTopic = Tansu.Codec.Messages.MetadataResponse.MetadataResponseTopic;
-using Offsets = System.Collections.Generic.IReadOnlyDictionary<Tansu.Host.Client.TopicPartition, Tansu.Host.Client.FoundOffset>;
+using Offsets = System.Collections.Generic.IReadOnlyDictionary<Tansu.Client.TopicPartition, Tansu.Client.FoundOffset>;
 
 namespace Tansu.Host.Commands;
 

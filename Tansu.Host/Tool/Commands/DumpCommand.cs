@@ -1,7 +1,7 @@
 using Tansu.Adapters.Log;
 using Tansu.Adapters.Stores;
+using Tansu.Client;
 using Tansu.Codec;
-using Tansu.Host.Client;
 using Tansu.Host.CommandLine;
 using Tansu.Host.Dumping;
 

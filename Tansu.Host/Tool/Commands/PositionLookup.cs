@@ -1,5 +1,5 @@
+using Tansu.Client;
 using Tansu.Codec;
-using Tansu.Host.Client;
 using Tansu.Host.CommandLine;
 
 namespace Tansu.Host.Commands;

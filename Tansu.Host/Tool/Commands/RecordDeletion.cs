@@ -1,5 +1,5 @@
+using Tansu.Client;
 using Tansu.Codec;
-using Tansu.Host.Client;
 using Tansu.Host.CommandLine;
 using static Tansu.Host.Commands.TopicCommands;
 

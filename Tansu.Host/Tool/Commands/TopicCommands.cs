@@ -1,11 +1,10 @@
 using System.Buffers.Text;
 using System.Globalization;
 using System.IO.Enumeration;
+using Tansu.Client;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
-using Tansu.Host.Client;
 using Tansu.Host.CommandLine;
-using Tansu.Host.Configs;
 using Tansu.Host.Handlers;
 using MetadataTopic = Tansu.Codec.Messages.MetadataResponse.MetadataResponseTopic;
 
@@ -75,7 +74,7 @@ internal sealed class TopicCommands(KafkaClient client, CommandOutput output)
     {
         try
         {
-            await _admin.AlterConfigsAsync(ConfigResource.Topic, topic, configs, cancellationToken);
+            await _admin.AlterConfigsAsync(ConfigResourceType.Topic, topic, configs.ToPairs(), cancellationToken);
             return null;
         }
         catch (KafkaClientException failure) when (failure.Code != ErrorCode.NetworkException)
@@ -163,7 +162,7 @@ internal sealed class TopicCommands(KafkaClient client, CommandOutput output)
             }
         }
 
-        var configs = await _admin.DescribeConfigsAsync(ConfigResource.Topic, name, cancellationToken);
+        var configs = await _admin.DescribeConfigsAsync(ConfigResourceType.Topic, name, cancellationToken);
         Array.Sort(topic.Partitions, (one, other) => one.PartitionIndex.CompareTo(other.PartitionIndex));
         return new DescribedTopic(topic, earliest, latest, Array.FindAll(configs, ConfigWords.IsSet));
     }

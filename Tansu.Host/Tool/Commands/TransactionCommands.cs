@@ -1,4 +1,4 @@
-using Tansu.Host.Client;
+using Tansu.Client;
 using Tansu.Host.CommandLine;
 using static Tansu.Host.Commands.TopicCommands;
 using DescribedTransaction = Tansu.Codec.Messages.DescribeTransactionsResponse.TransactionStateData;

@@ -1,5 +1,5 @@
 using System.Globalization;
-using Tansu.Host.Client;
+using Tansu.Client;
 using Tansu.Host.CommandLine;
 
 namespace Tansu.Host.Commands;

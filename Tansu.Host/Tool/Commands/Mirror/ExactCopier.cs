@@ -1,7 +1,7 @@
+using Tansu.Client;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Codec.Records;
-using Tansu.Host.Client;
 
 namespace Tansu.Host.Commands.Mirror;
 

@@ -1,7 +1,8 @@
 using System.Diagnostics;
+using Tansu.Client;
 using Tansu.Codec;
-using Tansu.Host.Client;
 using Tansu.Host.CommandLine;
+using Tansu.Host.Commands.Security;
 
 namespace Tansu.Host.Commands.Mirror;
 

@@ -1,5 +1,5 @@
 using System.Diagnostics;
-using Tansu.Host.Client;
+using Tansu.Client;
 
 namespace Tansu.Host.Commands.Mirror;
 

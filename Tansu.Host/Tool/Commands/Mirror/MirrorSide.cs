@@ -1,6 +1,6 @@
+using Tansu.Client;
 using Tansu.Codec;
 using Tansu.Codec.Records;
-using Tansu.Host.Client;
 
 namespace Tansu.Host.Commands.Mirror;
 

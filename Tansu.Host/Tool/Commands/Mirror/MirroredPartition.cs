@@ -1,4 +1,4 @@
-using Tansu.Host.Client;
+using Tansu.Client;
 
 namespace Tansu.Host.Commands.Mirror;
 

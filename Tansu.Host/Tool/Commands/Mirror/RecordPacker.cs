@@ -1,6 +1,6 @@
 using System.Globalization;
+using Tansu.Client;
 using Tansu.Codec.Records;
-using Tansu.Host.Client;
 
 namespace Tansu.Host.Commands.Mirror;
 

@@ -1,7 +1,7 @@
 using System.Numerics;
 using System.Runtime.InteropServices;
+using Tansu.Client;
 using Tansu.Codec.Records;
-using Tansu.Host.Client;
 
 namespace Tansu.Host.Commands.Mirror;
 

@@ -1,7 +1,7 @@
 using System.Globalization;
+using Tansu.Client;
 using Tansu.Codec.Messages;
 using Tansu.Codec.Records;
-using Tansu.Host.Client;
 
 namespace Tansu.Host.Commands.Mirror;
 

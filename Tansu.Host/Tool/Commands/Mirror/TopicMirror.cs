@@ -1,6 +1,6 @@
 using System.IO.Enumeration;
+using Tansu.Client;
 using Tansu.Codec;
-using Tansu.Host.Client;
 using Tansu.Host.CommandLine;
 using Tansu.Host.Configs;
 
@@ -40,7 +40,7 @@ internal sealed class TopicMirror(MirrorSide source, MirrorSide target, MirrorTa
         {
             if (topic.Configs.Length == 0)
             {
-                topic.Configs = await source.Admin.DescribeConfigsAsync(ConfigResource.Topic, topic.Name, CancellationToken.None);
+                topic.Configs = await source.Admin.DescribeConfigsAsync(ConfigResourceType.Topic, topic.Name, CancellationToken.None);
             }
 
             if (to.Topics.TryGetValue(topic.TargetName, out var existing))
@@ -152,7 +152,7 @@ internal sealed class TopicMirror(MirrorSide source, MirrorSide target, MirrorTa
 
     private async Task<Dictionary<string, string?>> CopyConfigsAsync(MirroredTopic topic, bool isInUse)
     {
-        var described = await target.Admin.DescribeConfigsAsync(ConfigResource.Topic, topic.TargetName, CancellationToken.None);
+        var described = await target.Admin.DescribeConfigsAsync(ConfigResourceType.Topic, topic.TargetName, CancellationToken.None);
         var present = described.ToDictionary(config => config.Name, config => config.Value);
         var wanted = new Dictionary<string, ConfigChange>();
         foreach (var config in topic.Configs.Where(config => config.ConfigSource == (sbyte)ConfigSource.DynamicTopic || Essential.Contains(config.Name)))
@@ -171,7 +171,8 @@ internal sealed class TopicMirror(MirrorSide source, MirrorSide target, MirrorTa
         ConfigChange[] changes = [.. wanted.Values.Where(change => present.GetValueOrDefault(change.Name) != change.Value)];
         if (changes.Length > 0 && !isInUse)
         {
-            await target.Admin.AlterConfigsAsync(ConfigResource.Topic, topic.TargetName, changes, CancellationToken.None);
+            await target.Admin.AlterConfigsAsync(
+                ConfigResourceType.Topic, topic.TargetName, changes.ToPairs(), CancellationToken.None);
             Array.ForEach(changes, change => present[change.Name] = change.Value);
         }
 

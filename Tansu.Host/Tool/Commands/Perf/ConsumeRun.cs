@@ -1,4 +1,4 @@
-using Tansu.Host.Client;
+using Tansu.Client;
 using Tansu.Host.CommandLine;
 using Tansu.Host.Commands.Records;
 

@@ -1,8 +1,8 @@
 using System.Buffers.Binary;
 using System.Diagnostics;
 using System.Security.Cryptography;
+using Tansu.Client;
 using Tansu.Codec.Records;
-using Tansu.Host.Client;
 using Tansu.Host.CommandLine;
 using Tansu.Host.Commands.Records;
 

@@ -1,8 +1,8 @@
 using System.Globalization;
 using System.Text.Json;
+using Tansu.Client;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
-using Tansu.Host.Client;
 using Tansu.Host.CommandLine;
 using Tansu.Host.Commands.Records;
 

@@ -1,7 +1,7 @@
 using System.Diagnostics;
 using System.Threading.Channels;
+using Tansu.Client;
 using Tansu.Codec.Records;
-using Tansu.Host.Client;
 using Tansu.Host.CommandLine;
 using Tansu.Host.Commands.Records;
 

@@ -1,6 +1,6 @@
 using System.Diagnostics;
+using Tansu.Client;
 using Tansu.Codec.Records;
-using Tansu.Host.Client;
 using Tansu.Host.CommandLine;
 
 namespace Tansu.Host.Commands.Records;

@@ -2,10 +2,10 @@ using System.Collections.Concurrent;
 using System.Diagnostics;
 using System.Globalization;
 using System.Runtime.InteropServices;
+using Tansu.Client;
+using Tansu.Codec;
 using Tansu.Codec.Records;
-using Tansu.Host.Client;
 using Tansu.Host.CommandLine;
-using Tansu.Host.Configs;
 
 namespace Tansu.Host.Commands.Records;
 
@@ -82,7 +82,7 @@ internal sealed class ProduceCommand(KafkaClient client, ProduceTask task, Strea
     {
         try
         {
-            var configs = await new KafkaAdmin(client).DescribeConfigsAsync(ConfigResource.Topic, task.Topic, cancellationToken);
+            var configs = await new KafkaAdmin(client).DescribeConfigsAsync(ConfigResourceType.Topic, task.Topic, cancellationToken);
             var text = Array.Find(configs, config => config.Name == "max.message.bytes")?.Value;
             return int.TryParse(text, CultureInfo.InvariantCulture, out var bytes) ? bytes : int.MaxValue;
         }

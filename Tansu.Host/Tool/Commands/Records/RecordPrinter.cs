@@ -2,8 +2,8 @@ using System.Text;
 using System.Text.Encodings.Web;
 using System.Text.Json;
 using System.Text.Unicode;
+using Tansu.Client;
 using Tansu.Codec.Records;
-using Tansu.Host.Client;
 using Tansu.Host.CommandLine;
 
 namespace Tansu.Host.Commands.Records;

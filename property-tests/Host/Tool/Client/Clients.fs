@@ -13,7 +13,7 @@ open Expecto
 open Tansu.Codec
 open Tansu.Codec.Messages
 open Tansu.Host.CommandLine
-open Tansu.Host.Client
+open Tansu.Client
 open Tansu.PropertyTests
 open Tansu.PropertyTests.Replica.Rig
 open Tansu.PropertyTests.CommandLine.FakeBrokers
@@ -362,7 +362,7 @@ let private pipelining =
                         metadata [ 1 ] 1 [| topic asked.Topics[0].Name [||] |] |> answer request
                     | _ -> unexpected request)
 
-            let address: Endpoint = { Host = "127.0.0.1"; Port = broker.Port }
+            let address = BrokerAddress("127.0.0.1", broker.Port)
             let options = ClientOptions(BootstrapServers = [| address |])
 
             let! connection =
@@ -441,7 +441,7 @@ let private mockCluster =
 
             let brokers = admin.GetMetadata(TimeSpan.FromSeconds 30.0).Brokers
 
-            let bootstrap: Endpoint = { Host = brokers[0].Host; Port = brokers[0].Port }
+            let bootstrap = BrokerAddress(brokers[0].Host, brokers[0].Port)
             let client = new KafkaClient(ClientOptions(BootstrapServers = [| bootstrap |]))
             let kafka = KafkaAdmin client
             let partitions = [| for index in 0..3 -> TopicPartition(topic, index) |]
@@ -506,7 +506,7 @@ let private cancelledSend =
                     })
 
             port <- broker.Port
-            let address: Endpoint = { Host = "127.0.0.1"; Port = port }
+            let address = BrokerAddress("127.0.0.1", port)
             let client = new KafkaClient(ClientOptions(BootstrapServers = [| address |]))
             let options = ProducerOptions(Topic = "a", Acks = 1s, InFlight = 2)
 

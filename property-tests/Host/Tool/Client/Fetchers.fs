@@ -8,7 +8,7 @@ open Expecto
 open Tansu.Codec
 open Tansu.Codec.Messages
 open Tansu.Codec.Records
-open Tansu.Host.Client
+open Tansu.Client
 open Tansu.Host.CommandLine
 open Tansu.PropertyTests.CommandLine.FakeBrokers
 
@@ -64,7 +64,7 @@ let private readSlowly (recordsOf: int -> int64 -> Task<byte array option>) =
                 MetadataResponse.MetadataResponseBroker(NodeId = id, Host = "127.0.0.1", Port = port))
 
         use client =
-            new KafkaClient(ClientOptions(BootstrapServers = BootstrapServers.Parse first.Bootstrap))
+            new KafkaClient(ClientOptions(BootstrapServers = [| BrokerAddress("127.0.0.1", first.Port) |]))
 
         use deadline = new CancellationTokenSource(TimeSpan.FromSeconds 20.0)
         let from = readOnlyDict [ for index in 0..1 -> TopicPartition("t", index), 0L ]

@@ -13,7 +13,7 @@ open System.Threading.Tasks
 open Expecto
 open Tansu.Codec
 open Tansu.Codec.Messages
-open Tansu.Host.Client
+open Tansu.Client
 open Tansu.Host.CommandLine
 open Tansu.PropertyTests
 open Tansu.PropertyTests.Host
@@ -126,7 +126,7 @@ let private again =
         task {
             use broker = fake (withLogin 60000L noTopics)
             let time = ManualTime()
-            let address: Endpoint = { Host = "127.0.0.1"; Port = broker.Port }
+            let address = BrokerAddress("127.0.0.1", broker.Port)
 
             let login =
                 SaslLogin(Mechanism = SaslLogin.Plain, User = "bob", Password = "secret")

@@ -5,8 +5,9 @@ open System
 open System.IO
 open System.Text
 open Expecto
-open Tansu.Host.Client
+open Tansu.Client
 open Tansu.Host.CommandLine
+open Tansu.Host.Commands.Security
 
 /// File that is deleted with the value.
 type TextFile(bytes: byte array) =

@@ -5,7 +5,7 @@ open System
 open System.IO
 open Expecto
 open Tansu.Codec
-open Tansu.Host.Client
+open Tansu.Client
 open Tansu.Host.Commands
 open Tansu.PropertyTests
 open Tansu.PropertyTests.CommandLine.Running

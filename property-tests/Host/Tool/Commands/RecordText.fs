@@ -9,7 +9,7 @@ open Expecto
 open FsCheck
 open FsCheck.FSharp
 open Tansu.Codec.Records
-open Tansu.Host.Client
+open Tansu.Client
 open Tansu.Host.CommandLine
 open Tansu.Host.Commands.Perf
 open Tansu.Host.Commands.Records

@@ -1,0 +1,104 @@
+using System.Globalization;
+using Tansu.Codec;
+using Tansu.Codec.Messages;
+
+namespace Tansu.Client;
+
+/// <content>Sizes and versions, which each broker tells of itself. No request here is retried.</content>
+internal sealed partial class KafkaAdmin
+{
+    /// <summary>The configuration in which a Tansu broker tells its version.</summary>
+    public const string VersionConfig = "tansu.version";
+
+    /// <summary>Each of these requests gets a fifth of the client's timeout.</summary>
+    private const int DetailShare = 5;
+
+    /// <summary>Lists the directories of a broker, with the size of each partition in them.</summary>
+    /// <returns>Null if the broker does not tell them to this client, or not soon.</returns>
+    public async Task<DescribeLogDirsResponse.DescribeLogDirsResult[]?> TryDescribeLogDirsAsync(int nodeId, CancellationToken cancellationToken)
+    {
+        var response = await TryAskAsync<DescribeLogDirsRequest, DescribeLogDirsResponse>(nodeId, new() { Topics = null }, cancellationToken);
+        return response is { Results.Length: > 0 } ? response.Results : null;
+    }
+
+    /// <summary>Finds the highest level of <c>metadata.version</c> of a broker; 0 if it tells none.</summary>
+    /// <exception cref="KafkaClientException">The broker does not answer.</exception>
+    public async Task<int> MetadataLevelAsync(int nodeId, CancellationToken cancellationToken)
+    {
+        var request = new ApiVersionsRequest { ClientSoftwareName = "tansu", ClientSoftwareVersion = client.Options.SoftwareVersion };
+        var response = await AskOnceAsync<ApiVersionsRequest, ApiVersionsResponse>(nodeId, request, cancellationToken);
+        return Array.Find(response.SupportedFeatures, feature => feature.Name == "metadata.version")?.MaxVersion ?? 0;
+    }
+
+    /// <summary>Finds the version of Tansu that a broker runs; null if it tells none.</summary>
+    public async Task<string?> TansuVersionAsync(int nodeId, CancellationToken cancellationToken)
+    {
+        var request = ConfigRequest((sbyte)ConfigResourceType.Broker, nodeId.ToString(CultureInfo.InvariantCulture), VersionConfig);
+        var response = await TryAskAsync<DescribeConfigsRequest, DescribeConfigsResponse>(nodeId, request, cancellationToken);
+        return response is { Results: [{ Configs: [{ Name: VersionConfig } config] }] } ? config.Value : null;
+    }
+
+    /// <summary>Finds the bytes of topics, counting each partition once, with its largest replica.</summary>
+    /// <returns>The bytes by topic; empty if a broker does not tell them, because the sums would be too low.</returns>
+    public async Task<Dictionary<string, long>> TopicBytesAsync(ClusterMetadata metadata, CancellationToken cancellationToken)
+    {
+        var byPartition = new Dictionary<TopicPartition, long>();
+        foreach (var nodeId in metadata.Nodes.Keys)
+        {
+            if (await TryDescribeLogDirsAsync(nodeId, cancellationToken) is not { } directories)
+            {
+                return [];
+            }
+
+            foreach (var topic in directories.SelectMany(directory => directory.Topics))
+            {
+                foreach (var replica in topic.Partitions)
+                {
+                    var partition = new TopicPartition(topic.Name, replica.PartitionIndex);
+                    byPartition[partition] = Math.Max(byPartition.GetValueOrDefault(partition), replica.PartitionSize);
+                }
+            }
+        }
+
+        var byTopic = new Dictionary<string, long>(StringComparer.Ordinal);
+        foreach (var (partition, bytes) in byPartition)
+        {
+            byTopic[partition.Topic] = byTopic.GetValueOrDefault(partition.Topic) + bytes;
+        }
+
+        return byTopic;
+    }
+
+    // A list is useful without its details, so a broker that fails must neither end nor stall the command.
+    private async Task<TResponse?> TryAskAsync<TRequest, TResponse>(int nodeId, TRequest request, CancellationToken cancellationToken)
+        where TRequest : class, IMessage<TRequest>
+        where TResponse : class, IMessage<TResponse>
+    {
+        try
+        {
+            return await AskOnceAsync<TRequest, TResponse>(nodeId, request, cancellationToken);
+        }
+        catch (KafkaClientException)
+        {
+            return null;
+        }
+    }
+
+    private async Task<TResponse> AskOnceAsync<TRequest, TResponse>(int nodeId, TRequest request, CancellationToken cancellationToken)
+        where TRequest : class, IMessage<TRequest>
+        where TResponse : class, IMessage<TResponse>
+    {
+        var timeout = client.Options.Timeout / DetailShare;
+        using var deadline = new CancellationTokenSource(timeout, client.Options.TimeProvider);
+        using var either = CancellationTokenSource.CreateLinkedTokenSource(deadline.Token, cancellationToken);
+        try
+        {
+            var connection = await client.NodeAsync(nodeId, either.Token);
+            return await connection.AskAsync<TRequest, TResponse>(request, connection.VersionOf<TRequest>(), either.Token);
+        }
+        catch (OperationCanceledException) when (!cancellationToken.IsCancellationRequested)
+        {
+            throw new KafkaClientException($"no answer within {timeout.TotalMilliseconds:F0} ms", isRetriable: false);
+        }
+    }
+}

@@ -1,0 +1,91 @@
+using Tansu.Codec;
+using Tansu.Codec.Messages;
+using DescribedTransaction = Tansu.Codec.Messages.DescribeTransactionsResponse.TransactionStateData;
+
+namespace Tansu.Client;
+
+/// <content>Transactions (KIP-664). Each request goes to the coordinator of the transactional id.</content>
+internal sealed partial class KafkaAdmin
+{
+    private const int TransactionsAtOnce = 1000;
+
+    /// <summary>Describes the transactional ids of all brokers, by name.</summary>
+    /// <param name="states">The states to list; none for all.</param>
+    /// <param name="cancellationToken">Cancels the operation.</param>
+    public Task<DescribedTransaction[]> ListTransactionsAsync(string[] states, CancellationToken cancellationToken)
+    {
+        return client.RetryAsync(ListAsync, cancellationToken);
+
+        async Task<DescribedTransaction[]> ListAsync(CancellationToken token)
+        {
+            var found = new SortedDictionary<string, DescribedTransaction>(StringComparer.Ordinal);
+            foreach (var nodeId in (await client.MetadataAsync([], token)).Nodes.Keys)
+            {
+                var connection = await client.NodeAsync(nodeId, token);
+                var response = await connection.AskAsync<ListTransactionsRequest, ListTransactionsResponse>(
+                    new() { StateFilters = states }, connection.VersionOf<ListTransactionsRequest>(), token);
+                KafkaError.ThrowIf(response.ErrorCode);
+                if (response.UnknownStateFilters is [var unknown, ..])
+                {
+                    throw new KafkaClientException(
+                        $"there is no state '{unknown}': try Ongoing, Empty, CompleteCommit or CompleteAbort", isRetriable: false);
+                }
+
+                foreach (var ids in response.TransactionStates.Select(listed => listed.TransactionalId).Chunk(TransactionsAtOnce))
+                {
+                    // An id may have expired since it was listed.
+                    var described = await DescribeTransactionsAsync(connection, ids, token);
+                    foreach (var transaction in described.Where(one => one.ErrorCode != ErrorCode.TransactionalIdNotFound))
+                    {
+                        KafkaError.ThrowIf(transaction.ErrorCode);
+                        found[transaction.TransactionalId] = transaction;
+                    }
+                }
+            }
+
+            return [.. found.Values];
+        }
+    }
+
+    /// <summary>Aborts an open transaction as a new producer with its id would, which fences the old one.</summary>
+    /// <exception cref="KafkaClientException">
+    /// The id does not exist, has no open transaction (INVALID_TXN_STATE), or the coordinator refuses.
+    /// </exception>
+    public async Task AbortTransactionAsync(string transactionalId, CancellationToken cancellationToken)
+    {
+        // Look first: InitProducerId would create a mistyped id, and fence a producer that holds nothing up.
+        var open = await client.RetryAsync(DescribeAsync, cancellationToken);
+        if (open.TransactionState != "Ongoing")
+        {
+            KafkaError.ThrowIf(ErrorCode.InvalidTxnState, $"no transaction is open, the state is {open.TransactionState}");
+        }
+
+        await client.RetryAsync(FenceAsync, cancellationToken);
+
+        async Task<DescribedTransaction> DescribeAsync(CancellationToken token)
+        {
+            var connection = await client.CoordinatorAsync(CoordinatorType.Transaction, transactionalId, token);
+            var described = Only(await DescribeTransactionsAsync(connection, [transactionalId], token));
+            KafkaError.ThrowIf(described.ErrorCode);
+            return described;
+        }
+
+        async Task<bool> FenceAsync(CancellationToken token)
+        {
+            var connection = await client.CoordinatorAsync(CoordinatorType.Transaction, transactionalId, token);
+            var request = new InitProducerIdRequest { TransactionalId = transactionalId, TransactionTimeoutMs = open.TransactionTimeoutMs };
+            var response = await connection.AskAsync<InitProducerIdRequest, InitProducerIdResponse>(
+                request, connection.VersionOf<InitProducerIdRequest>(), token);
+            KafkaError.ThrowIf(response.ErrorCode);
+            return true;
+        }
+    }
+
+    private static async Task<DescribedTransaction[]> DescribeTransactionsAsync(
+        KafkaConnection connection, string[] transactionalIds, CancellationToken cancellationToken)
+    {
+        var response = await connection.AskAsync<DescribeTransactionsRequest, DescribeTransactionsResponse>(
+            new() { TransactionalIds = transactionalIds }, connection.VersionOf<DescribeTransactionsRequest>(), cancellationToken);
+        return response.TransactionStates;
+    }
+}

@@ -1,0 +1,50 @@
+using Tansu.Codec;
+
+namespace Tansu.Client;
+
+/// <summary>Settings of a client: the cluster's addresses, timeouts and limits.</summary>
+internal sealed class ClientOptions
+{
+    /// <summary>The brokers to ask for all others, in this order. A single one that answers is enough.</summary>
+    public required IReadOnlyList<BrokerAddress> BootstrapServers { get; init; }
+
+    /// <summary>
+    /// The longest time for an operation with all its retries. A single request never waits longer either.
+    /// </summary>
+    public TimeSpan Timeout { get; init; } = TimeSpan.FromSeconds(30);
+
+    /// <summary>
+    /// The longest time for a broker to accept a connection and tell its versions. Then the client tries another
+    /// broker.
+    /// </summary>
+    public TimeSpan ConnectTimeout { get; init; } = TimeSpan.FromSeconds(10);
+
+    /// <summary>The encryption of all connections; null for none.</summary>
+    public TlsClient? Tls { get; init; }
+
+    /// <summary>The login on all connections; null for none.</summary>
+    public SaslLogin? Login { get; init; }
+
+    /// <summary>Answers the requests for all addresses in this process; null to use sockets.</summary>
+    public Func<BrokerAddress, KafkaWriter, CancellationToken, Task<ReplyFrame>>? InProcess { get; init; }
+
+    /// <summary>The client id in each request.</summary>
+    public string ClientId { get; init; } = "tansu";
+
+    /// <summary>The version of the software, which the client tells the broker (KIP-511).</summary>
+    public string SoftwareVersion { get; init; } = "0";
+
+    /// <summary>
+    /// The wait before the first retry. Each further wait is twice as long, up to <see cref="MaxBackoff"/>.
+    /// </summary>
+    public TimeSpan Backoff { get; init; } = TimeSpan.FromMilliseconds(50);
+
+    /// <summary>The longest wait before a retry.</summary>
+    public TimeSpan MaxBackoff { get; init; } = TimeSpan.FromSeconds(1);
+
+    /// <summary>The largest reply that the client accepts, in bytes.</summary>
+    public int MaxReplyBytes { get; init; } = 1 << 29;
+
+    /// <summary>The clock for timeouts and waits.</summary>
+    public TimeProvider TimeProvider { get; init; } = TimeProvider.System;
+}

@@ -1,0 +1,272 @@
+using Tansu.Codec;
+using Tansu.Codec.Messages;
+
+namespace Tansu.Client;
+
+/// <summary>
+/// A client for any Kafka cluster. It keeps one connection to each broker that it needs, finds leaders, coordinators
+/// and the controller, and retries retriable errors. Safe for several tasks at once.
+/// </summary>
+internal sealed class KafkaClient(ClientOptions options) : IAsyncDisposable
+{
+    // A broker that stops closes a connection like this once. One that wants a login closes each.
+    private const int SuspiciousClosings = 2;
+
+    private readonly SemaphoreSlim _opening = new(1, 1);
+    private readonly Dictionary<BrokerAddress, KafkaConnection> _connections = [];
+    private readonly AdvertisedAddresses _advertised = new(options.BootstrapServers);
+    private volatile ClusterMetadata? _brokers;
+    private int _closedUnserved;
+
+    /// <summary>The client's settings.</summary>
+    public ClientOptions Options { get; } = options;
+
+    /// <summary>
+    /// Returns a connection to any broker. The bootstrap servers are tried first, then all other known brokers.
+    /// </summary>
+    /// <exception cref="KafkaClientException">No broker can be reached.</exception>
+    public async Task<KafkaConnection> AnyAsync(CancellationToken cancellationToken)
+    {
+        KafkaClientException? failure = null;
+        foreach (var address in (IEnumerable<BrokerAddress>)[.. Options.BootstrapServers, .. _brokers?.Nodes.Values ?? []])
+        {
+            try
+            {
+                return await ConnectAsync(address, cancellationToken);
+            }
+            catch (KafkaClientException unreachable)
+            {
+                failure = failure is null
+                    ? unreachable
+                    : new KafkaClientException(
+                        $"{failure.Message}; {unreachable.Message}", failure.IsRetriable && unreachable.IsRetriable, unreachable);
+            }
+        }
+
+        // No broker has ever answered, so the address may be mistyped. Fail at once instead of after all retries.
+        throw _brokers is null && failure is not null
+            ? new KafkaClientException(failure.Message, isRetriable: false, failure)
+            : failure ?? new KafkaClientException("no bootstrap server is given", isRetriable: false);
+    }
+
+    /// <summary>Returns a connection to a broker by its id.</summary>
+    /// <exception cref="KafkaClientException">The broker does not exist (any more), or cannot be reached.</exception>
+    public async Task<KafkaConnection> NodeAsync(int nodeId, CancellationToken cancellationToken)
+    {
+        var brokers = _brokers;
+        if (brokers is null || !brokers.Nodes.ContainsKey(nodeId))
+        {
+            brokers = await MetadataAsync([], cancellationToken);
+        }
+
+        return brokers.Nodes.TryGetValue(nodeId, out var address)
+            ? await ConnectAdvertisedAsync(address, cancellationToken)
+            : throw new KafkaClientException($"there is no broker {nodeId}", isRetriable: false);
+    }
+
+    /// <summary>
+    /// Returns a connection to the controller, which creates, alters and deletes topics; to any broker if the cluster
+    /// names no controller.
+    /// </summary>
+    public async Task<KafkaConnection> ControllerAsync(CancellationToken cancellationToken)
+    {
+        var brokers = await MetadataAsync([], cancellationToken);
+        return brokers.Nodes.TryGetValue(brokers.ControllerId, out var address)
+            ? await ConnectAdvertisedAsync(address, cancellationToken)
+            : await AnyAsync(cancellationToken);
+    }
+
+    /// <summary>Returns a connection to the coordinator of a group or a transactional id.</summary>
+    public async Task<KafkaConnection> CoordinatorAsync(CoordinatorType type, string key, CancellationToken cancellationToken)
+    {
+        const short firstWithKeys = 4;
+        const short firstWithType = 1;
+        var connection = await AnyAsync(cancellationToken);
+        var version = connection.VersionOf<FindCoordinatorRequest>();
+        if (type != CoordinatorType.Group && version < firstWithType)
+        {
+            throw new KafkaClientException("the broker knows no transactions", isRetriable: false);
+        }
+
+        var request = version >= firstWithKeys
+            ? new FindCoordinatorRequest { KeyType = (sbyte)type, CoordinatorKeys = [key] }
+            : new FindCoordinatorRequest { KeyType = (sbyte)type, Key = key };
+        var response = await connection.AskAsync<FindCoordinatorRequest, FindCoordinatorResponse>(request, version, cancellationToken);
+        if (version < firstWithKeys)
+        {
+            KafkaError.ThrowIf(response.ErrorCode, response.ErrorMessage);
+            return await ConnectAdvertisedAsync(new BrokerAddress(response.Host, response.Port), cancellationToken);
+        }
+
+        var coordinator = response.Coordinators.Length == 1
+            ? response.Coordinators[0]
+            : throw new KafkaClientException("FindCoordinator was not answered", isRetriable: false);
+        KafkaError.ThrowIf(coordinator.ErrorCode, coordinator.ErrorMessage);
+        return await ConnectAdvertisedAsync(new BrokerAddress(coordinator.Host, coordinator.Port), cancellationToken);
+    }
+
+    /// <summary>
+    /// Asks for the metadata of topics, without creating any. Each response also renews the client's list of brokers.
+    /// </summary>
+    /// <param name="topics">The names of the topics; null for all, empty for the brokers alone.</param>
+    /// <param name="cancellationToken">Cancels the wait.</param>
+    public Task<ClusterMetadata> MetadataAsync(string[]? topics, CancellationToken cancellationToken) =>
+        MetadataAsync(topics, createsTopics: false, cancellationToken);
+
+    /// <summary>
+    /// Asks for a topic until it has leaders. The broker creates it if it creates topics for producers.
+    /// </summary>
+    /// <exception cref="KafkaClientException">The topic does not exist, and the broker does not create it.</exception>
+    public async Task<ClusterMetadata> CreatedTopicAsync(string topic, CancellationToken cancellationToken)
+    {
+        const int mostUnknown = 5;
+        var unknown = 0;
+        return await RetryAsync(
+            async token =>
+            {
+                var metadata = await MetadataAsync([topic], createsTopics: true, token);
+                if (metadata.Topics.TryGetValue(topic, out var answer)
+                    && answer.ErrorCode == ErrorCode.UnknownTopicOrPartition
+                    && ++unknown < mostUnknown)
+                {
+                    // The topic is being created: brokers answer like this at first.
+                    throw new KafkaClientException(KafkaError.Of(answer.ErrorCode)!.Message, isRetriable: true);
+                }
+
+                foreach (var partition in metadata.Topic(topic).Partitions)
+                {
+                    metadata.LeaderOf(topic, partition.PartitionIndex);
+                }
+
+                return metadata;
+            },
+            cancellationToken);
+    }
+
+    private async Task<ClusterMetadata> MetadataAsync(
+        string[]? topics, bool createsTopics, CancellationToken cancellationToken)
+    {
+        var connection = await AnyAsync(cancellationToken);
+        var version = connection.VersionOf<MetadataRequest>();
+        var request = new MetadataRequest
+        {
+            // In version 0 an empty array means all topics, and there is no way to ask for none.
+            Topics = topics is null
+                ? version == 0 ? [] : null
+                : Array.ConvertAll(topics, name => new MetadataRequest.MetadataRequestTopic { Name = name }),
+            AllowAutoTopicCreation = createsTopics,
+        };
+        var response = await connection.AskAsync<MetadataRequest, MetadataResponse>(request, version, cancellationToken);
+        KafkaError.ThrowIf(response.ErrorCode);
+        var metadata = new ClusterMetadata(response);
+        if (metadata.Nodes.Count > 0)
+        {
+            _brokers = metadata;
+        }
+
+        return metadata;
+    }
+
+    /// <summary>
+    /// Repeats an attempt while it fails with retriable errors. The waits grow, and all tries together take up to
+    /// <see cref="ClientOptions.Timeout"/>.
+    /// </summary>
+    /// <param name="attempt">
+    /// The attempt. It must look up the broker each time, because a retry often needs another one.
+    /// </param>
+    /// <param name="cancellationToken">Cancels the operation.</param>
+    /// <exception cref="KafkaClientException">The error is not retriable, or the timeout has passed.</exception>
+    public async Task<T> RetryAsync<T>(Func<CancellationToken, Task<T>> attempt, CancellationToken cancellationToken)
+    {
+        using var deadline = new CancellationTokenSource(Options.Timeout, Options.TimeProvider);
+        using var either = CancellationTokenSource.CreateLinkedTokenSource(deadline.Token, cancellationToken);
+        KafkaClientException? last = null;
+        for (var wait = Options.Backoff; ; wait = wait * 2 < Options.MaxBackoff ? wait * 2 : Options.MaxBackoff)
+        {
+            try
+            {
+                return await attempt(either.Token);
+            }
+            catch (KafkaClientException failure) when (failure.IsRetriable && !deadline.IsCancellationRequested)
+            {
+                last = failure;
+            }
+            catch (OperationCanceledException) when (deadline.IsCancellationRequested && !cancellationToken.IsCancellationRequested)
+            {
+                throw TookTooLong(last);
+            }
+
+            try
+            {
+                await Task.Delay(wait, Options.TimeProvider, either.Token);
+            }
+            catch (OperationCanceledException) when (!cancellationToken.IsCancellationRequested)
+            {
+                throw TookTooLong(last);
+            }
+        }
+    }
+
+    /// <summary>Closes all connections.</summary>
+    public async ValueTask DisposeAsync()
+    {
+        foreach (var connection in _connections.Values)
+        {
+            await connection.DisposeAsync();
+        }
+
+        _connections.Clear();
+        _opening.Dispose();
+    }
+
+    private KafkaClientException TookTooLong(KafkaClientException? last)
+    {
+        var reason = last is null ? "no broker answered" : last.Message;
+        return new KafkaClientException($"not done within {Options.Timeout.TotalMilliseconds:F0} ms: {reason}", isRetriable: false, last);
+    }
+
+    private async Task<KafkaConnection> ConnectAdvertisedAsync(BrokerAddress address, CancellationToken cancellationToken)
+    {
+        try
+        {
+            return await ConnectAsync(address, cancellationToken);
+        }
+        catch (KafkaClientException unreachable) when (unreachable is { IsRetriable: true, Error: null } && _advertised.MayBeWrong(address))
+        {
+            throw _advertised.Explain(address, isOnlyBroker: _brokers?.Nodes.Count == 1, unreachable);
+        }
+    }
+
+    private async Task<KafkaConnection> ConnectAsync(BrokerAddress address, CancellationToken cancellationToken)
+    {
+        await _opening.WaitAsync(cancellationToken);
+        try
+        {
+            if (_connections.TryGetValue(address, out var connection))
+            {
+                if (connection.IsOpen)
+                {
+                    return connection;
+                }
+
+                _connections.Remove(address);
+                await connection.DisposeAsync();
+                _closedUnserved = connection.WasClosedUnserved ? _closedUnserved + 1 : 0;
+            }
+
+            connection = await KafkaConnection.ConnectAsync(address, Options, cancellationToken);
+            _connections.Add(address, connection);
+            _advertised.MarkReached(address);
+            if (_closedUnserved >= SuspiciousClosings)
+            {
+                await connection.CheckNeedsNoLoginAsync(cancellationToken);
+            }
+
+            return connection;
+        }
+        finally
+        {
+            _opening.Release();
+        }
+    }
+}

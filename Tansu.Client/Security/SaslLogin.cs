@@ -1,0 +1,108 @@
+using System.Text;
+using Tansu.Codec;
+
+namespace Tansu.Client;
+
+/// <summary>A user's login: a SASL mechanism, and the secret for it. It is never printed.</summary>
+internal sealed class SaslLogin
+{
+    /// <summary>The mechanism with a password that the broker reads.</summary>
+    public const string Plain = "PLAIN";
+
+    /// <summary>The mechanism with a hash of 256 bits.</summary>
+    public const string Scram256 = "SCRAM-SHA-256";
+
+    /// <summary>The mechanism with a hash of 512 bits.</summary>
+    public const string Scram512 = "SCRAM-SHA-512";
+
+    /// <summary>The mechanism with a token.</summary>
+    public const string OAuthBearer = "OAUTHBEARER";
+
+    /// <summary>The mechanisms that the client knows.</summary>
+    public const string Mechanisms = $"{Plain}, {Scram256}, {Scram512} or {OAuthBearer}";
+
+    private volatile SaslLogin? _preferred;
+
+    /// <summary>The mechanism, by its name in SASL.</summary>
+    public required string Mechanism { get; init; }
+
+    /// <summary>The name of the user; empty with a token.</summary>
+    public string User { get; init; } = "";
+
+    /// <summary>The password.</summary>
+    public string Password { get; init; } = "";
+
+    /// <summary>Whether user and password are a delegation token (KIP-48).</summary>
+    public bool IsDelegationToken { get; init; }
+
+    /// <summary>
+    /// Returns the token for OAUTHBEARER. A file is read for each login, because tokens are replaced.
+    /// </summary>
+    public Func<string> Token { get; init; } = () => "";
+
+    /// <summary>
+    /// The same login with the letters that Java reads from a file in UTF-8; null if they are the same. Kafka's clients
+    /// send these, and brokers may have them from a file too.
+    /// </summary>
+    public SaslLogin? AsJavaReads { get; init; }
+
+    /// <summary>The login to try first: the one that a broker has accepted.</summary>
+    public SaslLogin Preferred
+    {
+        get => _preferred ?? this;
+        set => _preferred = value;
+    }
+
+    /// <summary>The user, for messages.</summary>
+    public string UserInWords => User.Length == 0 ? "the token" : $"user {User}";
+
+    /// <summary>Starts a login.</summary>
+    public SaslExchange Begin() => Mechanism switch
+    {
+        Plain => new PlainExchange(User, Password),
+        OAuthBearer => new TokenExchange(Token()),
+        _ => new ScramExchange(this),
+    };
+}
+
+/// <summary>The client's side of one login.</summary>
+internal abstract class SaslExchange
+{
+    /// <summary>Returns the first message to the broker.</summary>
+    public abstract byte[] First();
+
+    /// <summary>Returns the answer to a message of the broker; null when the login is done.</summary>
+    /// <exception cref="KafkaClientException">The broker's message is wrong, or refuses the login.</exception>
+    public abstract byte[]? Next(ReadOnlySpan<byte> message);
+}
+
+/// <summary>PLAIN (RFC 4616): the broker gets the password.</summary>
+internal sealed class PlainExchange(string user, string password) : SaslExchange
+{
+    /// <inheritdoc/>
+    public override byte[] First() => Encoding.UTF8.GetBytes($"\0{user}\0{password}");
+
+    /// <inheritdoc/>
+    public override byte[]? Next(ReadOnlySpan<byte> message) => null;
+}
+
+/// <summary>OAUTHBEARER (RFC 7628): the broker gets a token.</summary>
+internal sealed class TokenExchange(string token) : SaslExchange
+{
+    private const char Separator = '\u0001';
+
+    /// <inheritdoc/>
+    public override byte[] First() => Encoding.UTF8.GetBytes($"n,,{Separator}auth=Bearer {token}{Separator}{Separator}");
+
+    // A broker that refuses the token first says why, and sends the error when the client has confirmed that.
+    /// <inheritdoc/>
+    public override byte[]? Next(ReadOnlySpan<byte> message) => message.IsEmpty ? null : [(byte)Separator];
+}
+
+/// <summary>A broker's refusal of a login.</summary>
+internal static class SaslRefusal
+{
+    /// <summary>Creates an exception for a failed login, which no retry mends.</summary>
+    public static KafkaClientException Of(string reason) =>
+        new(new KafkaError(ErrorCode.SaslAuthenticationFailed, reason));
+}
