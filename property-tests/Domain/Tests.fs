@@ -14,6 +14,7 @@ let tests =
         Nodes.tests
         Acls.tests
         Quotas.tests
+        Patterns.tests
         Laws.tests
         Compacting.tests
         GroupJoins.tests

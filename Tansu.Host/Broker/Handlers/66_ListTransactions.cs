@@ -1,4 +1,3 @@
-using System.Text.RegularExpressions;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
@@ -30,16 +29,26 @@ internal sealed class ListTransactionsHandler(TransactionAccess broker) : Handle
             return new ListTransactionsResponse { ErrorCode = ErrorCode.CoordinatorLoadInProgress };
         }
 
-        if (!TryCompile(request.TransactionalIdPattern, out var pattern))
-        {
-            return new ListTransactionsResponse { ErrorCode = ErrorCode.InvalidRegularExpression };
-        }
-
         await broker.Messages.HoldResponseAsync(
             context,
             shards.SelectMany(shard => broker.TransactionsOf(context, Operation.Describe, shard))
                 .Select(static transaction => MessageBudget.ItemBytes + MessageBudget.BytesOf(transaction.Key)),
             cancellationToken);
+
+        Pattern? pattern = null;
+        if (!string.IsNullOrEmpty(request.TransactionalIdPattern))
+        {
+            // Leave the thread that receives for other clients. No budget counts a compiled pattern, so nothing is
+            // awaited while it exists.
+            await Task.Yield();
+            if (PatternModule.compile(request.TransactionalIdPattern) is not { IsOk: true } compiled)
+            {
+                return new ListTransactionsResponse { ErrorCode = ErrorCode.InvalidRegularExpression };
+            }
+
+            pattern = compiled.ResultValue;
+        }
+
         var nowMs = broker.NowMs;
         var states = request.StateFilters.ToHashSet(StringComparer.Ordinal);
         var producerIds = request.ProducerIdFilters.ToHashSet();
@@ -48,7 +57,14 @@ internal sealed class ListTransactionsHandler(TransactionAccess broker) : Handle
         {
             foreach (var (transactionalId, transaction) in broker.TransactionsOf(context, Operation.Describe, shard))
             {
-                if (IsWanted(transaction) && (pattern is null || pattern.IsMatch(transactionalId)))
+                var outcome = !IsWanted(transaction) ? PatternOutcome.Mismatch
+                    : pattern?.Match(transactionalId) ?? PatternOutcome.Match;
+                if (outcome.IsTooCostly)
+                {
+                    return new ListTransactionsResponse { ErrorCode = ErrorCode.InvalidRegularExpression };
+                }
+
+                if (outcome.IsMatch)
                 {
                     listed.Add(new ListTransactionsResponse.TransactionStateData
                     {
@@ -70,29 +86,5 @@ internal sealed class ListTransactionsHandler(TransactionAccess broker) : Handle
             (states.Count == 0 || states.Contains(Transactions.StateOf(transaction)))
             && (producerIds.Count == 0 || producerIds.Contains(transaction.ProducerId))
             && (request.DurationFilter < 0 || nowMs - transaction.StartTimeMs > request.DurationFilter);
-    }
-
-    /// <summary>
-    /// Compiles a pattern, which must match the whole id. As with RE2, the time for a match grows only with the length
-    /// of the text.
-    /// </summary>
-    private static bool TryCompile(string? pattern, out Regex? compiled)
-    {
-        compiled = null;
-        if (string.IsNullOrEmpty(pattern))
-        {
-            return true;
-        }
-
-        try
-        {
-            _ = new Regex(pattern, RegexOptions.CultureInvariant | RegexOptions.NonBacktracking);
-            compiled = new Regex($@"\A(?:{pattern})\z", RegexOptions.CultureInvariant | RegexOptions.NonBacktracking);
-            return true;
-        }
-        catch (Exception failure) when (failure is ArgumentException or NotSupportedException)
-        {
-            return false;
-        }
     }
 }

@@ -152,6 +152,21 @@ let tests =
                     desk.Ask<_, ListTransactionsResponse>(ListTransactionsRequest(TransactionalIdPattern = "a)(b"), 2)
 
                 Expect.equal response.ErrorCode ErrorCode.InvalidRegularExpression "no pattern"
+                let manyLetters = System.String(Array.init 500 (fun index -> char (0x4e00 + index)))
+
+                let! found =
+                    listed desks (ListTransactionsRequest(TransactionalIdPattern = manyLetters + "|tx"))
+
+                Expect.equal found [ "tx", "Ongoing" ] "by a pattern of many different letters"
+                do! Transactor(String.replicate 10_000 "x", false).Initialize desk
+                let costly = ListTransactionsRequest(TransactionalIdPattern = "(.*){1000}")
+                let! one = desks[0].Ask<_, ListTransactionsResponse>(costly, 2)
+                let! another = desks[1].Ask<_, ListTransactionsResponse>(costly, 2)
+
+                Expect.contains
+                    [ one.ErrorCode; another.ErrorCode ]
+                    ErrorCode.InvalidRegularExpression
+                    "too many steps"
 
                 let! response =
                     desk.Ask<_, ListTransactionsResponse>(ListTransactionsRequest(StateFilters = [| "Odd" |]), 2)
