@@ -180,6 +180,8 @@ type GroupCommand =
     | CommitInTransaction of commit: TransactionalCommit
     /// OffsetDelete, with the name of each partition's topic.
     | DeleteOffsets of partitions: struct (TopicPartition * string)[]
+    /// Deletes those of these offsets that have expired because no member reads their topic.
+    | ExpireOffsets of partitions: struct (TopicPartition * string)[]
 
     // The whole group.
 

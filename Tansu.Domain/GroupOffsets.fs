@@ -166,6 +166,38 @@ module GroupOffsets =
                 |> GroupChange.add (OffsetsDeleted gone)
                 |> GroupChange.decided (OffsetsDeletion outcomes)
 
+    /// Finds the offsets that expire while the group has members (KIP-496): those of topics that no member reads. Their
+    /// time begins with the commit. A shard does not know the names of topics, so they come with the partitions.
+    let expiredUnread
+        (settings: GroupSettings)
+        (nowMs: int64)
+        (partitions: seq<struct (TopicPartition * string)>)
+        (group: Group)
+        : struct (TopicPartition * string)[] =
+        let subscribed = lazy (subscribedTopics group)
+
+        let isExpired (struct (partition, topic)) =
+            match group.Offsets.TryGetValue partition with
+            | true, offset ->
+                nowMs - offset.CommitTimeMs >= settings.OffsetsRetentionMs
+                && subscribed.Value |> ValueOption.exists (Set.contains topic >> not)
+                && not (Group.isUnstable partition group)
+            | _ -> false
+
+        if group.Phase.IsStable && group.ProtocolType = ConsumerProtocol.Type then
+            partitions |> Seq.filter isExpired |> Seq.toArray
+        else
+            [||]
+
+    /// Judges `ExpireOffsets`.
+    let expireUnread settings nowMs (partitions: struct (TopicPartition * string)[]) (group: Group) =
+        match expiredUnread settings nowMs partitions group with
+        | [||] -> GroupChange.refused GroupDone
+        | expired ->
+            GroupChange.unchanged group
+            |> GroupChange.add (OffsetsDeleted [| for struct (partition, _) in expired -> partition |])
+            |> GroupChange.decided GroupDone
+
     /// Finds expired offsets (`offsets.retention.minutes`). Their time begins when the last member leaves, or with the
     /// commit in a group that never had members. A group without any offsets left is deleted, unless it has pending
     /// offsets of a transaction.

@@ -389,6 +389,7 @@ module GroupRules =
             GroupChange.refused (GroupRefused IllegalGeneration)
         | CommitInTransaction commit -> GroupOffsets.commitInTransaction settings isDeleted commit known
         | CommitOffsets commit -> GroupOffsets.commit settings isDeleted commit known
+        | ExpireOffsets partitions -> GroupOffsets.expireUnread settings nowMs partitions known
         | DeleteOffsets _
         | DeleteGroup when not isThere -> GroupChange.refused (GroupRefused GroupIdNotFound)
         | DeleteOffsets partitions -> GroupOffsets.delete partitions known

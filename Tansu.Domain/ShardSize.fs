@@ -101,7 +101,7 @@ let private isKnown (state: ShardState) (batch: BatchToAppend) =
 /// The precedence of a command when memory is short.
 let precedence (state: ShardState) (command: ShardCommand) =
     match command with
-    | AskGroup(_, (EndJoin _ | EndSync _ | Leave _ | ExpireMembers _))
+    | AskGroup(_, (EndJoin _ | EndSync _ | Leave _ | ExpireMembers _ | ExpireOffsets _))
     | AskTransaction(_, (EndTransaction _ | FenceTransaction _ | CompleteTransaction _)) -> Precedence.Upkeep
     | AskGroup(groupId, _) when not (state.Groups.ContainsKey groupId) -> Precedence.NewWork
     | AskTransaction(id, _) when not (state.Transactions.ContainsKey id) -> Precedence.NewWork

@@ -57,6 +57,7 @@ internal static class ClusterOpener
                 cache,
                 waiters,
                 store.Limits.Forgets ? static _ => KeepsNothing : topicId => CleanupOf(topicId, known?.Current.State),
+                topicId => NameOf(topicId, known?.Current.State),
                 cancellationToken)));
         var opened = await catalog;
         known = opened;
@@ -106,6 +107,10 @@ internal static class ClusterOpener
         }
     }
 
+    private static string? NameOf(TopicId topicId, CatalogState? catalog) =>
+        (catalog?.TopicsById.GetValueOrDefault(topicId)
+            ?? catalog?.TopicsBeingRemoved.GetValueOrDefault(topicId))?.Name;
+
     /// <summary>
     /// Retention and compaction settings of a topic; none for a topic that the catalog does not have.
     /// </summary>
@@ -146,6 +151,7 @@ internal static class ClusterOpener
         RecordCache cache,
         PartitionWaiters waiters,
         Func<TopicId, FSharpValueOption<Cleanup>> cleanup,
+        Func<TopicId, string?> nameOf,
         CancellationToken cancellationToken)
     {
         var log = await OpenLogAsync(store, ClusterShard.LogName(index), options, cancellationToken);
@@ -179,9 +185,11 @@ internal static class ClusterOpener
             TimeProvider = options.TimeProvider,
             OnNotice = options.OnNotice,
         });
+        var deletionBytes = Math.Min(16 * 1024 * 1024, options.StateBytes / 16) / options.ShardCount;
+        observer.Deletions = new GroupDeletions(() => replica.Current, nameOf, deletionBytes);
         return new ClusterShard(index, replica, reader, observer.Groups, observer.Compactor)
         {
-            GroupRecords = new GroupRecords(() => replica.Current, index, options.ShardCount),
+            GroupRecords = new GroupRecords(observer.Deletions, index, options.ShardCount),
         };
     }
 }

@@ -1,4 +1,5 @@
 using System.Runtime.ExceptionServices;
+using Tansu.Adapters.Groups;
 using Tansu.Adapters.Log;
 using Tansu.Adapters.Threads;
 using Tansu.Domain;
@@ -166,6 +167,7 @@ internal sealed class Housekeeping : IAsyncDisposable
     private async Task DoAsync(ClusterShard shard)
     {
         var failure = await TryAsync(() => shard.Replica.SubmitAsync(ShardCommand.ForgetExpired, Payload.None, _options.StoreTimeout));
+        failure ??= await TryAsync(() => UnreadOffsets.ExpireAsync(shard, _cluster.Catalog, _options));
         await CompactAsync(shard);
         failure?.Throw();
     }

@@ -9,8 +9,8 @@ namespace Tansu.Adapters.Groups;
 
 /// <summary>
 /// The records of <c>__consumer_offsets</c> about the groups of one shard. As in a compacted topic, they are the last
-/// record of each committed offset and of each group. They are made from the shard's state when a client reads the
-/// topic, and never stored. Without readers, they take no memory. Safe to use from any thread.
+/// record of each committed offset and of each group, and tombstones. They are made from the shard's state when a
+/// client reads the topic, and never stored. Without readers, they take no memory. Safe to use from any thread.
 /// </summary>
 /// <remarks>
 /// A record's offset is the time of the change, in microseconds since 2020. So it is the same on every broker and after
@@ -18,10 +18,10 @@ namespace Tansu.Adapters.Groups;
 /// earlier ones, whatever the clocks say. After a restart, or from another broker, readers get the records of groups
 /// once more, since the state does not hold the start time of a generation.
 /// </remarks>
-/// <param name="current">Returns the shard's newest committed state.</param>
+/// <param name="deletions">Has the shard's newest committed state, and the deletions before it.</param>
 /// <param name="shard">The shard's number.</param>
 /// <param name="shardCount">Number of shards of the cluster.</param>
-public sealed class GroupRecords(Func<Published<ShardState>> current, int shard, int shardCount)
+public sealed class GroupRecords(GroupDeletions deletions, int shard, int shardCount)
 {
     private const long OffsetsPerMs = 1000;
 
@@ -36,7 +36,11 @@ public sealed class GroupRecords(Func<Published<ShardState>> current, int shard,
     private readonly Lock _lock = new();
     private readonly Dictionary<string, KnownGroup> _groups = new(StringComparer.Ordinal);
     private readonly Dictionary<int, PartitionRecords> _partitions = [];
+
+    /// <summary>The tombstones, oldest first, with the numbers of their deletions.</summary>
+    private readonly Queue<(long Number, Change Change)> _tombstones = [];
     private ImmutableDictionary<string, Group>? _seen;
+    private long _lastDeletion;
     private long _lookedAt;
     private TimeSpan _lookTook;
     private bool _isRead;
@@ -53,7 +57,9 @@ public sealed class GroupRecords(Func<Published<ShardState>> current, int shard,
             {
                 _groups.Clear();
                 _partitions.Clear();
+                _tombstones.Clear();
                 _seen = null;
+                _lastDeletion = 0;
             }
 
             _isRead = false;
@@ -93,7 +99,7 @@ public sealed class GroupRecords(Func<Published<ShardState>> current, int shard,
             foreach (var change in records.From(offset))
             {
                 var record = Write(change, nameOf);
-                var length = record.Key!.Value.Length + record.Value!.Value.Length;
+                var length = record.Key!.Value.Length + (record.Value?.Length ?? 0);
                 if (bytes > 0 && bytes + length > maxBytes)
                 {
                     break;
@@ -127,40 +133,87 @@ public sealed class GroupRecords(Func<Published<ShardState>> current, int shard,
 
     private Record Write(Change change, Func<TopicId, string?> nameOf)
     {
-        var group = _groups[change.GroupId].Group;
-        return change.Partition is { } partition
-            ? new Record(
-                change.Offset,
-                change.TimeMs,
-                GroupRecordCodec.OffsetKey(change.GroupId, nameOf(partition.TopicId) ?? partition.TopicId.Value.ToString(), partition.Partition),
-                GroupRecordCodec.OffsetValue(group.Offsets[partition]),
-                default)
-            : new Record(change.Offset, change.TimeMs, GroupRecordCodec.GroupKey(change.GroupId), change.GroupValue!, default);
+        var key = change.Partition is { } partition
+            ? GroupRecordCodec.OffsetKey(
+                change.GroupId,
+                (change.Topic ??= nameOf(partition.TopicId)) ?? partition.TopicId.Value.ToString(),
+                partition.Partition)
+            : GroupRecordCodec.GroupKey(change.GroupId);
+        if (change.IsTombstone)
+        {
+            return new Record(change.Offset, change.TimeMs, key, null, default);
+        }
+
+        var value = change.GroupValue
+            ?? GroupRecordCodec.OffsetValue(_groups[change.GroupId].Group.Offsets[change.Partition!.Value]);
+        return new Record(change.Offset, change.TimeMs, key, value, default);
     }
 
     /// <summary>Updates the records from the newest state.</summary>
     private void Look()
     {
         _isRead = true;
-        var published = current();
-        var isTooSoon = _groups.Count > ManyGroups && Stopwatch.GetElapsedTime(_lookedAt) < _lookTook * 10;
-        if (ReferenceEquals(published.State.Groups, _seen) || isTooSoon)
+        if (_groups.Count > ManyGroups && Stopwatch.GetElapsedTime(_lookedAt) < _lookTook * 10)
+        {
+            return;
+        }
+
+        var (published, deleted) = deletions.After(_lastDeletion, out var firstKept);
+        if (ReferenceEquals(published.State.Groups, _seen) && deleted.Count == 0)
         {
             return;
         }
 
         var begun = Stopwatch.GetTimestamp();
-        Compare(published);
+        while (_tombstones.TryPeek(out var oldest) && oldest.Number < firstKept)
+        {
+            RecordsOf(oldest.Change.GroupId).Remove(_tombstones.Dequeue().Change);
+        }
+
+        // Make the tombstones first: the records that they replace may be the last to know the name of a topic.
+        var changes = new List<Change>();
+        deleted.ForEach(deletion => AddTombstones(deletion, published.State.Groups, changes));
+        Compare(published, changes);
         _lookedAt = Stopwatch.GetTimestamp();
         _lookTook = Stopwatch.GetElapsedTime(begun, _lookedAt);
     }
 
-    private void Compare(Published<ShardState> published)
+    /// <summary>
+    /// Adds the tombstones of a deletion. A key that is back gets none, since its new record could be sorted before it.
+    /// </summary>
+    private void AddTombstones(
+        GroupDeletions.Deletion deletion, ImmutableDictionary<string, Group> groups, List<Change> changes)
+    {
+        _lastDeletion = deletion.Number;
+        var now = groups.GetValueOrDefault(deletion.GroupId, GroupModule.initial);
+        var known = _groups.GetValueOrDefault(deletion.GroupId);
+        foreach (var (partition, topic) in deletion.Offsets.Where(offset => !now.Offsets.ContainsKey(offset.Partition)))
+        {
+            Add(partition, known?.Offsets.GetValueOrDefault(partition)?.Topic ?? topic);
+        }
+
+        if (deletion.IsWhole && now.ProtocolType is null)
+        {
+            Add(null, null);
+        }
+
+        void Add(TopicPartition? partition, string? topic)
+        {
+            var change = new Change(deletion.GroupId, partition, deletion.TimeMs, null)
+            {
+                IsTombstone = true,
+                Topic = topic,
+            };
+            changes.Add(change);
+            _tombstones.Enqueue((deletion.Number, change));
+        }
+    }
+
+    private void Compare(Published<ShardState> published, List<Change> changes)
     {
         var groups = published.State.Groups;
         var isFirst = _seen is null;
         _seen = groups;
-        var changes = new List<Change>();
         foreach (var (groupId, group) in groups)
         {
             if (!_groups.TryGetValue(groupId, out var known))
@@ -244,7 +297,15 @@ public sealed class GroupRecords(Func<Published<ShardState>> current, int shard,
     private void CompareGroup(string groupId, KnownGroup known, long timeMs, List<Change> changes)
     {
         var group = known.Group;
-        if (group.ProtocolType is null || group.PhaseEntry == known.ToldPhase || !(group.Phase.IsStable || group.Phase.IsEmpty))
+        if (group.ProtocolType is null)
+        {
+            // The group may have been deleted, and still be in the state for its transactional producers.
+            RecordsOf(groupId).Remove(known.Change);
+            known.Change = null;
+            return;
+        }
+
+        if (group.PhaseEntry == known.ToldPhase || !(group.Phase.IsStable || group.Phase.IsEmpty))
         {
             return;
         }
@@ -261,6 +322,7 @@ public sealed class GroupRecords(Func<Published<ShardState>> current, int shard,
         public static readonly Comparison<Change> ByTime = static (one, other) =>
         {
             var order = one.TimeMs.CompareTo(other.TimeMs);
+            order = order != 0 ? order : other.IsTombstone.CompareTo(one.IsTombstone);
             order = order != 0 ? order : string.CompareOrdinal(one.GroupId, other.GroupId);
             order = order != 0 ? order : (one.Partition is null ? 0 : 1).CompareTo(other.Partition is null ? 0 : 1);
             order = order != 0 || one.Partition is null ? order : one.Partition.Value.TopicId.Value.CompareTo(other.Partition!.Value.TopicId.Value);
@@ -276,6 +338,11 @@ public sealed class GroupRecords(Func<Published<ShardState>> current, int shard,
 
         /// <summary>The value of a group's record; null for a committed offset.</summary>
         public byte[]? GroupValue => groupValue;
+
+        public bool IsTombstone { get; init; }
+
+        /// <summary>The name of the partition's topic, once it is known.</summary>
+        public string? Topic { get; set; }
 
         public long Offset { get; set; }
     }

@@ -17,6 +17,9 @@ internal sealed class ShardObserver(RecordsReader reader, PartitionWaiters waite
     /// <summary>Coordinates the shard's groups; null until the shard is open.</summary>
     public GroupCoordinator? Groups { get; set; }
 
+    /// <summary>Remembers deleted groups and offsets; null until the shard is open.</summary>
+    public GroupDeletions? Deletions { get; set; }
+
     /// <summary>Compacts the shard; null until the shard is open.</summary>
     public Compactor? Compactor { get; set; }
 
@@ -48,12 +51,14 @@ internal sealed class ShardObserver(RecordsReader reader, PartitionWaiters waite
     public void OnPublished(IReadOnlyList<ShardEvent> events)
     {
         waiters.Wake(events);
+        Deletions?.Learn(events);
         Groups?.OnPublished(events, _isOwn);
     }
 
     public void OnSkipped()
     {
         waiters.WakeAll();
+        Deletions?.Learn(events: null);
         Groups?.OnSkipped();
         Compactor?.OnSkipped();
     }

@@ -281,6 +281,31 @@ let private retention =
             |> submit ForgetExpired
             |> expectOnly GroupDone
 
+        testCase "counts from the commit for a topic that the members no longer read"
+        <| fun () ->
+            let expire = ask (ExpireOffsets [| struct (key 1 0, "t"); struct (key 2 0, "u") |])
+
+            let world =
+                stable [ "m1" ]
+                |> commits (commitOf "m1" 1 [ offset 1 0 1L; offset 2 0 2L ])
+                |> later (retentionMs - 1L)
+
+            world |> expire |> expectOnly GroupDone
+            let world = later 1L world
+            Expect.equal (expire world).Events [ OffsetsDeleted [| key 2 0 |] ] "the members read t"
+            world |> joins (newcomer "m2") |> expire |> expectOnly GroupDone
+            world |> leaves "m1" |> expire |> expectOnly GroupDone
+
+        testCase "spares a group whose subscriptions cannot be read"
+        <| fun () ->
+            let unreadable = { newcomer "m1" with Protocols = [| { Name = "range"; Metadata = [||] } |] }
+
+            stableWith [ unreadable ]
+            |> commits (commitOf "m1" 1 one)
+            |> later retentionMs
+            |> ask (ExpireOffsets [| struct (key 1 0, "u") |])
+            |> expectOnly GroupDone
+
         testCase "does not keep an empty group that has no offsets"
         <| fun () ->
             let world = stable [ "m1" ] |> leaves "m1" |> submit ForgetExpired

@@ -4,6 +4,7 @@ module Tansu.PropertyTests.Handlers.OffsetsTopic
 
 open System
 open System.Collections.Immutable
+open System.Threading
 open Expecto
 open Tansu.Adapters.Groups
 open Tansu.Adapters.Log
@@ -11,6 +12,7 @@ open Tansu.Codec
 open Tansu.Codec.Messages
 open Tansu.Codec.Records
 open Tansu.Domain
+open Tansu.PropertyTests.Domain
 open Tansu.PropertyTests.Handlers.Desk
 
 let private offsets = "__consumer_offsets"
@@ -46,6 +48,17 @@ let private told (key: ReadOnlyMemory<byte>) (value: ReadOnlyMemory<byte>) =
 
     text
 
+let private tombstoneOf (key: ReadOnlyMemory<byte>) =
+    let mutable key = KafkaReader(key, KafkaReader.DefaultMaxElements)
+
+    if key.ReadInt16() = 1s then
+        let group = key.ReadString false
+        let topic = key.ReadString false
+        let partition = key.ReadInt32()
+        $"no {group} {topic}-{partition}"
+    else
+        "no " + key.ReadString false
+
 /// Returns the offsets and formatted texts of all records.
 let private all (records: RecordBytes) =
     let found = ResizeArray()
@@ -61,7 +74,11 @@ let private all (records: RecordBytes) =
 
             while each.MoveNext() do
                 let record = each.Current
-                found.Add((record.Offset, told record.Key.Value record.Value.Value))
+
+                if record.Value.HasValue then
+                    found.Add((record.Offset, told record.Key.Value record.Value.Value))
+                else
+                    found.Add((record.Offset, tombstoneOf record.Key.Value))
 
     List.ofSeq found
 
@@ -245,6 +262,9 @@ let private shard (timeMs: int64) (groups: (string * Group) list) =
         timeMs
     )
 
+let private recordsOf (current: unit -> Published<ShardState>) =
+    GroupRecords(GroupDeletions(Func<_> current, (fun _ -> "t"), 1_000_000L), 0, 1)
+
 let private places =
     testCase "a record has the same offset on every broker, and what comes later always comes after it"
     <| fun () ->
@@ -266,7 +286,7 @@ let private places =
             DateTimeOffset(2030, 1, 1, 0, 0, 0, TimeSpan.Zero).ToUnixTimeMilliseconds()
 
         let mutable state = shard start [ "g", group [ 0, 1L, start; 1, 1L, start ] ]
-        let first = GroupRecords((fun () -> state), 0, 1)
+        let first = recordsOf (fun () -> state)
 
         let read (records: GroupRecords) offset =
             all (records.Read(partitionOf "g", offset, 100_000, fun _ -> "t"))
@@ -278,14 +298,15 @@ let private places =
         let now = read first 0L
         Expect.equal (List.head now) (List.head before) "what has not changed stays"
         Expect.isGreaterThan (List.last now) (List.last before) "what has changed comes last"
-        Expect.equal (read (GroupRecords((fun () -> state), 0, 1)) 0L) now "on another broker"
+        Expect.equal (read (recordsOf (fun () -> state)) 0L) now "on another broker"
         // The newest commit has an older time, because the clock of the broker that made it is behind.
         state <- shard (start + 5L) [ "g", group [ 0, 7L, start + 1L; 1, 2L, start + 5L ] ]
         Expect.hasLength (read first (List.last now + 1L)) 1 "a reader misses nothing"
         let ending = first.EndOf(partitionOf "g")
         state <- shard (start + 9L) []
-        Expect.isEmpty (read first 0L) "the group is gone"
-        Expect.equal (first.EndOf(partitionOf "g")) 0L "a reader is at the end, and waits"
+        Expect.hasLength (read first ending) 3 "tombstones for two offsets and the group"
+        Expect.equal (read first 0L) (read first ending) "nothing else is left"
+        let ending = first.EndOf(partitionOf "g")
         state <- shard (start + 9L) [ "g", group [ 0, 9L, start ] ]
         let again = read first ending
         Expect.hasLength again 1 "one who was there before misses nothing"
@@ -295,7 +316,9 @@ let private places =
         Expect.equal (read first ending) again "somebody has read it"
         first.ForgetIfUnread()
         first.ForgetIfUnread()
-        Expect.equal (read first 0L) (read (GroupRecords((fun () -> state), 0, 1)) 0L) "nobody has"
+        let afresh = read first 0L
+        Expect.equal (List.take 1 afresh) (read (recordsOf (fun () -> state)) 0L) "nobody has"
+        Expect.hasLength afresh 3 "the tombstones stay, but for that of the offset that is back"
 
 let private groups =
     testCase "a group is told of when its members have their assignments"
@@ -314,7 +337,7 @@ let private groups =
         }
 
         let mutable state = shard timeMs [ "g", joining ]
-        let records = GroupRecords((fun () -> state), 0, 1)
+        let records = recordsOf (fun () -> state)
 
         let read () =
             all (records.Read(partitionOf "g", 0L, 100_000, fun _ -> "t")) |> List.map snd
@@ -329,4 +352,108 @@ let private groups =
             ]
             "once"
 
-let tests = testList "internal topics" [ reading; rules; older; places; groups ]
+let private tombstones =
+    deskTest "deleted offsets, topics and groups get tombstones, also while no client reads" (fun desk ->
+        task {
+            for topic in [ "a"; "b"; "c" ] do
+                let! _ = desk.Create(topic, 1, [])
+                do! commit desk "g" topic 3L
+
+            let! first, _ = read desk "g" 0L
+
+            let deleteOffset =
+                OffsetDeleteRequest(
+                    GroupId = "g",
+                    Topics = [|
+                        OffsetDeleteRequest.OffsetDeleteRequestTopic(
+                            Name = "a",
+                            Partitions = [| OffsetDeleteRequest.OffsetDeleteRequestPartition() |]
+                        )
+                    |]
+                )
+
+            let! _ = desk.Ask<_, OffsetDeleteResponse>(deleteOffset, 0)
+            let! second, records = read desk "g" first
+            Expect.equal (List.map snd records) [ "no g a-0" ] "OffsetDelete"
+
+            for _ in 1..2 do
+                desk.Broker.Cluster.Shards[0].GroupRecords.ForgetIfUnread()
+
+            let! _ =
+                desk.Ask<_, DeleteTopicsResponse>(DeleteTopicsRequest(TopicNames = [| "b" |], TimeoutMs = 20000), 5)
+
+            let! third, records = read desk "g" second
+            Expect.equal (List.map snd records) [ "no g b-0" ] "DeleteTopics"
+
+            let! _ =
+                desk.Ask<_, DeleteGroupsResponse>(DeleteGroupsRequest(GroupsNames = [| "g" |]), 2)
+
+            let! _, records = read desk "g" third
+            Expect.equal (List.map snd records) [ "no g"; "no g c-0" ] "DeleteGroups"
+            do! commit desk "g" "c" 4L
+            let! _, records = read desk "g" 0L
+            Expect.stringContains (snd (List.last records)) "\"offset\":4" "a new commit comes after its tombstone"
+        })
+
+let private limited =
+    testCase "only the newest tombstones are kept"
+    <| fun () ->
+        let mutable state = shard 0L []
+        let deletions = GroupDeletions((fun () -> state), (fun _ -> "t"), 10_000L)
+        let records = GroupRecords(deletions, 0, 1)
+
+        for _ in 1..1000 do
+            for groups in [ [ "g", { Group.initial with ProtocolType = "consumer" } ]; [] ] do
+                state <- shard 0L groups
+                records.EndOf(partitionOf "g") |> ignore
+
+        let kept = all (records.Read(partitionOf "g", 0L, 1_000_000, fun _ -> "t"))
+        Expect.allEqual (List.map snd kept) "no g" "tombstones"
+        Expect.isTrue (kept.Length > 10 && kept.Length < 100) $"{kept.Length} are kept"
+
+let private expiring =
+    testCaseTask "an offset expires while its group reads other topics, and gets a tombstone" (fun () ->
+        task {
+            let options =
+                Tansu.Adapters.ClusterOptions(
+                    AdvertisedHost = "localhost",
+                    AdvertisedPort = 9092,
+                    CompactionInterval = TimeSpan.FromMilliseconds 50.0,
+                    Groups = { GroupSettings.Default with OffsetsRetentionMs = 0L }
+                )
+
+            use! desk = Desk.Open(options = options)
+            let! kept = desk.Create("t", 1, [])
+            let! unread = desk.Create("u", 1, [])
+            let coordinator = desk.Broker.Cluster.Shards[0].Groups
+            let join = { GroupGiven.newcomer "m" with SessionTimeoutMs = 600_000 }
+            let! _ = coordinator.JoinAsync("g", join, patience, CancellationToken.None)
+
+            let sync: GroupSync = {
+                MemberId = "m"
+                InstanceId = null
+                Generation = 1
+                ProtocolType = null
+                ProtocolName = null
+                Assignments = [||]
+            }
+
+            let! _ = coordinator.SyncAsync("g", sync, patience, CancellationToken.None)
+
+            let offsets = [
+                for id in [ kept; unread ] ->
+                    { GroupGiven.offset 0 0 1L with Partition = { TopicId = TopicId id; Partition = 0 } }
+            ]
+
+            let! _ =
+                coordinator.AskAsync("g", CommitOffsets(GroupGiven.commitOf "m" 1 offsets), patience)
+
+            let! _ =
+                (timeUntil TimeProvider.System (fun () -> coordinator.Find("g").Offsets.Count = 1)).WaitAsync patience
+
+            let! _, records = read desk "g" 0L
+            Expect.equal (List.map snd records |> List.filter _.StartsWith("no ")) [ "no g u-0" ] "the members read t"
+        })
+
+let tests =
+    testList "internal topics" [ reading; rules; older; places; groups; tombstones; limited; expiring ]
