@@ -37,6 +37,11 @@ public readonly record struct RecordBatchLimits
     /// <summary>Whether to decompress compressed records, and check them like others.</summary>
     public bool LooksIntoCompressed { get; init; }
 
+    /// <summary>
+    /// The topic's codec (<c>compression.type</c>); null for the producer's. Records of another one are read.
+    /// </summary>
+    public CompressionCodec? StoredCodec { get; init; }
+
     /// <summary>The most bytes that the records may decompress to, where they are decompressed.</summary>
     public int MaxDecompressedBytes { get; init; } = Compression.DefaultMaxDecompressedBytes;
 

@@ -19,6 +19,9 @@ public readonly record struct RecordBatchValidation(
     /// <summary>The most faults that are listed. A small compressed batch may hold millions of records.</summary>
     public const int MostFaults = 10_000;
 
+    /// <summary>The length of the records without compression; 0 if the validator has not read them.</summary>
+    public long RecordsBytes { get; init; }
+
     /// <summary>Whether the batch may be stored.</summary>
     public bool IsValid => Outcome == RecordBatchOutcome.Valid;
 }

@@ -29,7 +29,8 @@ public static class RecordBatchValidator
 
         if (header.Codec == CompressionCodec.None)
         {
-            return CheckRecords(new RecordScanner(records.Span[RecordBatchHeader.Length..]), header, limits);
+            var plain = records.Span[RecordBatchHeader.Length..];
+            return CheckRecords(new RecordScanner(plain), header, limits) with { RecordsBytes = plain.Length };
         }
 
         return MustLookInto(header, limits)
@@ -44,6 +45,7 @@ public static class RecordBatchValidator
     private static bool MustLookInto(in RecordBatchHeader header, in RecordBatchLimits limits) =>
         limits.LooksIntoCompressed
         || limits.RequiresKeys
+        || (limits.StoredCodec is { } stored && stored != header.Codec)
         || limits.EarliestTimestampMs > 0
         || !IsAllowed(header.MaxTimestamp, limits)
         // Some clients leave out the largest timestamp of a compressed batch (Sarama up to 1.45), so the records have
@@ -150,7 +152,7 @@ public static class RecordBatchValidator
         records.SkipToEnd();
         return records.Outcome switch
         {
-            DecompressionOutcome.Done => validation,
+            DecompressionOutcome.Done => validation with { RecordsBytes = records.Position },
             DecompressionOutcome.TooLarge => new(RecordBatchOutcome.DecompressedTooLarge, header, [], header.MaxTimestamp),
             _ => new(RecordBatchOutcome.BadCompression, header, [], header.MaxTimestamp),
         };

@@ -7,7 +7,8 @@ namespace Tansu.Codec.Records;
 /// <summary>Gzip (RFC 1952), by the platform's zlib.</summary>
 internal static class GzipFormat
 {
-    public static GZipStream Compressing(Stream output) => new(output, CompressionLevel.Optimal, leaveOpen: true);
+    public static GZipStream Compressing(Stream output, int? level = null) =>
+        new(output, new ZLibCompressionOptions { CompressionLevel = level ?? -1 }, leaveOpen: true);
 
     public static void Compress(ReadOnlySpan<byte> bytes, IBufferWriter<byte> output)
     {

@@ -18,6 +18,7 @@ internal static class Lz4Format
     private const uint UncompressedBlockBit = 0x80000000;
     private const int BlockBytes = 64 * 1024;
     private const int DictionaryBytes = 64 * 1024;
+    private const int DefaultLevel = 9;
 
     /// <summary>The largest expansion: a byte of input extends a match by at most 255 bytes.</summary>
     private const int MaxExpansion = 255;
@@ -37,13 +38,17 @@ internal static class Lz4Format
         output.Write(EndMark);
     }
 
-    public static void WriteBlocks(ReadOnlySpan<byte> bytes, IBufferWriter<byte> output)
+    public static void WriteBlocks(ReadOnlySpan<byte> bytes, IBufferWriter<byte> output, int? level = null)
     {
+        // As in Kafka, the default level means the fast compressor, and any other level the thorough one.
+        var effort = level is null or DefaultLevel
+            ? LZ4Level.L00_FAST
+            : (LZ4Level)Math.Clamp(level.Value, (int)LZ4Level.L03_HC, (int)LZ4Level.L12_MAX);
         for (var position = 0; position < bytes.Length; position += BlockBytes)
         {
             var block = bytes.Slice(position, Math.Min(BlockBytes, bytes.Length - position));
             var target = output.GetSpan(sizeof(uint) + LZ4Codec.MaximumOutputSize(block.Length));
-            var length = LZ4Codec.Encode(block, target[sizeof(uint)..], LZ4Level.L00_FAST);
+            var length = LZ4Codec.Encode(block, target[sizeof(uint)..], effort);
             var lengthField = (uint)length;
             if (length <= 0 || length >= block.Length)
             {

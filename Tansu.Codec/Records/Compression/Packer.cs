@@ -8,26 +8,27 @@ internal sealed class Packer : IDisposable
     private const int PieceBytes = 64 * 1024;
 
     private readonly CompressionCodec _codec;
+    private readonly int? _level;
     private readonly MemoryStream _output;
     private readonly long _maxOutputBytes;
     private readonly Stream? _compressor;
     private readonly ArrayBufferWriter<byte> _piece = new();
     private readonly ArrayBufferWriter<byte> _blocks = new();
 
-    /// <param name="codec">A known codec.</param>
+    /// <param name="setting">The codec and its level.</param>
     /// <param name="totalBytes">The exact number of bytes that will be written.</param>
     /// <param name="output">Takes the result.</param>
     /// <param name="maxOutputBytes">The length of the output above which the packer gives up.</param>
-    public Packer(CompressionCodec codec, long totalBytes, MemoryStream output, long maxOutputBytes)
+    public Packer(CompressionSetting setting, long totalBytes, MemoryStream output, long maxOutputBytes)
     {
-        (_codec, _output, _maxOutputBytes) = (codec, output, maxOutputBytes);
-        switch (codec)
+        (_codec, _level, _output, _maxOutputBytes) = (setting.Codec, setting.Level, output, maxOutputBytes);
+        switch (_codec)
         {
             case CompressionCodec.Gzip:
-                _compressor = GzipFormat.Compressing(output);
+                _compressor = GzipFormat.Compressing(output, _level);
                 break;
             case CompressionCodec.Zstd:
-                _compressor = ZstdFormat.Compressing(output, totalBytes);
+                _compressor = ZstdFormat.Compressing(output, totalBytes, _level);
                 break;
             case CompressionCodec.Snappy:
                 output.Write(SnappyFormat.XerialHeader);
@@ -85,7 +86,7 @@ internal sealed class Packer : IDisposable
                 SnappyFormat.WriteBlocks(_piece.WrittenSpan, _blocks);
                 break;
             case CompressionCodec.Lz4:
-                Lz4Format.WriteBlocks(_piece.WrittenSpan, _blocks);
+                Lz4Format.WriteBlocks(_piece.WrittenSpan, _blocks, _level);
                 break;
             default:
                 (_compressor ?? _output).Write(_piece.WrittenSpan);

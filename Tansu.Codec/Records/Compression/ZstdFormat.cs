@@ -10,6 +10,12 @@ internal static class ZstdFormat
     /// <summary>Kafka's default level.</summary>
     private const int Level = 3;
 
+    /// <summary>
+    /// Higher levels get a window of 1 MiB, by which the library also sizes its tables. Level 22 would otherwise take
+    /// hundreds of megabytes for a large batch.
+    /// </summary>
+    private const int HighLevelWindowLog = 20;
+
     private const int MaxBlockBytes = 128 * 1024;
 
     /// <summary>The room that the library needs beyond a frame's window (ZSTD_decodingBufferSize_min).</summary>
@@ -21,10 +27,19 @@ internal static class ZstdFormat
         output.Advance(compressor.Wrap(bytes, output.GetSpan(Compressor.GetCompressBound(bytes.Length))));
     }
 
+    /// <summary>The most memory that <see cref="Compressing"/> takes beside the heap, for windows and tables.</summary>
+    public static long CompressingBytes(long totalBytes, int? level) =>
+        Math.Min(totalBytes, 1L << HighLevelWindowLog) * (level > Level ? 24 : 4);
+
     /// <summary>Begins a frame that says its size.</summary>
-    public static CompressionStream Compressing(Stream output, long totalBytes)
+    public static CompressionStream Compressing(Stream output, long totalBytes, int? level)
     {
-        var stream = new CompressionStream(output, Level, leaveOpen: true);
+        var stream = new CompressionStream(output, level ?? Level, leaveOpen: true);
+        if (level > Level)
+        {
+            stream.SetParameter(ZSTD_cParameter.ZSTD_c_windowLog, HighLevelWindowLog);
+        }
+
         stream.SetPledgedSrcSize((ulong)totalBytes);
         return stream;
     }

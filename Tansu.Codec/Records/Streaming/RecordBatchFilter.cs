@@ -21,7 +21,7 @@ public static class RecordBatchFilter
         var header = WriteRecords(batch, isKept, deleteHorizonMs, piece => totalBytes += piece.Length);
         using var output = new MemoryStream();
         output.Position = RecordBatchHeader.Length;
-        using (var packer = new Packer(header.Codec, totalBytes, output, maxBytes))
+        using (var packer = new Packer(new CompressionSetting(header.Codec), totalBytes, output, maxBytes))
         {
             WriteRecords(batch, isKept, deleteHorizonMs, packer.Write);
             packer.End();

@@ -66,6 +66,9 @@ public sealed class RecordCursor : IRecordOutlines, IDisposable
 
     bool IRecordOutlines.IsAtEnd => _input.IsAtEnd;
 
+    /// <summary>The number of decompressed bytes read so far.</summary>
+    internal long Position => _input.Position;
+
     /// <summary>The number of unread bytes of the current record.</summary>
     internal long RestBytes => _recordEnd - _input.Position;
 

@@ -27,7 +27,19 @@ internal sealed class TopicSettings
         _isCompacted = cleanup.Compacts;
         DeletesRecords = cleanup.Deletes;
         UsesLogAppendTime = TopicConfig.effective("message.timestamp.type", configs) == "LogAppendTime";
+        Compression = TopicConfig.effective("compression.type", configs) switch
+        {
+            "uncompressed" => new(CompressionCodec.None),
+            "gzip" => new(CompressionCodec.Gzip, (int)Number(configs, "compression.gzip.level")),
+            "snappy" => new(CompressionCodec.Snappy),
+            "lz4" => new(CompressionCodec.Lz4, (int)Number(configs, "compression.lz4.level")),
+            "zstd" => new(CompressionCodec.Zstd, (int)Number(configs, "compression.zstd.level")),
+            _ => (CompressionSetting?)null,
+        };
     }
+
+    /// <summary>The codec of stored batches; null if they keep the producer's.</summary>
+    public CompressionSetting? Compression { get; }
 
     /// <summary>The defaults of all topics at the time of parsing.</summary>
     public FSharpMap<string, string> Defaults { get; }
@@ -46,6 +58,7 @@ internal sealed class TopicSettings
             MaxBatchBytes = _maxMessageBytes,
             AllowsZstd = allowsZstd,
             RequiresKeys = _isCompacted,
+            StoredCodec = Compression?.Codec,
         };
         return UsesLogAppendTime ? limits : limits.WithTimestampRange(nowMs, _timestampBeforeMaxMs, _timestampAfterMaxMs);
     }

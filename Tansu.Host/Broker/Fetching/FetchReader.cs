@@ -21,6 +21,9 @@ internal sealed class FetchReader(RecordAccess broker, RequestContext context, F
 
     private const sbyte ReadCommitted = 1;
 
+    /// <summary>Older consumers cannot read zstd (KIP-110).</summary>
+    private const short FirstVersionWithZstd = 10;
+
     /// <summary>The most partitions that one fetch reads at a time.</summary>
     private const int MaxPartitionsAtOnce = 64;
 
@@ -427,6 +430,12 @@ internal sealed class FetchReader(RecordAccess broker, RequestContext context, F
         if (!topic.Has(index) || !(IsInternal(partition) || broker.StillHas(topic)))
         {
             return ErrorCode.UnknownTopicOrPartition;
+        }
+
+        if (context.Version < FirstVersionWithZstd
+            && broker.ConfigsOf(topic).Compression?.Codec == CompressionCodec.Zstd)
+        {
+            return ErrorCode.UnsupportedCompressionType;
         }
 
         if (LeaderEpochs.Judge(partition.CurrentLeaderEpoch) is var error and not ErrorCode.None)

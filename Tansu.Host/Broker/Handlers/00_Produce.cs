@@ -42,6 +42,11 @@ internal sealed class ProduceHandler(RecordAccess recordAccess, TransactionAcces
     {
         // The client is held back from here on, so that its next requests do not take up memory.
         context.Use(context.Quotas?.Produced, context.Length);
+        if (context.IsOutline)
+        {
+            return new(Answer(request, RefuseAsTooLarge(context, request)));
+        }
+
         if (request.Acks == CopiedBatches.Acks)
         {
             return AppendCopiesAsync(context, request);
@@ -49,17 +54,18 @@ internal sealed class ProduceHandler(RecordAccess recordAccess, TransactionAcces
 
         var mustWait = NamesUnknown(context, request) || !TryRenewAtOnce() || recordAccess.StateBudget.MustWait(BatchesOf(request));
         var plan = mustWait ? null : Judge(context, request);
-        return plan is { MustEnterTransaction: false }
+        return plan is { MustEnterTransaction: false, MustRecompress: false }
             ? AppendAsync(context, request, plan, submitted: null)
-            : AskAndAppendAsync(context, request, plan);
+            : AskAndAppendAsync(context, request, plan, cancellationToken);
     }
 
     /// <summary>
     /// Appends after asking the store about the topic, its partitions or settings, or the transaction: another broker
-    /// may have changed them. Also waits for room in the index. Later requests of the connection must not overtake this
-    /// one. The second batch of an idempotent producer would otherwise count as its first.
+    /// may have changed them. Also waits for room in the index, and recompresses. Later requests of the connection must
+    /// not overtake this one. The second batch of an idempotent producer would otherwise count as its first.
     /// </summary>
-    private ValueTask<ProduceResponse?> AskAndAppendAsync(RequestContext context, ProduceRequest request, ProducePlan? plan) =>
+    private ValueTask<ProduceResponse?> AskAndAppendAsync(
+        RequestContext context, ProduceRequest request, ProducePlan? plan, CancellationToken cancellationToken) =>
         context.HoldFollowingAsync(async submitted =>
         {
             if (plan is null)
@@ -69,16 +75,17 @@ internal sealed class ProduceHandler(RecordAccess recordAccess, TransactionAcces
                 plan = Judge(context, request);
             }
 
-            if (plan.MustEnterTransaction)
-            {
-                await plan.EnterTransactionAsync(TimeoutOf(request));
+            // With acks=0 a client may leave at once, and its records still count.
+            var gone = request.Acks == 0 ? CancellationToken.None : cancellationToken;
+            using var recompressed = plan.MustRecompress ? await plan.RecompressAsync(gone) : null;
+            await plan.EnterTransactionAsync(TimeoutOf(request));
 
-                // Answer only a client that still waits. If this broker was paused, the client may have gone on with
-                // another transaction at another broker.
-                if (context.Connection.IsClientGone())
-                {
-                    return null;
-                }
+            // Answer only a client that still waits. If this broker was paused, the client may have gone on with
+            // another transaction at another broker.
+            var hasWaited = plan.MustEnterTransaction || (plan.MustRecompress && request.TransactionalId is not null);
+            if (hasWaited && context.Connection.IsClientGone())
+            {
+                return null;
             }
 
             return await AppendAsync(context, request, plan, submitted);
@@ -148,14 +155,42 @@ internal sealed class ProduceHandler(RecordAccess recordAccess, TransactionAcces
             }
         }
 
+        return Answer(request, plan.Response);
+    }
+
+    /// <summary>Refuses every partition of a request whose records the broker has not kept.</summary>
+    private ProduceResponse RefuseAsTooLarge(RequestContext context, ProduceRequest request)
+    {
+        var message = $"The request has {context.Length} bytes, and this broker takes at most "
+            + $"{recordAccess.Settings.MaxRequestBytes}: send less, or raise --memory-limit or --max-request-bytes.";
+        ProduceResponse.PartitionProduceResponse Refuse(ProduceRequest.PartitionProduceData partition) => new()
+        {
+            Index = partition.Index,
+            ErrorCode = ErrorCode.MessageTooLarge,
+            ErrorMessage = message,
+            BaseOffset = -1,
+            LogAppendTimeMs = -1,
+            LogStartOffset = -1,
+        };
+        var topics = Array.ConvertAll(request.TopicData, topic => new ProduceResponse.TopicProduceResponse
+        {
+            Name = topic.Name,
+            TopicId = topic.TopicId,
+            PartitionResponses = Array.ConvertAll(topic.PartitionData, Refuse),
+        });
+        return new ProduceResponse { Responses = topics };
+    }
+
+    private static ProduceResponse? Answer(ProduceRequest request, ProduceResponse response)
+    {
         if (request.Acks != 0)
         {
-            return plan.Response;
+            return response;
         }
 
         // With acks=0 no reply can carry the error. A closed connection makes the client look for the change, as with
         // Kafka.
-        return FirstError(plan.Response) is { } error
+        return FirstError(response) is { } error
             ? throw new KafkaFormatException($"a produce request with acks=0 failed with {error}")
             : null;
     }

@@ -83,6 +83,7 @@ internal sealed partial class Connection
         _reader = new FrameReader(_tls is null ? _receiver : _tls, options.MaxRequestBytes, () => Budget, Touch, () => TouchAt(ref _lastProgress))
         {
             Login = info.Login,
+            ReadsOutlines = processor.TakesOutlines,
             MaxRequestBytesBeforeLogin = options.MaxRequestBytesBeforeLogin,
         };
         _sender = new ReplySender(socket, _tls, () => TouchAt(ref _lastTaken));
@@ -225,8 +226,11 @@ internal sealed partial class Connection
                     _isRecognized = true;
                 }
 
-                await _inFlight.EnterAsync(length, _closed.Token).ConfigureAwait(false);
-                var frame = await _reader.ReadFrameAsync(length, _closed.Token).ConfigureAwait(false);
+                var isTooLarge = length > _options.MaxRequestBytes;
+                var keptBytes = isTooLarge ? FrameBuffer.FirstBytes : length;
+                await _inFlight.EnterAsync(keptBytes, _closed.Token).ConfigureAwait(false);
+                var reading = isTooLarge ? ReadOutlineAsync(length) : _reader.ReadFrameAsync(length, _closed.Token);
+                var frame = await reading.ConfigureAwait(false);
                 frame.ArrivedAt = arrivedAt;
                 await UntilMayStartAsync(frame).ConfigureAwait(false);
                 var reply = Start(frame);
@@ -270,6 +274,18 @@ internal sealed partial class Connection
             _complaints.WriteError(error, "Closing the connection from {RemoteAddress}: reading failed", _info.RemoteAddress);
             return Ending.Gone;
         }
+    }
+
+    private async ValueTask<FrameBuffer> ReadOutlineAsync(int length)
+    {
+        var frame = await _reader.ReadOutlineAsync(length, _closed.Token).ConfigureAwait(false);
+        _complaints.Write(
+            LogEventLevel.Warning,
+            "Refusing a produce request from {RemoteAddress}: {Reason}",
+            _info.RemoteAddress,
+            $"it has {length} bytes, and {_options.MaxRequestBytes} are allowed; "
+                + "raise --memory-limit or --max-request-bytes");
+        return frame;
     }
 
     /// <summary>

@@ -43,6 +43,9 @@ public sealed class FrameBuffer : IDisposable
     /// <summary>The length of the whole request in bytes.</summary>
     public int Length => _length;
 
+    /// <summary>The length of the too large request of which this is the outline; null for a whole request.</summary>
+    public int? OutlinedLength { get; set; }
+
     /// <summary>Whether all bytes have arrived.</summary>
     public bool IsComplete => _filled == _length;
 

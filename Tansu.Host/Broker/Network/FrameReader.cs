@@ -72,6 +72,9 @@ internal sealed class FrameReader : IDisposable
     /// <summary>The length of the largest request before the login.</summary>
     public int MaxRequestBytesBeforeLogin { get; init; } = FrameBuffer.FirstBytes;
 
+    /// <summary>Whether a request above the limit is left to <see cref="ReadOutlineAsync"/>.</summary>
+    public bool ReadsOutlines { get; init; }
+
     /// <summary>The number of readers that have a buffer now, large or small.</summary>
     public static int Buffers => Volatile.Read(ref buffers);
 
@@ -111,7 +114,8 @@ internal sealed class FrameReader : IDisposable
         _start += LengthBytes;
         var least = Login is { SendsTokens: true } ? 1 : NetworkOptions.MinRequestBytes;
         var most = Login is { IsDone: false } ? Math.Min(MaxRequestBytesBeforeLogin, _maxRequestBytes) : _maxRequestBytes;
-        if (length < least || length > most)
+        var isOutlined = ReadsOutlines && Login is not { IsDone: false } && length <= ProduceOutline.MaxRequestBytes;
+        if (length < least || (length > most && (!isOutlined || Guess(length) is not null)))
         {
             throw new KafkaFormatException(Guess(length) ?? $"a request of {length} bytes; {least} to {most} are allowed");
         }
@@ -179,11 +183,54 @@ internal sealed class FrameReader : IDisposable
         }
     }
 
+    /// <summary>Reads a request above the limit, whose length was read before, and keeps only its outline.</summary>
+    /// <exception cref="KafkaFormatException">The request is no produce request that has an outline.</exception>
+    /// <exception cref="EndOfStreamException">The client closed the connection within the request.</exception>
+    public async ValueTask<FrameBuffer> ReadOutlineAsync(int length, CancellationToken cancellationToken)
+    {
+        var renting = FrameBuffer.RentAsync(_budget(), FrameBuffer.FirstBytes, cancellationToken);
+        ExpectMemory(renting.IsCompleted);
+        var frame = _begun = await renting.ConfigureAwait(false);
+        try
+        {
+            Progress();
+            (_isLarge, ReadsAhead) = (false, true);
+            if (!await new ProduceOutline(frame.Free, length, TakeAsync).TryReadAsync().ConfigureAwait(false))
+            {
+                throw new KafkaFormatException(
+                    $"a request of {length} bytes; {NetworkOptions.MinRequestBytes} to {_maxRequestBytes} are allowed");
+            }
+
+            frame.Advance(frame.Length);
+            frame.OutlinedLength = length;
+            return frame;
+        }
+        catch
+        {
+            frame.Dispose();
+            throw;
+        }
+        finally
+        {
+            _begun = null;
+        }
+    }
+
     /// <inheritdoc/>
     public void Dispose()
     {
         _start = _end;
         LetGoOfBuffer();
+    }
+
+    /// <summary>Takes the next bytes, at least one. They are valid until the next call.</summary>
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
+    private async ValueTask<ReadOnlyMemory<byte>> TakeAsync(int mostBytes)
+    {
+        await FillAsync(1, isWithin: true).ConfigureAwait(false);
+        var taken = _buffer.AsMemory(_start, Math.Min(mostBytes, _end - _start));
+        _start += taken.Length;
+        return taken;
     }
 
     private void CopyTo(FrameBuffer frame)

@@ -13,6 +13,12 @@ public interface IRequestProcessor
     /// <summary>The memory that replies hold until their clients have taken them; null if it has no limit.</summary>
     ByteBudget? ReplyBudget => null;
 
+    /// <summary>
+    /// Whether produce requests above the limit arrive without their records, to be refused
+    /// (<see cref="FrameBuffer.OutlinedLength"/>). Otherwise they close the connection, as other such requests do.
+    /// </summary>
+    bool TakesOutlines => false;
+
     /// <summary>Counts a new connection of an address.</summary>
     /// <returns>
     /// The time after which to close the connection, because the address opens too many; zero to serve it.

@@ -28,6 +28,7 @@ internal sealed class ProducePlan(
 
     private readonly List<ShardPart> _parts = [];
     private ProduceTransaction? _transaction;
+    private List<Recompression>? _recompressions;
 
     /// <summary>Whether a shard has removed a topic that this broker's catalog still has.</summary>
     private bool _isCatalogOld;
@@ -40,6 +41,9 @@ internal sealed class ProducePlan(
     /// submitted.
     /// </summary>
     public bool MustEnterTransaction { get; private set; }
+
+    /// <summary>Whether <see cref="RecompressAsync"/> has work to do before anything is submitted.</summary>
+    public bool MustRecompress => _recompressions is not null;
 
     /// <summary>The error code for an unknown topic. Clients that name topics do not know UNKNOWN_TOPIC_ID.</summary>
     private ErrorCode UnknownTopic => byId ? ErrorCode.UnknownTopicId : ErrorCode.UnknownTopicOrPartition;
@@ -57,6 +61,27 @@ internal sealed class ProducePlan(
 
         Response = new ProduceResponse { Responses = topics };
         MustEnterTransaction = _transaction is not null && !_transaction.TryEnter(isSplit: _parts.Exists(static part => part.Batches.Count == MaxBatchesPerCommand));
+    }
+
+    /// <summary>Gives batches the codec of their topic, and refuses those that become too large.</summary>
+    /// <returns>The memory of the new batches, to be disposed when they are stored.</returns>
+    public async ValueTask<HeldMemory> RecompressAsync(CancellationToken cancellationToken)
+    {
+        var budget = recordAccess.Messages.Recompression;
+        var memory = await Recompression.RunAsync(_recompressions!, budget, cancellationToken);
+        foreach (var part in _parts)
+        {
+            foreach (var batch in part.Batches.Where(static batch => batch.Recompression is { Result: null }))
+            {
+                const string message = "With the topic's compression.type the batch is above max.message.bytes.";
+                Refuse(batch.Answer, ErrorCode.MessageTooLarge, message);
+            }
+
+            part.Batches.RemoveAll(static batch => batch.Answer.ErrorCode != ErrorCode.None);
+        }
+
+        _parts.RemoveAll(static part => part.Batches.Count == 0);
+        return memory;
     }
 
     /// <summary>Finds the transaction of the batches, and refuses batches that belong to none.</summary>
@@ -205,7 +230,8 @@ internal sealed class ProducePlan(
         var nowMs = recordAccess.NowMs;
         var configs = recordAccess.ConfigsOf(topic);
         var records = data.Records.Joined();
-        var validation = RecordBatchValidator.Validate(records, configs.BatchLimits(nowMs, context.Version >= FirstVersionWithZstd));
+        var limits = configs.BatchLimits(nowMs, context.Version >= FirstVersionWithZstd);
+        var validation = RecordBatchValidator.Validate(records, limits);
         var shard = recordAccess.ShardOf(topic, data.Index);
         var partition = new TopicPartition(topic.Id, data.Index);
         if (!validation.IsValid)
@@ -245,6 +271,13 @@ internal sealed class ProducePlan(
             RecordBatchEditor.SetMaxTimestamp(MemoryMarshal.AsMemory(records).Span, maxTimestampMs);
         }
 
+        Recompression? recompression = null;
+        if (configs.Compression is { } setting && setting.Codec != header.Codec)
+        {
+            recompression = new Recompression(records, setting, validation.RecordsBytes, limits.MaxBatchBytes);
+            (_recompressions ??= []).Add(recompression);
+        }
+
         var batch = new Batch(
             partition,
             header.LastOffsetDelta,
@@ -254,6 +287,7 @@ internal sealed class ProducePlan(
             header.BaseSequence,
             header.IsTransactional,
             records,
+            recompression,
             answer);
         PartOf(shard).Add(batch);
     }
@@ -405,8 +439,12 @@ internal sealed class ProducePlan(
         short ProducerEpoch,
         int BaseSequence,
         bool IsTransactional,
-        ReadOnlyMemory<byte> Records,
-        ProduceResponse.PartitionProduceResponse Answer);
+        ReadOnlyMemory<byte> Sent,
+        Recompression? Recompression,
+        ProduceResponse.PartitionProduceResponse Answer)
+    {
+        public ReadOnlyMemory<byte> Records => Recompression?.Result ?? Sent;
+    }
 
     /// <summary>The batches of the request that one command brings to a shard.</summary>
     private sealed class ShardPart(ClusterShard shard)

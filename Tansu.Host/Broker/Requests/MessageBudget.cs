@@ -39,6 +39,9 @@ internal sealed class MessageBudget(long limitBytes)
     /// <summary>The most memory for one request or response.</summary>
     public long LimitBytes => limitBytes;
 
+    /// <summary>The budget of batches that get the codec of their topic, until they are stored.</summary>
+    public ByteBudget Recompression { get; } = new(limitBytes);
+
     /// <summary>Lets one wide request at a time be read to find its cost.</summary>
     public Lock Measuring { get; } = new();
 
@@ -48,7 +51,7 @@ internal sealed class MessageBudget(long limitBytes)
     /// <summary>The bytes in use now.</summary>
     public long HeldBytes => All.Sum(static budget => budget.HeldBytes);
 
-    private ByteBudget[] All => [_wide, _narrow, _narrowFetches, _rebalances, _responses];
+    private ByteBudget[] All => [_wide, _narrow, _narrowFetches, _rebalances, _responses, Recompression];
 
     /// <summary>The bytes of a string in a reply.</summary>
     public static long BytesOf(string? text) => Encoding.UTF8.GetByteCount(text ?? "");

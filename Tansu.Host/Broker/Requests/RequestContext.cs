@@ -59,7 +59,10 @@ internal sealed class RequestContext
     public ClientQuotas? Quotas { get; init; }
 
     /// <summary>The length of the request in bytes; 0 if it did not come from a socket.</summary>
-    public int Length => _frame?.Length ?? 0;
+    public int Length => _frame?.OutlinedLength ?? _frame?.Length ?? 0;
+
+    /// <summary>Whether the request is too large, and has come without its records.</summary>
+    public bool IsOutline => _frame?.OutlinedLength is not null;
 
     /// <summary>The client's connection, which knows the listener and whether the broker is stopping.</summary>
     public ConnectionInfo Connection { get; }

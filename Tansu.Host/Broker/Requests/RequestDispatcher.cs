@@ -25,6 +25,9 @@ internal sealed class RequestDispatcher(ApiTable apis, ILogger log) : IRequestPr
     public QuotaManager? Quotas { get; init; }
 
     /// <inheritdoc/>
+    public bool TakesOutlines => true;
+
+    /// <inheritdoc/>
     public bool IsShortOfMemory => ReplyBudget is { HasWaiters: true } || apis.Messages is { HasWaiters: true };
 
     /// <inheritdoc/>

@@ -3,6 +3,8 @@ module Tansu.PropertyTests.EndToEnd.NetworkFlags
 
 open System.Net
 open Expecto
+open Tansu.Codec
+open Tansu.Codec.Messages
 open Tansu.PropertyTests
 open Tansu.PropertyTests.EndToEnd.FlagRig
 
@@ -44,11 +46,17 @@ let rows = [
         Expect.equal (fst (broker.Page "/metrics")) HttpStatusCode.OK "metrics"
         Expect.isFalse (broker.Process.Log.Contains "console") "the log names no console"
 
-    brokerRow "--max-request-bytes" "4KiB" [] "closes the connection of a larger request"
+    brokerRow "--max-request-bytes" "4KiB" [] "refuses a larger request"
     <| fun broker ->
         let caller = broker.Connect()
         caller.Produce 3_900
-        Expect.isFalse (isServed (fun () -> caller.Produce 4_100)) "the larger request"
+        let response = caller.Ask<ProduceResponse>(RawClients.produceFrame "t" 0 4_100)
+        Expect.equal response.Responses[0].PartitionResponses[0].ErrorCode ErrorCode.MessageTooLarge "larger records"
+
+        let other =
+            RawClients.frame (DeleteGroupsRequest(GroupsNames = [| String.replicate 4_100 "g" |])) 2
+
+        Expect.isFalse (isServed (fun () -> caller.Ask<DeleteGroupsResponse> other)) "another larger request"
 
     brokerRow "--max-connections" "2" [] "closes further connections of any address"
     <| fun broker ->

@@ -11,6 +11,8 @@ let tests =
         AclRequests.tests
         Strangers.tests
         Producing.tests
+        Recompressing.tests
+        LargeProduces.tests
         Copies.tests
         Fetching.tests
         Looking.tests

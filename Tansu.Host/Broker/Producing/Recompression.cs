@@ -1,0 +1,56 @@
+using Tansu.Adapters.Reading;
+using Tansu.Codec.Records;
+using Tansu.Host.Requests;
+
+namespace Tansu.Host.Producing;
+
+/// <summary>A valid batch that is to get the codec of its topic (<c>compression.type</c>).</summary>
+/// <param name="Batch">The batch as the producer sent it.</param>
+/// <param name="Setting">The topic's codec and level.</param>
+/// <param name="RecordsBytes">The length of the records without compression.</param>
+/// <param name="MaxBytes">The topic's <c>max.message.bytes</c>, which also holds for the result.</param>
+internal sealed record Recompression(
+    ReadOnlyMemory<byte> Batch, CompressionSetting Setting, long RecordsBytes, int MaxBytes)
+{
+    /// <summary>The batch to store; null if the topic's codec makes it too large.</summary>
+    public ReadOnlyMemory<byte>? Result { get; private set; } = Batch;
+
+    private long ResultBytes => RecordBatchRecompressor.MostResultBytes(RecordsBytes, MaxBytes);
+
+    private long WorkingBytes => RecordBatchRecompressor.MostWorkingBytes(Setting, RecordsBytes, MaxBytes);
+
+    /// <summary>
+    /// Recompresses the batches of one request. A batch for which the whole budget has no room stays as it came:
+    /// consumers read every codec, so that harms less than a refusal.
+    /// </summary>
+    /// <returns>The memory of the results, to be disposed when they are stored.</returns>
+    /// <exception cref="OperationCanceledException">The client left while the request waited for memory.</exception>
+    public static async ValueTask<HeldMemory> RunAsync(
+        List<Recompression> all, ByteBudget budget, CancellationToken cancellationToken)
+    {
+        // Take all memory at once, so that no request waits for the budget while it holds a part of it.
+        var wantedBytes = all.Sum(static one => one.ResultBytes) + all.Max(static one => one.WorkingBytes);
+        var heldBytes = Math.Min(budget.LimitBytes, wantedBytes);
+        var memory = await HeldMemory.TakeAsync(budget, heldBytes, cancellationToken);
+        try
+        {
+            long usedBytes = 0;
+            foreach (var one in all.Where(one => usedBytes + one.ResultBytes + one.WorkingBytes <= heldBytes))
+            {
+                // Leave the thread that receives for other clients, and let their work run between two batches.
+                await Task.Yield();
+                var made = RecordBatchRecompressor.Recompress(one.Batch, one.Setting, one.RecordsBytes, one.MaxBytes);
+                one.Result = made is null ? default(ReadOnlyMemory<byte>?) : made.AsMemory();
+                usedBytes += made?.Length ?? 0;
+            }
+
+            memory.ShrinkTo(usedBytes);
+            return memory;
+        }
+        catch
+        {
+            memory.Dispose();
+            throw;
+        }
+    }
+}
