@@ -67,9 +67,9 @@ public sealed record ClusterOptions
 
     /// <summary>
     /// The first rebalance of an empty group waits this long for more members after each one that joins
-    /// (<c>--group-initial-rebalance-delay-ms</c>).
+    /// (<c>--group-initial-rebalance-delay-ms</c>); zero for no wait.
     /// </summary>
-    public TimeSpan GroupInitialRebalanceDelay { get; init; } = TimeSpan.FromMilliseconds(200);
+    public TimeSpan GroupInitialRebalanceDelay { get; init; }
 
     /// <summary>The most partitions of one topic. Limits the work that one request can cause.</summary>
     public int MaxPartitionsPerTopic { get; init; } = 100_000;

@@ -5,9 +5,9 @@ public sealed record GroupCoordinatorOptions
 {
     /// <summary>
     /// The first rebalance of an empty group waits this long after each member that joins (Kafka's
-    /// <c>group.initial.rebalance.delay.ms</c>).
+    /// <c>group.initial.rebalance.delay.ms</c>); zero for no wait.
     /// </summary>
-    public TimeSpan InitialRebalanceDelay { get; init; } = TimeSpan.FromMilliseconds(200);
+    public TimeSpan InitialRebalanceDelay { get; init; }
 
     /// <summary>
     /// Whether members of one group may be connected to several brokers. If not, signs of life are never committed.

@@ -34,20 +34,8 @@ internal sealed record BrokerSettings
     /// <summary>How many connections may be open (<c>max.connections</c>).</summary>
     public int MaxConnections { get; init; } = int.MaxValue;
 
-    /// <summary>
-    /// Whether Metadata and other requests create topics (<c>auto.create.topics.enable</c>,
-    /// <c>--auto-create-topics</c>).
-    /// </summary>
-    public bool AutoCreateTopics => Get(BrokerFlags.AutoCreateTopics);
-
     /// <summary>Super users, and the rule for resources without permissions.</summary>
     public AclSettings Acls { get; init; } = new();
-
-    /// <summary>
-    /// Partitions of a topic that is created without a number of them (<c>num.partitions</c>,
-    /// <c>--default-partitions</c>).
-    /// </summary>
-    public int DefaultPartitions => Get(BrokerFlags.DefaultPartitions);
 
     /// <summary>The most bytes of records in one reply to Fetch (<c>fetch.max.bytes</c>).</summary>
     public int FetchMaxBytes { get; init; } = 55 * 1024 * 1024;
@@ -105,9 +93,6 @@ internal sealed record BrokerSettings
     public TransactionSettings Transactions => new(
         Milliseconds(BrokerFlags.TransactionalIdExpiration),
         Milliseconds(BrokerFlags.TransactionMaxTimeout));
-
-    /// <summary>The least level of log lines that are written (<c>--log-level</c>).</summary>
-    public LogLevel LogLevel => Get(BrokerFlags.LoggingLevel);
 
     /// <summary>
     /// How long a request about a consumer group waits for the store. Clients wait longer for a reply.

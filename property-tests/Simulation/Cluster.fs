@@ -298,6 +298,7 @@ type Broker(number: int, cluster: World) =
                         GroupCoordinator(
                             replica,
                             GroupCoordinatorOptions(
+                                InitialRebalanceDelay = TimeSpan.FromMilliseconds 200.0,
                                 StoreTimeout = settings.BrokerPatience,
                                 Random = Random(random.Next()),
                                 TimeProvider = itsProcess.Time,

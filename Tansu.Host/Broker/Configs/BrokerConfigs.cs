@@ -61,7 +61,7 @@ internal static class BrokerConfigs
         var id = Text(broker.Cluster.Self.Id);
         var leaseMs = (long)broker.Cluster.NodeLeaseTime.TotalMilliseconds;
         yield return Row("alter.config.policy.class.name", ConfigType.String, null, null, "There are no policies.");
-        yield return Row("auto.create.topics.enable", ConfigType.Boolean, settings.AutoCreateTopics ? "true" : "false", "true", "Whether a client's mention of an unknown topic creates it (--auto-create-topics).");
+        yield return Row("auto.create.topics.enable", ConfigType.Boolean, settings.Get(BrokerFlags.AutoCreateTopics) ? "true" : "false", "true", "Whether a request for a topic that does not exist creates it (--auto-create-topics).");
         yield return Row("auto.leader.rebalance.enable", ConfigType.Boolean, "true", "true", "The leader of a partition always is the preferred one.");
         yield return Row("broker.heartbeat.interval.ms", ConfigType.Int, Text(leaseMs / 3), "2000", "How often a broker gives a sign of life when there are others: a third of --node-lease-ms.");
         yield return Row("broker.id", ConfigType.Int, id, "-1", "The node's id, given by the catalog to its advertised address.");
@@ -69,11 +69,11 @@ internal static class BrokerConfigs
         yield return Row("broker.session.timeout.ms", ConfigType.Int, Text(leaseMs), "9000", "A broker that gives no sign of life for this long is no longer named to clients (--node-lease-ms).");
         yield return Row("controlled.shutdown.enable", ConfigType.Boolean, "true", "true", "A broker that is stopped says so to the others.");
         yield return Row("create.topic.policy.class.name", ConfigType.String, null, null, "There are no policies.");
-        yield return Row("default.replication.factor", ConfigType.Int, Text(BrokerSettings.DefaultReplicationFactor), "1", "The replication factor of a topic that does not say one; the store makes records durable in any case.");
+        yield return Row("default.replication.factor", ConfigType.Int, Text(BrokerSettings.DefaultReplicationFactor), "1", "The replication factor of a topic that is created without one; the store makes records durable in any case.");
         yield return Row("delete.topic.enable", ConfigType.Boolean, "true", "true", "Topics can be deleted.");
         yield return Row("max.request.partition.size.limit", ConfigType.Int, Text(settings.MaxDescribedPartitions), "2000", "The most partitions one DescribeTopicPartitions answers.");
         yield return Row("node.id", ConfigType.Int, id, null, "The node's id, given by the catalog to its advertised address.");
-        yield return Row("num.partitions", ConfigType.Int, Text(settings.DefaultPartitions), "1", "Partitions of a topic that does not say how many (--default-partitions).");
+        yield return Row("num.partitions", ConfigType.Int, Text(settings.Get(BrokerFlags.DefaultPartitions)), "1", "The number of partitions of a topic that is created without one (--default-partitions).");
         yield return Row("process.roles", ConfigType.List, "broker,controller", null, "Any broker may be named as the controller.");
     }
 

@@ -3,6 +3,7 @@ using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
 using Tansu.Host.Access;
+using Tansu.Host.CommandLine;
 using Tansu.Host.Requests;
 
 namespace Tansu.Host.Handlers;
@@ -94,7 +95,7 @@ internal sealed class MetadataHandler(TopicAccess topicAccess, ClusterAccess clu
     {
         var failures = new Dictionary<string, ErrorCode>(StringComparer.Ordinal);
         var mayCreate = context.Version < FirstVersionWithChoice || request.AllowAutoTopicCreation;
-        if (!mayCreate || !topicAccess.Settings.AutoCreateTopics)
+        if (!mayCreate || !topicAccess.Settings.Get(BrokerFlags.AutoCreateTopics))
         {
             return failures;
         }
@@ -117,7 +118,8 @@ internal sealed class MetadataHandler(TopicAccess topicAccess, ClusterAccess clu
             {
                 failures[name] = denied;
             }
-            else if (!missing.ContainsKey(name) && !context.TryMutate(topicAccess.Settings.DefaultPartitions, isRefusable: true))
+            else if (!missing.ContainsKey(name)
+                && !context.TryMutate(topicAccess.Settings.Get(BrokerFlags.DefaultPartitions), isRefusable: true))
             {
                 // The client asks again after this error, and is held back until then.
                 failures[name] = ErrorCode.LeaderNotAvailable;
@@ -127,7 +129,7 @@ internal sealed class MetadataHandler(TopicAccess topicAccess, ClusterAccess clu
                 missing[name] = new NewTopic(
                     name,
                     TopicId.NewTopicId(Guid.NewGuid()),
-                    topicAccess.Settings.DefaultPartitions,
+                    topicAccess.Settings.Get(BrokerFlags.DefaultPartitions),
                     BrokerSettings.DefaultReplicationFactor,
                     MapModule.Empty<string, string>());
             }

@@ -4,6 +4,7 @@ using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
 using Tansu.Host.Access;
+using Tansu.Host.CommandLine;
 using Tansu.Host.Requests;
 
 namespace Tansu.Host.Handlers;
@@ -157,7 +158,7 @@ internal sealed class CreateTopicsHandler(TopicAccess topicAccess, ClusterAccess
     }
 
     private int PartitionCountOf(CreateTopicsRequest.CreatableTopic wanted) => wanted.Assignments.Length > 0 ? wanted.Assignments.Length
-        : wanted.NumPartitions == -1 ? topicAccess.Settings.DefaultPartitions
+        : wanted.NumPartitions == -1 ? topicAccess.Settings.Get(BrokerFlags.DefaultPartitions)
         : wanted.NumPartitions;
 
     private NewTopic ToNewTopic(CreateTopicsRequest.CreatableTopic wanted)

@@ -2,6 +2,7 @@ using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
 using Tansu.Host.Access;
+using Tansu.Host.CommandLine;
 using Tansu.Host.Configs;
 using Tansu.Host.Dumping;
 using Tansu.Host.Requests;
@@ -113,7 +114,8 @@ internal sealed class DescribeConfigsHandler(
         {
             ConfigResourceType.Broker when resource.ConfigurationKeys is [ProgramVersion.ConfigName] => Select(request, resource, [BrokerConfigs.Version]),
             ConfigResourceType.Broker => Select(request, resource, BrokerConfigs.Of(whole, ofAllBrokers: resource.ResourceName.Length == 0)),
-            ConfigResourceType.BrokerLogger => Select(request, resource, [DescribedConfig.OfRootLogger(topicAccess.Settings.LogLevel)]),
+            ConfigResourceType.BrokerLogger => Select(
+                request, resource, [DescribedConfig.OfRootLogger(topicAccess.Settings.Get(BrokerFlags.LoggingLevel))]),
             _ => new DescribeConfigsResponse.DescribeConfigsResult(),
         };
     }

@@ -47,7 +47,13 @@ let private known phase isShared =
     let time = ManualTime()
 
     let clocks =
-        GroupClocks(GroupCoordinatorOptions(TimeProvider = time, IsShared = isShared))
+        GroupClocks(
+            GroupCoordinatorOptions(
+                TimeProvider = time,
+                IsShared = isShared,
+                InitialRebalanceDelay = TimeSpan.FromMilliseconds 200.0
+            )
+        )
 
     let groups = only (group phase)
     clocks.LearnAll(fun () -> groups)

@@ -16,7 +16,12 @@ open Tansu.PropertyTests.Stores
 let private openCluster (store: IStore) =
     Cluster.OpenAsync(
         store,
-        ClusterOptions(AdvertisedHost = "localhost", AdvertisedPort = 9092, CommitInterval = TimeSpan.Zero),
+        ClusterOptions(
+            AdvertisedHost = "localhost",
+            AdvertisedPort = 9092,
+            CommitInterval = TimeSpan.Zero,
+            GroupInitialRebalanceDelay = TimeSpan.FromMilliseconds 200.0
+        ),
         CancellationToken.None
     )
 

@@ -88,7 +88,14 @@ type Desk private (broker: Broker, handlers: ApiTable, stopping: CancellationTok
                 |> Option.defaultWith (fun () -> new MemoryStore(MemorySpace(), StoreOptions.Default))
 
             let options =
-                defaultArg options (ClusterOptions(AdvertisedHost = "localhost", AdvertisedPort = 9092))
+                defaultArg
+                    options
+                    (ClusterOptions(
+                        AdvertisedHost = "localhost",
+                        AdvertisedPort = 9092,
+                        GroupInitialRebalanceDelay =
+                            Tansu.Host.CommandLine.BrokerFlags.GroupInitialRebalanceDelay.Default
+                    ))
 
             let! cluster = Cluster.OpenAsync(store, options, CancellationToken.None)
 

@@ -176,6 +176,22 @@ let private everySetting =
             testCase $"{row.Name} has its default, and takes another value"
             <| fun () -> row.Check(options [ row.Name; row.Text ] (companions row.Name) null)
 
+        // Tansu.Adapters and Tansu.Domain cannot see the flags, and their tests need values.
+        testCase "the lower layers are tested with the defaults of the flags"
+        <| fun () ->
+            let cluster =
+                Tansu.Adapters.ClusterOptions(AdvertisedHost = "h", AdvertisedPort = 1)
+
+            let settings = Tansu.Host.BrokerSettings()
+            let memory = Tansu.Host.Memory.MemoryPlan.For(defaults, 1L <<< 40)
+            Expect.equal cluster.ShardCount BrokerFlags.Shards.Default "shards"
+            Expect.equal cluster.CompactionInterval BrokerFlags.CompactionInterval.Default "interval"
+            Expect.equal cluster.GarbageGrace BrokerFlags.GcGrace.Default "grace"
+            Expect.equal cluster.Groups settings.Groups "groups"
+            Expect.equal cluster.Transactions settings.Transactions "transactions"
+            Expect.equal cluster.CacheBytes memory.CacheBytes "cache"
+            Expect.equal cluster.CompactionMemoryBytes memory.CompactionBytes "compaction"
+
         testCase "no flag is declared twice"
         <| fun () ->
             let names = BrokerFlags.All |> List.map _.Name
