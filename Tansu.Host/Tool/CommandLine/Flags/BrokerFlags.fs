@@ -339,7 +339,7 @@ let MaxConnections =
         connections
         "--max-connections"
         (Kind.optional (Kind.count 1 Int32.MaxValue))
-        (Unset "20000, scaled down if the memory limit is below 2628MiB (more with TLS)")
+        (Unset "20000, scaled down if the memory limit is below 2628MiB (5753MiB with TLS)")
         "The maximum number of open connections. The broker closes further ones at once. Kafka: max.connections."
 
 let MaxConnectionsPerIp =
