@@ -114,7 +114,7 @@ public sealed class Cluster : IAsyncDisposable
     /// The live nodes with the addresses of their listeners of this name. A node without such a listener keeps its
     /// first address.
     /// </summary>
-    public LiveNodes NodesBehind(string listener) => _nodeListeners.AddressesOf(listener, Nodes, Catalog.Facts);
+    public LiveNodes NodesBehind(string listener) => _nodeListeners.AddressesOf(listener, Nodes, Catalog);
 
     /// <summary>
     /// Time for which a node counts as live after its last sign of life (<see cref="ClusterOptions.NodeLease"/>).

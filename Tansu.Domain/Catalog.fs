@@ -56,17 +56,6 @@ type CatalogSettings = {
     MaxPartitionsPerTopic: int
 }
 
-/// Kinds of facts about a cluster's security and addresses.
-type FactKind =
-    /// Permissions for the resources of one pattern.
-    | Permissions
-    /// A user's credentials, as derived keys.
-    | Credentials
-    /// Quotas of users and client ids.
-    | ClientQuotas
-    /// The addresses of a node's further listeners.
-    | NodeListeners
-
 /// The owner of configurations that do not belong to a topic.
 type ConfigOwner =
     /// All brokers. Their configurations are the defaults of topics, stored by the topics' names (Kafka's dynamic
@@ -76,8 +65,6 @@ type ConfigOwner =
     | OneBroker of nodeId: int
     /// A group (KIP-848).
     | OneGroup of groupId: string
-    /// Facts that are stored like configurations, so that older brokers keep them. The handler has checked them.
-    | OneSubject of kind: FactKind * name: string
 
 /// The state of the catalog: what the whole cluster shares.
 type CatalogState = {
@@ -101,8 +88,12 @@ type CatalogState = {
     GroupConfigs: Map<string, Map<string, string>>
     /// Configurations of single brokers, by node id. Brokers without any are left out.
     BrokerConfigs: Map<int, Map<string, string>>
-    /// Facts by kind and name; a name without facts is missing.
-    Facts: Map<struct (FactKind * string), Map<string, string>>
+    /// The advertised addresses of each node's further listeners, by the listeners' names. `Node` has the first one.
+    Listeners: Map<int, Map<string, struct (string * int)>>
+    /// ACLs, users and quotas.
+    Security: SecurityState
+    /// The cluster's format level. The levels of the shards follow it.
+    Level: int
 }
 
 /// A topic to create. The caller brings the id, because the domain has no randomness.
@@ -191,9 +182,12 @@ type CatalogCommand =
     | AlterTopicConfigs of requests: TopicConfigChanges[] * validateOnly: bool
     /// Change the configurations of an owner other than a topic.
     | AlterOwnerConfigs of request: OwnerConfigChanges * validateOnly: bool
-    /// Store facts, unless any subject of the same kind has facts with these names. So only one of two brokers creates
-    /// the first user.
-    | StoreFirstFacts of kind: FactKind * name: string * facts: Map<string, string>
+    /// Change ACLs, users or quotas.
+    | AlterSecurity of command: SecurityCommand * validateOnly: bool
+    /// Replace the further listeners of a node.
+    | SetListeners of nodeId: int * listeners: Map<string, struct (string * int)>
+    /// Raise the cluster's format level.
+    | RaiseClusterLevel of level: int * validateOnly: bool
     /// Give the caller a block of producer ids that no other broker gets.
     | AllocateProducerIds of count: int
     /// Register an advertised address as a node, or renew its lease. A broker that sees no other node sends
@@ -205,7 +199,7 @@ type CatalogCommand =
 
 /// Events of the catalog.
 type CatalogEvent =
-    /// A topic was created, or an existing one has a new replication factor.
+    /// A topic was created. At format level 1 the event also replaces a topic that has a new replication factor.
     | TopicCreated of topic: Topic
     /// A topic was deleted for clients; its shards have yet to drop it.
     | TopicDeleted of topicId: TopicId
@@ -224,6 +218,14 @@ type CatalogEvent =
     /// A node's lease ends sooner: the node has left (`Lease.Ended`), or another node came and both must renew from now
     /// on. Not a sign of life.
     | NodeLeaseCut of nodeId: int * leaseUntilMs: int64
+    /// A topic has another replication factor.
+    | ReplicationFactorChanged of topicId: TopicId * replicationFactor: int
+    /// The further listeners of a node changed; `listeners` holds all of them.
+    | ListenersChanged of nodeId: int * listeners: Map<string, struct (string * int)>
+    /// ACLs, users or quotas changed.
+    | SecurityChanged of event: SecurityEvent
+    /// The cluster has a higher format level. Brokers that do not know the level cannot read past this event.
+    | ClusterLevelRaised of level: int
 
 /// The result for one topic of a request.
 type TopicReply =
@@ -237,8 +239,8 @@ type TopicReply =
 type CatalogReply =
     /// The reply to commands about topics.
     | TopicsJudged of replies: TopicReply[]
-    /// The reply to AlterOwnerConfigs: the refusal, if there was one.
-    | OwnerConfigsJudged of refusal: Refusal voption
+    /// The reply to other commands that can be refused: the refusal, if there was one.
+    | ChangeJudged of refusal: Refusal voption
     /// The reply to AllocateProducerIds.
     | ProducerIdBlock of firstProducerId: int64 * count: int
     /// The reply to RegisterNode.
@@ -253,7 +255,7 @@ module Catalog =
     [<Literal>]
     let MaxReplicationFactor = 32
 
-    /// The state before the first entry.
+    /// The state before the first entry, in a new cluster.
     let initial = {
         TopicsByName = ImmutableDictionary<string, Topic>.Empty
         TopicsById = ImmutableDictionary<TopicId, Topic>.Empty
@@ -265,7 +267,9 @@ module Catalog =
         DefaultConfigs = Map.empty
         GroupConfigs = Map.empty
         BrokerConfigs = Map.empty
-        Facts = Map.empty
+        Listeners = Map.empty
+        Security = Security.initial
+        Level = FormatLevel.Highest
     }
 
     /// A topic's configurations: its own, and the cluster's where it has none. Kafka's defaults are left out.
@@ -279,7 +283,23 @@ module Catalog =
         | AllBrokers -> state.DefaultConfigs
         | OneBroker nodeId -> state.BrokerConfigs.TryFind nodeId |> Option.defaultValue Map.empty
         | OneGroup groupId -> state.GroupConfigs.TryFind groupId |> Option.defaultValue Map.empty
-        | OneSubject(kind, name) -> state.Facts.TryFind(struct (kind, name)) |> Option.defaultValue Map.empty
+
+    /// The further listeners of a node.
+    let listenersOf (state: CatalogState) (nodeId: int) =
+        state.Listeners.TryFind nodeId |> Option.defaultValue Map.empty
+
+    /// The events that give the initial state all of this state but its topics, nodes, counters and level. A snapshot
+    /// holds these events.
+    let settingEvents (state: CatalogState) =
+        seq {
+            if not state.DefaultConfigs.IsEmpty then
+                yield OwnerConfigsChanged(AllBrokers, state.DefaultConfigs)
+
+            for KeyValue(nodeId, configs) in state.BrokerConfigs -> OwnerConfigsChanged(OneBroker nodeId, configs)
+            for KeyValue(groupId, configs) in state.GroupConfigs -> OwnerConfigsChanged(OneGroup groupId, configs)
+            for KeyValue(nodeId, listeners) in state.Listeners -> ListenersChanged(nodeId, listeners)
+            yield! Seq.map SecurityChanged (Security.events state.Security)
+        }
 
     /// The shard of a partition.
     let shardOf (settings: CatalogSettings) (topic: Topic) (partition: int) =
@@ -305,7 +325,7 @@ module Catalog =
         | true, topic -> withTopic (change topic) state
         | _ -> state
 
-    let private withConfigs owner (configs: Map<string, string>) all =
+    let private withConfigs owner (configs: Map<string, 'Value>) all =
         if configs.IsEmpty then
             Map.remove owner all
         else
@@ -332,10 +352,6 @@ module Catalog =
             state with
                 BrokerConfigs = withConfigs nodeId configs state.BrokerConfigs
           }
-        | OwnerConfigsChanged(OneSubject(kind, name), configs) -> {
-            state with
-                Facts = withConfigs (struct (kind, name)) configs state.Facts
-          }
         | OwnerConfigsChanged(OneGroup groupId, configs) -> {
             state with
                 GroupConfigs = withConfigs groupId configs state.GroupConfigs
@@ -346,6 +362,11 @@ module Catalog =
             match state.Nodes.TryFind nodeId with
             | Some node -> { state with Nodes = state.Nodes.Add(nodeId, { node with LeaseUntilMs = leaseUntilMs }) }
             | None -> state
+        | ReplicationFactorChanged(topicId, factor) ->
+            changeTopic topicId (fun topic -> { topic with ReplicationFactor = factor }) state
+        | ListenersChanged(nodeId, listeners) -> { state with Listeners = withConfigs nodeId listeners state.Listeners }
+        | SecurityChanged event -> { state with Security = Security.evolve state.Security event }
+        | ClusterLevelRaised level -> { state with Level = level }
 
     /// Restores a topic from a snapshot that was taken while shards were still dropping it.
     let restoreTopicBeingRemoved (topic: Topic) (state: CatalogState) = {
@@ -353,11 +374,12 @@ module Catalog =
             TopicsBeingRemoved = state.TopicsBeingRemoved.SetItem(topic.Id, topic)
     }
 
-    /// Restores the counters from a snapshot.
-    let restoreCounters (nextProducerId: int64) (nextFirstShard: int) (state: CatalogState) = {
+    /// Restores the counters and the format level from a snapshot.
+    let restoreCounters (nextProducerId: int64) (nextFirstShard: int) (level: int) (state: CatalogState) = {
         state with
             NextProducerId = nextProducerId
             NextFirstShard = nextFirstShard
+            Level = level
     }
 
     let private refuse refusal = [], TopicRefused refusal
@@ -434,7 +456,11 @@ module Catalog =
         | true, topic when topic.ReplicationFactor = request.ReplicationFactor -> [], TopicChanged topic
         | true, topic ->
             let changed = { topic with ReplicationFactor = request.ReplicationFactor }
-            [ TopicCreated changed ], TopicChanged changed
+
+            if state.Level >= 2 then
+                [ ReplicationFactorChanged(topic.Id, changed.ReplicationFactor) ], TopicChanged changed
+            else
+                [ TopicCreated changed ], TopicChanged changed
         | _ -> refuse UnknownTopic
 
     /// Applies one change. Adding to a list, or removing from it, starts with the value in force, which may be the
@@ -512,25 +538,31 @@ module Catalog =
             applyChanges Map.empty start request.Changes
             |> Result.bind BrokerConfig.validateAll
             |> Result.mapError InvalidRequest
-        | OneSubject _ -> applyChanges Map.empty start request.Changes |> Result.mapError InvalidRequest
         | OneGroup _ ->
             applyChanges Map.empty start request.Changes
             |> Result.bind GroupConfig.validateAll
             |> Result.mapError InvalidConfig
 
-    let private alterOwnerConfigs (state: CatalogState) (request: OwnerConfigChanges) validateOnly =
+    /// Turns the events of a command, or its refusal, into a decision.
+    let private judged validateOnly (result: Result<CatalogEvent[], Refusal>) =
+        match result with
+        | Error refusal -> { Events = [||]; Reply = ChangeJudged(ValueSome refusal) }
+        | Ok events -> { Events = (if validateOnly then [||] else events); Reply = ChangeJudged ValueNone }
+
+    let private alterOwnerConfigs (state: CatalogState) (request: OwnerConfigChanges) =
         let current = ownerConfigs state request.Owner
 
-        match ownerConfigsAfter current request with
-        | Error refusal -> { Events = [||]; Reply = OwnerConfigsJudged(ValueSome refusal) }
-        | Ok configs -> {
-            Events =
-                if validateOnly || configs = current then
-                    [||]
-                else
-                    [| OwnerConfigsChanged(request.Owner, configs) |]
-            Reply = OwnerConfigsJudged ValueNone
-          }
+        ownerConfigsAfter current request
+        |> Result.map (fun configs -> [|
+            if configs <> current then
+                OwnerConfigsChanged(request.Owner, configs)
+        |])
+
+    let private raiseLevel (state: CatalogState) level =
+        match FormatLevel.judge state.Level level with
+        | ValueSome refusal -> Error refusal
+        | ValueNone when level = state.Level -> Ok [||]
+        | ValueNone -> Ok [| ClusterLevelRaised level |]
 
     /// Judges the items of a request in order, each on the state that the ones before it left.
     let private judgeEach
@@ -617,18 +649,17 @@ module Catalog =
             judgeEach settings state (judgeNewPartitions settings) validateOnly requests
         | ChangeReplicationFactors requests -> judgeEach settings state judgeReplicationFactor false requests
         | AlterTopicConfigs(requests, validateOnly) -> judgeEach settings state judgeConfigChanges validateOnly requests
-        | AlterOwnerConfigs(request, validateOnly) -> alterOwnerConfigs state request validateOnly
-        | StoreFirstFacts(kind, name, facts) -> {
-            Events =
-                let isStored (struct (ofKind, _)) (stored: Map<string, string>) =
-                    ofKind = kind && facts |> Map.exists (fun name _ -> stored.ContainsKey name)
-
-                if Map.exists isStored state.Facts then
-                    [||]
-                else
-                    [| OwnerConfigsChanged(OneSubject(kind, name), facts) |]
+        | AlterOwnerConfigs(request, validateOnly) -> alterOwnerConfigs state request |> judged validateOnly
+        | AlterSecurity(command, validateOnly) ->
+            Security.decide state.Security command
+            |> Result.map (Array.map SecurityChanged)
+            |> judged validateOnly
+        | SetListeners(nodeId, listeners) when listeners = listenersOf state nodeId -> {
+            Events = [||]
             Reply = CatalogDone
           }
+        | SetListeners(nodeId, listeners) -> { Events = [| ListenersChanged(nodeId, listeners) |]; Reply = CatalogDone }
+        | RaiseClusterLevel(level, validateOnly) -> raiseLevel state level |> judged validateOnly
         | AllocateProducerIds count -> {
             Events = [| ProducerIdsAllocated(state.NextProducerId, count) |]
             Reply = ProducerIdBlock(state.NextProducerId, count)

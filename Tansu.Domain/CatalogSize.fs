@@ -1,5 +1,5 @@
-/// Estimates the memory of the catalog's state, in bytes. Nodes are few, and topics that are being removed go soon, so
-/// neither is counted.
+/// Estimates the memory of the catalog's state, in bytes. Nodes and their listeners are few, and topics that are being
+/// removed go soon, so neither is counted.
 [<RequireQualifiedAccess>]
 module Tansu.Domain.CatalogSize
 
@@ -22,7 +22,51 @@ let private ofOwner (state: CatalogState) (owner: ConfigOwner) =
     match ofConfigs (Catalog.ownerConfigs state owner), owner with
     | 0L, _ -> 0L
     | configs, (AllBrokers | OneBroker _) -> configs + HeapBytes.MapEntry
-    | configs, (OneGroup name | OneSubject(_, name)) -> configs + HeapBytes.MapEntry + HeapBytes.ofText name
+    | configs, OneGroup name -> configs + HeapBytes.MapEntry + HeapBytes.ofText name
+
+let private ofAcls (state: SecurityState) (pattern: ResourcePattern) =
+    let ofEntry (entry: AclEntry) =
+        HeapBytes.MapEntry
+        + HeapBytes.ofText entry.Principal
+        + HeapBytes.ofText entry.Host
+
+    state.Acls.TryGetValue pattern
+    |> HeapBytes.ofFound (fun entries ->
+        HeapBytes.MapEntry
+        + 56L
+        + HeapBytes.ofText pattern.Name
+        + Seq.sumBy ofEntry entries)
+
+let private ofUser (state: SecurityState) (name: string) =
+    let ofCredential (credential: ScramCredential) =
+        HeapBytes.MapEntry
+        + Seq.sumBy HeapBytes.ofBytes [ credential.Salt; credential.StoredKey; credential.ServerKey ]
+
+    state.Users.TryGetValue name
+    |> HeapBytes.ofFound (fun user ->
+        HeapBytes.MapEntry
+        + 64L
+        + HeapBytes.ofText name
+        + Seq.sumBy ofCredential user.Credentials.Values)
+
+let private ofQuotas (state: SecurityState) (entity: QuotaEntity) =
+    let ofName (KeyValue(_, name)) =
+        match name with
+        | OneName name -> 24L + HeapBytes.ofText name
+        | DefaultName -> 0L
+
+    state.Quotas.TryGetValue entity
+    |> HeapBytes.ofFound (fun quotas ->
+        HeapBytes.MapEntry * int64 (2 + quotas.Count)
+        + Seq.sumBy ofName (ClientQuota.partsOf entity))
+
+/// The size of the part of a state that an event changes.
+let private ofSecurity (state: SecurityState) (event: SecurityEvent) =
+    match event with
+    | AclsChanged(pattern, _) -> ofAcls state pattern
+    | UserChanged(name, _) -> ofUser state name
+    | QuotasChanged(entity, _) -> ofQuotas state entity
+    | DecoySecretCreated _ -> 0L
 
 /// The size of the whole state.
 let whole (state: CatalogState) =
@@ -31,12 +75,11 @@ let whole (state: CatalogState) =
             AllBrokers
             yield! Seq.map OneBroker state.BrokerConfigs.Keys
             yield! Seq.map OneGroup state.GroupConfigs.Keys
-
-            for struct (kind, name) in state.Facts.Keys do
-                OneSubject(kind, name)
         }
 
-    Seq.sumBy ofTopic state.TopicsById.Values + Seq.sumBy (ofOwner state) owners
+    Seq.sumBy ofTopic state.TopicsById.Values
+    + Seq.sumBy (ofOwner state) owners
+    + Seq.sumBy (ofSecurity state.Security) (Security.events state.Security)
 
 /// The change of `whole` by an event.
 let growth (event: CatalogEvent) (before: CatalogState) (after: CatalogState) =
@@ -44,10 +87,14 @@ let growth (event: CatalogEvent) (before: CatalogState) (after: CatalogState) =
     | TopicCreated { Id = topicId }
     | TopicDeleted topicId
     | PartitionsAdded(topicId, _)
+    | ReplicationFactorChanged(topicId, _)
     | TopicConfigsChanged(topicId, _) ->
         HeapBytes.ofFound ofTopic (after.TopicsById.TryGetValue topicId)
         - HeapBytes.ofFound ofTopic (before.TopicsById.TryGetValue topicId)
     | OwnerConfigsChanged(owner, _) -> ofOwner after owner - ofOwner before owner
+    | SecurityChanged event -> ofSecurity after.Security event - ofSecurity before.Security event
+    | ListenersChanged _
+    | ClusterLevelRaised _
     | TopicRemovalConfirmed _
     | ProducerIdsAllocated _
     | NodeRegistered _
@@ -56,15 +103,17 @@ let growth (event: CatalogEvent) (before: CatalogState) (after: CatalogState) =
 /// The precedence of a command when memory is short.
 let precedence (command: CatalogCommand) =
     match command with
-    | AlterOwnerConfigs({ Owner = OneSubject(NodeListeners, _) }, _) -> Precedence.Upkeep
     | CreateTopics _
     | ChangeReplicationFactors _
     | CreatePartitions _ -> Precedence.NewWork
     | AlterTopicConfigs _
-    | AlterOwnerConfigs _ -> Precedence.Settings
+    | AlterOwnerConfigs _
+    | AlterSecurity((AddAcls _ | RemoveAcls _ | AlterCredential _ | AlterQuotas _), _) -> Precedence.Settings
     | DeleteTopics _
     | ConfirmTopicRemoved _
-    | StoreFirstFacts _
+    | AlterSecurity((CreateFirstUser _ | CreateDecoySecret _), _)
+    | SetListeners _
+    | RaiseClusterLevel _
     | AllocateProducerIds _
     | RegisterNode _
     | DeregisterNode _ -> Precedence.Upkeep

@@ -2,7 +2,6 @@ namespace Tansu.Domain
 
 open System
 open System.Collections.Generic
-open System.Globalization
 open System.Net
 
 /// Quotas of clients, in the order of `ClientQuota.Names`.
@@ -53,7 +52,7 @@ type QuotaFilter =
     /// Entities with any name.
     | WithAnyName
 
-/// Kafka's client quotas (KIP-546, KIP-599, KIP-612): how they are named, checked and stored.
+/// Kafka's client quotas (KIP-546, KIP-599, KIP-612): how they are named and checked.
 [<RequireQualifiedAccess>]
 module ClientQuota =
     /// The entity type of users.
@@ -118,9 +117,13 @@ module ClientQuota =
         else
             Ok()
 
+    /// The quota with this name; -1 if there is none.
+    let kindOf (name: string) =
+        enum<QuotaKind>(Array.IndexOf(Names, name))
+
     /// Checks a new value of a quota. An error says what is wrong.
     let validate (entity: QuotaEntity) (name: string) (value: float) =
-        match enum<QuotaKind>(Array.IndexOf(Names, name)) with
+        match kindOf name with
         | kind when int kind < 0 || (kind = QuotaKind.ConnectionCreationRate) <> entity.Ip.IsSome ->
             Error $"Invalid configuration key {name}"
         | _ when not (Double.IsFinite value) -> Error $"Quota {name} must be a finite number"
@@ -130,65 +133,34 @@ module ClientQuota =
         | QuotaKind.ConnectionCreationRate -> whole name (float Int32.MaxValue) "an INT" value
         | _ -> Ok()
 
-    /// The text by which the catalog stores a value.
-    let textOf (value: float) =
-        value.ToString("R", CultureInfo.InvariantCulture)
+    /// Sets quotas by Kafka's names, and removes those without a value. An error says what is wrong.
+    let change (entity: QuotaEntity) (changes: struct (string * float voption)[]) (quotas: Map<QuotaKind, float>) =
+        let apply (struct (name, value)) (quotas: Map<QuotaKind, float>) =
+            match value with
+            | ValueNone -> Ok(quotas.Remove(kindOf name))
+            | ValueSome value ->
+                validate entity name value
+                |> Result.map (fun () -> quotas.Add(kindOf name, value))
 
-    // No escaped name contains these characters.
-    let private defaultText = "<default>"
+        (Ok quotas, changes)
+        ||> Array.fold (fun result change -> Result.bind (apply change) result)
 
-    let private types = [| User, "users"; ClientId, "clients"; Ip, "ips" |]
-
-    /// The name of the catalog's subject for an entity, such as `users/bob/clients/<default>`.
-    let subjectOf (entity: QuotaEntity) =
-        types
-        |> Array.collect (fun (entityType, folder) ->
-            match nameOf entity entityType with
-            | ValueNone -> [||]
-            | ValueSome DefaultName -> [| folder; defaultText |]
-            | ValueSome(OneName name) -> [| folder; Uri.EscapeDataString name |])
-        |> String.concat "/"
+    let private types = [| User; ClientId; Ip |]
 
     /// The parts of an entity, by their types.
     let partsOf (entity: QuotaEntity) =
         types
-        |> Array.choose (fun (entityType, _) ->
+        |> Array.choose (fun entityType ->
             match nameOf entity entityType with
             | ValueSome name -> Some(KeyValuePair(entityType, name))
             | ValueNone -> None)
 
-    /// Reads the name of a subject. Names that a later version wrote may have parts that are left out here, which
-    /// gives `nobody`.
-    let ofSubject (subject: string) =
-        let parts = subject.Split '/' |> Array.chunkBySize 2
-
-        let read entity (part: string[]) =
-            match entity, part with
-            | ValueSome entity, [| folder; text |] ->
-                let name =
-                    ValueSome(
-                        if text = defaultText then
-                            DefaultName
-                        else
-                            OneName(Uri.UnescapeDataString text)
-                    )
-
-                match folder with
-                | "users" -> ValueSome { entity with User = name }
-                | "clients" -> ValueSome { entity with ClientId = name }
-                | "ips" -> ValueSome { entity with Ip = name }
-                | _ -> ValueNone
-            | _ -> ValueNone
-
-        (ValueSome nobody, parts) ||> Array.fold read |> ValueOption.defaultValue nobody
-
-    /// The quotas of a subject, by Kafka's names.
-    let quotasOf (configs: Map<string, string>) = [|
-        for KeyValue(name, text) in configs do
-            match Double.TryParse(text, NumberStyles.Float, CultureInfo.InvariantCulture) with
-            | true, value -> KeyValuePair(name, value)
-            | _ -> ()
-    |]
+    /// Quotas by Kafka's names, in the order of these.
+    let named (quotas: Map<QuotaKind, float>) =
+        [|
+            for KeyValue(kind, limit) in quotas -> KeyValuePair(Names[int kind], limit)
+        |]
+        |> Array.sortBy _.Key
 
     /// Whether an entity fits a filter. A strict filter leaves out entities that have parts which it does not name.
     let matches (filter: KeyValuePair<string, QuotaFilter>[]) isStrict (entity: QuotaEntity) =
@@ -204,4 +176,4 @@ module ClientQuota =
         Array.forall fits filter
         && (not isStrict
             || types
-               |> Array.forall (fun (entityType, _) -> (nameOf entity entityType).IsNone || isNamed entityType))
+               |> Array.forall (fun entityType -> (nameOf entity entityType).IsNone || isNamed entityType))

@@ -2,9 +2,9 @@ namespace Tansu.Domain
 
 open System.Collections.Generic
 
-/// The interface to the shard's rules that a replica calls.
+/// The interface to the shard's rules that a replica calls. The cluster was created at `firstLevel`.
 [<Sealed>]
-type ShardDecider(settings: ShardSettings) =
+type ShardDecider(settings: ShardSettings, firstLevel: int) =
     /// Gathers the topics of consecutive `TopicRemoved` events. Returns the index after the last of them.
     let rec gatherRemoved (events: IReadOnlyList<ShardEvent>) index (topicIds: HashSet<TopicId>) =
         if index = events.Count then
@@ -16,8 +16,11 @@ type ShardDecider(settings: ShardSettings) =
                 gatherRemoved events (index + 1) topicIds
             | _ -> index
 
+    /// Makes the rules of a new cluster.
+    new(settings) = ShardDecider(settings, FormatLevel.Highest)
+
     interface IDecider<ShardState, ShardCommand, ShardEvent, ShardReply> with
-        member _.Initial = Shard.initial
+        member _.Initial = { Shard.initial with Level = firstLevel }
 
         member _.Decide(state, command, context) =
             Shard.decide settings state command context
@@ -49,14 +52,17 @@ type ShardDecider(settings: ShardSettings) =
         member _.OldestEntry state = Shard.oldestEntry state
         member _.ObjectsSinceMs state = state.ObjectsCollectedBeforeMs
 
-/// The interface to the catalog's rules that a replica calls.
+/// The interface to the catalog's rules that a replica calls. The cluster was created at `firstLevel`.
 [<Sealed>]
-type CatalogDecider(settings: CatalogSettings) =
+type CatalogDecider(settings: CatalogSettings, firstLevel: int) =
+    /// Makes the rules of a new cluster.
+    new(settings) = CatalogDecider(settings, FormatLevel.Highest)
+
     /// The settings that the rules use.
     member _.Settings = settings
 
     interface IDecider<CatalogState, CatalogCommand, CatalogEvent, CatalogReply> with
-        member _.Initial = Catalog.initial
+        member _.Initial = { Catalog.initial with Level = firstLevel }
 
         member _.Decide(state, command, context) =
             Catalog.decide settings state command context

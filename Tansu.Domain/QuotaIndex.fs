@@ -5,24 +5,14 @@ open System.Net
 
 /// Finds the quota that applies to a client. Immutable: a change of quotas makes a new index.
 [<Sealed>]
-type QuotaIndex(facts: Map<struct (FactKind * string), Map<string, string>>) =
-    let entries = [|
-        for KeyValue(struct (kind, subject), configs) in facts do
-            if kind = ClientQuotas && ClientQuota.ofSubject subject <> ClientQuota.nobody then
-                KeyValuePair(ClientQuota.ofSubject subject, ClientQuota.quotasOf configs)
-    |]
-
+type QuotaIndex(quotas: Map<QuotaEntity, Map<QuotaKind, float>>) =
     let limits =
-        ClientQuota.Names
-        |> Array.map (fun name ->
-            let found = Dictionary<QuotaEntity, float>()
+        Array.init ClientQuota.Names.Length (fun _ -> Dictionary<QuotaEntity, float>())
 
-            for KeyValue(entity, quotas) in entries do
-                for KeyValue(quota, limit) in quotas do
-                    if quota = name then
-                        found[entity] <- limit
-
-            found)
+    do
+        for KeyValue(entity, ofEntity) in quotas do
+            for KeyValue(kind, limit) in ofEntity do
+                limits[int kind].Add(entity, limit)
 
     let ofClients = [|
         QuotaKind.ProducerByteRate
@@ -43,8 +33,8 @@ type QuotaIndex(facts: Map<struct (FactKind * string), Map<string, string>>) =
                 | _ -> ()
             | _ -> ()
 
-    /// All entities that have quotas, with the quotas by Kafka's names.
-    member _.Entries = entries
+    /// The quotas of all entities that have some.
+    member _.Quotas = quotas
 
     /// Whether any user or client id has a quota.
     member val HasQuotasOfClients = ofClients |> Array.exists (fun kind -> limits[int kind].Count > 0)
@@ -52,7 +42,7 @@ type QuotaIndex(facts: Map<struct (FactKind * string), Map<string, string>>) =
     /// Whether any address has a quota.
     member _.HasQuotasOfAddresses = limits[int QuotaKind.ConnectionCreationRate].Count > 0
 
-    /// The quota of a client: that of the most special entity, in Kafka's order. Entities with the user's name come
+    /// The quota of a client: that of the most specific entity, in Kafka's order. Entities with the user's name come
     /// first, then those with the default user, then those without a user. Within each, the client id comes before the
     /// default client id. An entity without a client id comes last.
     member _.Find(kind: QuotaKind, user: string, clientId: string) =

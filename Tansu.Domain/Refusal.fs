@@ -65,3 +65,13 @@ type Refusal =
     | ConcurrentTransactions
     /// The transaction timeout is not positive, or above the limit.
     | InvalidTransactionTimeout
+    /// The user's name or the number of iterations is outside Kafka's limits.
+    | UnacceptableCredential of reason: string
+    /// The number stands for no variant of SCRAM.
+    | UnknownScramMechanism
+    /// The credential to delete does not exist.
+    | CredentialNotFound
+    /// The format level cannot change in this way.
+    | InvalidUpdateVersion of reason: string
+    /// The command needs a higher format level than the cluster has.
+    | FormatLevelTooLow of reason: string

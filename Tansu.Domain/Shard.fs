@@ -45,6 +45,8 @@ type ShardState = {
     Compactor: CompactorClaim voption
     /// The transactional ids that this shard coordinates.
     Transactions: ImmutableDictionary<string, Transaction>
+    /// The format level of the shard's log. A command whose events need a higher one is refused.
+    Level: int
 }
 
 /// DeleteRecords for one partition.
@@ -118,6 +120,8 @@ type ShardCommand =
         commit: TransactionalCommit
     /// End a transaction in the partitions and groups of this shard. Another shard coordinates it.
     | WriteMarkers of markers: MarkersToWrite
+    /// Raise the shard's format level to that of the catalog.
+    | RaiseShardLevel of level: int
 
 /// Events of a shard.
 type ShardEvent =
@@ -147,6 +151,8 @@ type ShardEvent =
     | MarkerAppended of marker: TransactionMarker
     /// A transactional id has changed.
     | TransactionChanged of transactionalId: string * event: TransactionEvent
+    /// The shard has a higher format level. Brokers that do not know the level cannot read past this event.
+    | ShardLevelRaised of level: int
 
 /// The result for one partition of DeleteRecords.
 [<Struct; NoComparison>]
@@ -193,6 +199,7 @@ module Shard =
         DeadPages = ImmutableList<IndexPage>.Empty
         Compactor = ValueNone
         Transactions = ImmutableDictionary<string, Transaction>.Empty
+        Level = FormatLevel.Highest
     }
 
     /// The state of a partition; an empty one if it was never written to.
@@ -432,6 +439,7 @@ module Shard =
         | GroupChanged(groupId, event) -> updateGroup groupId event context state
         | MarkerAppended marker -> mark context marker state
         | TransactionChanged(transactionalId, event) -> updateTransaction transactionalId event context state
+        | ShardLevelRaised level -> { state with Level = level }
 
     let private appended (context: DecideContext) position baseOffset (batch: BatchToAppend) : BatchAppended = {
         Partition = batch.Partition
@@ -810,6 +818,8 @@ module Shard =
             inTransaction settings state context transactionalId addition (fun state number ->
                 askGroup settings state context groupId (CommitInTransaction { commit with Number = number }))
         | WriteMarkers markers -> { Events = writeMarkers state context markers; Reply = Done }
+        | RaiseShardLevel level when level <= state.Level -> { Events = [||]; Reply = Done }
+        | RaiseShardLevel level -> { Events = [| ShardLevelRaised level |]; Reply = Done }
 
     /// The oldest entry whose payload a partition refers to; `Int64.MaxValue` if there is none. Chunks are in the order
     /// of their entries, so the first one in an entry is the partition's oldest.

@@ -89,6 +89,7 @@ let growth (event: ShardEvent) (before: ShardState) (after: ShardState) =
     | ObjectsCollected _
     | PageFreed _
     | GarbageForgotten _
+    | ShardLevelRaised _
     | CompactionClaimed _ -> counted
 
 let private isKnown (state: ShardState) (batch: BatchToAppend) =
@@ -123,4 +124,5 @@ let precedence (state: ShardState) (command: ShardCommand) =
     | FreePages _
     | ForgetGarbage _
     | MarkMembersSeen _
+    | RaiseShardLevel _
     | WriteMarkers _ -> Precedence.Upkeep

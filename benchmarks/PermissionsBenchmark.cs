@@ -104,8 +104,8 @@ internal static class PermissionsBenchmark
             await cluster.SubmitAsync(CatalogCommand.NewCreateTopics([topic], false), timeout);
             if (permissions > 0)
             {
-                await Task.WhenAll(AclFacts.additions(Permissions(permissions)).Select(
-                    change => cluster.SubmitAsync(CatalogCommand.NewAlterOwnerConfigs(change, false), timeout)));
+                await Task.WhenAll(Permissions(permissions).Select(acl =>
+                    cluster.SubmitAsync(CatalogCommand.NewAlterSecurity(SecurityCommand.NewAddAcls(acl.Resource, [acl.Entry]), false), timeout)));
             }
 
             var broker = new Broker(cluster, new BrokerSettings(), log, TimeProvider.System)

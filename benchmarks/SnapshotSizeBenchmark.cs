@@ -63,7 +63,7 @@ internal static class SnapshotSizeBenchmark
         await using var store = await FileStore.OpenAsync(directory, StoreOptions.Default, CancellationToken.None);
         var log = await store.OpenLogAsync("shard-0", CancellationToken.None);
         var entries = new EntryCodec<ShardState, ShardEvent>(new ShardCodec(), log.Name);
-        var head = entries.EncodeEntry(new CommitId(Guid.NewGuid(), 1), 1, []);
+        var head = entries.EncodeEntry(new CommitId(Guid.NewGuid(), 1), 1, [], Shard.initial);
         await log.TryAppendAsync(1, new ReadOnlySequence<byte>(head), ReadOnlySequence<byte>.Empty, CancellationToken.None);
         var year = new Published<ShardState>(Year.Make(partitions, bytesPerHour), 1, 1);
         var begun = Stopwatch.GetTimestamp();

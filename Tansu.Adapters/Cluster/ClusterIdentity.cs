@@ -1,11 +1,13 @@
+using System.Text;
 using Tansu.Adapters.Log;
 using Tansu.Adapters.Stores;
 using Tansu.Codec;
 using Tansu.Codec.Storage;
+using Tansu.Domain;
 
 namespace Tansu.Adapters;
 
-/// <summary>Reads and writes the cluster object, which holds a cluster's id and its number of shards.</summary>
+/// <summary>Reads and writes the cluster object, which holds a cluster's id, number of shards and first level.</summary>
 internal static class ClusterIdentity
 {
     /// <summary>Reads the cluster object, or creates it in an empty store.</summary>
@@ -19,6 +21,8 @@ internal static class ClusterIdentity
             ClusterId = options.ClusterId ?? Convert.ToBase64String(Guid.NewGuid().ToByteArray()).TrimEnd('=').Replace('+', '-').Replace('/', '_'),
             ShardCount = options.ShardCount,
             CreatedAtMs = options.TimeProvider.GetUtcNow().ToUnixTimeMilliseconds(),
+            FormatLevel = (short)options.NewClusterLevel,
+            FirstVersion = FormatLevel.firstVersion(options.NewClusterLevel),
         };
         var stored = await options.Patience.RunAsync(() => store.GetOrCreateClusterAsync(Encode(proposed), cancellationToken).AsTask(), cancellationToken);
         var identity = Decode(stored, store.Description);
@@ -38,7 +42,7 @@ internal static class ClusterIdentity
     private static byte[] Encode(ClusterObject identity)
     {
         using var writer = new KafkaWriter();
-        EventFrame.WriteVersioned(writer, identity);
+        EventFrame.WriteVersioned(writer, identity.FormatLevel, identity);
         return writer.ToArray();
     }
 
@@ -48,6 +52,7 @@ internal static class ClusterIdentity
         {
             var reader = new KafkaReader(stored);
             var identity = EventFrame.Read<ClusterObject>(ref reader);
+            LevelMark.Require(identity.FormatLevel, Encoding.UTF8.GetBytes(identity.FirstVersion));
             return identity.ShardCount >= 1 ? identity : throw new KafkaFormatException($"it names {identity.ShardCount} shards");
         }
         catch (KafkaFormatException malformed)

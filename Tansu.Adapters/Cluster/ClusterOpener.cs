@@ -40,7 +40,7 @@ internal static class ClusterOpener
         var catalog = CatalogReplica.OpenAsync(
             await OpenLogAsync(store, Cluster.CatalogName, options, cancellationToken),
             store.Blobs,
-            new CatalogDecider(settings),
+            new CatalogDecider(settings, identity.FormatLevel),
             new CatalogCodec(settings),
             new NoObserver<CatalogEvent>(),
             replicaOptions,
@@ -52,7 +52,7 @@ internal static class ClusterOpener
             .Select(index => OpenShardAsync(
                 store,
                 index,
-                options with { ShardCount = identity.ShardCount },
+                options with { ShardCount = identity.ShardCount, NewClusterLevel = identity.FormatLevel },
                 replicaOptions,
                 cache,
                 waiters,
@@ -160,7 +160,7 @@ internal static class ClusterOpener
         var replica = await ShardReplica.OpenAsync(
             log,
             store.Blobs,
-            new ShardDecider(new ShardSettings(options.ProducerIdExpirationMs, options.Groups, options.Transactions)),
+            new ShardDecider(new ShardSettings(options.ProducerIdExpirationMs, options.Groups, options.Transactions), options.NewClusterLevel),
             new ShardCodec(),
             observer,
             replicaOptions,

@@ -15,6 +15,9 @@ public sealed record ClusterOptions
     /// <summary>Number of shards of a new cluster (<c>--shards</c>). An existing cluster keeps its number.</summary>
     public int ShardCount { get; init; } = 1;
 
+    /// <summary>The format level of a new cluster. An existing one keeps its own.</summary>
+    public int NewClusterLevel { get; init; } = FormatLevel.Highest;
+
     /// <summary>The host that clients are told to connect to (<c>--advertised-listener-url</c>).</summary>
     public required string AdvertisedHost { get; init; }
 

@@ -7,8 +7,8 @@ using Tansu.Domain;
 namespace Tansu.Adapters.Compaction;
 
 /// <summary>
-/// Does the work that no request asks for: finishes topic deletions after a crash, forgets expired producers, applies
-/// retention, and compacts. Writes only if there is something to do, so that an idle cluster stays silent.
+/// Does the work that no request asks for: finishes upgrades and topic deletions after a crash, forgets expired
+/// producers, applies retention, and compacts. Writes only if there is something to do, so an idle cluster is silent.
 /// </summary>
 internal sealed class Housekeeping : IAsyncDisposable
 {
@@ -132,10 +132,11 @@ internal sealed class Housekeeping : IAsyncDisposable
 
     private async Task DoAllAsync()
     {
-        ExceptionDispatchInfo? first = null;
+        var first = await TryAsync(() => _cluster.FinishUpgradeAsync(_options.StoreTimeout));
         if (_cluster.Catalog.TopicsBeingRemoved is { Count: > 0 } topics)
         {
-            first = await TryAsync(() => _cluster.FinishRemovalsAsync(topics.Values, _options.StoreTimeout));
+            var failure = await TryAsync(() => _cluster.FinishRemovalsAsync(topics.Values, _options.StoreTimeout));
+            first ??= failure;
         }
 
         foreach (var shard in _cluster.Shards)

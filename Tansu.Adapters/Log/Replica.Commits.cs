@@ -46,7 +46,7 @@ public sealed partial class Replica<TState, TCommand, TEvent, TReply>
             }
 
             var commitId = new CommitId(_writerNonce, ++_commitNumber);
-            var head = _codec.EncodeEntry(commitId, nowMs, round.Events);
+            var head = _codec.EncodeEntry(commitId, nowMs, round.Events, round.State);
             if (head.Length > _options.MaxHeadBytes)
             {
                 if (round.TryHalve(out var first, out var second))

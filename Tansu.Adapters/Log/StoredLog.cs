@@ -60,7 +60,7 @@ public sealed class StoredLog(IEventLog log, StorePatience patience)
     public const string CatalogName = "catalog";
 
     internal const int EntriesAtOnce = 256;
-    private const int MaxStoredElements = 100_000_000;
+    private const int MaxStoredElements = EntryCodec<object, object>.MaxStoredElements;
 
     private bool IsCatalog => log.Name == CatalogName;
 
@@ -164,7 +164,7 @@ public sealed class StoredLog(IEventLog log, StorePatience patience)
         try
         {
             var reader = new KafkaReader(head.Head, MaxStoredElements);
-            RequireFormat(reader.ReadInt16());
+            LevelMark.Read(ref reader);
             var header = EntryHeader.Read(ref reader, EntryHeader.HighestVersion);
             timeMs = header.TimeMs;
             commitId = $"{header.WriterNonce:N}/{header.CommitNumber}";
@@ -200,7 +200,7 @@ public sealed class StoredLog(IEventLog log, StorePatience patience)
         try
         {
             var reader = new KafkaReader(snapshot.Content, MaxStoredElements);
-            RequireFormat(reader.ReadInt16());
+            LevelMark.Read(ref reader);
             timeMs = SnapshotHeader.Read(ref reader, SnapshotHeader.HighestVersion).TimeMs;
             counts = IsCatalog
                 ? CountsOf(EventFrame.Read<CatalogSnapshot>(ref reader))
@@ -220,14 +220,6 @@ public sealed class StoredLog(IEventLog log, StorePatience patience)
             Counts = counts,
             Problem = problem,
         };
-    }
-
-    private static void RequireFormat(short version)
-    {
-        if (version is < 1 or > EntryCodec<object, object>.FormatVersion)
-        {
-            throw new KafkaFormatException($"its format version is {version}");
-        }
     }
 
     private static KeyValuePair<string, long>[] CountsOf(CatalogSnapshot state) =>

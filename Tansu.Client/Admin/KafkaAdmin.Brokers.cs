@@ -4,7 +4,7 @@ using Tansu.Codec.Messages;
 
 namespace Tansu.Client;
 
-/// <content>Sizes and versions, which each broker tells of itself. No request here is retried.</content>
+/// <content>Sizes and versions, which each broker tells of itself.</content>
 internal sealed partial class KafkaAdmin
 {
     /// <summary>The configuration in which a Tansu broker tells its version.</summary>
@@ -21,14 +21,33 @@ internal sealed partial class KafkaAdmin
         return response is { Results.Length: > 0 } ? response.Results : null;
     }
 
-    /// <summary>Finds the highest level of <c>metadata.version</c> of a broker; 0 if it tells none.</summary>
+    /// <summary>Finds the levels of a broker's features.</summary>
     /// <exception cref="KafkaClientException">The broker does not answer.</exception>
-    public async Task<int> MetadataLevelAsync(int nodeId, CancellationToken cancellationToken)
+    public async Task<BrokerFeatures> FeaturesAsync(int nodeId, CancellationToken cancellationToken)
     {
         var request = new ApiVersionsRequest { ClientSoftwareName = "tansu", ClientSoftwareVersion = client.Options.SoftwareVersion };
         var response = await AskOnceAsync<ApiVersionsRequest, ApiVersionsResponse>(nodeId, request, cancellationToken);
-        return Array.Find(response.SupportedFeatures, feature => feature.Name == "metadata.version")?.MaxVersion ?? 0;
+        return new BrokerFeatures(
+            Highest("metadata.version"),
+            Array.Find(response.FinalizedFeatures, static feature => feature.Name == BrokerFeatures.FormatLevelName)?.MaxVersionLevel ?? 0,
+            Highest(BrokerFeatures.FormatLevelName));
+
+        int Highest(string name) => Array.Find(response.SupportedFeatures, feature => feature.Name == name)?.MaxVersion ?? 0;
     }
+
+    /// <summary>Has a broker of Tansu raise the cluster's format level.</summary>
+    /// <exception cref="KafkaClientException">The broker refuses, or does not answer.</exception>
+    public Task RaiseFormatLevelAsync(int nodeId, int level, bool validateOnly, CancellationToken cancellationToken) => client.RetryAsync(
+        async token =>
+        {
+            var update = new UpdateFeaturesRequest.FeatureUpdateKey { Feature = BrokerFeatures.FormatLevelName, MaxVersionLevel = (short)level };
+            var request = new UpdateFeaturesRequest { FeatureUpdates = [update], ValidateOnly = validateOnly };
+            var connection = await client.NodeAsync(nodeId, token);
+            var response = await connection.AskAsync<UpdateFeaturesRequest, UpdateFeaturesResponse>(request, connection.VersionOf<UpdateFeaturesRequest>(), token);
+            KafkaError.ThrowIf(response.ErrorCode, response.ErrorMessage);
+            return response;
+        },
+        cancellationToken);
 
     /// <summary>Finds the version of Tansu that a broker runs; null if it tells none.</summary>
     public async Task<string?> TansuVersionAsync(int nodeId, CancellationToken cancellationToken)

@@ -15,7 +15,8 @@ internal sealed class MessageClass(MessageSpec message, bool isEvent = false)
         var counts = CountMethod.IsNeeded(message) ? ", IHasErrors" : "";
         var throttles = message.Type == "response" && message.Fields.Any(static field => field.Name == "ThrottleTimeMs") ? ", IThrottled" : "";
         var described = isEvent ? ", IDescribed" : "";
-        _text.Open($"public sealed class {message.Name} : IMessage<{message.Name}>{counts}{throttles}{described}");
+        var kind = message.FormatLevels.Count > 0 ? "IStoredMessage" : "IMessage";
+        _text.Open($"public sealed class {message.Name} : {kind}<{message.Name}>{counts}{throttles}{described}");
         EmitConstants();
         EmitMembers(message.Name, message.Versions, message.Fields, isMessage: true);
         foreach (var one in message.Structs)
@@ -48,6 +49,12 @@ internal sealed class MessageClass(MessageSpec message, bool isEvent = false)
         Constant("LowestVersion", message.Versions.Low);
         Constant("HighestVersion", message.Versions.High);
         Constant("FirstFlexibleVersion", message.FirstFlexible);
+        if (message.FormatLevels.Count > 0)
+        {
+            _text.Line("/// <inheritdoc/>");
+            _text.Line($"public static ReadOnlySpan<byte> FormatLevels => [{string.Join(", ", message.FormatLevels)}];");
+            _text.Line();
+        }
 
         void Constant(string name, int value)
         {

@@ -77,6 +77,9 @@ internal sealed record MessageSpec(string Name, string About, VersionRange Versi
 
     public required int FirstFlexible { get; init; }
 
+    /// <summary>The format level that each version of a stored message needs; empty for other messages.</summary>
+    public required IReadOnlyList<byte> FormatLevels { get; init; }
+
     public required IReadOnlyList<VersionNote> Notes { get; init; }
 
     public required IReadOnlyList<StructSpec> Structs { get; init; }

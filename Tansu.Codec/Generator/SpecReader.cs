@@ -6,7 +6,7 @@ namespace Tansu.Codec.Generator;
 internal sealed class SpecReader
 {
     private static readonly string[] KnownMessageKeys =
-        ["apiKey", "type", "name", "about", "versionNotes", "validVersions", "flexibleVersions", "fields", "commonStructs"];
+        ["apiKey", "type", "name", "about", "versionNotes", "validVersions", "formatLevels", "flexibleVersions", "fields", "commonStructs"];
 
     private static readonly string[] KnownFieldKeys =
         ["name", "type", "about", "versions", "nullableVersions", "taggedVersions", "tag", "default", "flexibleVersions", "enum", "streamed", "handedOver", "fields"];
@@ -57,6 +57,9 @@ internal sealed class SpecReader
             Namespace = @namespace,
             ApiKey = json.TryGetProperty("apiKey", out var key) ? key.GetInt16() : -1,
             FirstFlexible = flexible.IsEmpty ? short.MaxValue : flexible.Low,
+            FormatLevels = json.TryGetProperty("formatLevels", out var levels)
+                ? [.. levels.EnumerateArray().Select(static level => level.GetByte())]
+                : [],
             Notes = ReadNotes(json),
             Structs = _structs,
         };

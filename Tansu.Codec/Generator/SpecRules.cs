@@ -15,6 +15,10 @@ internal static class SpecRules
         Require(
             message.Type is "request" or "response" == message.ApiKey >= 0,
             "requests and responses, and nothing else, have an apiKey");
+        Require(
+            !message.Namespace.EndsWith(".Storage", StringComparison.Ordinal)
+            || (message.FormatLevels.Count == message.Versions.High + 1 && message.FormatLevels.Order().SequenceEqual(message.FormatLevels)),
+            "a stored message needs formatLevels: the format level of each version from 0 on, none lower than the one before");
         foreach (var reserved in MessageMembers)
         {
             Require(message.Fields.All(field => field.Name != reserved), $"field {reserved} has the name of a member");

@@ -117,7 +117,7 @@ internal static class Year
 
             var empty = Shard.initial;
             return new ShardState(
-                PartitionTable.CreateRange(all), empty.RemovedTopics, empty.Groups, 0, counts.ToImmutable(), empty.Garbage, empty.DeadPages, empty.Compactor, empty.Transactions);
+                PartitionTable.CreateRange(all), empty.RemovedTopics, empty.Groups, 0, counts.ToImmutable(), empty.Garbage, empty.DeadPages, empty.Compactor, empty.Transactions, empty.Level);
         }
 
         private ChunkSource Segment() => ChunkSource.NewSegment($"{++_objects}");

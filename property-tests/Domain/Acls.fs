@@ -307,7 +307,7 @@ let private laws =
     ]
 
 let private keeping =
-    testCase "the catalog keeps permissions as text, and gives back the same"
+    testCase "the catalog keeps ACLs, and gives back the same"
     <| fun () ->
         let acls = [|
             topicAcl "two words" PatternType.Prefixed Operation.Read PermissionType.Allow
@@ -318,17 +318,15 @@ let private keeping =
             }
         |]
 
-        let apply state changes =
-            let decision =
-                Catalog.decide catalogSettings state (AlterOwnerConfigs(changes, false)) (at 5L)
+        let apply command state (acl: Acl) =
+            let change = AlterSecurity(command (acl.Resource, [| acl.Entry |]), false)
+            evolveCatalog state (Catalog.decide catalogSettings state change (at 5L)).Events
 
-            evolveCatalog state decision.Events
-
-        let added = Array.fold apply Catalog.initial (AclFacts.additions acls)
-        Expect.equal (set (AclFacts.all added)) (set acls) "added"
-        let left = Array.fold apply added (AclFacts.removals acls[1..])
-        Expect.equal (AclFacts.all left) acls[..0] "removed"
-        let none = Array.fold apply left (AclFacts.removals acls)
-        Expect.isTrue none.Facts.IsEmpty "no subject without a permission"
+        let added = Array.fold (apply AddAcls) Catalog.initial acls
+        Expect.equal (set (Security.acls added.Security)) (set acls) "added"
+        let left = Array.fold (apply RemoveAcls) added acls[1..]
+        Expect.equal (Security.acls left.Security) acls[..0] "removed"
+        let none = Array.fold (apply RemoveAcls) left acls
+        Expect.isTrue none.Security.Acls.IsEmpty "no pattern without an ACL"
 
 let tests = testList "permissions" [ judging; creating; keeping; laws ]

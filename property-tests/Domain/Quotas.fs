@@ -1,4 +1,4 @@
-/// Client quotas: which one applies to a client, beside a plain reading of Kafka's order, and how they are stored.
+/// Client quotas: which one applies to a client, beside a plain reading of Kafka's order.
 module Tansu.PropertyTests.Domain.Quotas
 
 open System
@@ -8,7 +8,6 @@ open Expecto
 open Tansu.Domain
 open Tansu.PropertyTests
 
-/// Names with characters that stored names must escape.
 let private names = [| "bob"; "till"; "<default>"; "a/b"; "ü%"; "*" |]
 
 let private pick (random: Random) (items: 'Item[]) = items[random.Next items.Length]
@@ -27,12 +26,11 @@ let rec private randomEntity random =
     else
         entity
 
-let private factsOf quotas =
+let private byEntity quotas =
     (Map.empty, quotas)
-    ||> List.fold (fun facts (entity, kind: QuotaKind, limit) ->
-        let key = struct (ClientQuotas, ClientQuota.subjectOf entity)
-        let known = Map.tryFind key facts |> Option.defaultValue Map.empty
-        Map.add key (Map.add ClientQuota.Names[int kind] (ClientQuota.textOf limit) known) facts)
+    ||> List.fold (fun all (entity: QuotaEntity, kind: QuotaKind, limit: float) ->
+        let known = Map.tryFind entity all |> Option.defaultValue Map.empty
+        Map.add entity (Map.add kind limit known) all)
 
 /// The documentation's list, from the most special entity to the most general one.
 let private rank user clientId (entity: QuotaEntity) =
@@ -58,7 +56,7 @@ let private choosing =
             List.init (random.Next 12) (fun _ -> randomEntity random, pick random kinds, float (random.Next(1, 1000)))
 
         let user, clientId = pick random names, pick random names
-        let index = QuotaIndex(factsOf quotas)
+        let index = QuotaIndex(byEntity quotas)
 
         for kind in kinds do
             let expected =
@@ -78,18 +76,11 @@ let private choosing =
                 Expect.equal share.IsOfClientId entity.ClientId.IsSome "shared by clients with this id"
             | share, expected -> failtest $"{share.IsSome} instead of {expected.IsSome}"
 
-let private naming =
-    Check.property "an entity is found again by its stored name"
-    <| fun (seed: int) ->
-        let entity = randomEntity (Random seed)
-        Expect.equal (ClientQuota.ofSubject (ClientQuota.subjectOf entity)) entity "the same entity"
-
 let private addresses =
     testCase "an address has its own quota, or that of all addresses"
     <| fun () ->
         let ofIp name limit =
-            struct (ClientQuotas, ClientQuota.subjectOf { ClientQuota.nobody with Ip = ValueSome name }),
-            Map [ "connection_creation_rate", ClientQuota.textOf limit ]
+            { ClientQuota.nobody with Ip = ValueSome name }, Map [ QuotaKind.ConnectionCreationRate, limit ]
 
         let index =
             QuotaIndex(
@@ -106,23 +97,6 @@ let private addresses =
         Expect.isFalse index.HasQuotasOfClients "no client has one"
         Expect.equal (index.Find(QuotaKind.ProducerByteRate, "bob", "till")) ValueNone "no user has one"
 
-let private others =
-    testCase "other facts, and names that a later version wrote, give no quota"
-    <| fun () ->
-        let limit = Map [ "producer_byte_rate", "5" ]
-
-        let index =
-            QuotaIndex(
-                Map [
-                    struct (Permissions, "users/bob"), limit
-                    struct (ClientQuotas, "teams/red"), limit
-                    struct (ClientQuotas, "users"), limit
-                    struct (ClientQuotas, "users/bob"), Map [ "producer_byte_rate", "fast" ]
-                ]
-            )
-
-        Expect.isFalse index.HasQuotasOfClients "none"
-
 let private filters =
     testCase "a strict filter leaves out entities with further parts"
     <| fun () ->
@@ -137,8 +111,7 @@ let private filters =
                 entity (ValueSome DefaultName) ValueNone, false, false
                 entity ValueNone bob, false, false
             ] do
-            Expect.equal (ClientQuota.matches ofBob false entity) matches (ClientQuota.subjectOf entity)
-            Expect.equal (ClientQuota.matches ofBob true entity) matchesStrictly (ClientQuota.subjectOf entity)
+            Expect.equal (ClientQuota.matches ofBob false entity) matches "matches"
+            Expect.equal (ClientQuota.matches ofBob true entity) matchesStrictly "matches strictly"
 
-let tests =
-    testList "client quotas" [ choosing; naming; addresses; others; filters ]
+let tests = testList "client quotas" [ choosing; addresses; filters ]

@@ -15,6 +15,8 @@ let tests =
         Acls.tests
         Quotas.tests
         Patterns.tests
+        Users.tests
+        FormatLevels.tests
         Laws.tests
         Compacting.tests
         GroupJoins.tests

@@ -19,7 +19,7 @@ let private decide state command =
 let private judged (decision: Decision<CatalogEvent, CatalogReply>) =
     match decision.Reply with
     | TopicsJudged replies -> List.ofArray replies
-    | OwnerConfigsJudged _
+    | ChangeJudged _
     | ProducerIdBlock _
     | NodeIs _
     | CatalogDone -> failtest "not a reply about topics"
@@ -316,29 +316,8 @@ let private alterOwner owner changes =
 
 let private ownerRefusal state command =
     match (decide state command).Reply with
-    | OwnerConfigsJudged(ValueSome refusal) -> refusal
+    | ChangeJudged(ValueSome refusal) -> refusal
     | _ -> failtest "expected a refusal"
-
-let private firstFacts =
-    testCase "facts that must be the first of their kind are stored once"
-    <| fun () ->
-        let first = Map [ "SCRAM-SHA-256", "one" ]
-
-        let store name facts =
-            StoreFirstFacts(FactKind.Credentials, name, facts)
-
-        // Facts of another kind, and with other names, are no users.
-        let state =
-            alterOwner (OneSubject(FactKind.Permissions, "topic")) [ SetConfig("SCRAM-SHA-256", "b") ]
-            |> after Catalog.initial
-
-        let state =
-            after state (alterOwner (OneSubject(FactKind.Credentials, "")) [ SetConfig("secret", "c") ])
-
-        let state = after state (store "root" first)
-        Expect.isEmpty (decide state (store "root" (Map [ "SCRAM-SHA-256", "two" ]))).Events "the same user again"
-        Expect.isEmpty (decide state (store "anna" first)).Events "another user"
-        Expect.equal state.Facts[struct (FactKind.Credentials, "root")] first "the first"
 
 let private clusterWide =
     testList "configurations of the whole cluster" [
@@ -419,7 +398,7 @@ let private clusterWide =
             let state = after Catalog.initial (set "50000")
             Expect.equal (Catalog.ownerConfigs state (OneGroup "g")).Count 1 "set"
             let same = decide state (set " 50000 ")
-            Expect.equal same.Reply (OwnerConfigsJudged ValueNone) "taken as Kafka reads it"
+            Expect.equal same.Reply (ChangeJudged ValueNone) "taken as Kafka reads it"
             Expect.isEmpty same.Events "which changes nothing"
             Expect.isEmpty (Catalog.ownerConfigs state (OneGroup "h")) "not on another"
             Expect.isTrue (ownerRefusal state (set "1")).IsInvalidConfig "too short"
@@ -431,4 +410,4 @@ let private clusterWide =
     ]
 
 let tests =
-    testList "topics" [ creation; deletion; partitions; configs; firstFacts; clusterWide; others ]
+    testList "topics" [ creation; deletion; partitions; configs; clusterWide; others ]

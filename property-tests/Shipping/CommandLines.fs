@@ -45,6 +45,7 @@ let private administration = [
     "topic list"
     "topic list t*"
     "cluster"
+    "cluster upgrade --dry-run"
     "topic delete-records t --older-than 7d --execute"
     "topic alter t --partitions 5 --delete-config retention.ms"
     "topic describe t"

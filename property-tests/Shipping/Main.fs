@@ -6,6 +6,7 @@ let tests () = [
     Documentation.tests
     Testing.Tests.tests
     StoredData.Opening.tests
+    StoredData.Upgrading.tests
     Shipping.Tests.tests
 ]
 

@@ -440,6 +440,42 @@ let deleter (cluster: Cluster) (isOver: unit -> bool) =
 
     cluster.Scheduler.Spawn(client, body)
 
+/// Raises the format level of one shard after the other, at any brokers, while the clients work.
+let upgrader (cluster: Cluster) =
+    let client = newProcess cluster "upgrader"
+
+    let raiseLevel (shard: int) (broker: Broker) =
+        broker.Shards[shard]
+            .Replica.SubmitAsync(RaiseShardLevel FormatLevel.Highest, Payload.None, cluster.Settings.BrokerPatience)
+
+    let body () =
+        task {
+            let mutable shard = 0
+
+            do!
+                rest
+                    cluster
+                    client
+                    (cluster.Settings.LongestThought * float cluster.Settings.BatchesPerProducer
+                     / 2.0)
+
+            while shard < cluster.Settings.Shards do
+                do! rest cluster client retryRest
+
+                try
+                    let connection = Connection(cluster, client, cluster.AnyBroker())
+                    let! _ = connection.Call(clientPatience cluster, raiseLevel shard)
+
+                    if cluster.Judge.Logs[shard].State.Level <> FormatLevel.Highest then
+                        cluster.Judge.Violation $"the upgrade of shard {shard} is acknowledged and not stored"
+
+                    shard <- shard + 1
+                with failure when isRetriable failure ->
+                    ()
+        }
+
+    cluster.Scheduler.Spawn(client, body)
+
 /// Crashes, pauses and disconnects brokers until `isOver` holds.
 let nemesis (cluster: Cluster) (isOver: unit -> bool) =
     let client = newProcess cluster "nemesis"

@@ -48,7 +48,7 @@ type LogJudge
         cleanupOf: TopicId -> Cleanup voption
     ) =
     let codec = EntryCodec<ShardState, ShardEvent>(ShardCodec(), logName)
-    let states = List<ShardState>([ Shard.initial ])
+    let states = List<ShardState>([ { Shard.initial with Level = FormatLevel.Lowest } ])
 
     let events =
         List<IReadOnlyList<ShardEvent>>([ Array.empty :> IReadOnlyList<ShardEvent> ])
@@ -67,6 +67,15 @@ type LogJudge
         use writer = new KafkaWriter()
         (ShardCodec() :> ILogCodec<ShardState, ShardEvent>).WriteState(writer, state)
         writer.ToArray()
+
+    /// Checks that a head or a snapshot names the level of its state. Older brokers read it up to the upgrade, and
+    /// cannot append after it.
+    let expectLevel (what: string) (content: ReadOnlyMemory<byte>) (state: ShardState) =
+        let mutable reader = KafkaReader content
+        let level = LevelMark.Read &reader
+
+        if level <> state.Level then
+            violation $"{what} has format level {level} in a log of level {state.Level}"
 
     /// Reads the records that an event refers to.
     let readBytes number (payload: ReadOnlyMemory<byte>) (dataObject: string | null) position length =
@@ -191,6 +200,7 @@ type LogJudge
 
                 state <- Shard.evolve state event context
 
+            expectLevel $"entry {number}" (ObjectLayout.head content) state
             storage.CheckCounts(number, state)
             expectStable number this.State state
             note $"entry {number} of {logName} is created with {entry.Events.Count} events"
@@ -208,6 +218,7 @@ type LogJudge
             violation $"snapshot {number} is stored while the log ends at {this.Tail}"
         else
             let published = codec.DecodeSnapshot(ReadOnlyMemory content)
+            expectLevel $"snapshot {number}" (ReadOnlyMemory content) states[int number]
 
             if not ((bytesOf published.State).AsSpan().SequenceEqual(bytesOf states[int number])) then
                 violation $"snapshot {number} is not the fold of the log up to it"

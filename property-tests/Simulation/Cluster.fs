@@ -273,12 +273,13 @@ type Broker(number: int, cluster: World) =
             )
 
         let decider =
-            ShardDecider {
+            let rules = {
                 ProducerIdExpirationMs = 86_400_000L
                 Groups = GroupSettings.Default
                 Transactions = TransactionSettings.Default
             }
-            |> Controls.decider settings.Control
+
+            ShardDecider(rules, FormatLevel.Lowest) |> Controls.decider settings.Control
 
         task {
             while isNull opened.Value do

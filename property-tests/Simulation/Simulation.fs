@@ -325,6 +325,13 @@ let private live (cluster: Cluster) (main: Process) =
 
         let deleter = Actors.deleter cluster (fun () -> isProduced)
 
+        // Controls need no upgrade to show their faults.
+        let upgrader =
+            if settings.Control = Sound then
+                Actors.upgrader cluster
+            else
+                Task.FromResult()
+
         // The trouble ends after five minutes. From then on every client must succeed.
         scheduler.After(
             main,
@@ -360,6 +367,7 @@ let private live (cluster: Cluster) (main: Process) =
         // Start the broker anew, so that it reads everything from the store.
         newcomer.Start()
         do! expectEnded cluster main (fun () -> cluster.Judge.LeftOpen)
+        do! upgrader
         let! _ = Task.WhenAll readers
         let! _ = Task.WhenAll members
 

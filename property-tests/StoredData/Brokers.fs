@@ -27,9 +27,9 @@ let passes (what: string) (broker: RealBroker) =
     Regex.Matches(broker.Log, $"compacted shard-.*{what}").Count
 
 /// Program of some version, with the store that it writes.
-type Program(command: string list, home: Home, shards: int) =
+type Program(command: string list, home: Home, shards: int, ?port: int) =
     let directory = new Scratch()
-    let port = Machine.freePort ()
+    let port = port |> Option.defaultWith Machine.freePort
 
     member _.Home = home
 
@@ -53,11 +53,15 @@ type Program(command: string list, home: Home, shards: int) =
 
         RealBroker.Start(directory.Path, fixedArguments @ arguments, home.Environment, command)
 
+    /// Runs the program to its end.
+    member _.Run(arguments: string list) =
+        runBy command directory.Path home.Environment arguments
+
     /// Returns the events of a log, each with the number of its entry.
-    member _.Events(log: string) =
+    member this.Events(log: string) =
         task {
             let arguments = [ "dump"; "--storage-engine"; home.Engine; "--log"; log; "--json" ]
-            let! ran = runBy command directory.Path home.Environment arguments
+            let! ran = this.Run arguments
 
             if ran.exitCode <> 0 then
                 failwith ran.error

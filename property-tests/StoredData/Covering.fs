@@ -24,8 +24,8 @@ let private property (name: string) (element: JsonElement) =
     | true, found -> Some found
     | _ -> None
 
-/// Returns every field of every message in `Tansu.Codec/spec/storage`.
-let specified () =
+/// Returns every field that the messages in `Tansu.Codec/spec/storage` have up to a format level.
+let specified (level: int) =
     let fields = Fields()
 
     for path in Directory.GetFiles(Path.Combine(Machine.repository, "Tansu.Codec", "spec", "storage"), "*.json") do
@@ -39,8 +39,16 @@ let specified () =
                 ]
             | None -> dict []
 
+        let levels = [|
+            for one in message.GetProperty("formatLevels").EnumerateArray() -> one.GetInt32()
+        |]
+
+        let isOfLevel (field: JsonElement) =
+            levels[int (Regex.Match(field.GetProperty("versions").GetString(), "[0-9]+").Value)]
+            <= level
+
         let rec add (prefix: string) (owner: JsonElement) =
-            for field in owner.GetProperty("fields").EnumerateArray() do
+            for field in owner.GetProperty("fields").EnumerateArray() |> Seq.filter isOfLevel do
                 let fieldName = field.GetProperty("name").GetString()
                 let name = $"{prefix}.{fieldName}"
                 fields.Add name |> ignore
@@ -86,7 +94,7 @@ let private reader (bytes: ReadOnlyMemory<byte>) = KafkaReader(bytes, 100_000_00
 /// Adds the fields of an entry's events. Returns the names of the events.
 let private noteEntry (fields: Fields) (isCatalog: bool) (head: ReadOnlyMemory<byte>) =
     let mutable reader = reader head
-    reader.ReadInt16() |> ignore
+    LevelMark.Read &reader |> ignore
     let header = EntryHeader.Read(&reader, EntryHeader.HighestVersion)
     noteMessage fields header
     let names = ResizeArray<string>()
@@ -105,13 +113,13 @@ let private noteEntry (fields: Fields) (isCatalog: bool) (head: ReadOnlyMemory<b
 
 let private noteCatalog (fields: Fields) (content: ReadOnlyMemory<byte>) =
     let mutable reader = reader content
-    reader.ReadInt16() |> ignore
+    LevelMark.Read &reader |> ignore
     noteMessage fields (SnapshotHeader.Read(&reader, SnapshotHeader.HighestVersion))
     noteMessage fields (EventFrame.Read<CatalogSnapshot> &reader)
 
 let private noteShard (fields: Fields) (content: ReadOnlyMemory<byte>) =
     let mutable reader = reader content
-    reader.ReadInt16() |> ignore
+    LevelMark.Read &reader |> ignore
     noteMessage fields (SnapshotHeader.Read(&reader, SnapshotHeader.HighestVersion))
     let snapshot = EventFrame.Read<ShardSnapshot> &reader
     noteMessage fields snapshot

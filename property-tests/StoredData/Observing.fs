@@ -13,6 +13,7 @@ open Tansu.Codec.Messages
 open Tansu.Codec.Records
 open Tansu.PropertyTests.EndToEnd.RealBroker
 open Tansu.PropertyTests.StoredData.Asking
+open Tansu.PropertyTests.StoredData.SecurityLines
 
 /// Longest byte string that is shown in full. Longer ones are shown as length and hash.
 [<Literal>]
@@ -206,6 +207,9 @@ let private topicLines (broker: IBroker) writtenUntilMs (topic: MetadataResponse
         let lines =
             ResizeArray [ $"topic {topic.Name}, id {KafkaUuid.ToText topic.TopicId}" ]
 
+        if topic.Partitions[0].ReplicaNodes.Length > 1 then
+            lines.Add $"  {topic.Partitions[0].ReplicaNodes.Length} replicas"
+
         let! configs = configLines broker 2y topic.Name
         lines.AddRange configs
 
@@ -327,6 +331,8 @@ let observe (broker: IBroker) (port: int) (writtenUntilMs: int64) =
         for transaction in transactions do
             lines.Add(transactionLine writtenUntilMs transaction)
 
+        let! security = securityLines broker self.BrokerId
+        lines.AddRange security
         return List.ofSeq lines
     }
 

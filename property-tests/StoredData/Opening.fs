@@ -172,10 +172,13 @@ let private expectNone (what: string) (missing: string seq) =
         let missing = String.Join("\n    ", missing)
         failtest $"{what} that occur nowhere: write stores in which they do (docs/internals/log.md)\n    {missing}"
 
+/// The highest format level of a released version.
+let private releasedLevel = 1
+
 let private covered =
     testCaseTask "everything that can be stored occurs in the stores of released versions" (fun () ->
         task {
-            let missing = specified ()
+            let missing = specified releasedLevel
 
             for kept in all do
                 let! _, (fields, _) = readCopy kept

@@ -48,6 +48,7 @@ chromium)
     packages chromium chromium fonts-liberation
     modules ../browser
     ;;
+released-*) ./released.sh "${1#released-}" ;;
 *)
     sed -n '2,4s/^# //p' "$script" >&2
     exit 2

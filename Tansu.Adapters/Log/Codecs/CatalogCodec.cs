@@ -1,4 +1,3 @@
-using System.Globalization;
 using Microsoft.FSharp.Collections;
 using Tansu.Codec;
 using Tansu.Codec.Storage;
@@ -9,11 +8,10 @@ namespace Tansu.Adapters.Log;
 /// <summary>Encodes the catalog's events and state as the messages of <c>spec/storage</c>.</summary>
 public sealed class CatalogCodec(CatalogSettings settings) : ILogCodec<CatalogState, CatalogEvent>
 {
-    // Store configurations of one broker as those of a group whose name no client can use. All released versions read
-    // and keep configurations of groups, but would end at an unknown type of owner.
-    private const string BrokerPrefix = "\0broker ";
-
-    /// <summary>First byte of a stored event. Never use a number again for another event.</summary>
+    /// <summary>
+    /// First byte of a stored event. Never use a number again for another event. <see cref="SecurityCodec"/> has the
+    /// types of ACLs, users and quotas.
+    /// </summary>
     internal enum EventType : sbyte
     {
         TopicCreated = 1,
@@ -25,70 +23,99 @@ public sealed class CatalogCodec(CatalogSettings settings) : ILogCodec<CatalogSt
         NodeRegistered = 7,
         NodeLeaseCut = 8,
         OwnerConfigsChanged = 9,
-    }
-
-    /// <summary>Types of owners of configurations, numbered as in Kafka's config APIs.</summary>
-    private enum OwnerType : sbyte
-    {
-        AllBrokers = 4,
-        Group = 32,
+        FormatLevelRaised = 10,
+        ReplicationFactorChanged = 11,
+        BrokerConfigsChanged = 12,
+        ListenersChanged = 13,
     }
 
     /// <inheritdoc/>
-    public void WriteEvent(KafkaWriter writer, CatalogEvent value)
+    public int LevelOf(CatalogState state) => state.Level;
+
+    /// <inheritdoc/>
+    public void WriteEvent(KafkaWriter writer, int level, CatalogEvent value)
     {
         switch (value)
         {
+            case CatalogEvent.OwnerConfigsChanged { owner.IsOneBroker: false }:
+            case not null when level == FormatLevel.Lowest && LevelOneCodec.ToOwner(value) is not null:
+                var (type, name, texts) = LevelOneCodec.ToOwner(value)!.Value;
+                EventFrame.Write(writer, level, (sbyte)EventType.OwnerConfigsChanged, new OwnerConfigsChangedEvent
+                {
+                    OwnerType = type,
+                    OwnerName = name,
+                    Configs = [.. texts.Select(static text => new OwnerConfigsChangedEvent.Config { Name = text.Name, Value = text.Value })],
+                });
+                break;
             case CatalogEvent.TopicCreated created:
                 var topic = created.topic;
-                EventFrame.Write(writer, (sbyte)EventType.TopicCreated, new TopicCreatedEvent
+                EventFrame.Write(writer, level, (sbyte)EventType.TopicCreated, new TopicCreatedEvent
                 {
                     TopicId = topic.Id.Value,
                     Name = topic.Name,
                     PartitionCount = topic.PartitionCount,
-                    FirstShard = ToStoredShard(topic),
+                    FirstShard = ToStoredShard(topic, level),
+                    ReplicationFactor = topic.ReplicationFactor,
                     CreatedAtMs = topic.CreatedAtMs,
-                    Configs = ToArray(topic.Configs, static (name, text) => new TopicCreatedEvent.Config { Name = name, Value = text }),
+                    Configs = Maps.ToArray(topic.Configs, static (name, text) => new TopicCreatedEvent.Config { Name = name, Value = text }),
                 });
                 break;
             case CatalogEvent.TopicDeleted deleted:
-                EventFrame.Write(writer, (sbyte)EventType.TopicDeleted, new TopicDeletedEvent { TopicId = deleted.topicId.Value });
+                EventFrame.Write(writer, level, (sbyte)EventType.TopicDeleted, new TopicDeletedEvent { TopicId = deleted.topicId.Value });
                 break;
             case CatalogEvent.TopicRemovalConfirmed confirmed:
-                EventFrame.Write(writer, (sbyte)EventType.TopicRemovalConfirmed, new TopicRemovalConfirmedEvent { TopicId = confirmed.topicId.Value });
+                EventFrame.Write(writer, level, (sbyte)EventType.TopicRemovalConfirmed, new TopicRemovalConfirmedEvent { TopicId = confirmed.topicId.Value });
                 break;
             case CatalogEvent.PartitionsAdded added:
-                EventFrame.Write(writer, (sbyte)EventType.PartitionsAdded, new PartitionsAddedEvent
+                EventFrame.Write(writer, level, (sbyte)EventType.PartitionsAdded, new PartitionsAddedEvent
                 {
                     TopicId = added.topicId.Value,
                     PartitionCount = added.partitionCount,
                 });
                 break;
             case CatalogEvent.TopicConfigsChanged changed:
-                EventFrame.Write(writer, (sbyte)EventType.TopicConfigsChanged, new TopicConfigsChangedEvent
+                EventFrame.Write(writer, level, (sbyte)EventType.TopicConfigsChanged, new TopicConfigsChangedEvent
                 {
                     TopicId = changed.topicId.Value,
-                    Configs = ToArray(changed.configs, static (name, text) => new TopicConfigsChangedEvent.Config { Name = name, Value = text }),
+                    Configs = Maps.ToArray(changed.configs, static (name, text) => new TopicConfigsChangedEvent.Config { Name = name, Value = text }),
                 });
                 break;
-            case CatalogEvent.OwnerConfigsChanged changed:
-                var (ownerType, ownerName) = ToStored(changed.owner);
-                EventFrame.Write(writer, (sbyte)EventType.OwnerConfigsChanged, new OwnerConfigsChangedEvent
+            case CatalogEvent.OwnerConfigsChanged { owner: ConfigOwner.OneBroker broker } changed:
+                EventFrame.Write(writer, level, (sbyte)EventType.BrokerConfigsChanged, new BrokerConfigsChangedEvent
                 {
-                    OwnerType = ownerType,
-                    OwnerName = ownerName,
-                    Configs = ToArray(changed.configs, static (name, text) => new OwnerConfigsChangedEvent.Config { Name = name, Value = text }),
+                    NodeId = broker.nodeId,
+                    Configs = Maps.ToArray(changed.configs, static (name, text) => new BrokerConfigsChangedEvent.Config { Name = name, Value = text }),
                 });
+                break;
+            case CatalogEvent.ReplicationFactorChanged changed:
+                EventFrame.Write(writer, level, (sbyte)EventType.ReplicationFactorChanged, new ReplicationFactorChangedEvent
+                {
+                    TopicId = changed.topicId.Value,
+                    ReplicationFactor = changed.replicationFactor,
+                });
+                break;
+            case CatalogEvent.ListenersChanged changed:
+                EventFrame.Write(writer, level, (sbyte)EventType.ListenersChanged, new ListenersChangedEvent
+                {
+                    NodeId = changed.nodeId,
+                    Listeners = Maps.ToArray(changed.listeners, static (name, at) => new ListenersChangedEvent.Listener { Name = name, Host = at.Item1, Port = at.Item2 }),
+                });
+                break;
+            case CatalogEvent.SecurityChanged changed:
+                SecurityCodec.WriteEvent(writer, level, changed.@event);
+                break;
+            case CatalogEvent.ClusterLevelRaised raised:
+                EventFrame.Write(writer, level, (sbyte)EventType.FormatLevelRaised, new FormatLevelRaisedEvent { Level = (short)raised.level });
                 break;
             case CatalogEvent.ProducerIdsAllocated allocated:
-                EventFrame.Write(writer, (sbyte)EventType.ProducerIdsAllocated, new ProducerIdsAllocatedEvent
+                EventFrame.Write(writer, level, (sbyte)EventType.ProducerIdsAllocated, new ProducerIdsAllocatedEvent
                 {
                     FirstProducerId = allocated.firstProducerId,
                     Count = allocated.count,
                 });
                 break;
             case CatalogEvent.NodeRegistered registered:
-                EventFrame.Write(writer, (sbyte)EventType.NodeRegistered, new NodeRegisteredEvent
+                EventFrame.Write(writer, level, (sbyte)EventType.NodeRegistered, new NodeRegisteredEvent
                 {
                     NodeId = registered.node.Id,
                     Host = registered.node.Host,
@@ -97,14 +124,14 @@ public sealed class CatalogCodec(CatalogSettings settings) : ILogCodec<CatalogSt
                 });
                 break;
             case CatalogEvent.NodeLeaseCut cut:
-                EventFrame.Write(writer, (sbyte)EventType.NodeLeaseCut, new NodeLeaseCutEvent
+                EventFrame.Write(writer, level, (sbyte)EventType.NodeLeaseCut, new NodeLeaseCutEvent
                 {
                     NodeId = cut.nodeId,
                     LeaseUntilMs = cut.leaseUntilMs,
                 });
                 break;
             default:
-                throw new InvalidOperationException($"no stored form for event {value.Tag}");
+                throw new InvalidOperationException($"no stored form for event {value?.Tag}");
         }
     }
 
@@ -115,12 +142,13 @@ public sealed class CatalogCodec(CatalogSettings settings) : ILogCodec<CatalogSt
         {
             case EventType.TopicCreated:
                 var created = EventFrame.Read<TopicCreatedEvent>(ref reader);
+                var (firstShard, factor) = FromStoredShard(created.FirstShard, created.ReplicationFactor);
                 return CatalogEvent.NewTopicCreated(new Topic(
                     TopicId.NewTopicId(created.TopicId),
                     created.Name,
                     created.PartitionCount,
-                    ToFirstShard(created.FirstShard),
-                    ToReplicationFactor(created.FirstShard),
+                    firstShard,
+                    factor,
                     ToMap(created.Configs, static config => (config.Name, config.Value)),
                     created.CreatedAtMs));
             case EventType.TopicDeleted:
@@ -137,9 +165,20 @@ public sealed class CatalogCodec(CatalogSettings settings) : ILogCodec<CatalogSt
                     ToMap(changed.Configs, static config => (config.Name, config.Value)));
             case EventType.OwnerConfigsChanged:
                 var owned = EventFrame.Read<OwnerConfigsChangedEvent>(ref reader);
+                return LevelOneCodec.FromOwner(owned.OwnerType, owned.OwnerName, owned.Configs.Select(static config => (config.Name, config.Value)));
+            case EventType.BrokerConfigsChanged:
+                var broker = EventFrame.Read<BrokerConfigsChangedEvent>(ref reader);
                 return CatalogEvent.NewOwnerConfigsChanged(
-                    ToOwner(owned.OwnerType, owned.OwnerName),
-                    ToMap(owned.Configs, static config => (config.Name, config.Value)));
+                    ConfigOwner.NewOneBroker(broker.NodeId),
+                    ToMap(broker.Configs, static config => (config.Name, config.Value)));
+            case EventType.ReplicationFactorChanged:
+                var replicated = EventFrame.Read<ReplicationFactorChangedEvent>(ref reader);
+                return CatalogEvent.NewReplicationFactorChanged(TopicId.NewTopicId(replicated.TopicId), replicated.ReplicationFactor);
+            case EventType.ListenersChanged:
+                var node = EventFrame.Read<ListenersChangedEvent>(ref reader);
+                return CatalogEvent.NewListenersChanged(node.NodeId, Maps.Of(node.Listeners.Select(static one => (one.Name, (one.Host, one.Port)))));
+            case EventType.FormatLevelRaised:
+                return CatalogEvent.NewClusterLevelRaised(LevelMark.Require(EventFrame.Read<FormatLevelRaisedEvent>(ref reader).Level, []));
             case EventType.ProducerIdsAllocated:
                 var allocated = EventFrame.Read<ProducerIdsAllocatedEvent>(ref reader);
                 return CatalogEvent.NewProducerIdsAllocated(allocated.FirstProducerId, allocated.Count);
@@ -153,8 +192,8 @@ public sealed class CatalogCodec(CatalogSettings settings) : ILogCodec<CatalogSt
             case EventType.NodeLeaseCut:
                 var cut = EventFrame.Read<NodeLeaseCutEvent>(ref reader);
                 return CatalogEvent.NewNodeLeaseCut(cut.NodeId, cut.LeaseUntilMs);
-            case var unknown:
-                throw new KafkaFormatException($"it holds an event of unknown type {(sbyte)unknown}");
+            case var other:
+                return CatalogEvent.NewSecurityChanged(SecurityCodec.ReadEvent((sbyte)other, ref reader));
         }
     }
 
@@ -164,12 +203,12 @@ public sealed class CatalogCodec(CatalogSettings settings) : ILogCodec<CatalogSt
         var topics = new List<CatalogSnapshot.Topic>(state.TopicsById.Count + state.TopicsBeingRemoved.Count);
         foreach (var topic in state.TopicsById.Values)
         {
-            topics.Add(ToStored(topic, beingRemoved: false));
+            topics.Add(ToStored(topic, state.Level, beingRemoved: false));
         }
 
         foreach (var topic in state.TopicsBeingRemoved.Values)
         {
-            topics.Add(ToStored(topic, beingRemoved: true));
+            topics.Add(ToStored(topic, state.Level, beingRemoved: true));
         }
 
         topics.Sort(static (left, right) => left.TopicId.CompareTo(right.TopicId));
@@ -179,34 +218,30 @@ public sealed class CatalogCodec(CatalogSettings settings) : ILogCodec<CatalogSt
             nodes.Add(new CatalogSnapshot.Node { NodeId = id, Host = node.Host, Port = node.Port, LeaseUntilMs = node.LeaseUntilMs });
         }
 
-        var owners = new List<CatalogSnapshot.Owner>(state.GroupConfigs.Count + 1);
-        if (!state.DefaultConfigs.IsEmpty)
+        var owners = new List<CatalogSnapshot.Owner>();
+        using var events = new KafkaWriter();
+        foreach (var setting in Catalog.settingEvents(state))
         {
-            owners.Add(ToStored(ConfigOwner.AllBrokers, state.DefaultConfigs));
+            if (state.Level == FormatLevel.Lowest && LevelOneCodec.ToOwner(setting) is var (type, name, texts))
+            {
+                CatalogSnapshot.OwnerConfig[] configs = [.. texts.Select(static text => new CatalogSnapshot.OwnerConfig { Name = text.Name, Value = text.Value })];
+                owners.Add(new CatalogSnapshot.Owner { OwnerType = type, OwnerName = name, OwnerConfigs = configs });
+            }
+            else
+            {
+                WriteEvent(events, state.Level, setting);
+            }
         }
 
-        foreach (var (nodeId, configs) in state.BrokerConfigs)
-        {
-            owners.Add(ToStored(ConfigOwner.NewOneBroker(nodeId), configs));
-        }
-
-        foreach (var (groupId, configs) in state.GroupConfigs)
-        {
-            owners.Add(ToStored(ConfigOwner.NewOneGroup(groupId), configs));
-        }
-
-        foreach (var ((kind, name), facts) in state.Facts)
-        {
-            owners.Add(ToStored(ConfigOwner.NewOneSubject(kind, name), facts));
-        }
-
-        EventFrame.WriteVersioned(writer, new CatalogSnapshot
+        EventFrame.WriteVersioned(writer, state.Level, new CatalogSnapshot
         {
             Topics = [.. topics],
             Nodes = [.. nodes],
             NextProducerId = state.NextProducerId,
             NextFirstShard = state.NextFirstShard,
             Owners = [.. owners],
+            FormatLevel = (short)state.Level,
+            Events = events.ToArray(),
         });
     }
 
@@ -218,12 +253,13 @@ public sealed class CatalogCodec(CatalogSettings settings) : ILogCodec<CatalogSt
         var state = Catalog.initial;
         foreach (var topic in stored.Topics)
         {
+            var (firstShard, factor) = FromStoredShard(topic.FirstShard, topic.ReplicationFactor);
             var created = new Topic(
                 TopicId.NewTopicId(topic.TopicId),
                 topic.Name,
                 topic.PartitionCount,
-                ToFirstShard(topic.FirstShard),
-                ToReplicationFactor(topic.FirstShard),
+                firstShard,
+                factor,
                 ToMap(topic.Configs, static config => (config.Name, config.Value)),
                 topic.CreatedAtMs);
             if (topic.BeingRemoved)
@@ -243,85 +279,37 @@ public sealed class CatalogCodec(CatalogSettings settings) : ILogCodec<CatalogSt
 
         foreach (var owner in stored.Owners)
         {
-            state = Catalog.evolve(settings, state, CatalogEvent.NewOwnerConfigsChanged(
-                ToOwner(owner.OwnerType, owner.OwnerName),
-                ToMap(owner.OwnerConfigs, static config => (config.Name, config.Value))));
+            var texts = owner.OwnerConfigs.Select(static config => (config.Name, config.Value));
+            state = Catalog.evolve(settings, state, LevelOneCodec.FromOwner(owner.OwnerType, owner.OwnerName, texts));
         }
 
-        return Catalog.restoreCounters(stored.NextProducerId, stored.NextFirstShard, state);
+        var events = new KafkaReader(stored.Events, EntryCodec<CatalogState, CatalogEvent>.MaxStoredElements);
+        while (events.Remaining > 0)
+        {
+            state = Catalog.evolve(settings, state, ReadEvent(ref events));
+        }
+
+        return Catalog.restoreCounters(stored.NextProducerId, stored.NextFirstShard, LevelMark.Require(stored.FormatLevel, []), state);
     }
 
-    // FirstShard also holds the replication factor, as multiples of the number of shards. All versions use FirstShard
-    // modulo that number, and write the stored value again as it was. A version that does not know a new field would
-    // lose it with its next snapshot.
-    private int ToStoredShard(Topic topic) => topic.FirstShard + (settings.ShardCount * (topic.ReplicationFactor - 1));
+    private static FSharpMap<string, string> ToMap<T>(T[] stored, Func<T, (string Name, string Value)> pair) => Maps.Of(stored.Select(pair));
 
-    private int ToFirstShard(int stored) => stored % settings.ShardCount;
+    private int ToStoredShard(Topic topic, int level) =>
+        level == FormatLevel.Lowest ? LevelOneCodec.ToStoredShard(topic, settings.ShardCount) : topic.FirstShard;
 
-    private int ToReplicationFactor(int stored) => 1 + (stored / settings.ShardCount);
+    /// <summary>Reads a topic's first shard and replication factor. The versions of level 1 have no field for the factor.</summary>
+    private (int FirstShard, int ReplicationFactor) FromStoredShard(int firstShard, int factor) =>
+        factor == 0 ? LevelOneCodec.FromStoredShard(firstShard, settings.ShardCount) : (firstShard, factor);
 
-    private CatalogSnapshot.Topic ToStored(Topic topic, bool beingRemoved) => new()
+    private CatalogSnapshot.Topic ToStored(Topic topic, int level, bool beingRemoved) => new()
     {
         TopicId = topic.Id.Value,
         Name = topic.Name,
         PartitionCount = topic.PartitionCount,
-        FirstShard = ToStoredShard(topic),
+        FirstShard = ToStoredShard(topic, level),
+        ReplicationFactor = topic.ReplicationFactor,
         CreatedAtMs = topic.CreatedAtMs,
-        Configs = ToArray(topic.Configs, static (name, text) => new CatalogSnapshot.Config { Name = name, Value = text }),
+        Configs = Maps.ToArray(topic.Configs, static (name, text) => new CatalogSnapshot.Config { Name = name, Value = text }),
         BeingRemoved = beingRemoved,
     };
-
-    private static CatalogSnapshot.Owner ToStored(ConfigOwner owner, FSharpMap<string, string> configs)
-    {
-        var (type, name) = ToStored(owner);
-        return new CatalogSnapshot.Owner
-        {
-            OwnerType = type,
-            OwnerName = name,
-            OwnerConfigs = ToArray(configs, static (name, text) => new CatalogSnapshot.OwnerConfig { Name = name, Value = text }),
-        };
-    }
-
-    private static (sbyte Type, string Name) ToStored(ConfigOwner owner) => owner switch
-    {
-        ConfigOwner.OneGroup group => ((sbyte)OwnerType.Group, group.groupId),
-        ConfigOwner.OneBroker broker => ((sbyte)OwnerType.Group, BrokerPrefix + broker.nodeId.ToString(CultureInfo.InvariantCulture)),
-        ConfigOwner.OneSubject subject => ((sbyte)OwnerType.Group, SubjectNames.Stored(subject.kind, subject.name)),
-        _ => ((sbyte)OwnerType.AllBrokers, ""),
-    };
-
-    private static ConfigOwner ToOwner(sbyte type, string name) => (OwnerType)type switch
-    {
-        OwnerType.AllBrokers => ConfigOwner.AllBrokers,
-        OwnerType.Group when name.StartsWith(BrokerPrefix, StringComparison.Ordinal)
-            && int.TryParse(name.AsSpan(BrokerPrefix.Length), NumberStyles.None, CultureInfo.InvariantCulture, out var nodeId) =>
-            ConfigOwner.NewOneBroker(nodeId),
-        OwnerType.Group when SubjectNames.TryRead(name, out var kind, out var subject) => ConfigOwner.NewOneSubject(kind, subject),
-        OwnerType.Group => ConfigOwner.NewOneGroup(name),
-        _ => throw new KafkaFormatException($"it holds configurations of unknown type {type}"),
-    };
-
-    private static T[] ToArray<T>(FSharpMap<string, string> map, Func<string, string, T> make)
-    {
-        var array = new T[map.Count];
-        var index = 0;
-        foreach (var (name, value) in map)
-        {
-            array[index++] = make(name, value);
-        }
-
-        return array;
-    }
-
-    private static FSharpMap<string, string> ToMap<T>(T[] stored, Func<T, (string Name, string Value)> pair)
-    {
-        var map = MapModule.Empty<string, string>();
-        foreach (var item in stored)
-        {
-            var (name, value) = pair(item);
-            map = map.Add(name, value);
-        }
-
-        return map;
-    }
 }

@@ -134,7 +134,7 @@ internal static class CompactionCodec
         }
 
         using var writer = new KafkaWriter();
-        EventFrame.WriteVersioned(writer, new IndexPageContent { Objects = objects.Names(), Chunks = stored });
+        EventFrame.WriteVersioned(writer, FormatLevel.Lowest, new IndexPageContent { Objects = objects.Names(), Chunks = stored });
         byte[] page = [.. writer.ToArray(), 0, 0, 0, 0];
         BinaryPrimitives.WriteUInt32BigEndian(page.AsSpan(^4), Crc32C.Compute(page.AsSpan(..^4)));
         return page;

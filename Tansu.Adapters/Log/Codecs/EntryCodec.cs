@@ -8,25 +8,27 @@ namespace Tansu.Adapters.Log;
 internal sealed record Entry<TEvent>(CommitId CommitId, long TimeMs, IReadOnlyList<TEvent> Events);
 
 /// <summary>
-/// Encodes and decodes heads of entries, and snapshots. A head is a 16-bit format version, an
-/// <see cref="EntryHeader"/>, and the events. A snapshot is a 16-bit format version, a <see cref="SnapshotHeader"/>,
+/// Encodes and decodes heads of entries, and snapshots. A head is a <see cref="LevelMark"/>, an
+/// <see cref="EntryHeader"/>, and the events. A snapshot is a <see cref="LevelMark"/>, a <see cref="SnapshotHeader"/>,
 /// and the state.
 /// </summary>
 internal sealed class EntryCodec<TState, TEvent>(ILogCodec<TState, TEvent> codec, string logName)
 {
-    /// <summary>The format that this version of Tansu writes, and the newest that it reads.</summary>
-    public const short FormatVersion = 1;
-
     /// <summary>
     /// The longest array in a stored message. Higher than in requests: the log would be lost if a broker could write an
     /// array that brokers refuse to read.
     /// </summary>
-    private const int MaxStoredElements = 100_000_000;
+    internal const int MaxStoredElements = 100_000_000;
 
-    public ReadOnlyMemory<byte> EncodeEntry(CommitId commitId, long timeMs, List<TEvent> events)
+    /// <summary>
+    /// Encodes a head at the level of the state after its events. So older brokers cannot read the entry that raises
+    /// the level, and never append after it.
+    /// </summary>
+    public ReadOnlyMemory<byte> EncodeEntry(CommitId commitId, long timeMs, List<TEvent> events, TState after)
     {
         using var writer = new KafkaWriter();
-        writer.WriteInt16(FormatVersion);
+        var level = codec.LevelOf(after);
+        LevelMark.Write(writer, level);
         var header = new EntryHeader
         {
             WriterNonce = commitId.WriterNonce,
@@ -37,7 +39,7 @@ internal sealed class EntryCodec<TState, TEvent>(ILogCodec<TState, TEvent> codec
         header.Write(writer, EntryHeader.HighestVersion);
         foreach (var happened in events)
         {
-            codec.WriteEvent(writer, happened);
+            codec.WriteEvent(writer, level, happened);
         }
 
         return writer.ToArray();
@@ -49,7 +51,7 @@ internal sealed class EntryCodec<TState, TEvent>(ILogCodec<TState, TEvent> codec
         try
         {
             var reader = new KafkaReader(head.Head, MaxStoredElements);
-            RequireFormat(reader.ReadInt16());
+            LevelMark.Read(ref reader);
             var header = EntryHeader.Read(ref reader, EntryHeader.HighestVersion);
             var events = new List<TEvent>(Math.Clamp(header.EventCount, 0, reader.Remaining));
             for (var index = 0; index < header.EventCount; index++)
@@ -73,7 +75,7 @@ internal sealed class EntryCodec<TState, TEvent>(ILogCodec<TState, TEvent> codec
     public KafkaWriter EncodeSnapshot(Published<TState> published)
     {
         var writer = new KafkaWriter();
-        writer.WriteInt16(FormatVersion);
+        LevelMark.Write(writer, codec.LevelOf(published.State));
         new SnapshotHeader { EntryNumber = published.EntryNumber, TimeMs = published.TimeMs }.Write(writer, SnapshotHeader.HighestVersion);
         codec.WriteState(writer, published.State);
         return writer;
@@ -83,7 +85,7 @@ internal sealed class EntryCodec<TState, TEvent>(ILogCodec<TState, TEvent> codec
     public Published<TState> DecodeSnapshot(ReadOnlyMemory<byte> content)
     {
         var reader = new KafkaReader(content, MaxStoredElements);
-        RequireFormat(reader.ReadInt16());
+        LevelMark.Read(ref reader);
         var header = SnapshotHeader.Read(ref reader, SnapshotHeader.HighestVersion);
         try
         {
@@ -95,14 +97,6 @@ internal sealed class EntryCodec<TState, TEvent>(ILogCodec<TState, TEvent> codec
         {
             // A key occurs twice, which the state's dictionaries refuse.
             throw new KafkaFormatException(damage.Message, damage);
-        }
-    }
-
-    private static void RequireFormat(short version)
-    {
-        if (version is < 1 or > FormatVersion)
-        {
-            throw new KafkaFormatException($"its format version is {version} and this version of Tansu knows 1 to {FormatVersion}");
         }
     }
 }

@@ -25,18 +25,18 @@ internal static class GroupCodec
         GroupDeleted = 24,
     }
 
-    public static void WriteEvent(KafkaWriter writer, string groupId, GroupEvent value)
+    public static void WriteEvent(KafkaWriter writer, int level, string groupId, GroupEvent value)
     {
         switch (value)
         {
             case GroupEvent.MemberJoined joined:
-                Write(writer, EventType.MemberJoined, ToStored(groupId, joined));
+                Write(writer, level, EventType.MemberJoined, ToStored(groupId, joined));
                 break;
             case GroupEvent.RebalanceStarted started:
-                Write(writer, EventType.RebalanceStarted, new GroupRebalanceStartedEvent { GroupId = groupId, IsInitial = started.isInitial });
+                Write(writer, level, EventType.RebalanceStarted, new GroupRebalanceStartedEvent { GroupId = groupId, IsInitial = started.isInitial });
                 break;
             case GroupEvent.GenerationStarted started:
-                Write(writer, EventType.GenerationStarted, new GroupGenerationStartedEvent
+                Write(writer, level, EventType.GenerationStarted, new GroupGenerationStartedEvent
                 {
                     GroupId = groupId,
                     Generation = started.generation,
@@ -46,7 +46,7 @@ internal static class GroupCodec
                 });
                 break;
             case GroupEvent.MembersAssigned assigned:
-                Write(writer, EventType.MembersAssigned, new GroupMembersAssignedEvent
+                Write(writer, level, EventType.MembersAssigned, new GroupMembersAssignedEvent
                 {
                     GroupId = groupId,
                     Assignments = Array.ConvertAll(
@@ -55,16 +55,16 @@ internal static class GroupCodec
                 });
                 break;
             case GroupEvent.MembersRemoved removed:
-                Write(writer, EventType.MembersRemoved, new GroupMembersRemovedEvent { GroupId = groupId, MemberIds = removed.memberIds });
+                Write(writer, level, EventType.MembersRemoved, new GroupMembersRemovedEvent { GroupId = groupId, MemberIds = removed.memberIds });
                 break;
             case GroupEvent.MembersSeen seen:
-                Write(writer, EventType.MembersSeen, new GroupMembersSeenEvent { GroupId = groupId, MemberIds = seen.memberIds });
+                Write(writer, level, EventType.MembersSeen, new GroupMembersSeenEvent { GroupId = groupId, MemberIds = seen.memberIds });
                 break;
             case GroupEvent.OffsetsCommitted committed:
-                Write(writer, EventType.OffsetsCommitted, ToStored(groupId, committed));
+                Write(writer, level, EventType.OffsetsCommitted, ToStored(groupId, committed));
                 break;
             case GroupEvent.OffsetsDeleted deleted:
-                Write(writer, EventType.OffsetsDeleted, new OffsetsDeletedEvent
+                Write(writer, level, EventType.OffsetsDeleted, new OffsetsDeletedEvent
                 {
                     GroupId = groupId,
                     Partitions = Array.ConvertAll(deleted.partitions, static partition => new OffsetsDeletedEvent.DeletedOffset
@@ -75,7 +75,7 @@ internal static class GroupCodec
                 });
                 break;
             default:
-                if (TransactionCodec.TryWriteGroupEvent(writer, groupId, value))
+                if (TransactionCodec.TryWriteGroupEvent(writer, level, groupId, value))
                 {
                     break;
                 }
@@ -85,7 +85,7 @@ internal static class GroupCodec
                     throw new InvalidOperationException($"no stored form for group event {value.Tag}");
                 }
 
-                Write(writer, EventType.GroupDeleted, new GroupDeletedEvent { GroupId = groupId });
+                Write(writer, level, EventType.GroupDeleted, new GroupDeletedEvent { GroupId = groupId });
                 break;
         }
     }
@@ -130,8 +130,8 @@ internal static class GroupCodec
         }
     }
 
-    private static void Write<T>(KafkaWriter writer, EventType type, T message)
-        where T : IMessage<T> => EventFrame.Write(writer, (sbyte)type, message);
+    private static void Write<T>(KafkaWriter writer, int level, EventType type, T message)
+        where T : IStoredMessage<T> => EventFrame.Write(writer, level, (sbyte)type, message);
 
     private static GroupMemberJoinedEvent ToStored(string groupId, GroupEvent.MemberJoined joined) => new()
     {

@@ -27,18 +27,19 @@ public sealed class ShardCodec : ILogCodec<ShardState, ShardEvent>
         PageFreed = 8,
         GarbageForgotten = 9,
         CompactionClaimed = 10,
+        FormatLevelRaised = 11,
     }
 
     /// <inheritdoc/>
-    public void WriteEvent(KafkaWriter writer, ShardEvent value)
+    public void WriteEvent(KafkaWriter writer, int level, ShardEvent value)
     {
         switch (value)
         {
             case ShardEvent.BatchAppended appended:
-                EventFrame.Write(writer, (sbyte)EventType.BatchAppended, ToStored(appended.batch));
+                EventFrame.Write(writer, level, (sbyte)EventType.BatchAppended, ToStored(appended.batch));
                 break;
             case ShardEvent.LogStartOffsetAdvanced advanced:
-                EventFrame.Write(writer, (sbyte)EventType.LogStartOffsetAdvanced, new LogStartOffsetAdvancedEvent
+                EventFrame.Write(writer, level, (sbyte)EventType.LogStartOffsetAdvanced, new LogStartOffsetAdvancedEvent
                 {
                     TopicId = advanced.partition.TopicId.Value,
                     Partition = advanced.partition.Partition,
@@ -46,10 +47,10 @@ public sealed class ShardCodec : ILogCodec<ShardState, ShardEvent>
                 });
                 break;
             case ShardEvent.TopicRemoved removed:
-                EventFrame.Write(writer, (sbyte)EventType.TopicRemoved, new TopicRemovedEvent { TopicId = removed.topicId.Value });
+                EventFrame.Write(writer, level, (sbyte)EventType.TopicRemoved, new TopicRemovedEvent { TopicId = removed.topicId.Value });
                 break;
             case ShardEvent.ProducersExpired expired:
-                EventFrame.Write(writer, (sbyte)EventType.ProducersExpired, new ProducersExpiredEvent
+                EventFrame.Write(writer, level, (sbyte)EventType.ProducersExpired, new ProducersExpiredEvent
                 {
                     TopicId = expired.partition.TopicId.Value,
                     Partition = expired.partition.Partition,
@@ -57,31 +58,34 @@ public sealed class ShardCodec : ILogCodec<ShardState, ShardEvent>
                 });
                 break;
             case ShardEvent.RemovedTopicForgotten forgotten:
-                EventFrame.Write(writer, (sbyte)EventType.RemovedTopicForgotten, new RemovedTopicForgottenEvent { TopicId = forgotten.topicId.Value });
+                EventFrame.Write(writer, level, (sbyte)EventType.RemovedTopicForgotten, new RemovedTopicForgottenEvent { TopicId = forgotten.topicId.Value });
                 break;
             case ShardEvent.ObjectsCollected collected:
-                EventFrame.Write(writer, (sbyte)EventType.ObjectsCollected, new ObjectsCollectedEvent { BeforeMs = collected.beforeMs });
+                EventFrame.Write(writer, level, (sbyte)EventType.ObjectsCollected, new ObjectsCollectedEvent { BeforeMs = collected.beforeMs });
                 break;
             case ShardEvent.ChunksReplaced compacted:
-                EventFrame.Write(writer, (sbyte)EventType.ChunksReplaced, CompactionCodec.ToStored(compacted.replaced));
+                EventFrame.Write(writer, level, (sbyte)EventType.ChunksReplaced, CompactionCodec.ToStored(compacted.replaced));
                 break;
             case ShardEvent.PageFreed page:
-                EventFrame.Write(writer, (sbyte)EventType.PageFreed, CompactionCodec.ToStored(page.freed));
+                EventFrame.Write(writer, level, (sbyte)EventType.PageFreed, CompactionCodec.ToStored(page.freed));
                 break;
             case ShardEvent.GarbageForgotten garbage:
-                EventFrame.Write(writer, (sbyte)EventType.GarbageForgotten, new GarbageForgottenEvent { Objects = garbage.objectNames });
+                EventFrame.Write(writer, level, (sbyte)EventType.GarbageForgotten, new GarbageForgottenEvent { Objects = garbage.objectNames });
                 break;
             case ShardEvent.CompactionClaimed claimed:
-                EventFrame.Write(writer, (sbyte)EventType.CompactionClaimed, new CompactionClaimedEvent { Broker = claimed.broker });
+                EventFrame.Write(writer, level, (sbyte)EventType.CompactionClaimed, new CompactionClaimedEvent { Broker = claimed.broker });
+                break;
+            case ShardEvent.ShardLevelRaised raised:
+                EventFrame.Write(writer, level, (sbyte)EventType.FormatLevelRaised, new FormatLevelRaisedEvent { Level = (short)raised.level });
                 break;
             case ShardEvent.GroupChanged changed:
-                GroupCodec.WriteEvent(writer, changed.groupId, changed.@event);
+                GroupCodec.WriteEvent(writer, level, changed.groupId, changed.@event);
                 break;
             case ShardEvent.MarkerAppended marked:
-                TransactionCodec.WriteMarker(writer, marked.marker);
+                TransactionCodec.WriteMarker(writer, level, marked.marker);
                 break;
             case ShardEvent.TransactionChanged changed:
-                TransactionCodec.WriteEvent(writer, changed.transactionalId, changed.@event);
+                TransactionCodec.WriteEvent(writer, level, changed.transactionalId, changed.@event);
                 break;
             default:
                 throw new InvalidOperationException($"no stored form for event {value.Tag}");
@@ -116,6 +120,8 @@ public sealed class ShardCodec : ILogCodec<ShardState, ShardEvent>
                 return ShardEvent.NewGarbageForgotten(EventFrame.Read<GarbageForgottenEvent>(ref reader).Objects);
             case EventType.CompactionClaimed:
                 return ShardEvent.NewCompactionClaimed(EventFrame.Read<CompactionClaimedEvent>(ref reader).Broker);
+            case EventType.FormatLevelRaised:
+                return ShardEvent.NewShardLevelRaised(LevelMark.Require(EventFrame.Read<FormatLevelRaisedEvent>(ref reader).Level, []));
             case >= (EventType)TransactionCodec.FirstType:
                 return TransactionCodec.ReadEvent(type, ref reader);
             default:
@@ -124,7 +130,10 @@ public sealed class ShardCodec : ILogCodec<ShardState, ShardEvent>
     }
 
     /// <inheritdoc/>
-    public void WriteState(KafkaWriter writer, ShardState state) => EventFrame.WriteVersioned(writer, ShardStateCodec.ToStored(state));
+    public int LevelOf(ShardState state) => state.Level;
+
+    /// <inheritdoc/>
+    public void WriteState(KafkaWriter writer, ShardState state) => EventFrame.WriteVersioned(writer, state.Level, ShardStateCodec.ToStored(state));
 
     /// <inheritdoc/>
     public ShardState ReadState(ref KafkaReader reader) => ShardStateCodec.Read(ref reader);

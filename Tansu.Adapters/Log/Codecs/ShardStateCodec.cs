@@ -53,6 +53,7 @@ internal static class ShardStateCodec
             ObjectsCollectedBeforeMs = state.ObjectsCollectedBeforeMs,
             Groups = GroupStateCodec.ToStored(state.Groups),
             Transactions = TransactionStateCodec.ToStored(state.Transactions),
+            FormatLevel = (short)state.Level,
         };
     }
 
@@ -110,7 +111,8 @@ internal static class ShardStateCodec
             stored.CompactorAtMs == 0
                 ? FSharpValueOption<CompactorClaim>.ValueNone
                 : FSharpValueOption<CompactorClaim>.NewValueSome(new CompactorClaim(stored.CompactorBroker, stored.CompactorAtMs)),
-            TransactionStateCodec.FromStored(stored.Transactions));
+            TransactionStateCodec.FromStored(stored.Transactions),
+            LevelMark.Require(stored.FormatLevel, []));
     }
 
     /// <summary>

@@ -19,7 +19,11 @@ internal static class StoredEvents
         CatalogCodec.EventType.NodeRegistered => Read<NodeRegisteredEvent>(ref reader),
         CatalogCodec.EventType.NodeLeaseCut => Read<NodeLeaseCutEvent>(ref reader),
         CatalogCodec.EventType.OwnerConfigsChanged => WithoutKeys(Read<OwnerConfigsChangedEvent>(ref reader)),
-        var unknown => throw new KafkaFormatException($"its event of type {(sbyte)unknown} is not known"),
+        CatalogCodec.EventType.FormatLevelRaised => Read<FormatLevelRaisedEvent>(ref reader),
+        CatalogCodec.EventType.ReplicationFactorChanged => Read<ReplicationFactorChangedEvent>(ref reader),
+        CatalogCodec.EventType.BrokerConfigsChanged => Read<BrokerConfigsChangedEvent>(ref reader),
+        CatalogCodec.EventType.ListenersChanged => Read<ListenersChangedEvent>(ref reader),
+        var other => ReadSecurity((sbyte)other, ref reader),
     };
 
     /// <summary>Reads an event of a shard.</summary>
@@ -39,9 +43,20 @@ internal static class StoredEvents
             ShardCodec.EventType.PageFreed => Read<PageFreedEvent>(ref reader),
             ShardCodec.EventType.GarbageForgotten => Read<GarbageForgottenEvent>(ref reader),
             ShardCodec.EventType.CompactionClaimed => Read<CompactionClaimedEvent>(ref reader),
+            ShardCodec.EventType.FormatLevelRaised => Read<FormatLevelRaisedEvent>(ref reader),
             _ => type >= TransactionCodec.FirstType ? ReadTransaction(type, ref reader) : ReadGroup(type, ref reader),
         };
     }
+
+    /// <remarks>Keys and secrets are fields of bytes, of which only the length is ever shown.</remarks>
+    private static StoredEvent ReadSecurity(sbyte type, ref KafkaReader reader) => (SecurityCodec.EventType)type switch
+    {
+        SecurityCodec.EventType.AclsChanged => Read<AclsChangedEvent>(ref reader),
+        SecurityCodec.EventType.UserChanged => Read<UserChangedEvent>(ref reader),
+        SecurityCodec.EventType.DecoySecretCreated => Read<DecoySecretCreatedEvent>(ref reader),
+        SecurityCodec.EventType.QuotasChanged => Read<QuotasChangedEvent>(ref reader),
+        _ => throw new KafkaFormatException($"its event of type {type} is not known"),
+    };
 
     private static StoredEvent ReadGroup(sbyte type, ref KafkaReader reader) => (GroupCodec.EventType)type switch
     {
@@ -71,11 +86,11 @@ internal static class StoredEvents
         _ => throw new KafkaFormatException($"its event of type {type} is not known"),
     };
 
-    /// <summary>Hides the keys of users, which are stored like configurations.</summary>
+    /// <summary>Hides the keys of users, which format level 1 stores like configurations.</summary>
     private static StoredEvent WithoutKeys(StoredEvent stored)
     {
         var changed = (OwnerConfigsChangedEvent)stored.Fields;
-        if (SubjectNames.TryRead(changed.OwnerName, out var kind, out _) && kind.IsCredentials)
+        if (LevelOneCodec.IsSecret(changed.OwnerName))
         {
             Array.ForEach(changed.Configs, static config => config.Value = "(hidden)");
         }

@@ -27,12 +27,12 @@ internal static class TransactionCodec
         GroupProducersForgotten = 40,
     }
 
-    public static void WriteEvent(KafkaWriter writer, string transactionalId, TransactionEvent value)
+    public static void WriteEvent(KafkaWriter writer, int level, string transactionalId, TransactionEvent value)
     {
         switch (value)
         {
             case TransactionEvent.ProducerInitialized initialized:
-                Write(writer, EventType.ProducerInitialized, new TransactionProducerInitializedEvent
+                Write(writer, level, EventType.ProducerInitialized, new TransactionProducerInitializedEvent
                 {
                     TransactionalId = transactionalId,
                     ProducerId = initialized.producer.ProducerId,
@@ -43,10 +43,10 @@ internal static class TransactionCodec
                 });
                 break;
             case TransactionEvent.TransactionGrew grew:
-                Write(writer, EventType.TransactionGrew, ToStored(transactionalId, grew.added));
+                Write(writer, level, EventType.TransactionGrew, ToStored(transactionalId, grew.added));
                 break;
             case TransactionEvent.TransactionPrepared prepared:
-                Write(writer, EventType.TransactionPrepared, new TransactionPreparedEvent
+                Write(writer, level, EventType.TransactionPrepared, new TransactionPreparedEvent
                 {
                     TransactionalId = transactionalId,
                     IsCommit = prepared.prepared.IsCommit,
@@ -59,11 +59,11 @@ internal static class TransactionCodec
             default:
                 if (value.IsTransactionCompleted)
                 {
-                    Write(writer, EventType.TransactionCompleted, new TransactionCompletedEvent { TransactionalId = transactionalId });
+                    Write(writer, level, EventType.TransactionCompleted, new TransactionCompletedEvent { TransactionalId = transactionalId });
                 }
                 else if (value.IsTransactionalIdExpired)
                 {
-                    Write(writer, EventType.TransactionalIdExpired, new TransactionalIdExpiredEvent { TransactionalId = transactionalId });
+                    Write(writer, level, EventType.TransactionalIdExpired, new TransactionalIdExpiredEvent { TransactionalId = transactionalId });
                 }
                 else
                 {
@@ -74,8 +74,8 @@ internal static class TransactionCodec
         }
     }
 
-    public static void WriteMarker(KafkaWriter writer, TransactionMarker marker) =>
-        Write(writer, EventType.MarkerAppended, new TransactionMarkerAppendedEvent
+    public static void WriteMarker(KafkaWriter writer, int level, TransactionMarker marker) =>
+        Write(writer, level, EventType.MarkerAppended, new TransactionMarkerAppendedEvent
         {
             TopicId = marker.Partition.TopicId.Value,
             Partition = marker.Partition.Partition,
@@ -91,15 +91,15 @@ internal static class TransactionCodec
         });
 
     /// <summary>Writes a group's event about a transaction; false if the event is not about one.</summary>
-    public static bool TryWriteGroupEvent(KafkaWriter writer, string groupId, GroupEvent value)
+    public static bool TryWriteGroupEvent(KafkaWriter writer, int level, string groupId, GroupEvent value)
     {
         switch (value)
         {
             case GroupEvent.PendingOffsetsCommitted committed:
-                Write(writer, EventType.PendingOffsetsCommitted, ToStored(groupId, committed));
+                Write(writer, level, EventType.PendingOffsetsCommitted, ToStored(groupId, committed));
                 return true;
             case GroupEvent.PendingOffsetsEnded ended:
-                Write(writer, EventType.PendingOffsetsEnded, new GroupPendingOffsetsEndedEvent
+                Write(writer, level, EventType.PendingOffsetsEnded, new GroupPendingOffsetsEndedEvent
                 {
                     GroupId = groupId,
                     ProducerId = ended.producerId,
@@ -109,7 +109,7 @@ internal static class TransactionCodec
                 });
                 return true;
             case GroupEvent.GroupProducersForgotten forgotten:
-                Write(writer, EventType.GroupProducersForgotten, new GroupProducersForgottenEvent
+                Write(writer, level, EventType.GroupProducersForgotten, new GroupProducersForgottenEvent
                 {
                     GroupId = groupId,
                     ProducerIds = forgotten.producerIds,
@@ -164,8 +164,8 @@ internal static class TransactionCodec
         }
     }
 
-    private static void Write<T>(KafkaWriter writer, EventType type, T message)
-        where T : IMessage<T> => EventFrame.Write(writer, (sbyte)type, message);
+    private static void Write<T>(KafkaWriter writer, int level, EventType type, T message)
+        where T : IStoredMessage<T> => EventFrame.Write(writer, level, (sbyte)type, message);
 
     private static ShardEvent Changed(string transactionalId, TransactionEvent value) => ShardEvent.NewTransactionChanged(transactionalId, value);
 

@@ -9,7 +9,7 @@ namespace Tansu.Codec.Storage;
 
 /// <summary>A record batch was accepted.</summary>
 /// <remarks>Versions 0 to 1, all flexible.</remarks>
-public sealed class BatchAppendedEvent : IMessage<BatchAppendedEvent>, IDescribed
+public sealed class BatchAppendedEvent : IStoredMessage<BatchAppendedEvent>, IDescribed
 {
     /// <inheritdoc/>
     public static short ApiKey => -1;
@@ -22,6 +22,9 @@ public sealed class BatchAppendedEvent : IMessage<BatchAppendedEvent>, IDescribe
 
     /// <inheritdoc/>
     public static short FirstFlexibleVersion => 0;
+
+    /// <inheritdoc/>
+    public static ReadOnlySpan<byte> FormatLevels => [1, 1];
 
     /// <summary>The topic's id.</summary>
     public Guid TopicId { get; set; }

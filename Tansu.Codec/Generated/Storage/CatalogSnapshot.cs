@@ -5,9 +5,9 @@
 
 namespace Tansu.Codec.Storage;
 
-/// <summary>The whole state of the catalog. Version 1 added leases of nodes, version 2 configurations of other owners than topics.</summary>
-/// <remarks>Versions 0 to 2, all flexible.</remarks>
-public sealed class CatalogSnapshot : IMessage<CatalogSnapshot>
+/// <summary>The whole state of the catalog. Version 1 added leases of nodes, version 2 configurations of other owners than topics, version 3 the format level and events.</summary>
+/// <remarks>Versions 0 to 3, all flexible.</remarks>
+public sealed class CatalogSnapshot : IStoredMessage<CatalogSnapshot>
 {
     /// <inheritdoc/>
     public static short ApiKey => -1;
@@ -16,10 +16,13 @@ public sealed class CatalogSnapshot : IMessage<CatalogSnapshot>
     public static short LowestVersion => 0;
 
     /// <inheritdoc/>
-    public static short HighestVersion => 2;
+    public static short HighestVersion => 3;
 
     /// <inheritdoc/>
     public static short FirstFlexibleVersion => 0;
+
+    /// <inheritdoc/>
+    public static ReadOnlySpan<byte> FormatLevels => [1, 1, 1, 2];
 
     /// <summary>All topics, ordered by id.</summary>
     public Topic[] Topics { get; set; } = [];
@@ -37,10 +40,18 @@ public sealed class CatalogSnapshot : IMessage<CatalogSnapshot>
     /// <remarks>Only in version 2.</remarks>
     public Owner[] Owners { get; set; } = [];
 
+    /// <summary>The cluster's format level.</summary>
+    /// <remarks>Only in version 3. 1 by default.</remarks>
+    public short FormatLevel { get; set; } = 1;
+
+    /// <summary>The rest of the state, as the events that make it: configurations, listeners, ACLs, users and quotas. Each is stored as in an entry.</summary>
+    /// <remarks>Only in version 3.</remarks>
+    public ReadOnlyMemory<byte> Events { get; set; }
+
     /// <inheritdoc/>
     public static CatalogSnapshot Read(ref KafkaReader reader, short version)
     {
-        MessageVersion.RequireReadable("CatalogSnapshot", version, 0, 2);
+        MessageVersion.RequireReadable("CatalogSnapshot", version, 0, 3);
         var message = new CatalogSnapshot();
         {
             var count = reader.ReadArrayCount(true, 36);
@@ -78,7 +89,7 @@ public sealed class CatalogSnapshot : IMessage<CatalogSnapshot>
         }
         message.NextProducerId = reader.ReadInt64();
         message.NextFirstShard = reader.ReadInt32();
-        if (version >= 2)
+        if (version >= 2 && version <= 2)
         {
             {
                 var count = reader.ReadArrayCount(true, 4);
@@ -98,6 +109,14 @@ public sealed class CatalogSnapshot : IMessage<CatalogSnapshot>
                 }
             }
         }
+        if (version >= 3)
+        {
+            message.FormatLevel = reader.ReadInt16();
+        }
+        if (version >= 3)
+        {
+            message.Events = reader.ReadBytes(true);
+        }
         reader.SkipTags();
         return message;
     }
@@ -106,7 +125,7 @@ public sealed class CatalogSnapshot : IMessage<CatalogSnapshot>
     public void Write(KafkaWriter writer, short version)
     {
         ArgumentNullException.ThrowIfNull(writer);
-        MessageVersion.RequireWritable("CatalogSnapshot", version, 0, 2);
+        MessageVersion.RequireWritable("CatalogSnapshot", version, 0, 3);
         writer.WriteCount(Topics.Length, true);
         foreach (var element in Topics)
         {
@@ -119,13 +138,21 @@ public sealed class CatalogSnapshot : IMessage<CatalogSnapshot>
         }
         writer.WriteInt64(NextProducerId);
         writer.WriteInt32(NextFirstShard);
-        if (version >= 2)
+        if (version >= 2 && version <= 2)
         {
             writer.WriteCount(Owners.Length, true);
             foreach (var element in Owners)
             {
                 element.Write(writer, version);
             }
+        }
+        if (version >= 3)
+        {
+            writer.WriteInt16(FormatLevel);
+        }
+        if (version >= 3)
+        {
+            writer.WriteBytes(Events, true);
         }
         writer.WriteUnsignedVarint(0);
     }
@@ -142,7 +169,7 @@ public sealed class CatalogSnapshot : IMessage<CatalogSnapshot>
         /// <summary>The number of partitions.</summary>
         public int PartitionCount { get; set; }
 
-        /// <summary>The shard of partition 0, plus the number of shards for every replica after the first that clients are told of.</summary>
+        /// <summary>The shard of partition 0. Versions 0 to 2 add the number of shards for every replica after the first.</summary>
         public int FirstShard { get; set; }
 
         /// <summary>The time of creation, in milliseconds since 1970.</summary>
@@ -153,6 +180,10 @@ public sealed class CatalogSnapshot : IMessage<CatalogSnapshot>
 
         /// <summary>Whether the topic was deleted, but some shards may not have dropped it yet.</summary>
         public bool BeingRemoved { get; set; }
+
+        /// <summary>The number of replicas that clients are told of.</summary>
+        /// <remarks>Only in version 3.</remarks>
+        public int ReplicationFactor { get; set; }
 
         internal static Topic Read(ref KafkaReader reader, short version)
         {
@@ -180,6 +211,10 @@ public sealed class CatalogSnapshot : IMessage<CatalogSnapshot>
                 }
             }
             message.BeingRemoved = reader.ReadBoolean();
+            if (version >= 3)
+            {
+                message.ReplicationFactor = reader.ReadInt32();
+            }
             reader.SkipTags();
             return message;
         }
@@ -197,6 +232,10 @@ public sealed class CatalogSnapshot : IMessage<CatalogSnapshot>
                 element.Write(writer, version);
             }
             writer.WriteBoolean(BeingRemoved);
+            if (version >= 3)
+            {
+                writer.WriteInt32(ReplicationFactor);
+            }
             writer.WriteUnsignedVarint(0);
         }
     }
@@ -240,7 +279,7 @@ public sealed class CatalogSnapshot : IMessage<CatalogSnapshot>
         public int Port { get; set; }
 
         /// <summary>The end of the node's lease, in milliseconds since 1970; the largest int64 for a lease without end, 0 for none.</summary>
-        /// <remarks>In versions 1 to 2.</remarks>
+        /// <remarks>In versions 1 to 3.</remarks>
         public long LeaseUntilMs { get; set; }
 
         internal static Node Read(ref KafkaReader reader, short version)
@@ -277,7 +316,7 @@ public sealed class CatalogSnapshot : IMessage<CatalogSnapshot>
         /// <remarks>Only in version 2.</remarks>
         public sbyte OwnerType { get; set; }
 
-        /// <summary>The group's id, or empty for all brokers. A single broker has type 32 too: its name is a zero byte, 'broker' and its id.</summary>
+        /// <summary>The group's id, or empty for all brokers. Other facts have type 32 too, with a name that begins with a zero byte.</summary>
         /// <remarks>Only in version 2.</remarks>
         public string OwnerName { get; set; } = "";
 

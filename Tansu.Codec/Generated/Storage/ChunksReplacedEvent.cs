@@ -9,7 +9,7 @@ namespace Tansu.Codec.Storage;
 
 /// <summary>A compactor has rewritten records of a partition.</summary>
 /// <remarks>Versions 0, all flexible.</remarks>
-public sealed class ChunksReplacedEvent : IMessage<ChunksReplacedEvent>, IDescribed
+public sealed class ChunksReplacedEvent : IStoredMessage<ChunksReplacedEvent>, IDescribed
 {
     /// <inheritdoc/>
     public static short ApiKey => -1;
@@ -22,6 +22,9 @@ public sealed class ChunksReplacedEvent : IMessage<ChunksReplacedEvent>, IDescri
 
     /// <inheritdoc/>
     public static short FirstFlexibleVersion => 0;
+
+    /// <inheritdoc/>
+    public static ReadOnlySpan<byte> FormatLevels => [1];
 
     /// <summary>The topic's id.</summary>
     public Guid TopicId { get; set; }

@@ -6,8 +6,8 @@
 namespace Tansu.Codec.Storage;
 
 /// <summary>The cluster's first object, with the settings that all brokers must agree on. It is written once, before anything else.</summary>
-/// <remarks>Versions 0, all flexible.</remarks>
-public sealed class ClusterObject : IMessage<ClusterObject>
+/// <remarks>Versions 0 to 1, all flexible.</remarks>
+public sealed class ClusterObject : IStoredMessage<ClusterObject>
 {
     /// <inheritdoc/>
     public static short ApiKey => -1;
@@ -16,10 +16,13 @@ public sealed class ClusterObject : IMessage<ClusterObject>
     public static short LowestVersion => 0;
 
     /// <inheritdoc/>
-    public static short HighestVersion => 0;
+    public static short HighestVersion => 1;
 
     /// <inheritdoc/>
     public static short FirstFlexibleVersion => 0;
+
+    /// <inheritdoc/>
+    public static ReadOnlySpan<byte> FormatLevels => [1, 2];
 
     /// <summary>The cluster id that clients see.</summary>
     public string ClusterId { get; set; } = "";
@@ -30,14 +33,30 @@ public sealed class ClusterObject : IMessage<ClusterObject>
     /// <summary>The time of the cluster's creation, in milliseconds since 1970.</summary>
     public long CreatedAtMs { get; set; }
 
+    /// <summary>The format level at which the logs begin. Events raise it.</summary>
+    /// <remarks>Only in version 1. 1 by default.</remarks>
+    public short FormatLevel { get; set; } = 1;
+
+    /// <summary>The first version of Tansu that reads that level.</summary>
+    /// <remarks>Only in version 1.</remarks>
+    public string FirstVersion { get; set; } = "";
+
     /// <inheritdoc/>
     public static ClusterObject Read(ref KafkaReader reader, short version)
     {
-        MessageVersion.RequireReadable("ClusterObject", version, 0, 0);
+        MessageVersion.RequireReadable("ClusterObject", version, 0, 1);
         var message = new ClusterObject();
         message.ClusterId = reader.ReadString(true);
         message.ShardCount = reader.ReadInt32();
         message.CreatedAtMs = reader.ReadInt64();
+        if (version >= 1)
+        {
+            message.FormatLevel = reader.ReadInt16();
+        }
+        if (version >= 1)
+        {
+            message.FirstVersion = reader.ReadString(true);
+        }
         reader.SkipTags();
         return message;
     }
@@ -46,10 +65,18 @@ public sealed class ClusterObject : IMessage<ClusterObject>
     public void Write(KafkaWriter writer, short version)
     {
         ArgumentNullException.ThrowIfNull(writer);
-        MessageVersion.RequireWritable("ClusterObject", version, 0, 0);
+        MessageVersion.RequireWritable("ClusterObject", version, 0, 1);
         writer.WriteString(ClusterId, true);
         writer.WriteInt32(ShardCount);
         writer.WriteInt64(CreatedAtMs);
+        if (version >= 1)
+        {
+            writer.WriteInt16(FormatLevel);
+        }
+        if (version >= 1)
+        {
+            writer.WriteString(FirstVersion, true);
+        }
         writer.WriteUnsignedVarint(0);
     }
 }

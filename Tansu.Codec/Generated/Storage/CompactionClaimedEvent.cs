@@ -9,7 +9,7 @@ namespace Tansu.Codec.Storage;
 
 /// <summary>A broker claimed the compaction of the shard, or renewed its claim.</summary>
 /// <remarks>Versions 0, all flexible.</remarks>
-public sealed class CompactionClaimedEvent : IMessage<CompactionClaimedEvent>, IDescribed
+public sealed class CompactionClaimedEvent : IStoredMessage<CompactionClaimedEvent>, IDescribed
 {
     /// <inheritdoc/>
     public static short ApiKey => -1;
@@ -22,6 +22,9 @@ public sealed class CompactionClaimedEvent : IMessage<CompactionClaimedEvent>, I
 
     /// <inheritdoc/>
     public static short FirstFlexibleVersion => 0;
+
+    /// <inheritdoc/>
+    public static ReadOnlySpan<byte> FormatLevels => [1];
 
     /// <summary>A number that identifies the broker.</summary>
     public long Broker { get; set; }

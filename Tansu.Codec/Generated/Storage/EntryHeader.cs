@@ -7,7 +7,7 @@ namespace Tansu.Codec.Storage;
 
 /// <summary>The header of every entry. The events follow it.</summary>
 /// <remarks>Versions 0, all flexible.</remarks>
-public sealed class EntryHeader : IMessage<EntryHeader>
+public sealed class EntryHeader : IStoredMessage<EntryHeader>
 {
     /// <inheritdoc/>
     public static short ApiKey => -1;
@@ -20,6 +20,9 @@ public sealed class EntryHeader : IMessage<EntryHeader>
 
     /// <inheritdoc/>
     public static short FirstFlexibleVersion => 0;
+
+    /// <inheritdoc/>
+    public static ReadOnlySpan<byte> FormatLevels => [1];
 
     /// <summary>A random number that identifies the broker process that wrote the entry.</summary>
     public Guid WriterNonce { get; set; }

@@ -9,7 +9,7 @@ namespace Tansu.Codec.Storage;
 
 /// <summary>Unneeded objects were deleted.</summary>
 /// <remarks>Versions 0, all flexible.</remarks>
-public sealed class GarbageForgottenEvent : IMessage<GarbageForgottenEvent>, IDescribed
+public sealed class GarbageForgottenEvent : IStoredMessage<GarbageForgottenEvent>, IDescribed
 {
     /// <inheritdoc/>
     public static short ApiKey => -1;
@@ -22,6 +22,9 @@ public sealed class GarbageForgottenEvent : IMessage<GarbageForgottenEvent>, IDe
 
     /// <inheritdoc/>
     public static short FirstFlexibleVersion => 0;
+
+    /// <inheritdoc/>
+    public static ReadOnlySpan<byte> FormatLevels => [1];
 
     /// <summary>The names of the objects.</summary>
     public string[] Objects { get; set; } = [];

@@ -9,7 +9,7 @@ namespace Tansu.Codec.Storage;
 
 /// <summary>The next generation of a group began.</summary>
 /// <remarks>Versions 0, all flexible.</remarks>
-public sealed class GroupGenerationStartedEvent : IMessage<GroupGenerationStartedEvent>, IDescribed
+public sealed class GroupGenerationStartedEvent : IStoredMessage<GroupGenerationStartedEvent>, IDescribed
 {
     /// <inheritdoc/>
     public static short ApiKey => -1;
@@ -22,6 +22,9 @@ public sealed class GroupGenerationStartedEvent : IMessage<GroupGenerationStarte
 
     /// <inheritdoc/>
     public static short FirstFlexibleVersion => 0;
+
+    /// <inheritdoc/>
+    public static ReadOnlySpan<byte> FormatLevels => [1];
 
     /// <summary>The group.</summary>
     public string GroupId { get; set; } = "";

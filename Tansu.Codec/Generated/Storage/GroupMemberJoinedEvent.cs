@@ -9,7 +9,7 @@ namespace Tansu.Codec.Storage;
 
 /// <summary>A member joined, rejoined, or took the place of the one that had its instance id.</summary>
 /// <remarks>Versions 0, all flexible.</remarks>
-public sealed class GroupMemberJoinedEvent : IMessage<GroupMemberJoinedEvent>, IDescribed
+public sealed class GroupMemberJoinedEvent : IStoredMessage<GroupMemberJoinedEvent>, IDescribed
 {
     /// <inheritdoc/>
     public static short ApiKey => -1;
@@ -22,6 +22,9 @@ public sealed class GroupMemberJoinedEvent : IMessage<GroupMemberJoinedEvent>, I
 
     /// <inheritdoc/>
     public static short FirstFlexibleVersion => 0;
+
+    /// <inheritdoc/>
+    public static ReadOnlySpan<byte> FormatLevels => [1];
 
     /// <summary>The group.</summary>
     public string GroupId { get; set; } = "";

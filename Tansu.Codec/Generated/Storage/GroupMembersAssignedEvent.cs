@@ -9,7 +9,7 @@ namespace Tansu.Codec.Storage;
 
 /// <summary>The leader's assignments.</summary>
 /// <remarks>Versions 0, all flexible.</remarks>
-public sealed class GroupMembersAssignedEvent : IMessage<GroupMembersAssignedEvent>, IDescribed
+public sealed class GroupMembersAssignedEvent : IStoredMessage<GroupMembersAssignedEvent>, IDescribed
 {
     /// <inheritdoc/>
     public static short ApiKey => -1;
@@ -22,6 +22,9 @@ public sealed class GroupMembersAssignedEvent : IMessage<GroupMembersAssignedEve
 
     /// <inheritdoc/>
     public static short FirstFlexibleVersion => 0;
+
+    /// <inheritdoc/>
+    public static ReadOnlySpan<byte> FormatLevels => [1];
 
     /// <summary>The group.</summary>
     public string GroupId { get; set; } = "";

@@ -9,7 +9,7 @@ namespace Tansu.Codec.Storage;
 
 /// <summary>Members left, or were removed for lack of a sign of life.</summary>
 /// <remarks>Versions 0, all flexible.</remarks>
-public sealed class GroupMembersRemovedEvent : IMessage<GroupMembersRemovedEvent>, IDescribed
+public sealed class GroupMembersRemovedEvent : IStoredMessage<GroupMembersRemovedEvent>, IDescribed
 {
     /// <inheritdoc/>
     public static short ApiKey => -1;
@@ -22,6 +22,9 @@ public sealed class GroupMembersRemovedEvent : IMessage<GroupMembersRemovedEvent
 
     /// <inheritdoc/>
     public static short FirstFlexibleVersion => 0;
+
+    /// <inheritdoc/>
+    public static ReadOnlySpan<byte> FormatLevels => [1];
 
     /// <summary>The group.</summary>
     public string GroupId { get; set; } = "";

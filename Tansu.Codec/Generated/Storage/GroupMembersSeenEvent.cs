@@ -9,7 +9,7 @@ namespace Tansu.Codec.Storage;
 
 /// <summary>Members gave signs of life.</summary>
 /// <remarks>Versions 0, all flexible.</remarks>
-public sealed class GroupMembersSeenEvent : IMessage<GroupMembersSeenEvent>, IDescribed
+public sealed class GroupMembersSeenEvent : IStoredMessage<GroupMembersSeenEvent>, IDescribed
 {
     /// <inheritdoc/>
     public static short ApiKey => -1;
@@ -22,6 +22,9 @@ public sealed class GroupMembersSeenEvent : IMessage<GroupMembersSeenEvent>, IDe
 
     /// <inheritdoc/>
     public static short FirstFlexibleVersion => 0;
+
+    /// <inheritdoc/>
+    public static ReadOnlySpan<byte> FormatLevels => [1];
 
     /// <summary>The group.</summary>
     public string GroupId { get; set; } = "";

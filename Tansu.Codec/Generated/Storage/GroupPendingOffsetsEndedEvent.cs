@@ -9,7 +9,7 @@ namespace Tansu.Codec.Storage;
 
 /// <summary>A transaction has ended in a group.</summary>
 /// <remarks>Versions 0, all flexible.</remarks>
-public sealed class GroupPendingOffsetsEndedEvent : IMessage<GroupPendingOffsetsEndedEvent>, IDescribed
+public sealed class GroupPendingOffsetsEndedEvent : IStoredMessage<GroupPendingOffsetsEndedEvent>, IDescribed
 {
     /// <inheritdoc/>
     public static short ApiKey => -1;
@@ -22,6 +22,9 @@ public sealed class GroupPendingOffsetsEndedEvent : IMessage<GroupPendingOffsets
 
     /// <inheritdoc/>
     public static short FirstFlexibleVersion => 0;
+
+    /// <inheritdoc/>
+    public static ReadOnlySpan<byte> FormatLevels => [1];
 
     /// <summary>The group.</summary>
     public string GroupId { get; set; } = "";

@@ -9,7 +9,7 @@ namespace Tansu.Codec.Storage;
 
 /// <summary>Idle transactional producers of a group were forgotten.</summary>
 /// <remarks>Versions 0, all flexible.</remarks>
-public sealed class GroupProducersForgottenEvent : IMessage<GroupProducersForgottenEvent>, IDescribed
+public sealed class GroupProducersForgottenEvent : IStoredMessage<GroupProducersForgottenEvent>, IDescribed
 {
     /// <inheritdoc/>
     public static short ApiKey => -1;
@@ -22,6 +22,9 @@ public sealed class GroupProducersForgottenEvent : IMessage<GroupProducersForgot
 
     /// <inheritdoc/>
     public static short FirstFlexibleVersion => 0;
+
+    /// <inheritdoc/>
+    public static ReadOnlySpan<byte> FormatLevels => [1];
 
     /// <summary>The group.</summary>
     public string GroupId { get; set; } = "";

@@ -9,7 +9,7 @@ namespace Tansu.Codec.Storage;
 
 /// <summary>A rebalance started: all members have to join again.</summary>
 /// <remarks>Versions 0, all flexible.</remarks>
-public sealed class GroupRebalanceStartedEvent : IMessage<GroupRebalanceStartedEvent>, IDescribed
+public sealed class GroupRebalanceStartedEvent : IStoredMessage<GroupRebalanceStartedEvent>, IDescribed
 {
     /// <inheritdoc/>
     public static short ApiKey => -1;
@@ -22,6 +22,9 @@ public sealed class GroupRebalanceStartedEvent : IMessage<GroupRebalanceStartedE
 
     /// <inheritdoc/>
     public static short FirstFlexibleVersion => 0;
+
+    /// <inheritdoc/>
+    public static ReadOnlySpan<byte> FormatLevels => [1];
 
     /// <summary>The group.</summary>
     public string GroupId { get; set; } = "";

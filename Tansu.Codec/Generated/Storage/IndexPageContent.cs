@@ -7,7 +7,7 @@ namespace Tansu.Codec.Storage;
 
 /// <summary>The chunks that an index page lists.</summary>
 /// <remarks>Versions 0, all flexible.</remarks>
-public sealed class IndexPageContent : IMessage<IndexPageContent>
+public sealed class IndexPageContent : IStoredMessage<IndexPageContent>
 {
     /// <inheritdoc/>
     public static short ApiKey => -1;
@@ -20,6 +20,9 @@ public sealed class IndexPageContent : IMessage<IndexPageContent>
 
     /// <inheritdoc/>
     public static short FirstFlexibleVersion => 0;
+
+    /// <inheritdoc/>
+    public static ReadOnlySpan<byte> FormatLevels => [1];
 
     /// <summary>The objects that chunks refer to by their position in this list.</summary>
     public string[] Objects { get; set; } = [];

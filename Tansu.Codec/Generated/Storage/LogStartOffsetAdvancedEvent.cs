@@ -9,7 +9,7 @@ namespace Tansu.Codec.Storage;
 
 /// <summary>The records before an offset were deleted.</summary>
 /// <remarks>Versions 0, all flexible.</remarks>
-public sealed class LogStartOffsetAdvancedEvent : IMessage<LogStartOffsetAdvancedEvent>, IDescribed
+public sealed class LogStartOffsetAdvancedEvent : IStoredMessage<LogStartOffsetAdvancedEvent>, IDescribed
 {
     /// <inheritdoc/>
     public static short ApiKey => -1;
@@ -22,6 +22,9 @@ public sealed class LogStartOffsetAdvancedEvent : IMessage<LogStartOffsetAdvance
 
     /// <inheritdoc/>
     public static short FirstFlexibleVersion => 0;
+
+    /// <inheritdoc/>
+    public static ReadOnlySpan<byte> FormatLevels => [1];
 
     /// <summary>The topic's id.</summary>
     public Guid TopicId { get; set; }

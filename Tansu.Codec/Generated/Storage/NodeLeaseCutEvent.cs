@@ -9,7 +9,7 @@ namespace Tansu.Codec.Storage;
 
 /// <summary>A node's lease ends sooner than it said before.</summary>
 /// <remarks>Versions 0, all flexible.</remarks>
-public sealed class NodeLeaseCutEvent : IMessage<NodeLeaseCutEvent>, IDescribed
+public sealed class NodeLeaseCutEvent : IStoredMessage<NodeLeaseCutEvent>, IDescribed
 {
     /// <inheritdoc/>
     public static short ApiKey => -1;
@@ -22,6 +22,9 @@ public sealed class NodeLeaseCutEvent : IMessage<NodeLeaseCutEvent>, IDescribed
 
     /// <inheritdoc/>
     public static short FirstFlexibleVersion => 0;
+
+    /// <inheritdoc/>
+    public static ReadOnlySpan<byte> FormatLevels => [1];
 
     /// <summary>The node's id.</summary>
     public int NodeId { get; set; }

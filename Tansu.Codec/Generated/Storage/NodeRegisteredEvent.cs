@@ -9,7 +9,7 @@ namespace Tansu.Codec.Storage;
 
 /// <summary>An advertised address became a node, or a node renewed its lease. Version 1 added leases.</summary>
 /// <remarks>Versions 0 to 1, all flexible.</remarks>
-public sealed class NodeRegisteredEvent : IMessage<NodeRegisteredEvent>, IDescribed
+public sealed class NodeRegisteredEvent : IStoredMessage<NodeRegisteredEvent>, IDescribed
 {
     /// <inheritdoc/>
     public static short ApiKey => -1;
@@ -22,6 +22,9 @@ public sealed class NodeRegisteredEvent : IMessage<NodeRegisteredEvent>, IDescri
 
     /// <inheritdoc/>
     public static short FirstFlexibleVersion => 0;
+
+    /// <inheritdoc/>
+    public static ReadOnlySpan<byte> FormatLevels => [1, 1];
 
     /// <summary>The node's id.</summary>
     public int NodeId { get; set; }

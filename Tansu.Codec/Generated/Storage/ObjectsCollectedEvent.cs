@@ -9,7 +9,7 @@ namespace Tansu.Codec.Storage;
 
 /// <summary>New references to data objects named before this time are forbidden from now on.</summary>
 /// <remarks>Versions 0, all flexible.</remarks>
-public sealed class ObjectsCollectedEvent : IMessage<ObjectsCollectedEvent>, IDescribed
+public sealed class ObjectsCollectedEvent : IStoredMessage<ObjectsCollectedEvent>, IDescribed
 {
     /// <inheritdoc/>
     public static short ApiKey => -1;
@@ -22,6 +22,9 @@ public sealed class ObjectsCollectedEvent : IMessage<ObjectsCollectedEvent>, IDe
 
     /// <inheritdoc/>
     public static short FirstFlexibleVersion => 0;
+
+    /// <inheritdoc/>
+    public static ReadOnlySpan<byte> FormatLevels => [1];
 
     /// <summary>The time, in milliseconds since 1970.</summary>
     public long BeforeMs { get; set; }

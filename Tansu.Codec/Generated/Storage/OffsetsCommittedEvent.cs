@@ -9,7 +9,7 @@ namespace Tansu.Codec.Storage;
 
 /// <summary>Offsets were committed.</summary>
 /// <remarks>Versions 0, all flexible.</remarks>
-public sealed class OffsetsCommittedEvent : IMessage<OffsetsCommittedEvent>, IDescribed
+public sealed class OffsetsCommittedEvent : IStoredMessage<OffsetsCommittedEvent>, IDescribed
 {
     /// <inheritdoc/>
     public static short ApiKey => -1;
@@ -22,6 +22,9 @@ public sealed class OffsetsCommittedEvent : IMessage<OffsetsCommittedEvent>, IDe
 
     /// <inheritdoc/>
     public static short FirstFlexibleVersion => 0;
+
+    /// <inheritdoc/>
+    public static ReadOnlySpan<byte> FormatLevels => [1];
 
     /// <summary>The group.</summary>
     public string GroupId { get; set; } = "";

@@ -9,7 +9,7 @@ namespace Tansu.Codec.Storage;
 
 /// <summary>Committed offsets were deleted, or expired.</summary>
 /// <remarks>Versions 0, all flexible.</remarks>
-public sealed class OffsetsDeletedEvent : IMessage<OffsetsDeletedEvent>, IDescribed
+public sealed class OffsetsDeletedEvent : IStoredMessage<OffsetsDeletedEvent>, IDescribed
 {
     /// <inheritdoc/>
     public static short ApiKey => -1;
@@ -22,6 +22,9 @@ public sealed class OffsetsDeletedEvent : IMessage<OffsetsDeletedEvent>, IDescri
 
     /// <inheritdoc/>
     public static short FirstFlexibleVersion => 0;
+
+    /// <inheritdoc/>
+    public static ReadOnlySpan<byte> FormatLevels => [1];
 
     /// <summary>The group.</summary>
     public string GroupId { get; set; } = "";

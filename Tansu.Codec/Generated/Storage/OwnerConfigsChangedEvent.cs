@@ -9,7 +9,7 @@ namespace Tansu.Codec.Storage;
 
 /// <summary>The configurations of all brokers, or of a group, changed. The event has all of them.</summary>
 /// <remarks>Versions 0, all flexible.</remarks>
-public sealed class OwnerConfigsChangedEvent : IMessage<OwnerConfigsChangedEvent>, IDescribed
+public sealed class OwnerConfigsChangedEvent : IStoredMessage<OwnerConfigsChangedEvent>, IDescribed
 {
     /// <inheritdoc/>
     public static short ApiKey => -1;
@@ -23,10 +23,13 @@ public sealed class OwnerConfigsChangedEvent : IMessage<OwnerConfigsChangedEvent
     /// <inheritdoc/>
     public static short FirstFlexibleVersion => 0;
 
+    /// <inheritdoc/>
+    public static ReadOnlySpan<byte> FormatLevels => [1];
+
     /// <summary>The type of the owner, as the config APIs number it: 4 all brokers, 32 a group.</summary>
     public sbyte OwnerType { get; set; }
 
-    /// <summary>The group's id, or empty for all brokers. A single broker has type 32 too: its name is a zero byte, 'broker' and its id.</summary>
+    /// <summary>The group's id, or empty for all brokers. At format level 1 other facts have type 32 too, with a name that begins with a zero byte.</summary>
     public string OwnerName { get; set; } = "";
 
     /// <summary>All configurations of the owner.</summary>

@@ -9,7 +9,7 @@ namespace Tansu.Codec.Storage;
 
 /// <summary>The chunks of a dead page are no longer counted.</summary>
 /// <remarks>Versions 0, all flexible.</remarks>
-public sealed class PageFreedEvent : IMessage<PageFreedEvent>, IDescribed
+public sealed class PageFreedEvent : IStoredMessage<PageFreedEvent>, IDescribed
 {
     /// <inheritdoc/>
     public static short ApiKey => -1;
@@ -22,6 +22,9 @@ public sealed class PageFreedEvent : IMessage<PageFreedEvent>, IDescribed
 
     /// <inheritdoc/>
     public static short FirstFlexibleVersion => 0;
+
+    /// <inheritdoc/>
+    public static ReadOnlySpan<byte> FormatLevels => [1];
 
     /// <summary>The objects that other fields refer to by their position in this list.</summary>
     public string[] Objects { get; set; } = [];

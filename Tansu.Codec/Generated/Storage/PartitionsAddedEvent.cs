@@ -9,7 +9,7 @@ namespace Tansu.Codec.Storage;
 
 /// <summary>A topic has more partitions.</summary>
 /// <remarks>Versions 0, all flexible.</remarks>
-public sealed class PartitionsAddedEvent : IMessage<PartitionsAddedEvent>, IDescribed
+public sealed class PartitionsAddedEvent : IStoredMessage<PartitionsAddedEvent>, IDescribed
 {
     /// <inheritdoc/>
     public static short ApiKey => -1;
@@ -22,6 +22,9 @@ public sealed class PartitionsAddedEvent : IMessage<PartitionsAddedEvent>, IDesc
 
     /// <inheritdoc/>
     public static short FirstFlexibleVersion => 0;
+
+    /// <inheritdoc/>
+    public static ReadOnlySpan<byte> FormatLevels => [1];
 
     /// <summary>The topic's id.</summary>
     public Guid TopicId { get; set; }

@@ -9,7 +9,7 @@ namespace Tansu.Codec.Storage;
 
 /// <summary>A block of producer ids was given to a broker.</summary>
 /// <remarks>Versions 0, all flexible.</remarks>
-public sealed class ProducerIdsAllocatedEvent : IMessage<ProducerIdsAllocatedEvent>, IDescribed
+public sealed class ProducerIdsAllocatedEvent : IStoredMessage<ProducerIdsAllocatedEvent>, IDescribed
 {
     /// <inheritdoc/>
     public static short ApiKey => -1;
@@ -22,6 +22,9 @@ public sealed class ProducerIdsAllocatedEvent : IMessage<ProducerIdsAllocatedEve
 
     /// <inheritdoc/>
     public static short FirstFlexibleVersion => 0;
+
+    /// <inheritdoc/>
+    public static ReadOnlySpan<byte> FormatLevels => [1];
 
     /// <summary>The first producer id of the block.</summary>
     public long FirstProducerId { get; set; }

@@ -9,7 +9,7 @@ namespace Tansu.Codec.Storage;
 
 /// <summary>A partition forgot producers that had been idle.</summary>
 /// <remarks>Versions 0, all flexible.</remarks>
-public sealed class ProducersExpiredEvent : IMessage<ProducersExpiredEvent>, IDescribed
+public sealed class ProducersExpiredEvent : IStoredMessage<ProducersExpiredEvent>, IDescribed
 {
     /// <inheritdoc/>
     public static short ApiKey => -1;
@@ -22,6 +22,9 @@ public sealed class ProducersExpiredEvent : IMessage<ProducersExpiredEvent>, IDe
 
     /// <inheritdoc/>
     public static short FirstFlexibleVersion => 0;
+
+    /// <inheritdoc/>
+    public static ReadOnlySpan<byte> FormatLevels => [1];
 
     /// <summary>The topic's id.</summary>
     public Guid TopicId { get; set; }

@@ -9,7 +9,7 @@ namespace Tansu.Codec.Storage;
 
 /// <summary>The mark of a removed topic is no longer needed.</summary>
 /// <remarks>Versions 0, all flexible.</remarks>
-public sealed class RemovedTopicForgottenEvent : IMessage<RemovedTopicForgottenEvent>, IDescribed
+public sealed class RemovedTopicForgottenEvent : IStoredMessage<RemovedTopicForgottenEvent>, IDescribed
 {
     /// <inheritdoc/>
     public static short ApiKey => -1;
@@ -22,6 +22,9 @@ public sealed class RemovedTopicForgottenEvent : IMessage<RemovedTopicForgottenE
 
     /// <inheritdoc/>
     public static short FirstFlexibleVersion => 0;
+
+    /// <inheritdoc/>
+    public static ReadOnlySpan<byte> FormatLevels => [1];
 
     /// <summary>The topic's id.</summary>
     public Guid TopicId { get; set; }

@@ -7,7 +7,7 @@ namespace Tansu.Codec.Storage;
 
 /// <summary>The header of every snapshot. The state follows it.</summary>
 /// <remarks>Versions 0, all flexible.</remarks>
-public sealed class SnapshotHeader : IMessage<SnapshotHeader>
+public sealed class SnapshotHeader : IStoredMessage<SnapshotHeader>
 {
     /// <inheritdoc/>
     public static short ApiKey => -1;
@@ -20,6 +20,9 @@ public sealed class SnapshotHeader : IMessage<SnapshotHeader>
 
     /// <inheritdoc/>
     public static short FirstFlexibleVersion => 0;
+
+    /// <inheritdoc/>
+    public static ReadOnlySpan<byte> FormatLevels => [1];
 
     /// <summary>The last entry whose events are in the state.</summary>
     public long EntryNumber { get; set; }

@@ -9,7 +9,7 @@ namespace Tansu.Codec.Storage;
 
 /// <summary>A topic's own configurations changed. The event has all of them.</summary>
 /// <remarks>Versions 0, all flexible.</remarks>
-public sealed class TopicConfigsChangedEvent : IMessage<TopicConfigsChangedEvent>, IDescribed
+public sealed class TopicConfigsChangedEvent : IStoredMessage<TopicConfigsChangedEvent>, IDescribed
 {
     /// <inheritdoc/>
     public static short ApiKey => -1;
@@ -22,6 +22,9 @@ public sealed class TopicConfigsChangedEvent : IMessage<TopicConfigsChangedEvent
 
     /// <inheritdoc/>
     public static short FirstFlexibleVersion => 0;
+
+    /// <inheritdoc/>
+    public static ReadOnlySpan<byte> FormatLevels => [1];
 
     /// <summary>The topic's id.</summary>
     public Guid TopicId { get; set; }

@@ -7,9 +7,9 @@ using System.Text.Json;
 
 namespace Tansu.Codec.Storage;
 
-/// <summary>A topic was created, or an existing one has a new replication factor.</summary>
-/// <remarks>Versions 0, all flexible.</remarks>
-public sealed class TopicCreatedEvent : IMessage<TopicCreatedEvent>, IDescribed
+/// <summary>A topic was created. At format level 1 the event also replaces a topic that has a new replication factor.</summary>
+/// <remarks>Versions 0 to 1, all flexible.</remarks>
+public sealed class TopicCreatedEvent : IStoredMessage<TopicCreatedEvent>, IDescribed
 {
     /// <inheritdoc/>
     public static short ApiKey => -1;
@@ -18,10 +18,13 @@ public sealed class TopicCreatedEvent : IMessage<TopicCreatedEvent>, IDescribed
     public static short LowestVersion => 0;
 
     /// <inheritdoc/>
-    public static short HighestVersion => 0;
+    public static short HighestVersion => 1;
 
     /// <inheritdoc/>
     public static short FirstFlexibleVersion => 0;
+
+    /// <inheritdoc/>
+    public static ReadOnlySpan<byte> FormatLevels => [1, 2];
 
     /// <summary>The topic's id.</summary>
     public Guid TopicId { get; set; }
@@ -32,7 +35,7 @@ public sealed class TopicCreatedEvent : IMessage<TopicCreatedEvent>, IDescribed
     /// <summary>The number of partitions.</summary>
     public int PartitionCount { get; set; }
 
-    /// <summary>The shard of partition 0, plus the number of shards for every replica after the first that clients are told of.</summary>
+    /// <summary>The shard of partition 0. Version 0 adds the number of shards for every replica after the first.</summary>
     public int FirstShard { get; set; }
 
     /// <summary>The time of creation, in milliseconds since 1970.</summary>
@@ -41,10 +44,14 @@ public sealed class TopicCreatedEvent : IMessage<TopicCreatedEvent>, IDescribed
     /// <summary>The topic's own configurations.</summary>
     public Config[] Configs { get; set; } = [];
 
+    /// <summary>The number of replicas that clients are told of.</summary>
+    /// <remarks>Only in version 1.</remarks>
+    public int ReplicationFactor { get; set; }
+
     /// <inheritdoc/>
     public static TopicCreatedEvent Read(ref KafkaReader reader, short version)
     {
-        MessageVersion.RequireReadable("TopicCreatedEvent", version, 0, 0);
+        MessageVersion.RequireReadable("TopicCreatedEvent", version, 0, 1);
         var message = new TopicCreatedEvent();
         message.TopicId = reader.ReadUuid();
         message.Name = reader.ReadString(true);
@@ -68,6 +75,10 @@ public sealed class TopicCreatedEvent : IMessage<TopicCreatedEvent>, IDescribed
                 message.Configs = [];
             }
         }
+        if (version >= 1)
+        {
+            message.ReplicationFactor = reader.ReadInt32();
+        }
         reader.SkipTags();
         return message;
     }
@@ -76,7 +87,7 @@ public sealed class TopicCreatedEvent : IMessage<TopicCreatedEvent>, IDescribed
     public void Write(KafkaWriter writer, short version)
     {
         ArgumentNullException.ThrowIfNull(writer);
-        MessageVersion.RequireWritable("TopicCreatedEvent", version, 0, 0);
+        MessageVersion.RequireWritable("TopicCreatedEvent", version, 0, 1);
         writer.WriteUuid(TopicId);
         writer.WriteString(Name, true);
         writer.WriteInt32(PartitionCount);
@@ -86,6 +97,10 @@ public sealed class TopicCreatedEvent : IMessage<TopicCreatedEvent>, IDescribed
         foreach (var element in Configs)
         {
             element.Write(writer, version);
+        }
+        if (version >= 1)
+        {
+            writer.WriteInt32(ReplicationFactor);
         }
         writer.WriteUnsignedVarint(0);
     }
@@ -107,6 +122,7 @@ public sealed class TopicCreatedEvent : IMessage<TopicCreatedEvent>, IDescribed
             json.WriteEndObject();
         }
         json.WriteEndArray();
+        json.WriteNumber("replicationFactor", ReplicationFactor);
     }
 
     /// <summary>The topic's own configurations.</summary>

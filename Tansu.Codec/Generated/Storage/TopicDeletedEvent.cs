@@ -9,7 +9,7 @@ namespace Tansu.Codec.Storage;
 
 /// <summary>A topic was deleted for clients; its shards have yet to drop it.</summary>
 /// <remarks>Versions 0, all flexible.</remarks>
-public sealed class TopicDeletedEvent : IMessage<TopicDeletedEvent>, IDescribed
+public sealed class TopicDeletedEvent : IStoredMessage<TopicDeletedEvent>, IDescribed
 {
     /// <inheritdoc/>
     public static short ApiKey => -1;
@@ -22,6 +22,9 @@ public sealed class TopicDeletedEvent : IMessage<TopicDeletedEvent>, IDescribed
 
     /// <inheritdoc/>
     public static short FirstFlexibleVersion => 0;
+
+    /// <inheritdoc/>
+    public static ReadOnlySpan<byte> FormatLevels => [1];
 
     /// <summary>The topic's id.</summary>
     public Guid TopicId { get; set; }

@@ -9,7 +9,7 @@ namespace Tansu.Codec.Storage;
 
 /// <summary>All shards have dropped a deleted topic.</summary>
 /// <remarks>Versions 0, all flexible.</remarks>
-public sealed class TopicRemovalConfirmedEvent : IMessage<TopicRemovalConfirmedEvent>, IDescribed
+public sealed class TopicRemovalConfirmedEvent : IStoredMessage<TopicRemovalConfirmedEvent>, IDescribed
 {
     /// <inheritdoc/>
     public static short ApiKey => -1;
@@ -22,6 +22,9 @@ public sealed class TopicRemovalConfirmedEvent : IMessage<TopicRemovalConfirmedE
 
     /// <inheritdoc/>
     public static short FirstFlexibleVersion => 0;
+
+    /// <inheritdoc/>
+    public static ReadOnlySpan<byte> FormatLevels => [1];
 
     /// <summary>The topic's id.</summary>
     public Guid TopicId { get; set; }

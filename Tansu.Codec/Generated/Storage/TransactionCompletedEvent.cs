@@ -9,7 +9,7 @@ namespace Tansu.Codec.Storage;
 
 /// <summary>All markers of a transaction have been written.</summary>
 /// <remarks>Versions 0, all flexible.</remarks>
-public sealed class TransactionCompletedEvent : IMessage<TransactionCompletedEvent>, IDescribed
+public sealed class TransactionCompletedEvent : IStoredMessage<TransactionCompletedEvent>, IDescribed
 {
     /// <inheritdoc/>
     public static short ApiKey => -1;
@@ -22,6 +22,9 @@ public sealed class TransactionCompletedEvent : IMessage<TransactionCompletedEve
 
     /// <inheritdoc/>
     public static short FirstFlexibleVersion => 0;
+
+    /// <inheritdoc/>
+    public static ReadOnlySpan<byte> FormatLevels => [1];
 
     /// <summary>The transactional id.</summary>
     public string TransactionalId { get; set; } = "";

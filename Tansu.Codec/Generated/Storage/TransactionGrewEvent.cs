@@ -9,7 +9,7 @@ namespace Tansu.Codec.Storage;
 
 /// <summary>A transaction has begun or grown.</summary>
 /// <remarks>Versions 0, all flexible.</remarks>
-public sealed class TransactionGrewEvent : IMessage<TransactionGrewEvent>, IDescribed
+public sealed class TransactionGrewEvent : IStoredMessage<TransactionGrewEvent>, IDescribed
 {
     /// <inheritdoc/>
     public static short ApiKey => -1;
@@ -22,6 +22,9 @@ public sealed class TransactionGrewEvent : IMessage<TransactionGrewEvent>, IDesc
 
     /// <inheritdoc/>
     public static short FirstFlexibleVersion => 0;
+
+    /// <inheritdoc/>
+    public static ReadOnlySpan<byte> FormatLevels => [1];
 
     /// <summary>The transactional id.</summary>
     public string TransactionalId { get; set; } = "";

@@ -9,7 +9,7 @@ namespace Tansu.Codec.Storage;
 
 /// <summary>A transaction has ended in a partition.</summary>
 /// <remarks>Versions 0, all flexible.</remarks>
-public sealed class TransactionMarkerAppendedEvent : IMessage<TransactionMarkerAppendedEvent>, IDescribed
+public sealed class TransactionMarkerAppendedEvent : IStoredMessage<TransactionMarkerAppendedEvent>, IDescribed
 {
     /// <inheritdoc/>
     public static short ApiKey => -1;
@@ -22,6 +22,9 @@ public sealed class TransactionMarkerAppendedEvent : IMessage<TransactionMarkerA
 
     /// <inheritdoc/>
     public static short FirstFlexibleVersion => 0;
+
+    /// <inheritdoc/>
+    public static ReadOnlySpan<byte> FormatLevels => [1];
 
     /// <summary>The topic's id.</summary>
     public Guid TopicId { get; set; }

@@ -9,7 +9,7 @@ namespace Tansu.Codec.Storage;
 
 /// <summary>The end of a transaction was decided: commit or abort.</summary>
 /// <remarks>Versions 0, all flexible.</remarks>
-public sealed class TransactionPreparedEvent : IMessage<TransactionPreparedEvent>, IDescribed
+public sealed class TransactionPreparedEvent : IStoredMessage<TransactionPreparedEvent>, IDescribed
 {
     /// <inheritdoc/>
     public static short ApiKey => -1;
@@ -22,6 +22,9 @@ public sealed class TransactionPreparedEvent : IMessage<TransactionPreparedEvent
 
     /// <inheritdoc/>
     public static short FirstFlexibleVersion => 0;
+
+    /// <inheritdoc/>
+    public static ReadOnlySpan<byte> FormatLevels => [1];
 
     /// <summary>The transactional id.</summary>
     public string TransactionalId { get; set; } = "";

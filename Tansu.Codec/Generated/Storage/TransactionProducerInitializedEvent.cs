@@ -9,7 +9,7 @@ namespace Tansu.Codec.Storage;
 
 /// <summary>A producer got a transactional id.</summary>
 /// <remarks>Versions 0, all flexible.</remarks>
-public sealed class TransactionProducerInitializedEvent : IMessage<TransactionProducerInitializedEvent>, IDescribed
+public sealed class TransactionProducerInitializedEvent : IStoredMessage<TransactionProducerInitializedEvent>, IDescribed
 {
     /// <inheritdoc/>
     public static short ApiKey => -1;
@@ -22,6 +22,9 @@ public sealed class TransactionProducerInitializedEvent : IMessage<TransactionPr
 
     /// <inheritdoc/>
     public static short FirstFlexibleVersion => 0;
+
+    /// <inheritdoc/>
+    public static ReadOnlySpan<byte> FormatLevels => [1];
 
     /// <summary>The transactional id.</summary>
     public string TransactionalId { get; set; } = "";

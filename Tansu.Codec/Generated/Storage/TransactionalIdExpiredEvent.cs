@@ -9,7 +9,7 @@ namespace Tansu.Codec.Storage;
 
 /// <summary>A transactional id was forgotten.</summary>
 /// <remarks>Versions 0, all flexible.</remarks>
-public sealed class TransactionalIdExpiredEvent : IMessage<TransactionalIdExpiredEvent>, IDescribed
+public sealed class TransactionalIdExpiredEvent : IStoredMessage<TransactionalIdExpiredEvent>, IDescribed
 {
     /// <inheritdoc/>
     public static short ApiKey => -1;
@@ -22,6 +22,9 @@ public sealed class TransactionalIdExpiredEvent : IMessage<TransactionalIdExpire
 
     /// <inheritdoc/>
     public static short FirstFlexibleVersion => 0;
+
+    /// <inheritdoc/>
+    public static ReadOnlySpan<byte> FormatLevels => [1];
 
     /// <summary>The transactional id.</summary>
     public string TransactionalId { get; set; } = "";

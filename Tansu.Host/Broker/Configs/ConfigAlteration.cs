@@ -67,7 +67,7 @@ internal static class ConfigAlteration
             results[sound[place].Index] = new AlteredResult(outcomes[place].Error, outcomes[place].Message);
         }
 
-        var altered = await SideBySide.RunAsync(owned, item => broker.AlterOwnerConfigsAsync(context, item.Changes, validateOnly));
+        var altered = await SideBySide.RunAsync(owned, item => broker.AlterAsync(context, CatalogCommand.NewAlterOwnerConfigs(item.Changes, validateOnly)));
         for (var place = 0; place < owned.Count; place++)
         {
             results[owned[place].Index] = altered[place];

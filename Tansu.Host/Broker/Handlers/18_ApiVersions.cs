@@ -1,6 +1,7 @@
 using System.Text.RegularExpressions;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
+using Tansu.Domain;
 using Tansu.Host.Network;
 using Tansu.Host.Requests;
 
@@ -21,6 +22,9 @@ internal sealed partial class ApiVersionsHandler(Func<(string ClusterId, int Nod
 
     private ApiVersionsResponse.ApiVersion[] _served = [];
 
+    /// <summary>Gets the cluster's format level.</summary>
+    public Func<int> Level { get; init; } = static () => FormatLevel.Highest;
+
     /// <summary>Sets the served APIs. The caller does so once, when all handlers exist.</summary>
     public void Describe(ApiTable apis)
     {
@@ -35,6 +39,7 @@ internal sealed partial class ApiVersionsHandler(Func<(string ClusterId, int Nod
         ArgumentNullException.ThrowIfNull(context);
         ArgumentNullException.ThrowIfNull(request);
         var error = Check(context.Version, request);
+        var level = Level();
         var response = error == ErrorCode.None
             ? new ApiVersionsResponse
             {
@@ -47,17 +52,17 @@ internal sealed partial class ApiVersionsHandler(Func<(string ClusterId, int Nod
                         {
                             Name = feature.Name,
                             MinVersion = feature.LowestLevel,
-                            MaxVersion = feature.Level,
+                            MaxVersion = feature.HighestLevel,
                         }),
                 ],
-                FinalizedFeaturesEpoch = 0,
+                FinalizedFeaturesEpoch = level - FormatLevel.Lowest,
                 FinalizedFeatures =
                 [
-                    .. Features.All.Select(static feature => new ApiVersionsResponse.FinalizedFeatureKey
+                    .. Features.All.Select(feature => new ApiVersionsResponse.FinalizedFeatureKey
                     {
                         Name = feature.Name,
-                        MinVersionLevel = feature.Level,
-                        MaxVersionLevel = feature.Level,
+                        MinVersionLevel = feature.LevelAt(level),
+                        MaxVersionLevel = feature.LevelAt(level),
                     }),
                 ],
             }

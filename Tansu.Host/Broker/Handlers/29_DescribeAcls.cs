@@ -57,6 +57,6 @@ internal sealed class DescribeAclsHandler(ClusterAccess access) : Handler<Descri
                 })],
         };
 
-        IEnumerable<Acl> Matching() => AclFacts.all(broker.Cluster.Catalog).Where(acl => AclModule.matches(filter, acl));
+        IEnumerable<Acl> Matching() => Security.acls(broker.Cluster.Catalog.Security).Where(acl => AclModule.matches(filter, acl));
     }
 }

@@ -25,7 +25,7 @@ internal sealed class CreateAclsHandler(ClusterAccess access) : Handler<CreateAc
 
         var judged = Array.ConvertAll(request.Creations, static creation => (Acl: ToAcl(creation), Problem: ProblemOf(creation)));
         var sound = judged.Where(static one => one.Problem is null).Select(static one => one.Acl).Distinct().ToArray();
-        var results = await Acls.ChangeAsync(access, context, sound, AclFacts.additions);
+        var results = await Acls.ChangeAsync(access, context, sound, SecurityCommand.NewAddAcls);
         return new CreateAclsResponse
         {
             Results = Array.ConvertAll(judged, one => Result(one.Problem is { } problem

@@ -29,10 +29,10 @@ internal sealed class DeleteAclsHandler(ClusterAccess access) : Handler<DeleteAc
 
         // Another broker may have added permissions that pass.
         await broker.CatchUpCatalogAsync();
-        var all = AclFacts.all(broker.Cluster.Catalog);
+        var all = Security.acls(broker.Cluster.Catalog.Security);
         await access.Messages.HoldResponseAsync(context, request.Filters.SelectMany(filter => Find(all, filter).Acls).Select(Acls.BytesOf), cancellationToken);
         var found = Array.ConvertAll(request.Filters, filter => Find(all, filter));
-        var results = await Acls.ChangeAsync(access, context, [.. found.SelectMany(static one => one.Acls).Distinct()], AclFacts.removals);
+        var results = await Acls.ChangeAsync(access, context, [.. found.SelectMany(static one => one.Acls).Distinct()], SecurityCommand.NewRemoveAcls);
         return new DeleteAclsResponse
         {
             FilterResults = Array.ConvertAll(found, one => new DeleteAclsResponse.DeleteAclsFilterResult

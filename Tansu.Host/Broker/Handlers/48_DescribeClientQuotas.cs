@@ -38,7 +38,7 @@ internal sealed class DescribeClientQuotasHandler(ClusterAccess broker) : Handle
         }));
         return new DescribeClientQuotasResponse
         {
-            Entries = [.. broker.Quotas.Entries
+            Entries = [.. broker.Quotas.Quotas
                 .Where(entry => ClientQuota.matches(filter, request.Strict, entry.Key))
                 .Select(static entry => new DescribeClientQuotasResponse.EntryData
                 {
@@ -47,7 +47,7 @@ internal sealed class DescribeClientQuotasHandler(ClusterAccess broker) : Handle
                         EntityType = part.Key,
                         EntityName = part.Value is QuotaName.OneName one ? one.name : null,
                     }),
-                    Values = Array.ConvertAll(entry.Value, static quota => new DescribeClientQuotasResponse.ValueData
+                    Values = Array.ConvertAll(ClientQuota.named(entry.Value), static quota => new DescribeClientQuotasResponse.ValueData
                     {
                         Key = quota.Key,
                         Value = quota.Value,

@@ -1,3 +1,4 @@
+using Microsoft.FSharp.Core;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
@@ -61,20 +62,9 @@ internal sealed class AlterClientQuotasHandler(ClusterAccess broker) : Handler<A
             return new AlteredResult(ErrorCode.InvalidRequest, judged.ErrorValue);
         }
 
-        var entity = judged.ResultValue;
-        foreach (var change in entry.Ops)
-        {
-            if (!change.Remove && ClientQuota.validate(entity, change.Key, change.Value) is { IsError: true, ErrorValue: var reason })
-            {
-                return new AlteredResult(ErrorCode.InvalidRequest, reason);
-            }
-        }
-
-        var changes = Array.ConvertAll(entry.Ops, static change => change.Remove
-            ? ConfigChange.NewDeleteConfig(change.Key)
-            : ConfigChange.NewSetConfig(change.Key, ClientQuota.textOf(change.Value)));
-        var owner = ConfigOwner.NewOneSubject(FactKind.ClientQuotas, ClientQuota.subjectOf(entity));
-        return await broker.AlterOwnerConfigsAsync(context, new OwnerConfigChanges(owner, false, changes), validateOnly);
+        var changes = Array.ConvertAll(entry.Ops, static change =>
+            (change.Key, change.Remove ? default : FSharpValueOption<double>.NewValueSome(change.Value)));
+        return await broker.AlterAsync(context, CatalogCommand.NewAlterSecurity(SecurityCommand.NewAlterQuotas(judged.ResultValue, changes), validateOnly));
     }
 
     private static string Duplicate(string entity) => $"Ignoring duplicate entity ClientQuotaEntity(entries={{{entity}}})";

@@ -1,3 +1,4 @@
+using Microsoft.FSharp.Core;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
@@ -25,20 +26,15 @@ internal sealed class AlterUserScramCredentialsHandler(ClusterAccess broker)
         CancellationToken cancellationToken)
     {
         var denied = broker.Check(context, Operation.Alter, ResourceType.Cluster, null);
-        if (request.Deletions.Any(deletion => broker.Logins.Users.KeysOf(deletion.Name).Length == 0))
-        {
-            await broker.CatchUpCatalogAsync();
-        }
-
         var deletions = request.Deletions.Select(static deletion => new Change(deletion.Name, deletion.Mechanism, null));
         var upsertions = request.Upsertions.Select(static upsertion => new Change(upsertion.Name, upsertion.Mechanism, upsertion));
 
         // Submit the changes of all users at once, so that they share a commit.
         var results = await SideBySide.RunAsync(deletions.Concat(upsertions).GroupBy(static change => change.User, StringComparer.Ordinal), async user =>
         {
-            var first = user.First();
-            var refusal = denied != ErrorCode.None ? new AlteredResult(denied, "Cluster authorization failed.") : Judge(first);
-            var result = refusal ?? (user.Count() > 1 ? Repeated : await ApplyAsync(context, first));
+            var result = denied != ErrorCode.None
+                ? new AlteredResult(denied, "Cluster authorization failed.")
+                : await AlterAsync(context, user.First(), isRepeated: user.Count() > 1);
             return new AlterUserScramCredentialsResponse.AlterUserScramCredentialsResult
             {
                 User = user.Key,
@@ -49,36 +45,23 @@ internal sealed class AlterUserScramCredentialsHandler(ClusterAccess broker)
         return new AlterUserScramCredentialsResponse { Results = results };
     }
 
-    /// <summary>Returns Kafka's refusal of a change; null if the change is allowed.</summary>
-    private AlteredResult? Judge(Change change) => change switch
+    /// <summary>Makes a change. A repeated one is only judged, since Kafka names its other faults first.</summary>
+    private async Task<AlteredResult> AlterAsync(RequestContext context, Change change, bool isRepeated)
     {
-        { User: "" } => new AlteredResult(ErrorCode.UnacceptableCredential, "Username must not be empty"),
-        _ when ScramMechanism.Find(change.Mechanism) is null => new AlteredResult(ErrorCode.UnsupportedSaslMechanism, "Unknown SCRAM mechanism"),
-        { Upsertion: null } when broker.Logins.Users.Find(change.User, ScramMechanism.Find(change.Mechanism)!) is null =>
-            new AlteredResult(ErrorCode.ResourceNotFound, "Attempt to delete a user credential that does not exist"),
-        { Upsertion.Iterations: < ScramMechanism.LeastIterations } => new AlteredResult(ErrorCode.UnacceptableCredential, "Too few iterations"),
-        { Upsertion.Iterations: > ScramMechanism.MostIterations } => new AlteredResult(ErrorCode.UnacceptableCredential, "Too many iterations"),
-        _ => null,
-    };
-
-    private async Task<AlteredResult> ApplyAsync(RequestContext context, Change change)
-    {
-        var mechanism = ScramMechanism.Find(change.Mechanism)!;
-        ConfigChange[] facts = change.Upsertion is { } given
-            ?
-            [
-                ConfigChange.NewSetConfig(
-                    mechanism.Name, ScramKeys.OfSalted(mechanism, given.SaltedPassword.Span, given.Salt.ToArray(), given.Iterations).Write()),
-                ConfigChange.NewSetConfig(UserDirectory.NewestFact, mechanism.Name),
-            ]
-            : [ConfigChange.NewDeleteConfig(mechanism.Name), ConfigChange.NewDeleteConfig(UserDirectory.NewestFact)];
-        var owner = ConfigOwner.NewOneSubject(FactKind.Credentials, change.User);
-        var result = await broker.AlterOwnerConfigsAsync(context, new OwnerConfigChanges(owner, replacesAll: false, facts), validateOnly: false);
-        if (result.Error == ErrorCode.None)
+        // The catalog refuses an unknown mechanism, whatever its keys are.
+        var mechanism = ScramMechanism.Find(change.Mechanism) ?? ScramMechanism.Sha256;
+        var credential = change.Upsertion is { } given
+            ? FSharpValueOption<ScramCredential>.NewValueSome(
+                ScramKeys.OfSalted(mechanism, given.SaltedPassword.Span, given.Salt.ToArray(), given.Iterations).Credential)
+            : default;
+        var command = SecurityCommand.NewAlterCredential(change.User, (ScramVariant)change.Mechanism, credential);
+        var result = await broker.AlterAsync(context, CatalogCommand.NewAlterSecurity(command, isRepeated));
+        if (result.Error != ErrorCode.None || isRepeated)
         {
-            _halfChanged.Note(change.User, mechanism, isDeleted: change.Upsertion is null);
+            return result.Error != ErrorCode.None ? result : Repeated;
         }
 
+        _halfChanged.Note(change.User, mechanism, isDeleted: change.Upsertion is null);
         return result;
     }
 

@@ -1,39 +1,30 @@
+using Tansu.Adapters;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
+using Tansu.Domain;
 using Tansu.Host.Access;
+using Tansu.Host.Configs;
 using Tansu.Host.Requests;
 
 namespace Tansu.Host.Handlers;
 
 /// <summary>
 /// UpdateFeatures (API key 57, KIP-584). Version 1 brought kinds of changes (KIP-778), 2 one outcome for all
-/// (KIP-1022). The program determines the levels of features. Setting a feature to its current level succeeds; other
-/// changes are refused.
+/// (KIP-1022). Only the format level can change, and only upwards. Setting a feature to its current level succeeds.
 /// </summary>
-internal sealed class UpdateFeaturesHandler(BrokerAccess access) : Handler<UpdateFeaturesRequest, UpdateFeaturesResponse>
+internal sealed class UpdateFeaturesHandler(ClusterAccess access) : Handler<UpdateFeaturesRequest, UpdateFeaturesResponse>
 {
     private const short FirstVersionWithOneOutcome = 2;
 
-    public override ValueTask<UpdateFeaturesResponse?> HandleAsync(
+    public override async ValueTask<UpdateFeaturesResponse?> HandleAsync(
         RequestContext context,
         UpdateFeaturesRequest request,
         CancellationToken cancellationToken)
     {
-        if (access.Check(context, Operation.Alter, ResourceType.Cluster, name: null) is var denied and not ErrorCode.None)
-        {
-            return new ValueTask<UpdateFeaturesResponse?>(new UpdateFeaturesResponse { ErrorCode = denied });
-        }
-
-        var changed = Array.Find(request.FeatureUpdates, static update => update.MaxVersionLevel != Features.LevelOf(update.Feature));
-        var response = changed is null
-            ? new UpdateFeaturesResponse()
-            : new UpdateFeaturesResponse
-            {
-                ErrorCode = ErrorCode.InvalidUpdateVersion,
-                ErrorMessage = $"Invalid update version {changed.MaxVersionLevel} for feature {changed.Feature}. "
-                    + $"Its level is {Features.LevelOf(changed.Feature)}; it comes with the program and cannot be changed.",
-            };
-        if (context.Version < FirstVersionWithOneOutcome && changed is null)
+        var (broker, denied) = access.EnterCluster(context, Operation.Alter);
+        var result = broker is null ? new AlteredResult(denied, null) : await UpdateAsync(context, broker, request);
+        var response = new UpdateFeaturesResponse { ErrorCode = result.Error, ErrorMessage = result.Message };
+        if (context.Version < FirstVersionWithOneOutcome && result.Error == ErrorCode.None)
         {
             response.Results = Array.ConvertAll(request.FeatureUpdates, static update => new UpdateFeaturesResponse.UpdatableFeatureResult
             {
@@ -41,6 +32,40 @@ internal sealed class UpdateFeaturesHandler(BrokerAccess access) : Handler<Updat
             });
         }
 
-        return new ValueTask<UpdateFeaturesResponse?>(response);
+        return response;
+    }
+
+    private async Task<AlteredResult> UpdateAsync(RequestContext context, Broker broker, UpdateFeaturesRequest request)
+    {
+        var updates = request.FeatureUpdates.ToLookup(static update => update.Feature == FormatLevel.Feature);
+        if (updates[false].FirstOrDefault(static update => update.MaxVersionLevel != Features.HighestOf(update.Feature)) is { } changed)
+        {
+            return new AlteredResult(
+                ErrorCode.InvalidUpdateVersion,
+                $"Invalid update version {changed.MaxVersionLevel} for feature {changed.Feature}. "
+                + $"Its level is {Features.HighestOf(changed.Feature)}; it comes with the program and cannot be changed.");
+        }
+
+        if (updates[true].LastOrDefault() is not { } format)
+        {
+            return new AlteredResult(ErrorCode.None, null);
+        }
+
+        var result = await access.AlterAsync(context, CatalogCommand.NewRaiseClusterLevel(format.MaxVersionLevel, request.ValidateOnly));
+        try
+        {
+            // Do this also if the catalog had the level already: an earlier request may have been cut short.
+            if (result.Error == ErrorCode.None && !request.ValidateOnly)
+            {
+                await broker.Cluster.FinishUpgradeAsync(access.AdminTimeout(request.TimeoutMs));
+                access.Log.Information("The cluster is at format level {Level}", format.MaxVersionLevel);
+            }
+
+            return result;
+        }
+        catch (Exception failure) when (CatalogCalls.FailureOf(failure) is { } known)
+        {
+            return new AlteredResult(known.Error, "The upgrade has begun, and brokers finish it when the store takes writes again.");
+        }
     }
 }

@@ -55,10 +55,11 @@ internal static class Acls
         ClusterAccess access,
         RequestContext context,
         Acl[] acls,
-        Func<Acl[], OwnerConfigChanges[]> toChanges)
+        Func<ResourcePattern, AclEntry[], SecurityCommand> toCommand)
     {
         var patterns = acls.GroupBy(static acl => acl.Resource).ToArray();
-        var results = await SideBySide.RunAsync(patterns, pattern => access.AlterOwnerConfigsAsync(context, toChanges([.. pattern])[0], validateOnly: false));
+        var results = await SideBySide.RunAsync(patterns, pattern => access.AlterAsync(
+            context, CatalogCommand.NewAlterSecurity(toCommand(pattern.Key, [.. pattern.Select(static acl => acl.Entry)]), false)));
         if (acls.Length > 0 && access.Check(context, Operation.Alter, ResourceType.Cluster, name: null) != ErrorCode.None)
         {
             access.Log.Warning(

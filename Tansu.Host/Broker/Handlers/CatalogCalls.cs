@@ -33,17 +33,12 @@ internal static class CatalogCalls
             return ((CatalogReply.TopicsJudged)reply).replies;
         });
 
-    /// <summary>Changes the configurations of a broker or a group.</summary>
-    public static async Task<AlteredResult> AlterOwnerConfigsAsync(
-        this CatalogAccess broker,
-        RequestContext context,
-        OwnerConfigChanges changes,
-        bool validateOnly)
+    /// <summary>Submits a command that is applied as a whole or refused.</summary>
+    public static async Task<AlteredResult> AlterAsync(this CatalogAccess broker, RequestContext context, CatalogCommand command)
     {
         try
         {
-            var command = CatalogCommand.NewAlterOwnerConfigs(changes, validateOnly);
-            var reply = (CatalogReply.OwnerConfigsJudged)await broker.SubmitAsync(context, command, broker.Settings.AdminTimeout);
+            var reply = (CatalogReply.ChangeJudged)await broker.SubmitAsync(context, command, broker.Settings.AdminTimeout);
             return reply.refusal.IsSome
                 ? new AlteredResult(Errors.Of(reply.refusal.Value), Errors.Describe(reply.refusal.Value))
                 : new AlteredResult(ErrorCode.None, null);
@@ -82,7 +77,7 @@ internal static class CatalogCalls
     }
 
     /// <summary>The outcome of a failure of the store; null for other exceptions.</summary>
-    private static TopicOutcome? FailureOf(Exception failure) => failure switch
+    public static TopicOutcome? FailureOf(Exception failure) => failure switch
     {
         TimeoutException => new TopicOutcome(null, ErrorCode.RequestTimedOut, null),
 

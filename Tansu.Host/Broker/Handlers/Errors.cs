@@ -44,6 +44,11 @@ internal static class Errors
         Refusal.Tags.TransactionEnded => ErrorCode.InvalidTxnState,
         Refusal.Tags.ConcurrentTransactions => ErrorCode.ConcurrentTransactions,
         Refusal.Tags.InvalidTransactionTimeout => ErrorCode.InvalidTransactionTimeout,
+        Refusal.Tags.UnacceptableCredential => ErrorCode.UnacceptableCredential,
+        Refusal.Tags.UnknownScramMechanism => ErrorCode.UnsupportedSaslMechanism,
+        Refusal.Tags.CredentialNotFound => ErrorCode.ResourceNotFound,
+        Refusal.Tags.InvalidUpdateVersion => ErrorCode.InvalidUpdateVersion,
+        Refusal.Tags.FormatLevelTooLow => ErrorCode.UnsupportedVersion,
         _ => ErrorCode.UnknownServerError,
     };
 
@@ -57,6 +62,11 @@ internal static class Errors
         Refusal.InvalidReplicaAssignment invalid => invalid.reason,
         Refusal.InvalidConfig invalid => invalid.reason,
         Refusal.InvalidRequest invalid => invalid.reason,
+        Refusal.UnacceptableCredential invalid => invalid.reason,
+        { IsUnknownScramMechanism: true } => "Unknown SCRAM mechanism",
+        { IsCredentialNotFound: true } => "Attempt to delete a user credential that does not exist",
+        Refusal.InvalidUpdateVersion invalid => invalid.reason,
+        Refusal.FormatLevelTooLow low => low.reason,
         _ => null,
     };
 

@@ -16,7 +16,7 @@ internal static class HandlerList
         var groups = new GroupAccess(broker);
         var transactions = new TransactionAccess(broker);
         var cluster = new ClusterAccess(broker);
-        var apiVersions = new ApiVersionsHandler(() => (broker.Cluster.ClusterId, broker.Cluster.Self.Id));
+        var apiVersions = new ApiVersionsHandler(() => (broker.Cluster.ClusterId, broker.Cluster.Self.Id)) { Level = () => broker.Cluster.Catalog.Level };
         var table = new ApiTable(
         [
             new ProduceHandler(records, transactions),
@@ -67,7 +67,7 @@ internal static class HandlerList
             new AlterClientQuotasHandler(cluster),
             new DescribeUserScramCredentialsHandler(cluster),
             new AlterUserScramCredentialsHandler(cluster),
-            new UpdateFeaturesHandler(access),
+            new UpdateFeaturesHandler(cluster),
             new DescribeClusterHandler(cluster),
             new DescribeProducersHandler(records),
             new DescribeTransactionsHandler(transactions, topics),

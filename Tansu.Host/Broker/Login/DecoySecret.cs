@@ -1,5 +1,4 @@
 using System.Security.Cryptography;
-using Microsoft.FSharp.Collections;
 using Tansu.Domain;
 
 namespace Tansu.Host.Login;
@@ -10,30 +9,20 @@ namespace Tansu.Host.Login;
 /// </summary>
 internal static class DecoySecret
 {
-    private const string Fact = "secret";
     private const int Bytes = 32;
-
-    /// <summary>The name that has the secret in the catalog. No user's name is empty.</summary>
-    private const string Owner = "";
-
-    /// <summary>Finds the secret of a catalog; null if there is none.</summary>
-    public static byte[]? Find(FSharpMap<(FactKind Kind, string Name), FSharpMap<string, string>> facts) =>
-        facts.TryGetValue((FactKind.Credentials, Owner), out var found) && found.TryGetValue(Fact, out var text) ? Convert.FromBase64String(text) : null;
 
     /// <summary>Creates the secret of a cluster that has none.</summary>
     public static async Task CreateAsync(Broker broker)
     {
-        if (Find(broker.Cluster.Catalog.Facts) is not null)
+        if (broker.Cluster.Catalog.Security.DecoySecret.Length > 0)
         {
             return;
         }
 
-        var change = ConfigChange.NewSetConfig(Fact, Convert.ToBase64String(RandomNumberGenerator.GetBytes(Bytes)));
-        var owner = ConfigOwner.NewOneSubject(FactKind.Credentials, Owner);
+        var command = SecurityCommand.NewCreateDecoySecret(RandomNumberGenerator.GetBytes(Bytes));
         try
         {
-            await broker.Cluster.SubmitAsync(
-                CatalogCommand.NewAlterOwnerConfigs(new OwnerConfigChanges(owner, replacesAll: true, [change]), false), broker.Settings.AdminTimeout);
+            await broker.Cluster.SubmitAsync(CatalogCommand.NewAlterSecurity(command, false), broker.Settings.AdminTimeout);
         }
         catch (TimeoutException)
         {

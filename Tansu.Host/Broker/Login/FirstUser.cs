@@ -28,8 +28,8 @@ internal static class FirstUser
             return;
         }
 
-        var keys = MapModule.OfSeq(ScramMechanism.All.Select(mechanism => Tuple.Create(mechanism.Name, ScramKeys.Of(mechanism, password).Write())));
-        var command = CatalogCommand.NewStoreFirstFacts(FactKind.Credentials, user, keys);
+        var keys = MapModule.OfSeq(ScramMechanism.All.Select(mechanism => Tuple.Create(mechanism.Variant, ScramKeys.Of(mechanism, password).Credential)));
+        var command = CatalogCommand.NewAlterSecurity(SecurityCommand.NewCreateFirstUser(user, keys), false);
         try
         {
             await broker.Cluster.SubmitAsync(command, broker.Settings.AdminTimeout);
@@ -40,7 +40,7 @@ internal static class FirstUser
         }
 
         // Another broker that started at the same time may have created the user.
-        if (broker.Cluster.Catalog.Facts.TryGetValue((FactKind.Credentials, user), out var stored) && stored.Equals(keys))
+        if (Security.user(user, broker.Cluster.Catalog.Security).Credentials.Equals(keys))
         {
             broker.Log.Information("Created the first user, {User}", user);
         }

@@ -1,6 +1,6 @@
-using System.Globalization;
 using System.Numerics;
 using System.Security.Cryptography;
+using Tansu.Domain;
 
 namespace Tansu.Host.Login;
 
@@ -30,6 +30,12 @@ internal sealed class ScramKeys(byte[] salt, byte[] storedKey, byte[] serverKey,
     /// <summary>How often the password was hashed.</summary>
     public int Iterations => iterations;
 
+    /// <summary>The keys as the catalog has them.</summary>
+    public ScramCredential Credential => new(salt, storedKey, serverKey, iterations);
+
+    /// <summary>Takes keys from the catalog.</summary>
+    public static ScramKeys OfStored(ScramCredential stored) => new(stored.Salt, stored.StoredKey, stored.ServerKey, stored.Iterations);
+
     /// <summary>Derives the keys from a salted password.</summary>
     public static ScramKeys OfSalted(ScramMechanism mechanism, ReadOnlySpan<byte> saltedPassword, byte[] salt, int iterations) => new(
         salt,
@@ -41,7 +47,7 @@ internal sealed class ScramKeys(byte[] salt, byte[] storedKey, byte[] serverKey,
     public static ScramKeys Of(ScramMechanism mechanism, string password)
     {
         var salt = RandomNumberGenerator.GetBytes(SaltBytes);
-        return OfSalted(mechanism, mechanism.SaltPassword(password, salt, ScramMechanism.LeastIterations), salt, ScramMechanism.LeastIterations);
+        return OfSalted(mechanism, mechanism.SaltPassword(password, salt, ScramUserModule.LeastIterations), salt, ScramUserModule.LeastIterations);
     }
 
     /// <summary>
@@ -61,32 +67,6 @@ internal sealed class ScramKeys(byte[] salt, byte[] storedKey, byte[] serverKey,
             like.ServerKey,
             like.Iterations);
     }
-
-    /// <summary>Reads keys as the catalog has them, in the form that Kafka once used in ZooKeeper.</summary>
-    /// <returns>The keys; null if the text has another form.</returns>
-    public static ScramKeys? Read(string text)
-    {
-        var parts = text.Split(',').Select(static part => part.Split('=', 2)).ToArray();
-        try
-        {
-            return parts is [["salt", var salt], ["stored_key", var storedKey], ["server_key", var serverKey], ["iterations", var iterations]]
-                ? new ScramKeys(
-                    Convert.FromBase64String(salt),
-                    Convert.FromBase64String(storedKey),
-                    Convert.FromBase64String(serverKey),
-                    int.Parse(iterations, NumberStyles.None, CultureInfo.InvariantCulture))
-                : null;
-        }
-        catch (Exception malformed) when (malformed is FormatException or OverflowException)
-        {
-            return null;
-        }
-    }
-
-    /// <summary>Writes the keys for the catalog.</summary>
-    public string Write() => string.Create(
-        CultureInfo.InvariantCulture,
-        $"salt={Convert.ToBase64String(salt)},stored_key={Convert.ToBase64String(storedKey)},server_key={Convert.ToBase64String(serverKey)},iterations={iterations}");
 
     /// <summary>Whether the keys were derived from this password.</summary>
     public bool Match(ScramMechanism mechanism, string password)

@@ -1,17 +1,12 @@
 using System.Security.Cryptography;
 using System.Text;
+using Tansu.Domain;
 
 namespace Tansu.Host.Login;
 
 /// <summary>A variant of SCRAM: the name, and the hash with its sizes (RFC 5802, RFC 7677).</summary>
 internal sealed class ScramMechanism
 {
-    /// <summary>The fewest iterations that Kafka accepts.</summary>
-    public const int LeastIterations = 4096;
-
-    /// <summary>The most iterations that Kafka accepts.</summary>
-    public const int MostIterations = 16384;
-
     /// <summary>SCRAM-SHA-256.</summary>
     public static readonly ScramMechanism Sha256 = new("SCRAM-SHA-256", 1, HashAlgorithmName.SHA256, 32);
 
@@ -37,6 +32,9 @@ internal sealed class ScramMechanism
 
     /// <summary>The number in requests for credentials.</summary>
     public sbyte Number { get; }
+
+    /// <summary>The variant as the catalog has it.</summary>
+    public ScramVariant Variant => (ScramVariant)Number;
 
     /// <summary>Finds a variant by its number; null if there is none.</summary>
     public static ScramMechanism? Find(sbyte number) => All.FirstOrDefault(one => one.Number == number);

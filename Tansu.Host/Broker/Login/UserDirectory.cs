@@ -8,17 +8,11 @@ namespace Tansu.Host.Login;
 /// <param name="catalog">Gets the newest catalog that this broker knows.</param>
 internal sealed class UserDirectory(Func<CatalogState> catalog)
 {
-    /// <summary>
-    /// The name of a fact with the mechanism that got the newest password. Tools can give a user two passwords, one for
-    /// each variant of SCRAM.
-    /// </summary>
-    public const string NewestFact = "newest";
-
     /// <summary>The most users whose salts made-up ones are like.</summary>
     private const int MaxModels = 1000;
 
     /// <summary>The form of made-up keys while no user has any.</summary>
-    private static readonly ScramKeys Nobodys = new(new byte[24], new byte[32], new byte[32], ScramMechanism.LeastIterations);
+    private static readonly ScramKeys Nobodys = new(new byte[24], new byte[32], new byte[32], ScramUserModule.LeastIterations);
 
     /// <summary>The secret of made-up salts until the cluster has one.</summary>
     private readonly byte[] _ownSecret = RandomNumberGenerator.GetBytes(32);
@@ -26,22 +20,11 @@ internal sealed class UserDirectory(Func<CatalogState> catalog)
     private volatile Models? _models;
 
     /// <summary>Whether no user has keys.</summary>
-    public bool IsEmpty => !All.Any();
+    public bool IsEmpty => catalog().Security.Users.IsEmpty;
 
     /// <summary>All users, in the order of their names, each with the keys for one mechanism or both.</summary>
-    public IEnumerable<(string Name, (ScramMechanism Mechanism, ScramKeys Keys)[] Keys)> All
-    {
-        get
-        {
-            foreach (var ((kind, name), _) in catalog().Facts)
-            {
-                if (kind.IsCredentials && KeysOf(name) is { Length: > 0 } keys)
-                {
-                    yield return (name, keys);
-                }
-            }
-        }
-    }
+    public IEnumerable<(string Name, (ScramMechanism Mechanism, ScramKeys Keys)[] Keys)> All =>
+        catalog().Security.Users.Keys.Select(name => (name, KeysOf(name))).Where(static user => user.Item2.Length > 0);
 
     /// <summary>The keys of a user, by mechanism; none if there is no such user.</summary>
     public (ScramMechanism Mechanism, ScramKeys Keys)[] KeysOf(string user) =>
@@ -56,15 +39,13 @@ internal sealed class UserDirectory(Func<CatalogState> catalog)
     public (ScramMechanism Mechanism, ScramKeys Keys)? FindNewest(string user)
     {
         var keys = KeysOf(user);
-        var newest = catalog().Facts.TryGetValue((FactKind.Credentials, user), out var facts) && facts.TryGetValue(NewestFact, out var name) ? name : null;
-        return keys.Length == 0 ? null : keys.FirstOrDefault(one => one.Mechanism.Name == newest, keys[0]);
+        var newest = Security.user(user, catalog().Security).NewestVariant;
+        return keys.Length == 0 ? null : keys.FirstOrDefault(one => newest.IsSome && one.Mechanism.Variant == newest.Value, keys[0]);
     }
 
     /// <summary>Finds a user's keys; null if there are none for this mechanism.</summary>
     public ScramKeys? Find(string user, ScramMechanism mechanism) =>
-        catalog().Facts.TryGetValue((FactKind.Credentials, user), out var facts) && facts.TryGetValue(mechanism.Name, out var text)
-            ? ScramKeys.Read(text)
-            : null;
+        Security.user(user, catalog().Security).Credentials.TryGetValue(mechanism.Variant, out var stored) ? ScramKeys.OfStored(stored) : null;
 
     /// <summary>
     /// Creates keys for a user who has none, which no password matches. They have the form of another user's, since
@@ -72,12 +53,12 @@ internal sealed class UserDirectory(Func<CatalogState> catalog)
     /// </summary>
     public ScramKeys Decoy(string user, ScramMechanism mechanism)
     {
-        var facts = catalog().Facts;
+        var security = catalog().Security;
         var models = _models;
-        if (models is null || !ReferenceEquals(models.Facts, facts))
+        if (models is null || !ReferenceEquals(models.Source, security))
         {
-            var secret = DecoySecret.Find(facts) ?? _ownSecret;
-            _models = models = new Models(facts, secret, [.. All.Take(MaxModels).Select(one => (Number(secret, one.Name), one.Keys))]);
+            var secret = security.DecoySecret.Length > 0 ? security.DecoySecret : _ownSecret;
+            _models = models = new Models(security, secret, [.. All.Take(MaxModels).Select(one => (Number(secret, one.Name), one.Keys))]);
         }
 
         // Take the user with the next number, so that most names keep their form when others come and go.
@@ -90,8 +71,8 @@ internal sealed class UserDirectory(Func<CatalogState> catalog)
         BinaryPrimitives.ReadUInt64LittleEndian(ScramMechanism.Sha256.Expand(secret, user, sizeof(ulong)));
 
     /// <summary>Users whose keys made-up ones are like.</summary>
-    /// <param name="Facts">The facts of the catalog from which the others were read.</param>
+    /// <param name="Source">The part of the catalog from which the others were read.</param>
     /// <param name="Secret">The secret of made-up salts.</param>
     /// <param name="Users">Keys of some users, each with a number that depends on the user's name.</param>
-    private sealed record Models(object Facts, byte[] Secret, (ulong Number, (ScramMechanism Mechanism, ScramKeys Keys)[] Keys)[] Users);
+    private sealed record Models(SecurityState Source, byte[] Secret, (ulong Number, (ScramMechanism Mechanism, ScramKeys Keys)[] Keys)[] Users);
 }

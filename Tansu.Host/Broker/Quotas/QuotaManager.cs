@@ -1,6 +1,5 @@
 using System.Collections.Concurrent;
 using System.Net;
-using Microsoft.FSharp.Collections;
 using Tansu.Domain;
 using Tansu.Host.Network;
 
@@ -25,7 +24,7 @@ internal sealed class QuotaManager(Func<CatalogState> catalog, QuotaSettings set
     private const int MaxClientIdLength = 255;
 
     private readonly ConcurrentDictionary<UseKey, QuotaUse> _uses = new();
-    private volatile View _view = new(null, new QuotaIndex(MapModule.Empty<(FactKind, string), FSharpMap<string, string>>()));
+    private volatile QuotaIndex _index = new(Security.initial.Quotas);
     private long _tidiedAt = timeProvider.GetTimestamp();
 
     /// <summary>The time over which the use is measured.</summary>
@@ -39,14 +38,8 @@ internal sealed class QuotaManager(Func<CatalogState> catalog, QuotaSettings set
     {
         get
         {
-            var facts = catalog().Facts;
-            var view = _view;
-            if (!ReferenceEquals(view.Facts, facts))
-            {
-                _view = view = new View(facts, new QuotaIndex(facts));
-            }
-
-            return view.Index;
+            var (quotas, index) = (catalog().Security.Quotas, _index);
+            return ReferenceEquals(index.Quotas, quotas) ? index : _index = new QuotaIndex(quotas);
         }
     }
 
@@ -133,8 +126,6 @@ internal sealed class QuotaManager(Func<CatalogState> catalog, QuotaSettings set
             }
         }
     }
-
-    private sealed record View(object? Facts, QuotaIndex Index);
 
     /// <summary>The clients that share a use: those of a user, with a client id, or both.</summary>
     private readonly record struct UseKey(QuotaKind Kind, string? User, string? ClientId);

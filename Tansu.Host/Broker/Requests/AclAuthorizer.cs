@@ -64,9 +64,9 @@ internal sealed class AclAuthorizer(AclSettings settings, Func<CatalogState> cat
 
     private AclVerdicts Current()
     {
-        var facts = catalog().Facts;
+        var acls = catalog().Security.Acls;
         var current = Volatile.Read(ref _current);
-        return current is not null && ReferenceEquals(current.Facts, facts) && !current.IsFull ? current : Renew();
+        return current is not null && ReferenceEquals(current.Acls, acls) && !current.IsFull ? current : Renew();
     }
 
     private AclVerdicts Renew()
@@ -74,10 +74,10 @@ internal sealed class AclAuthorizer(AclSettings settings, Func<CatalogState> cat
         lock (_lock)
         {
             // Another thread may have done it, perhaps by a newer catalog.
-            var facts = catalog().Facts;
-            if (_current is null || !ReferenceEquals(_current.Facts, facts) || _current.IsFull)
+            var security = catalog().Security;
+            if (_current is null || !ReferenceEquals(_current.Acls, security.Acls) || _current.IsFull)
             {
-                Volatile.Write(ref _current, AclVerdicts.By(settings, facts, _current));
+                Volatile.Write(ref _current, AclVerdicts.By(settings, security, _current));
             }
 
             return _current;

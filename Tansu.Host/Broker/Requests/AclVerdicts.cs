@@ -21,65 +21,40 @@ internal sealed class AclVerdicts
     private const int MaxNameLength = 249;
 
     private readonly ConcurrentDictionary<Requester, OfRequester> _requesters = new(SameRequester.Instance);
-    private readonly List<(string Subject, FSharpMap<string, string> Lines)> _subjects;
     private readonly AclIndex _index;
     private readonly long _maxBytes;
     private long _bytes;
 
-    private AclVerdicts(
-        FSharpMap<(FactKind Kind, string Name), FSharpMap<string, string>> facts,
-        List<(string Subject, FSharpMap<string, string> Lines)> subjects,
-        AclIndex index,
-        bool isOpen,
-        long maxBytes)
+    private AclVerdicts(FSharpMap<ResourcePattern, FSharpSet<AclEntry>> acls, AclIndex index, bool isOpen, long maxBytes)
     {
-        Facts = facts;
-        _subjects = subjects;
+        Acls = acls;
         _index = index;
         IsOpen = isOpen;
         _maxBytes = maxBytes;
     }
 
-    /// <summary>The catalog's facts by which the verdicts are.</summary>
-    public FSharpMap<(FactKind Kind, string Name), FSharpMap<string, string>> Facts { get; private set; }
+    /// <summary>The catalog's ACLs, by which the verdicts are.</summary>
+    public FSharpMap<ResourcePattern, FSharpSet<AclEntry>> Acls { get; }
 
     /// <summary>Whether everybody may do everything.</summary>
     public bool IsOpen { get; }
 
     /// <summary>Whether there are any permissions.</summary>
-    public bool HasAcls => _subjects.Count > 0;
+    public bool HasAcls => !Acls.IsEmpty;
 
     /// <summary>Whether there are too many verdicts to remember more.</summary>
     public bool IsFull => Volatile.Read(ref _bytes) > _maxBytes;
 
-    /// <summary>Reads the permissions of a catalog.</summary>
+    /// <summary>Starts without verdicts.</summary>
     /// <param name="settings">The broker's settings.</param>
-    /// <param name="facts">The catalog's facts.</param>
-    /// <param name="previous">The verdicts so far. They stay if only other facts have changed, such as users.</param>
-    public static AclVerdicts By(
-        AclSettings settings,
-        FSharpMap<(FactKind Kind, string Name), FSharpMap<string, string>> facts,
-        AclVerdicts? previous)
+    /// <param name="security">The catalog's ACLs.</param>
+    /// <param name="previous">The verdicts so far. Their index stays if the ACLs are the same.</param>
+    public static AclVerdicts By(AclSettings settings, SecurityState security, AclVerdicts? previous)
     {
-        var subjects = new List<(string Subject, FSharpMap<string, string> Lines)>();
-        foreach (var ((kind, name), lines) in facts)
-        {
-            if (kind.IsPermissions)
-            {
-                subjects.Add((name, lines));
-            }
-        }
-
-        if (previous is not null && AreSame(previous._subjects, subjects))
-        {
-            previous.Facts = facts;
-            return previous.IsFull ? new AclVerdicts(facts, subjects, previous._index, previous.IsOpen, settings.VerdictBytes) : previous;
-        }
-
-        var isOpen = subjects.Count == 0 && settings.IsOpenWithoutAcls;
-        var policy = new AclPolicy(settings.SuperUsers, settings.AllowsWithoutAcl ?? false);
-        Acl[] acls = [.. subjects.SelectMany(static subject => AclFacts.read(subject.Subject, subject.Lines))];
-        return new AclVerdicts(facts, subjects, new AclIndex(policy, acls), isOpen, settings.VerdictBytes);
+        var index = previous is not null && ReferenceEquals(previous.Acls, security.Acls)
+            ? previous._index
+            : new AclIndex(new AclPolicy(settings.SuperUsers, settings.AllowsWithoutAcl ?? false), Security.acls(security));
+        return new AclVerdicts(security.Acls, index, security.Acls.IsEmpty && settings.IsOpenWithoutAcls, settings.VerdictBytes);
     }
 
     /// <summary>The verdicts about one requester.</summary>
@@ -92,26 +67,6 @@ internal sealed class AclVerdicts
         }
 
         return found;
-    }
-
-    private static bool AreSame(
-        List<(string Subject, FSharpMap<string, string> Lines)> some,
-        List<(string Subject, FSharpMap<string, string> Lines)> others)
-    {
-        if (some.Count != others.Count)
-        {
-            return false;
-        }
-
-        for (var index = 0; index < some.Count; index++)
-        {
-            if (some[index].Subject != others[index].Subject || !ReferenceEquals(some[index].Lines, others[index].Lines))
-            {
-                return false;
-            }
-        }
-
-        return true;
     }
 
     /// <summary>The verdicts about one user at one address.</summary>

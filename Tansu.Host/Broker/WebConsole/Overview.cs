@@ -1,4 +1,5 @@
 using System.Text.Json;
+using Tansu.Domain;
 using Tansu.Host.CommandLine;
 using Tansu.Host.Commands;
 using Tansu.Host.Http;
@@ -29,6 +30,7 @@ internal sealed class Overview(Broker broker, BrokerMetrics metrics, History his
         }
 
         json.WriteString("clusterId", broker.Cluster.ClusterId);
+        json.WriteFormatLevel(broker.Cluster.Catalog.Level, FormatLevel.Highest);
         json.WriteObjects("brokers", broker.Cluster.Nodes.All, node =>
         {
             json.WriteNumber("id", node.Id);

@@ -32,6 +32,7 @@ type internal ClientArgument =
     | Duration of seconds: string
     | Execute
     | Follow
+    | Force
     | Format of format: string
     | From of position: string
     | From_Beginning
@@ -116,6 +117,7 @@ type internal ClientArgument =
         | Duration value -> "--duration", value
         | Execute -> "--execute", ""
         | Follow -> "--follow", ""
+        | Force -> "--force", ""
         | Format value -> "--format", value
         | From value -> "--from", value
         | From_Beginning -> "--from-beginning", ""

@@ -158,8 +158,16 @@ module internal ClientCommands =
         ]
     ]
 
-    let private cluster =
+    let private cluster = [
         command "cluster" "Show the brokers of a cluster with their versions and stores, the controller, and sizes." []
+        command
+            "cluster upgrade"
+            "Raise the format level of a Tansu cluster. Older versions cannot open its store afterwards."
+            [
+                flag "--dry-run" "" "Only show what the upgrade would bring."
+                flag "--force" "" "Upgrade although older brokers still run. They end when they read the new level."
+            ]
+    ]
 
     let private configs = [
         command "config get" "Show configurations of a topic, a broker or a consumer group." [
@@ -282,7 +290,7 @@ module internal ClientCommands =
 
     /// All commands, in the order of the help.
     let all: ClientCommand list =
-        [ cluster ]
+        cluster
         @ topics
         @ groups
         @ transactions

@@ -480,6 +480,7 @@ module internal ClientReading =
     let private task (other: string -> TypedFlags -> ClientTask) (command: string) (typed: TypedFlags) : ClientTask =
         match command with
         | "cluster" -> ShowCluster
+        | "cluster upgrade" -> UpgradeCluster(has "--dry-run" typed, has "--force" typed)
         | "topic create" -> OnTopics(createTopics typed)
         | "topic list" -> OnTopics(ListTopics(Array.ofList (all "" typed)))
         | "topic describe" -> OnTopics(DescribeTopics(Array.ofList (List.distinct (all "" typed))))

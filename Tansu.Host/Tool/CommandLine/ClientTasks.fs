@@ -207,6 +207,8 @@ type MirrorTask = {
 [<NoComparison>]
 type ClientTask =
     | ShowCluster
+    /// Raise the cluster's format level to the highest that its brokers have.
+    | UpgradeCluster of dryRun: bool * force: bool
     | OnTopics of TopicTask
     | OnGroups of GroupTask
     | OnTransactions of TransactionTask

@@ -167,7 +167,12 @@ type CommandLine private () =
             parseBroker arguments[1..]
         elif first = "verify-store" then
             parseCommand first arguments[1..]
-        elif not (Help.isGroup first) then
+        // `cluster` is a group, and a command by itself.
+        elif
+            not (Help.isGroup first)
+            || (first = "cluster"
+                && (arguments.Length = 1 || arguments[1].StartsWith '-' || isHelp arguments[1]))
+        then
             match ClientCommands.tryFind first with
             | None -> Choice2Of2(refuseWith (Help.commandHint first) "tansu" $"there is no command '{first}'")
             | Some command when Array.exists isHelp arguments[1..] -> Choice2Of2(Print(Help.ofCommand command))

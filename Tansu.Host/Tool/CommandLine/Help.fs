@@ -14,7 +14,7 @@ module internal Help =
     // All commands by their jobs. The whole help has to fit 24 lines of 80 columns.
     let private jobs = [
         "broker", "run a broker; `tansu` alone does the same"
-        "cluster", "see brokers, versions, store and sizes"
+        "cluster [upgrade]", "see brokers and versions; raise the format"
         "cat produce|consume", "write and read records"
         "topic list|describe", "see topics, their sizes and offsets"
         "topic create|alter|delete", "manage topics, add partitions"

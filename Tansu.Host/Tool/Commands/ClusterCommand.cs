@@ -77,6 +77,7 @@ public static class ClusterCommand
             ClientTask.OnTransactions transactions => new TransactionCommands(client, output).RunAsync(transactions.Item, cancellationToken),
             ClientTask.DumpThroughBroker dump => DumpCommand.AskBrokerAsync(client, dump.Item, output, cancellationToken),
             { IsShowCluster: true } => new ClusterOverview(client, output).RunAsync(cancellationToken),
+            ClientTask.UpgradeCluster upgrade => new UpgradeCommand(client, output).RunAsync(upgrade, cancellationToken),
             _ => throw new ArgumentOutOfRangeException(nameof(task)),
         };
 }

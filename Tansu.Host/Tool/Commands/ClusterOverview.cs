@@ -26,6 +26,12 @@ internal sealed class ClusterOverview(KafkaClient client, CommandOutput output)
 
         output.Line($"cluster {metadata.ClusterId ?? "-"}, controller {metadata.ControllerId}, topics {metadata.Topics.Count}, "
             + $"partitions {partitions.Length}, size {SizeOf(bytes) ?? "-"}");
+        var (level, highest) = UpgradeCommand.LevelsOf([.. brokers.Select(static broker => broker.Features)]);
+        if (level > 0)
+        {
+            output.Line(level < highest ? $"format level {level}; `tansu cluster upgrade` raises it to {highest}{UpgradeCommand.Gains(level)}" : $"format level {level}");
+        }
+
         var table = new TextTable("BROKER", "ADDRESS", "TANSU", "KAFKA", "LEADS", "SIZE", "STORE");
         foreach (var broker in brokers)
         {
@@ -40,6 +46,7 @@ internal sealed class ClusterOverview(KafkaClient client, CommandOutput output)
             json.WriteNumber("topics", metadata.Topics.Count);
             json.WriteNumber("partitions", partitions.Length);
             json.WriteNumberOrNull("bytes", bytes);
+            json.WriteFormatLevel(level, highest);
             json.WriteObjects("brokers", brokers, broker =>
             {
                 json.WriteNumber("id", broker.Id);
@@ -57,7 +64,7 @@ internal sealed class ClusterOverview(KafkaClient client, CommandOutput output)
     {
         try
         {
-            broker = broker with { Kafka = ReleaseOf(await _admin.MetadataLevelAsync(broker.Id, cancellationToken)) };
+            broker = broker with { Features = await _admin.FeaturesAsync(broker.Id, cancellationToken) };
         }
         catch (KafkaClientException failure)
         {
@@ -93,5 +100,8 @@ internal sealed class ClusterOverview(KafkaClient client, CommandOutput output)
         _ => ">4.4",
     };
 
-    private sealed record Row(int Id, string Address, int Leads, string? Tansu = null, string? Kafka = null, long? Bytes = null, string? Store = null);
+    private sealed record Row(int Id, string Address, int Leads, string? Tansu = null, BrokerFeatures Features = default, long? Bytes = null, string? Store = null)
+    {
+        public string? Kafka => ReleaseOf(Features.MetadataLevel);
+    }
 }

@@ -216,8 +216,9 @@ let private catalogEvents: CatalogEvent list =
         OwnerConfigsChanged(AllBrokers, Map [ "retention.ms", "6" ])
         OwnerConfigsChanged(OneBroker 7, Map [ "leader.replication.throttled.rate", "1000" ])
         OwnerConfigsChanged(OneGroup "g", Map [ "consumer.session.timeout.ms", "50000" ])
-        for kind in [ Permissions; Credentials; ClientQuotas; NodeListeners ] do
-            OwnerConfigsChanged(OneSubject(kind, "a b"), Map [ "fact", $"{hash kind}" ])
+        ListenersChanged(1, Map [ "outside", struct ("host", 19092) ])
+        SecurityChanged(DecoySecretCreated [| 1uy |])
+        ReplicationFactorChanged(topic.Id, 2)
         TopicConfigsChanged(topic.Id, Map [ "cleanup.policy", "compact"; "segment.ms", "9" ])
         ProducerIdsAllocated(1000L, 500)
         NodeRegistered { Id = 1; Host = "host"; Port = 9092; LeaseUntilMs = Lease.WithoutEnd }
@@ -228,7 +229,7 @@ let private catalogEvents: CatalogEvent list =
 
 let private roundTrip (codec: ILogCodec<'State, 'Event>) (event: 'Event) =
     use writer = new KafkaWriter()
-    codec.WriteEvent(writer, event)
+    codec.WriteEvent(writer, FormatLevel.Highest, event)
 
     let mutable reader =
         KafkaReader(ReadOnlyMemory(writer.ToArray()), KafkaReader.DefaultMaxElements)
@@ -284,7 +285,7 @@ let private codecs =
                 | TopicCreated topic ->
                     Expect.equal (topic.FirstShard, topic.ReplicationFactor) (1, factor) "read"
                     use again = new KafkaWriter()
-                    codec.WriteEvent(again, TopicCreated topic)
+                    codec.WriteEvent(again, 1, TopicCreated topic)
                     Expect.equal (again.ToArray()) (writer.ToArray()) "written as it was read"
                 | _ -> failtest "another event"
 
@@ -392,14 +393,14 @@ let private codecs =
             let codec = EntryCodec<ShardState, ShardEvent>(ShardCodec(), "shard-0")
             let producerIds = Array.init (KafkaReader.DefaultMaxElements + 1) int64
             let events = Collections.Generic.List [ ProducersExpired(partition 0, producerIds) ]
-            let head = codec.EncodeEntry(CommitId(Guid.Empty, 1L), 1L, events)
+            let head = codec.EncodeEntry(CommitId(Guid.Empty, 1L), 1L, events, Shard.initial)
             let entry = codec.DecodeEntry(EntryHead(1L, head, 0))
             Expect.equal entry.Events.Count 1 "the event"
 
         testCase "a snapshot in which something is twice that can be there once is refused as damaged"
         <| fun () ->
             use writer = new KafkaWriter()
-            writer.WriteInt16 EntryCodec<ShardState, ShardEvent>.FormatVersion
+            LevelMark.Write(writer, FormatLevel.Highest)
             Storage.SnapshotHeader(EntryNumber = 1L, TimeMs = 1L).Write(writer, Storage.SnapshotHeader.HighestVersion)
             writer.WriteInt8(sbyte Storage.ShardSnapshot.HighestVersion)
 

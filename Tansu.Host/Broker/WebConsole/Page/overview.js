@@ -33,7 +33,7 @@ function charts(history) {
     ];
 }
 
-function addresses({ listeners, brokers, clusterId, version }) {
+function addresses({ listeners, brokers, clusterId, version, formatLevel, highestFormatLevel, upgradeBrings }) {
     const first = `echo hello | ${command(listeners[0], 'cat', 'produce', 'greetings')}`;
     return [
         card('Connect',
@@ -44,7 +44,9 @@ function addresses({ listeners, brokers, clusterId, version }) {
                 '#Id': broker => broker.id,
                 Address: broker => [broker.address, ' ', broker.self && badge('this broker')],
             }),
-            note(`Cluster ${clusterId} · Tansu ${version}`)),
+            note(`Cluster ${clusterId} · Tansu ${version} · format level ${formatLevel}`),
+            formatLevel < highestFormatLevel && element('p', element('code', 'tansu cluster upgrade'),
+                ` raises the format level to ${highestFormatLevel}, which brings ${upgradeBrings.join('; ')}. Older brokers then end.`)),
     ];
 }
 

@@ -45,6 +45,7 @@ let private mayBeNull =
 
 type Collect =
     static member List<'Item>(items: 'Item array) = ImmutableList.CreateRange<'Item> items
+    static member Set<'Item when 'Item: comparison>(items: 'Item array) = Set.ofArray items
     static member Map<'Key, 'Value when 'Key: comparison>(items: ('Key * 'Value) array) = Map.ofArray items
 
     static member Dictionary<'Key, 'Value>(items: ('Key * 'Value) array) =
@@ -72,8 +73,12 @@ let any<'Value> (mend: obj -> obj) (random: Random) : 'Value =
             box (random.Next(1, Int32.MaxValue))
         elif kind = typeof<int64> then
             box (random.NextInt64(1L, Int64.MaxValue))
+        elif kind = typeof<float> then
+            box (random.NextDouble())
+        elif kind.IsEnum then
+            Enum.GetValues kind |> Seq.cast<obj> |> Seq.randomChoiceWith random
         elif kind = typeof<string> then
-            box $"é.{random.NextInt64()}"
+            box $"é. /%%20:<{random.NextInt64()}"
         elif kind = typeof<Guid> then
             box (Guid(Array.init 16 (fun _ -> byte (random.Next 256))))
         elif kind = typeof<ChunkList> then
@@ -84,6 +89,8 @@ let any<'Value> (mend: obj -> obj) (random: Random) : 'Value =
             several (kind.GetElementType())
         elif isA typedefof<ImmutableList<int>> then
             collect "List" parts[0]
+        elif isA typedefof<Set<int>> then
+            collect "Set" parts[0]
         elif isA typedefof<Map<int, int>> then
             collect "Map" (FSharpType.MakeTupleType parts)
         elif isA typedefof<ImmutableDictionary<int, int>> then

@@ -20,7 +20,7 @@ let private written (write: KafkaWriter -> unit) =
     writer.ToArray()
 
 let private writtenEvent (event: ShardEvent) =
-    written (fun writer -> codec.WriteEvent(writer, event))
+    written (fun writer -> codec.WriteEvent(writer, FormatLevel.Highest, event))
 
 let private readEvent (bytes: byte[]) =
     let mutable reader = KafkaReader(ReadOnlyMemory bytes)

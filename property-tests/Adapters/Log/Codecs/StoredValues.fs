@@ -57,6 +57,9 @@ let private mend (value: obj) : obj =
                 FirstShard = topic.FirstShard % shardCount
                 ReplicationFactor = 1 + topic.ReplicationFactor % Catalog.MaxReplicationFactor
         }
+    | :? QuotaEntity as entity when entity = ClientQuota.nobody -> box { entity with Ip = ValueSome DefaultName }
+    | :? CatalogEvent as event when event.IsClusterLevelRaised -> ClusterLevelRaised FormatLevel.Highest
+    | :? ShardEvent as event when event.IsShardLevelRaised -> ShardLevelRaised FormatLevel.Highest
     | :? ChunksReplaced as replaced ->
         // A compactor writes only segments.
         box { replaced with Chunks = replaced.Chunks |> Array.filter _.Source.IsSegment }
@@ -81,8 +84,9 @@ let private samples<'Value> count =
     let random = Random(int Check.seed)
     List.init count (fun _ -> any<'Value> mend random)
 
-let private expectStatesKept (codec: ILogCodec<'State, 'Event>) (initial: 'State) =
-    for state in initial :: samples<'State> 100 do
+/// Checks that states keep their fields. `atLevel` makes a random state one that a log of the wanted level can have.
+let private expectStatesKept (codec: ILogCodec<'State, 'Event>) (initial: 'State) (atLevel: 'State -> 'State) =
+    for state in initial :: samples<'State> 100 |> List.map atLevel do
         use writer = new KafkaWriter()
         codec.WriteState(writer, state)
         let mutable reader = KafkaReader(ReadOnlyMemory(writer.ToArray()))
@@ -90,15 +94,19 @@ let private expectStatesKept (codec: ILogCodec<'State, 'Event>) (initial: 'State
         reader.RequireEnd()
         expectSame read state
 
-let private encode (codec: ILogCodec<'State, 'Event>) (event: 'Event) =
+/// Encodes an event; none if the level does not have it.
+let private tryEncode (codec: ILogCodec<'State, 'Event>) (level: int) (event: 'Event) =
     use writer = new KafkaWriter()
-    codec.WriteEvent(writer, event)
-    writer.ToArray()
 
-/// Checks that events keep their fields, and that exactly the listed cases occur, each with its first byte.
-let private expectEventsKept (codec: ILogCodec<'State, 'Event>) (released: (int * string) list) =
-    let numbered (event: 'Event) =
-        let bytes = encode codec event
+    try
+        codec.WriteEvent(writer, level, event)
+        Some(writer.ToArray())
+    with :? InvalidOperationException as refusal when refusal.Message.Contains "format level" ->
+        None
+
+/// Checks that events keep their fields, and that a level has exactly the listed cases, each with its first byte.
+let private expectEventsKept (codec: ILogCodec<'State, 'Event>) (level: int) (listed: (int * string) list) =
+    let numbered (event: 'Event) (bytes: byte[]) =
         let mutable reader = KafkaReader(ReadOnlyMemory bytes)
         let read = codec.ReadEvent &reader
         reader.RequireEnd()
@@ -109,9 +117,12 @@ let private expectEventsKept (codec: ILogCodec<'State, 'Event>) (released: (int 
 
         int bytes[0], case
 
-    // The rarest case is one in 156 events, so all of them occur.
-    let found = samples<'Event> 4_000 |> List.map numbered
-    Expect.sequenceEqual (List.sort (List.distinct found)) released "the numbers that stores hold"
+    // The rarest case is about one in 200 events, so all of them occur.
+    let found =
+        samples<'Event> 5_000
+        |> List.choose (fun event -> tryEncode codec level event |> Option.map (numbered event))
+
+    Expect.sequenceEqual (List.sort (List.distinct found)) (List.sort listed) "the numbers that stores hold"
 
 let private catalogEvents = [
     1, "TopicCreated"
@@ -124,6 +135,31 @@ let private catalogEvents = [
     8, "NodeLeaseCut"
     9, "OwnerConfigsChanged"
 ]
+
+/// The events that level 1 stores as configurations of groups.
+let private catalogEventsOnlyOfLevel1 = [
+    for name in
+        [
+            "ListenersChanged"
+            "AclsChanged"
+            "UserChanged"
+            "DecoySecretCreated"
+            "QuotasChanged"
+        ] -> 9, name
+]
+
+let private catalogEventsOfLevel2 = [
+    10, "ClusterLevelRaised"
+    11, "ReplicationFactorChanged"
+    12, "OwnerConfigsChanged"
+    13, "ListenersChanged"
+    32, "AclsChanged"
+    33, "UserChanged"
+    34, "DecoySecretCreated"
+    35, "QuotasChanged"
+]
+
+let private shardEventsOfLevel2 = [ 11, "ShardLevelRaised" ]
 
 let private shardEvents = [
     1, "BatchAppended"
@@ -166,19 +202,61 @@ let private storedState (state: TransactionState) =
 
     (Seq.exactlyOne (TransactionStateCodec.ToStored transactions)).State
 
-let private storedOwner (owner: ConfigOwner) =
-    let bytes = encode catalogCodec (OwnerConfigsChanged(owner, Map.empty))
+/// Returns the owner and the texts in which level 1 stores an event.
+let private storedOwner (event: CatalogEvent) =
+    let bytes = (tryEncode catalogCodec 1 event).Value
     let mutable reader = KafkaReader(ReadOnlyMemory bytes[1..])
     let stored = EventFrame.Read<Tansu.Codec.Storage.OwnerConfigsChangedEvent> &reader
-    stored.OwnerType, stored.OwnerName
+    stored.OwnerType, stored.OwnerName, [ for config in stored.Configs -> config.Name, config.Value ]
+
+/// Events with the owners and texts that Tansu 0.1.0 has stored for them.
+let private formsOfLevel1 = [
+    let pattern = { Type = ResourceType.Topic; Name = "two words"; Pattern = PatternType.Prefixed }
+
+    let entry = {
+        Principal = "User:a b"
+        Host = "% h"
+        Operation = Operation.Write
+        Permission = PermissionType.Allow
+    }
+
+    let keys = { Salt = [| 1uy |]; StoredKey = [| 2uy |]; ServerKey = [| 3uy |]; Iterations = 4096 }
+    let user = { Credentials = Map [ ScramVariant.Sha512, keys ]; NewestVariant = ValueSome ScramVariant.Sha512 }
+    let entity = { ClientQuota.nobody with User = ValueSome(OneName "<a/b>"); ClientId = ValueSome DefaultName }
+    let keyText = "salt=AQ==,stored_key=Ag==,server_key=Aw==,iterations=4096"
+    OwnerConfigsChanged(AllBrokers, Map [ "k", "v" ]), (4y, "", [ "k", "v" ])
+    OwnerConfigsChanged(OneGroup "a", Map.empty), (32y, "a", [])
+    OwnerConfigsChanged(OneBroker 1, Map.empty), (32y, "\000broker 1", [])
+    ListenersChanged(1, Map [ "outside", struct ("::1", 9) ]), (32y, "\000listeners 1", [ "outside", "::1:9" ])
+    SecurityChanged(AclsChanged(pattern, set [ entry ])), (32y, "\000acl 2 4 two words", [ "3 4 %25%20h User:a b", "" ])
+
+    SecurityChanged(UserChanged("a", user)),
+    (32y, "\000user a", [ "SCRAM-SHA-512", keyText; "newest", "SCRAM-SHA-512" ])
+
+    SecurityChanged(DecoySecretCreated [| 1uy |]), (32y, "\000user ", [ "secret", "AQ==" ])
+
+    SecurityChanged(QuotasChanged(entity, Map [ QuotaKind.RequestPercentage, 0.5 ])),
+    (32y, "\000quota users/%3Ca%2Fb%3E/clients/<default>", [ "request_percentage", "0.5" ])
+]
 
 let tests =
     testList "stored values" [
-        testCase "a shard's snapshot keeps every field" (fun () -> expectStatesKept shardCodec Shard.initial)
-        testCase "the catalog's snapshot keeps every field" (fun () -> expectStatesKept catalogCodec Catalog.initial)
-        testCase "a shard's events keep their numbers and fields" (fun () -> expectEventsKept shardCodec shardEvents)
-        testCase "the catalog's events keep their numbers and fields" (fun () ->
-            expectEventsKept catalogCodec catalogEvents)
+        for level in FormatLevel.Lowest .. FormatLevel.Highest do
+            testCase $"a shard's snapshot keeps every field at level {level}"
+            <| fun () -> expectStatesKept shardCodec Shard.initial (fun state -> { state with Level = level })
+
+            testCase $"the catalog's snapshot keeps every field at level {level}"
+            <| fun () -> expectStatesKept catalogCodec Catalog.initial (fun state -> { state with Level = level })
+
+        testCase "a shard's events keep their numbers and fields"
+        <| fun () ->
+            expectEventsKept shardCodec 1 shardEvents
+            expectEventsKept shardCodec 2 (shardEvents @ shardEventsOfLevel2)
+
+        testCase "the catalog's events keep their numbers and fields"
+        <| fun () ->
+            expectEventsKept catalogCodec 1 (catalogEvents @ catalogEventsOnlyOfLevel1)
+            expectEventsKept catalogCodec 2 (catalogEvents @ catalogEventsOfLevel2)
 
         testCase "phases of groups and states of transactions keep their numbers"
         <| fun () ->
@@ -202,18 +280,42 @@ let tests =
             Expect.equal (List.map storedPhase phases) [ 0y .. 4y ] "phases"
             Expect.equal (List.map storedState states) [ 0y .. 5y ] "states"
 
-        testCase "owners of configurations keep their stored names"
+        testCase "level 1 keeps the names and texts of owners"
         <| fun () ->
-            let owners = [
-                AllBrokers, (4y, "")
-                OneGroup "a", (32y, "a")
-                OneBroker 1, (32y, "\000broker 1")
-                OneSubject(FactKind.Permissions, "a"), (32y, "\000acl a")
-                OneSubject(FactKind.Credentials, "a"), (32y, "\000user a")
-                OneSubject(FactKind.ClientQuotas, "a"), (32y, "\000quota a")
-                OneSubject(FactKind.NodeListeners, "a"), (32y, "\000listeners a")
-            ]
+            for event, expected in formsOfLevel1 do
+                Expect.equal (storedOwner event) expected "type, name and texts"
 
-            for owner, expected in owners do
-                Expect.equal (storedOwner owner) expected "type and name"
+        testCase "texts of level 1 in an unknown form are refused, and not quoted"
+        <| fun () ->
+            for name, key, text in
+                [
+                    "\000user a", "SCRAM-SHA-256", "salt=AA=="
+                    "\000user a", "SCRAM-SHA-256", "salt=!,stored_key=AA==,server_key=AA==,iterations=4096"
+                    "\000user a", "SCRAM-SHA-256", "salt=AA==,stored_key=AA==,server_key=AA==,iterations=AA=="
+                    "\000quota teams/red", "producer_byte_rate", "5"
+                    "\000quota users", "producer_byte_rate", "5"
+                    "\000quota users/bob", "producer_byte_rate", "fast"
+                    "\000acl 2 3 t", "3 4", ""
+                    "\000listeners 1", "outside", "host"
+                ] do
+                try
+                    LevelOneCodec.FromOwner(32y, name, [ struct (key, text) ]) |> ignore
+                    failtest $"{key} = {text} is read"
+                with :? KafkaFormatException as refusal ->
+                    Expect.isFalse (refusal.ToString().Contains "AA==") "no key"
+
+        testCase "an entry of a higher level is refused with the version that reads it"
+        <| fun () ->
+            use writer = new KafkaWriter()
+            writer.WriteInt16(int16 FormatLevel.Highest + 1s)
+            writer.WriteString("7.1.0", true)
+            let codec = EntryCodec(shardCodec, "shard-0")
+
+            try
+                codec.DecodeEntry(Tansu.Adapters.Stores.EntryHead(5L, writer.ToArray(), 0))
+                |> ignore
+
+                failtest "read"
+            with :? Tansu.Adapters.Stores.StoreRefusedException as refusal ->
+                Expect.isMatch refusal.Message "^entry 5 of log shard-0 .* needs Tansu 7.1.0 or later" "the version"
     ]

@@ -424,32 +424,28 @@ let private remembered =
         let mutable catalog = Catalog.initial
         let authorizer = AclAuthorizer(settings, (fun () -> catalog)) :> IAuthorizer
 
-        let alter changes =
-            for change in changes do
-                let decision =
-                    Catalog.decide catalogSettings catalog (AlterOwnerConfigs(change, false)) (at 5L)
+        let alter command =
+            let decision =
+                Catalog.decide catalogSettings catalog (AlterSecurity(command, false)) (at 5L)
 
-                catalog <- Array.fold (Catalog.evolve catalogSettings) catalog decision.Events
+            catalog <- Array.fold (Catalog.evolve catalogSettings) catalog decision.Events
 
         for _ in 1..20 do
             match random.Next 4 with
             | 0 when not acls.IsEmpty ->
                 let gone = pick random acls
                 acls <- List.filter ((<>) gone) acls
-                alter (AclFacts.removals [| gone |])
+                alter (RemoveAcls(gone.Resource, [| gone.Entry |]))
             | 1 ->
-                // Other facts change too, and verdicts stay.
-                alter [|
-                    {
-                        Owner = OneSubject(Credentials, $"user {random.Next 5}")
-                        ReplacesAll = false
-                        Changes = [| SetConfig("SCRAM-SHA-256", string (random.Next())) |]
-                    }
-                |]
+                // Users change too, and verdicts stay.
+                let keys =
+                    (Tansu.Host.Login.ScramKeys([||], [||], [||], random.Next(4096, 8192))).Credential
+
+                alter (AlterCredential($"user {random.Next 5}", ScramVariant.Sha256, ValueSome keys))
             | _ ->
                 let added = randomAcl random
                 acls <- added :: acls
-                alter (AclFacts.additions [| added |])
+                alter (AddAcls(added.Resource, [| added.Entry |]))
 
             for _ in 1..20 do
                 let principal, address = pick random requesters

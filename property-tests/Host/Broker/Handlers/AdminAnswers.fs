@@ -343,10 +343,10 @@ let private halfChanged =
                 let! _ = warned 2
                 Expect.isFalse (users.FindNewest("anna").HasValue) "nothing is left"
                 do! DecoySecret.CreateAsync desk.Broker
-                let secret = DecoySecret.Find desk.Broker.Cluster.Catalog.Facts
+                let secret = desk.Broker.Cluster.Catalog.Security.DecoySecret
                 do! DecoySecret.CreateAsync desk.Broker
-                Expect.equal (DecoySecret.Find desk.Broker.Cluster.Catalog.Facts) secret "one secret for made-up salts"
-                Expect.isNotNull secret "which the catalog has"
+                Expect.equal desk.Broker.Cluster.Catalog.Security.DecoySecret secret "one secret for made-up salts"
+                Expect.isNonEmpty secret "which the catalog has"
                 Expect.equal [ for struct (name, _) in users.All -> name ] [ "bert" ] "the secret is no user"
                 do! (desk :> IAsyncDisposable).DisposeAsync()
             })

@@ -41,6 +41,11 @@ let private refusals = [
     Refusal.TransactionEnded, 48
     Refusal.ConcurrentTransactions, 51
     Refusal.InvalidTransactionTimeout, 50
+    Refusal.UnacceptableCredential "", 93
+    Refusal.UnknownScramMechanism, 33
+    Refusal.CredentialNotFound, 91
+    Refusal.InvalidUpdateVersion "", 95
+    Refusal.FormatLevelTooLow "", 35
 ]
 
 let private batches = [

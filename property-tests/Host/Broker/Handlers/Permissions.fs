@@ -60,7 +60,8 @@ let private stateOf (desk: Desk) : obj list =
         catalog.DefaultConfigs
         catalog.GroupConfigs
         catalog.BrokerConfigs
-        catalog.Facts
+        catalog.Security
+        catalog.Listeners
 
         for shard in cluster.Shards do
             let state = shard.Replica.Current.State

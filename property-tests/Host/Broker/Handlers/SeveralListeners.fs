@@ -95,10 +95,18 @@ let private stored =
                 task {
                     let! before = catalogEntries space
                     let! desk = join space time 9001 further
-                    let facts = desk.Broker.Cluster.Catalog.Facts
+                    let stored = desk.Broker.Cluster.Catalog.Listeners
                     do! kill desk
                     let! after = catalogEntries space
-                    return after - before, [ for KeyValue(_, listeners) in facts -> Map.toList listeners ]
+
+                    return
+                        after - before,
+                        [
+                            for listeners in stored.Values ->
+                                [
+                                    for KeyValue(name, struct (host, port)) in listeners -> name, $"{host}:{port}"
+                                ]
+                        ]
                 }
 
             let! first = restart []

@@ -154,7 +154,8 @@ let private stateOf (desk: Desk) =
 
     [
         box catalog.TopicsById
-        box catalog.Facts
+        box catalog.Security
+        box catalog.Listeners
         box catalog.DefaultConfigs
         box catalog.GroupConfigs
         box catalog.BrokerConfigs

@@ -22,6 +22,7 @@ let tests =
         WideRequests.tests
         LargeMetadata.tests
         Quotas.tests
+        Upgrades.tests
         ClusterConfigs.tests
         Pipelining.tests
         SeveralNodes.tests

@@ -347,10 +347,10 @@ let tests =
                         [
                             for feature in response.FinalizedFeatures -> feature.Name, feature.MaxVersionLevel
                         ]
-                        [ "metadata.version", 33s; "transaction.version", 2s ]
+                        [ "metadata.version", 33s; "transaction.version", 2s; "tansu.format.level", 2s ]
                         "in force"
 
-                    Expect.equal response.FinalizedFeaturesEpoch 0L "known"
+                    Expect.equal response.FinalizedFeaturesEpoch 1L "known"
 
                     Expect.equal
                         [
@@ -361,6 +361,7 @@ let tests =
                             "metadata.version", 7s, 33s
                             if version > 3 then
                                 "transaction.version", 0s, 2s
+                            "tansu.format.level", 1s, 2s
                         ]
                         "level 0 is for version 4"
             })

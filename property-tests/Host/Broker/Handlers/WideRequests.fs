@@ -179,7 +179,7 @@ let private verdicts =
             let settings =
                 AclSettings(SuperUsers = Set.singleton "User:root", VerdictBytes = 200_000L)
 
-            let all = AclVerdicts.By(settings, Map.empty, null)
+            let all = AclVerdicts.By(settings, Security.initial, null)
             let root = all.For { Principal = "User:root"; Address = Net.IPAddress.Loopback }
 
             for number in 1..1000 do

@@ -146,26 +146,17 @@ type private Scene(time: TimeProvider, auth: MetricsAuth) =
             return parse text
         }
 
-    /// Sets a fact of the catalog, such as the keys of a user.
-    member this.Set(kind: FactKind, subject: string, facts: (string * string) list) =
-        task {
-            let changes = [| for name, text in facts -> ConfigChange.SetConfig(name, text) |]
-            let changes = { Owner = ConfigOwner.OneSubject(kind, subject); ReplacesAll = true; Changes = changes }
-
-            let! _ =
-                this.Cluster.SubmitAsync(CatalogCommand.AlterOwnerConfigs(changes, false), patience)
-
-            ()
-        }
-
     member this.SetPassword(user: string, password: string) =
-        this.Set(
-            FactKind.Credentials,
-            user,
-            [
-                for mechanism in ScramMechanism.All -> mechanism.Name, ScramKeys.Of(mechanism, password).Write()
-            ]
-        )
+        task {
+            for mechanism in ScramMechanism.All do
+                let keys = ValueSome (ScramKeys.Of(mechanism, password)).Credential
+                let change = SecurityCommand.AlterCredential(user, mechanism.Variant, keys)
+
+                let! _ =
+                    this.Cluster.SubmitAsync(CatalogCommand.AlterSecurity(change, false), patience)
+
+                ()
+        }
 
     /// Asks for a page as a user. Returns the status, the text, and the header that asks for a login.
     member _.Ask(path: string, user: string, password: string) =

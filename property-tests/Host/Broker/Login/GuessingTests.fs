@@ -103,23 +103,27 @@ let private delays =
 let private decoys =
     testCase "an unknown user's salt looks like those of other users, and stays when somebody changes a password"
     <| fun () ->
-        let secret = Convert.ToBase64String(RandomNumberGenerator.GetBytes 32)
+        let secret = RandomNumberGenerator.GetBytes 32
 
         /// Users with salts as this tool makes them.
         let directory (users: (string * byte array) list) =
-            let facts =
-                users
-                |> List.map (fun (user, salt) ->
-                    struct (FactKind.Credentials, user),
-                    Map [
-                        for mechanism in ScramMechanism.All ->
-                            let salted = ReadOnlySpan(RandomNumberGenerator.GetBytes 32)
-                            mechanism.Name, ScramKeys.OfSalted(mechanism, salted, salt, 8192).Write()
-                    ])
+            let userWith (salt: byte array) = {
+                ScramUser.nobody with
+                    Credentials =
+                        Map [
+                            for mechanism in ScramMechanism.All ->
+                                let salted = ReadOnlySpan(RandomNumberGenerator.GetBytes 32)
+                                mechanism.Variant, ScramKeys.OfSalted(mechanism, salted, salt, 8192).Credential
+                        ]
+            }
 
-            let shared = struct (FactKind.Credentials, ""), Map [ "secret", secret ]
+            let users = Map [ for user, salt in users -> user, userWith salt ]
 
-            let catalog = { Catalog.initial with Facts = Map(shared :: facts) }
+            let catalog = {
+                Catalog.initial with
+                    Security = { Security.initial with Users = users; DecoySecret = secret }
+            }
+
             UserDirectory(fun () -> catalog)
 
         let kafkas = Encoding.UTF8.GetBytes "1p8nk3cgcs3cajeyq2k0ic0fkd"

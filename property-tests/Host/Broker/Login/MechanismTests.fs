@@ -16,13 +16,16 @@ open Tansu.Host.Network
 open Tansu.PropertyTests
 
 let private catalogWith (users: (string * ScramMechanism * ScramKeys) list) =
-    let facts =
+    let users =
         users
         |> List.groupBy (fun (user, _, _) -> user)
         |> List.map (fun (user, keys) ->
-            struct (FactKind.Credentials, user), Map [ for _, mechanism, keys in keys -> mechanism.Name, keys.Write() ])
+            let credentials =
+                Map [ for _, mechanism, keys in keys -> mechanism.Variant, keys.Credential ]
 
-    { Catalog.initial with Facts = Map facts }
+            user, { ScramUser.nobody with Credentials = credentials })
+
+    { Catalog.initial with Security = { Security.initial with Users = Map users } }
 
 /// Users with passwords, each with keys for both variants of SCRAM.
 let private directory users =
@@ -169,21 +172,12 @@ let private plain =
         Expect.equal (tell "\000anna\000x").Told (tell "\000bert\000x").Told "clients do not learn who exists"
 
 let private stored =
-    testCase "keys are read as they were written, and nothing else is"
+    testCase "keys from the catalog match their password, and no other"
     <| fun () ->
         let keys = ScramKeys.Of(ScramMechanism.Sha512, "secret")
-        let back = ScramKeys.Read(keys.Write())
+        let back = ScramKeys.OfStored keys.Credential
         Expect.isTrue (back.Match(ScramMechanism.Sha512, "secret")) "the same"
         Expect.isFalse (back.Match(ScramMechanism.Sha512, "other")) "another password"
-
-        for text in
-            [
-                ""
-                "salt=AA=="
-                keys.Write().Replace("4096", "x")
-                keys.Write().Replace("salt=", "salt=!")
-            ] do
-            Expect.isNull (ScramKeys.Read text) text
 
 /// Name of the issuer in tokens.
 let private issuer = "https://issuer.example"

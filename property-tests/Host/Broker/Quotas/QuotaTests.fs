@@ -51,11 +51,13 @@ let private rates =
                 rate.Record(float numbers[1], nowMs)
                 Expect.equal (rate.ExcessMs(1000.0, nowMs)) numbers[2] $"{answer} at {nowMs}"
 
-let private factsOf quotas =
-    Map [
-        for entity, name, limit in quotas do
-            struct (FactKind.ClientQuotas, ClientQuota.subjectOf entity), Map [ name, ClientQuota.textOf limit ]
-    ]
+let private catalogWith quotas =
+    let byEntity =
+        Map [
+            for entity: QuotaEntity, name, limit: float in quotas -> entity, Map [ ClientQuota.kindOf name, limit ]
+        ]
+
+    { Catalog.initial with Security = { Security.initial with Quotas = byEntity } }
 
 let private ofClientId name = { ClientQuota.nobody with ClientId = ValueSome name }
 let private ofUser name = { ClientQuota.nobody with User = ValueSome name }
@@ -66,13 +68,12 @@ let private connect (time: TimeProvider) =
 /// Quotas of a cluster, which a test can change.
 type private Rig(quotas) =
     let time = ManualTime()
-    let mutable catalog = { Catalog.initial with Facts = factsOf quotas }
+    let mutable catalog = catalogWith quotas
     let manager = QuotaManager((fun () -> catalog), QuotaSettings(), time)
     member _.Time = time
     member _.Manager = manager
 
-    member _.Change quotas =
-        catalog <- { catalog with Facts = factsOf quotas }
+    member _.Change quotas = catalog <- catalogWith quotas
 
     member _.Connect() = connect time
 

@@ -70,6 +70,8 @@ let private meanings: (string * ClientTask) list = [
     "topic create --replica-assignment 0 a",
     OnTopics(CreateTopics([| "a" |], { newTopic with Assignments = [| [| 0 |] |] }))
     "cluster", ShowCluster
+    "cluster upgrade", UpgradeCluster(false, false)
+    "cluster upgrade --dry-run --force", UpgradeCluster(true, true)
     "topic list", OnTopics(ListTopics [||])
     "topic list a b*", OnTopics(ListTopics [| "a"; "b*" |])
     "topic delete-records t:1 --before 5 --execute",

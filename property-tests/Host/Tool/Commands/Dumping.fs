@@ -256,7 +256,7 @@ let private everyType =
 
             [ for value in Enum.GetValues enum -> Convert.ToSByte value ]
 
-        for eventType in types "CatalogCodec" do
+        for eventType in types "CatalogCodec" @ types "SecurityCodec" do
             Expect.isTrue (knows readCatalog eventType) $"catalog {eventType}"
 
         for codec in [ "ShardCodec"; "GroupCodec"; "TransactionCodec" ] do

@@ -1,0 +1,70 @@
+namespace Tansu.Domain
+
+/// A level of the stored formats.
+type FormatLevelInfo = {
+    /// The number of the level, from 1.
+    LevelNumber: int
+    /// The first version of Tansu that reads the level. Entries and snapshots name it, so that older versions can.
+    FirstVersion: string
+    /// The gains of a cluster that rises to the level, for operators.
+    Brings: string[]
+}
+
+/// Format levels, as Kafka's `metadata.version`. Each log has a level, and brokers write only what all versions of
+/// Tansu with that level can read. An operator raises the level when no older broker is left.
+[<RequireQualifiedAccess>]
+module FormatLevel =
+    /// The level of clusters that Tansu 0.1.0 has created.
+    [<Literal>]
+    let Lowest = 1
+
+    /// The highest level that this program reads and writes. New clusters start with it.
+    [<Literal>]
+    let Highest = 2
+
+    /// The name of the level among the cluster's features (KIP-584).
+    [<Literal>]
+    let Feature = "tansu.format.level"
+
+    /// All levels, from the lowest.
+    let all = [|
+        { LevelNumber = 1; FirstVersion = "0.1.0"; Brings = [||] }
+        {
+            LevelNumber = 2
+            FirstVersion = "0.2.0"
+            Brings = [|
+                "events of their own for ACLs, users, quotas, listeners, broker configs and replication factors"
+            |]
+        }
+    |]
+
+    /// The first version of Tansu that reads a level.
+    let firstVersion (level: int) = all[level - Lowest].FirstVersion
+
+    /// The gains of a rise from this level to the highest.
+    let gainsAbove (level: int) =
+        all
+        |> Array.filter (fun one -> one.LevelNumber > level)
+        |> Array.collect _.Brings
+
+    /// Judges a change of the level. Asking for the present level is no error.
+    let judge (present: int) (wanted: int) =
+        let refuse (reason: string) =
+            ValueSome(InvalidUpdateVersion $"Invalid update version {wanted} for feature {Feature}. {reason}")
+
+        if wanted < present then
+            refuse $"The level is {present}, and cannot be lowered: the store already has entries of that level."
+        elif wanted > Highest then
+            refuse $"This broker supports the levels {Lowest} to {Highest}. Install a newer version of Tansu first."
+        else
+            ValueNone
+
+    /// Refuses a feature that needs a higher level than the log has. The feature's name begins a sentence.
+    let require (needed: int) (feature: string) (present: int) =
+        if present >= needed then
+            ValueNone
+        else
+            ValueSome(
+                FormatLevelTooLow
+                    $"{feature} needs format level {needed}, and the cluster is at level {present}. When all brokers run Tansu {firstVersion needed} or later, run `tansu cluster upgrade`."
+            )

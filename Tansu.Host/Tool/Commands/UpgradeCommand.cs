@@ -1,0 +1,87 @@
+using System.Text.Json;
+using Tansu.Client;
+using Tansu.Domain;
+using Tansu.Host.CommandLine;
+
+namespace Tansu.Host.Commands;
+
+/// <summary>Runs `tansu cluster upgrade`: raises the format level to the highest that a broker supports.</summary>
+internal sealed class UpgradeCommand(KafkaClient client, CommandOutput output)
+{
+    private readonly KafkaAdmin _admin = new(client);
+
+    /// <summary>The cluster's format level, and the highest that a broker supports; zeros if no broker has levels.</summary>
+    public static (int Level, int Highest) LevelsOf(BrokerFeatures[] brokers) =>
+        (brokers.DefaultIfEmpty().Max(static one => one.FormatLevel), brokers.DefaultIfEmpty().Max(static one => one.HighestFormatLevel));
+
+    /// <summary>Lists the gains of an upgrade from this level, to end a line.</summary>
+    public static string Gains(int level) => FormatLevel.gainsAbove(level) is { Length: > 0 } gains
+        ? ", which brings:" + string.Concat(gains.Select(static gain => $"{Environment.NewLine}  - {gain}"))
+        : "";
+
+    /// <summary>Runs the task.</summary>
+    /// <exception cref="KafkaClientException">The cluster cannot be upgraded, or has refused.</exception>
+    public async Task RunAsync(ClientTask.UpgradeCluster task, CancellationToken cancellationToken)
+    {
+        var brokers = await AskBrokersAsync(cancellationToken);
+        var (level, highest) = LevelsOf([.. brokers.Values]);
+        if (highest == 0)
+        {
+            throw new KafkaClientException("no broker of this cluster has format levels: start Tansu 0.2.0 or later on its store first", isRetriable: false);
+        }
+
+        int[] older = [.. brokers.Where(broker => broker.Value.HighestFormatLevel < highest).Select(static broker => broker.Key)];
+        if (older.Length > 0 && level < highest && !task.force)
+        {
+            throw new KafkaClientException(
+                $"broker {string.Join(", ", older)} cannot read format level {highest} and would end: restart it with the newer version first, or give --force",
+                isRetriable: false);
+        }
+
+        // Ask also if the level is reached, so that an upgrade that was cut short is finished.
+        await _admin.RaiseFormatLevelAsync(brokers.First(broker => broker.Value.HighestFormatLevel == highest).Key, highest, task.dryRun, cancellationToken);
+        output.Line(level == highest ? $"the format level is {level}, the highest that the brokers support"
+            : task.dryRun ? $"would raise the format level from {level} to {highest}{Gains(level)}"
+            : $"raised the format level from {level} to {highest}{Gains(level)}");
+        output.Document(json =>
+        {
+            json.WriteBoolean("executed", !task.dryRun);
+            json.WriteNumber("previousFormatLevel", level);
+            json.WriteFormatLevel(task.dryRun ? level : highest, highest);
+        });
+    }
+
+    /// <summary>Asks each broker for its features. A killed broker is still listed for a while, and is left out.</summary>
+    private async Task<SortedDictionary<int, BrokerFeatures>> AskBrokersAsync(CancellationToken cancellationToken)
+    {
+        var metadata = await client.RetryAsync(token => client.MetadataAsync([], token), cancellationToken);
+        var brokers = new SortedDictionary<int, BrokerFeatures>();
+        foreach (var id in metadata.Nodes.Keys)
+        {
+            try
+            {
+                brokers[id] = await _admin.FeaturesAsync(id, cancellationToken);
+            }
+            catch (KafkaClientException failure) when (metadata.Nodes.Count > 1)
+            {
+                output.Notice($"broker {id} does not tell its version: {failure.Message}");
+            }
+        }
+
+        return brokers;
+    }
+}
+
+/// <summary>Writes a cluster's format level for the tool and the console.</summary>
+internal static class FormatLevelJson
+{
+    /// <summary>Writes the level, the highest one, and the gains of an upgrade. The levels are null for 0.</summary>
+    public static void WriteFormatLevel(this Utf8JsonWriter json, int level, int highest)
+    {
+        json.WriteNumberOrNull("formatLevel", level > 0 ? level : null);
+        json.WriteNumberOrNull("highestFormatLevel", level > 0 ? highest : null);
+        json.WriteStartArray("upgradeBrings");
+        Array.ForEach(level < highest ? FormatLevel.gainsAbove(level) : [], json.WriteStringValue);
+        json.WriteEndArray();
+    }
+}

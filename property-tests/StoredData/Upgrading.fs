@@ -1,0 +1,203 @@
+/// Runs the released program and today's on one store: before the format level is raised, while it is, and after.
+module Tansu.PropertyTests.StoredData.Upgrading
+
+open System
+open System.Threading.Tasks
+open Expecto
+open Tansu.PropertyTests
+open Tansu.PropertyTests.CommandLine
+open Tansu.PropertyTests.EndToEnd.RealBroker
+open Tansu.PropertyTests.StoredData.Archives
+open Tansu.PropertyTests.StoredData.Asking
+open Tansu.PropertyTests.StoredData.Brokers
+open Tansu.PropertyTests.StoredData.Observing
+open Tansu.PropertyTests.StoredData.SecurityActs
+open Tansu.PropertyTests.StoredData.TopicActs
+
+/// Builds the last commit that knows only format level 1. Returns the command that runs it.
+let private releasedProgram () =
+    let commit = "7038a09"
+    Machine.need $"released-{commit}"
+
+    [
+        "dotnet"
+        IO.Path.Combine(Machine.repository, "artifacts", "released", commit, "tansu.dll")
+    ]
+
+/// Broker of one version, with the port at which users authenticate.
+type private Started = { Real: RealBroker; Port: int; SecuredPort: int }
+
+let private launch (program: Program) (securedPort: int) =
+    // Passes save the snapshots of shards.
+    let real = startSecured program securedPort [ "--compaction-interval"; "500" ]
+    { Real = real; Port = program.Port; SecuredPort = securedPort }
+
+/// Returns all that a broker answers about the store, but for its own address. Checks that the users can
+/// authenticate, and that their ACLs hold.
+let private contentOf (started: Started) (users: string list) =
+    task {
+        for user in users do
+            let login = [
+                "BOOTSTRAP_SERVER", $"sasl+tcp://127.0.0.1:{started.SecuredPort}"
+                "BOOTSTRAP_USER", user
+                "BOOTSTRAP_PASSWORD", passwordOf user
+            ]
+
+            let! listed = Running.runIn login [ "topic"; "list"; "--json" ]
+            Expect.equal listed.ExitCode 0 listed.Error
+            let topics = (Running.at "topics" (Running.json listed.Output)).EnumerateArray()
+
+            Expect.equal
+                [ for topic in topics -> Running.text "name" topic ]
+                [ user; $"{user}-lowered" ]
+                "the user's topics"
+
+        use client = new DistantBroker(started.Real.Bootstrap)
+        let! lines = observe client started.Port Int64.MaxValue
+        return lines.Tail
+    }
+
+let private expectContent (what: string) (expected: string list) (started: Started) (users: string list) =
+    task {
+        let! actual = contentOf started users
+        Expect.sequenceEqual actual expected what
+    }
+
+let private stop (started: Started) =
+    Expect.equal (fst (started.Real.Terminate())) 0 started.Real.Log
+
+let private levelOf (started: Started) =
+    task {
+        let! shown = Running.succeedJson started.Real.Bootstrap [ "cluster" ]
+        return Running.number "formatLevel" shown
+    }
+
+let private expectTooOld (exitCode: int) (said: string) =
+    Expect.equal exitCode 1 said
+    Expect.stringContains said "a newer version of Tansu wrote" "the released broker says why it ends"
+
+/// Produces to the three partitions of a topic in turn, until `isOver` holds or the broker has ended. Returns the
+/// records that were acknowledged.
+let private produceUntil (started: Started) (topic: string) (isOver: unit -> bool) =
+    task {
+        use client = new DistantBroker(started.Real.Bootstrap)
+        let acknowledged = ResizeArray<int * int64 * string>()
+
+        try
+            while not (isOver ()) do
+                let partition, text = acknowledged.Count % 3, $"{started.Port} {acknowledged.Count}"
+                let! offset = produce client null (place topic partition) (plain text)
+                acknowledged.Add((partition, offset, text))
+                do! Task.Delay 10
+        with _ ->
+            ()
+
+        return List.ofSeq acknowledged
+    }
+
+/// Raises the level while both versions take records.
+let private upgradeBeside (older: Started) (newer: Started) =
+    task {
+        do! admin newer.Real "topic create during --partitions 3"
+        let isRaised = ref false
+        let toOlder = produceUntil older "during" (fun () -> false)
+        let toNewer = produceUntil newer "during" (fun () -> isRaised.Value)
+        let! refusal = Running.fail newer.Real.Bootstrap [ "cluster"; "upgrade" ]
+        Expect.stringContains refusal "broker 1 cannot read format level 2" "the older broker is named"
+        do! Task.Delay 1000
+        do! admin newer.Real "cluster upgrade --force"
+        expectTooOld (older.Real.WaitForExit()) older.Real.Log
+        isRaised.Value <- true
+        let! acknowledged = Task.WhenAll(toOlder, toNewer)
+        Expect.all acknowledged (List.isEmpty >> not) "both versions have taken records"
+        use client = new DistantBroker(newer.Real.Bootstrap)
+
+        for partition, offset, text in List.concat acknowledged do
+            let! fetched = fetchPartition client 0y (place "during" partition) offset
+            let bytes = Text.Encoding.Latin1.GetString(fetched.Records.Joined().Span)
+            Expect.stringContains bytes text $"the record at {offset} of partition {partition}"
+    }
+
+let private upgrade (kind: string) =
+    task {
+        let released = releasedProgram ()
+        let! home = fresh kind
+        let isShared = kind <> "file"
+        use older = new Program(released, home, 3)
+        // Today's program takes the released one's place, as the same node.
+        use newer = new Program(tansu, home, 3, older.Port)
+        let securedPort = Machine.freePort ()
+
+        let first = launch older securedPort
+        use _ = first.Real
+        do! secure first.Real "anna"
+        do! mirror older first.Real
+        let! written = contentOf first [ "anna" ]
+        stop first
+
+        let second = launch newer securedPort
+        use _ = second.Real
+        do! expectContent "today's program opens the store" written second [ "anna" ]
+        do! secure second.Real "bertram"
+
+        if isShared then
+            do! fillCatalog second.Real "anna"
+
+        do! until "today's program has saved snapshots" (fun () -> passes "" second.Real > 0)
+        let! level = levelOf second
+        Expect.equal level 1L "the level stays"
+        let users = [ "anna"; "bertram" ]
+        let! extended = contentOf second users
+        stop second
+
+        let third = launch older securedPort
+        use _ = third.Real
+        do! expectContent "the released program opens it again" extended third users
+        Expect.isFalse (third.Real.Log.Contains "cannot be used") "it reads every snapshot"
+
+        if isShared then
+            use other = new Program(tansu, home, 3)
+            let beside = launch other (Machine.freePort ())
+            use _ = beside.Real
+            do! upgradeBeside third beside
+            stop beside
+        else
+            stop third
+
+        let fourth = launch newer securedPort
+        use _ = fourth.Real
+        do! admin fourth.Real "cluster upgrade"
+
+        if isShared then
+            do! admin fourth.Real "topic delete during"
+
+        do! expectContent "the upgrade keeps everything" extended fourth users
+        do! secure fourth.Real "cora"
+
+        if isShared then
+            do! fillCatalog fourth.Real "anna"
+
+        let users = users @ [ "cora" ]
+        let! upgraded = contentOf fourth users
+        stop fourth
+
+        let! refused =
+            older.Run [ "--listener-url"; "tcp://127.0.0.1:0"; "--storage-engine"; home.Engine ]
+
+        expectTooOld refused.exitCode (refused.output + refused.error)
+
+        let last = launch newer securedPort
+        use _ = last.Real
+        do! expectContent "the refused start has changed nothing" upgraded last users
+        let! level = levelOf last
+        Expect.equal level 2L "the level is raised"
+        stop last
+        home.Clear()
+    }
+
+let private on (kind: string) =
+    testCaseTask $"{kind}: the released program shares the store until the upgrade, and is refused after it" (fun () ->
+        upgrade kind)
+
+let tests =
+    testList "upgrading" [ Lane.file (on "file"); Lane.postgres (on "postgres"); Lane.s3 (on "s3") ]
