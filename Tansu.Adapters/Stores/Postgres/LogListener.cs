@@ -52,10 +52,20 @@ internal sealed class LogListener(
         var pause = TimeSpan.Zero;
         while (!_stopping.IsCancellationRequested)
         {
+            if (connections.IsInDoubt)
+            {
+                await connections.SearchAsync().WaitAsync(_stopping.Token)
+                    .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            }
+
             using var here = CancellationTokenSource.CreateLinkedTokenSource(_stopping.Token, connections.Moved);
             try
             {
-                await ListenAsync(connections.Server, () => pause = TimeSpan.Zero, here.Token).ConfigureAwait(false);
+                // A connection to a replaced primary would never fail, and never bring a notification.
+                if (!connections.IsInDoubt)
+                {
+                    await ListenAsync(connections.Server, () => pause = TimeSpan.Zero, here.Token).ConfigureAwait(false);
+                }
             }
 #pragma warning disable CA1031 // After any error try another connection, to keep listening.
             catch (Exception error)

@@ -21,6 +21,8 @@ internal sealed class PostgresConnections : IAsyncDisposable
     private readonly List<PostgresServer> _servers = [];
     private CancellationTokenSource _moved = new();
     private Task _search = Task.CompletedTask;
+    private int _failures;
+    private int _failuresBeforeFind;
     private int _running;
     private bool _closing;
 
@@ -63,6 +65,12 @@ internal sealed class PostgresConnections : IAsyncDisposable
     public string Description { get; }
 
     /// <summary>
+    /// Whether <see cref="Server"/> has failed, and no search has found a primary since. It may then come back without
+    /// knowing that another server has replaced it.
+    /// </summary>
+    public bool IsInDoubt => Volatile.Read(ref _failuresBeforeFind) != Volatile.Read(ref _failures);
+
+    /// <summary>
     /// Begins a piece of work. The caller disposes the result when no part of the work is under way any more.
     /// </summary>
     /// <param name="bytes">The number of bytes to transfer. Each MiB adds a second to the time limit.</param>
@@ -87,11 +95,9 @@ internal sealed class PostgresConnections : IAsyncDisposable
     /// </summary>
     public async ValueTask<NpgsqlConnection> OpenAsync(PostgresWork work)
     {
-        if (!_search.IsCompleted)
+        if (IsInDoubt)
         {
-            // Wait for the search: after a failover, the old server may come back without knowing that another one has
-            // replaced it.
-            await _search.WaitAsync(work.Token).ConfigureAwait(false);
+            await SearchAsync().WaitAsync(work.Token).ConfigureAwait(false);
         }
 
         var server = Server;
@@ -103,6 +109,7 @@ internal sealed class PostgresConnections : IAsyncDisposable
             && !work.Token.IsCancellationRequested
             && (PostgresErrors.IsOfDriver(error) || error is StoreUnavailableException))
         {
+            Interlocked.Increment(ref _failures);
             await SearchAsync().WaitAsync(work.Token).ConfigureAwait(false);
             if (Server == server)
             {
@@ -182,6 +189,7 @@ internal sealed class PostgresConnections : IAsyncDisposable
         // A server that disappears silently leaves its connections open, and requests on them get no answer.
         if (_settings.Hosts.Count > 1 && (isGone || (error is OperationCanceledException && !cancellationToken.IsCancellationRequested)))
         {
+            Interlocked.Increment(ref _failures);
             _ = SearchAsync();
         }
 
@@ -235,7 +243,7 @@ internal sealed class PostgresConnections : IAsyncDisposable
     /// Looks for the server that accepts writes, with one search at a time. Does not throw: callers that need a
     /// connection report why there is none.
     /// </summary>
-    private Task SearchAsync()
+    internal Task SearchAsync()
     {
         lock (_gate)
         {
@@ -252,9 +260,11 @@ internal sealed class PostgresConnections : IAsyncDisposable
             await Task.Yield();
             using var limit = CancellationTokenSource.CreateLinkedTokenSource(_stopping.Token);
             limit.CancelAfter(RequestTimeout);
+            var failures = Volatile.Read(ref _failures);
             try
             {
                 Use(await PostgresSearch.FindAsync(_settings, Server.Found.Timeline, limit.Token).ConfigureAwait(false));
+                Volatile.Write(ref _failuresBeforeFind, failures);
             }
             catch (Exception error) when (PostgresErrors.IsOfDriver(error) || error is StoreUnavailableException or StoreRefusedException)
             {

@@ -19,6 +19,23 @@ let private urlOf (server: Server) database (ports: int list) =
     let hosts = String.Join(",", [ for port in ports -> $"127.0.0.1:{port}" ])
     server.Url(database).Replace($"127.0.0.1:{server.Port}", hosts)
 
+/// Opens a store. Its task ends when the store goes on with this server.
+let private openUntilAt (server: Server) (onNotice: string -> unit) (url: string) =
+    task {
+        let moved = TaskCompletionSource TaskCreationOptions.RunContinuationsAsynchronously
+
+        let notice (text: string) =
+            if text.Contains $"goes on with 127.0.0.1:{server.Port}" then
+                moved.TrySetResult() |> ignore
+
+            onNotice text
+
+        let! store =
+            PostgresStore.OpenAsync(url, StoreOptions(OnNotice = Action<string> notice), none)
+
+        return store, moved.Task
+    }
+
 let private failover =
     testCaseTask
         "the primary is found among a standby and one that is not there, and the new one after a failover; the old one is passed over when it comes back"
@@ -46,7 +63,8 @@ let private failover =
                 use! store =
                     PostgresStore.OpenAsync(url, StoreOptions(OnNotice = Action<string> notices.Enqueue), none)
 
-                use! reader = openUrl url
+                let! reader, readerMoved = openUntilAt second ignore url
+                use reader = reader
                 let! log = store.OpenLogAsync("shard-0", none)
                 let! _ = reader.OpenLogAsync("shard-0", none)
                 use heard = new SemaphoreSlim(0)
@@ -65,6 +83,8 @@ let private failover =
                 use! later = openUrl url
                 let! same = later.OpenLogAsync("shard-0", none)
                 do! expectHeads same 1L 40L
+                // During the restart only the old primary answers, which misleads a store that never saw the new one.
+                do! readerMoved.WaitAsync patience
                 second.Restart()
                 do! appendRangeUntilKnown log 41L 50L
                 do! expectHeads same 1L 50L
@@ -84,6 +104,52 @@ let private failover =
                     do! appendRangeUntilKnown log tail tail
                     let! now = heard.WaitAsync(TimeSpan.FromMilliseconds 100.0)
                     told <- told + if now then 1 else 0
+            })
+
+let private unseenFailover =
+    testCaseTask
+        "a failover and the old primary's return between two attempts do not leave a store at the old one"
+        (fun () ->
+            task {
+                let first = Server.Start()
+                let! database = first.NewDatabase()
+                use! warming = openUrl (first.Url database)
+                let! _ = warming.OpenLogAsync("shard-0", none)
+                let second = first.StartStandby()
+                let url = urlOf first database [ first.Port; second.Port ]
+                use! writer = openUrl url
+                let! log = writer.OpenLogAsync("shard-0", none)
+
+                // The listener reports its lost connection, and stands still in that report until all is over.
+                let isOver = TaskCompletionSource()
+
+                let hold (notice: string) =
+                    if notice.Contains "Listening for appends" then
+                        isOver.Task.Wait patience |> ignore
+
+                let! idle, idleMoved = openUntilAt second hold url
+                use idle = idle
+                let! _ = idle.OpenLogAsync("shard-0", none)
+
+                let listens =
+                    TaskCompletionSource TaskCreationOptions.RunContinuationsAsynchronously
+
+                use _ = idle.Subscribe(fun _ -> listens.TrySetResult() |> ignore)
+                do! listens.Task.WaitAsync patience
+                first.Stop()
+
+                // The first read meets a broken connection, and the second one a search that finds no primary.
+                for _ in 1..2 do
+                    do! failsWith<StoreUnavailableException> "no primary" (fun () -> readHeads log 0L 1)
+
+                second.Promote()
+                do! first.StartAgain()
+                isOver.SetResult()
+                do! appendRangeUntilKnown log 1L 3L
+                use! atNew = openUrl (second.Url database)
+                let! stored = atNew.OpenLogAsync("shard-0", none)
+                do! expectHeads stored 1L 3L
+                do! idleMoved.WaitAsync patience
             })
 
 let private lostCommits =
@@ -180,4 +246,5 @@ let private proofs =
                 ]
         })
 
-let tests = testList "postgres hosts" [ failover; lostCommits; frozen; proofs ]
+let tests =
+    testList "postgres hosts" [ failover; unseenFailover; lostCommits; frozen; proofs ]
