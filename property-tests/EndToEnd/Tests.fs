@@ -5,10 +5,11 @@ open Expecto
 open Tansu.PropertyTests
 
 /// Run one after another, with the longest in lanes: each test starts processes, and the machine may be small.
+/// `./test` runs only those that are marked as quick.
 let tests =
     testSequenced (
         testList "end to end" [
-            Process.tests
+            Layer.quick Process.tests
             Flags.tests
             Credentials.tests
             Memory.tests
@@ -17,15 +18,15 @@ let tests =
             Stopping.tests
             Starts.tests
             Suspending.tests
-            Clients.tests
+            Layer.quick Clients.tests
             Listeners.tests
             TlsClients.tests
-            OwnWrites.tests
-            Logins.tests
+            Layer.quick OwnWrites.tests
+            Layer.quick Logins.tests
             LoginSessions.tests
             FirstUsers.tests
             Secrets.tests
-            Administration.tests
+            Layer.quick Administration.tests
             Quotas.tests
             Lane.file Crashes.tests
             FullDisk.tests
@@ -34,12 +35,12 @@ let tests =
             Backup.tests
             Mirroring.tests
             Operating.tests
-            ConsoleApi.tests
+            Layer.quick ConsoleApi.tests
             ConsolePages.tests
             Lane.clients GroupHelloWorld.tests
             GroupFeatures.tests
             GroupMixing.tests
-            Lane.clients Transactions.tests
+            Layer.quick (Lane.clients Transactions.tests)
             Lane.clients TransactionReaders.tests
             Pipeline.tests
             Lane.file Compacting.tests
@@ -47,3 +48,4 @@ let tests =
             Soak.tests
         ]
     )
+    |> Layer.slow

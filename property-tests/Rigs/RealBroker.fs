@@ -162,7 +162,8 @@ type RealBroker private (broker: Process, lines: ConcurrentQueue<string>, starte
 
     /// Sends the broker the signal with this name.
     member _.Signal(name: string) =
-        use kill = Process.Start("kill", $"-{name} {broker.Id}")
+        // The shell has `kill` built in; the program of that name is missing on small systems.
+        use kill = Process.Start("sh", [ "-c"; $"kill -{name} {broker.Id}" ])
         kill.WaitForExit()
 
     /// Waits until the broker has ended and all its output is in `Log`. Returns the exit code.

@@ -17,13 +17,30 @@ for try in $(seq 100); do grep -qszx "[-]$$" /proc/[0-9]*/cmdline && break; slee
 echo started
 wait"""
 
+/// Runs the program of these tests once more.
+let private runner = runBy [ "dotnet"; Machine.runner ] Machine.repository []
+
+/// Stands in for `dotnet`. A runner prints its name and its arguments without the seed, and counts three tests.
+let private countingRunner =
+    """case $1 in *.dll) ;; *) exit ;; esac
+echo 3 passed, 0 failed >$3
+name=$(basename $1)
+shift 3
+[ "$1" = --seed ] && shift 2
+echo $name "$@" """
+
+let private withCountingRunner (arguments: string list) =
+    task {
+        use scratch = new Scratch()
+        let path = Launching.pathWith scratch "dotnet" countingRunner
+        return! runBy [ script ] scratch.Path [ "PATH", path ] arguments
+    }
+
 let tests =
     testList "./test" [
         testCaseTask "fails for a name that no test has" (fun () ->
             task {
-                let! ended =
-                    runBy [ "dotnet"; Machine.runner ] Machine.repository [] [ "lint"; "zebra crossing" ]
-
+                let! ended = runner [ "documentation"; "zebra crossing" ]
                 Expect.equal ended.exitCode 1 "exit code"
 
                 Expect.equal
@@ -34,28 +51,75 @@ let tests =
 
         testCaseTask "leaves out the tests that a whole run gives to its second runner" (fun () ->
             task {
-                let names = [ "lint.production F#"; "--without"; "has no task" ]
-                let! ended = runBy [ "dotnet"; Machine.runner ] Machine.repository [] names
-                Expect.stringEnds ended.output "1 passed, 0 failed\n" "one of the two"
+                let! ended =
+                    runner [ "documentation.docs/configuration.md"; "--without"; "explains" ]
+
+                Expect.stringEnds ended.output "\n1 passed, 0 failed\n" "one of the two"
+            })
+
+        testCase "takes a test's layer from the innermost mark, which is no part of its name"
+        <| fun () ->
+            let case name = testCase name ignore
+
+            let namesOf onlyQuick =
+                testList "list" [
+                    case "a"
+                    Layer.slow (testSequenced (testList "slow" [ case "b"; Layer.quick (case "c") ]))
+                ]
+                |> Layer.select onlyQuick
+                |> Test.toTestCodeList
+                |> List.map (_.name >> String.concat ".")
+                |> List.sort
+
+            Expect.equal (namesOf true) [ "list.a"; "list.slow.c" ] "the quick layer"
+            Expect.equal (namesOf false) [ "list.a"; "list.slow.b"; "list.slow.c" ] "both layers"
+
+        testCaseTask "counts the tests that a quick run leaves out, and starts no server for them" (fun () ->
+            task {
+                let! ended =
+                    runner [ "--quick"; "is stripped"; "stored data.postgres" ]
+
+                Expect.equal ended.exitCode 0 ended.output
+
+                Expect.isMatch
+                    ended.output
+                    @"\nleft to ./test all: \d+ tests \(marked as slow: 1, postgres: \d+\)\n0 passed, 0 failed\n$"
+                    "output"
+            })
+
+        testCaseTask "installs nothing without arguments, checks the sources, and runs the quick layer" (fun () ->
+            task {
+                let! ended = withCountingRunner []
+
+                let expected = [
+                    "building, which takes some minutes the first time..."
+                    "ok      everything builds"
+                    "Tansu.PropertyTests.dll --quick --without .simulation."
+                    "the simulation:"
+                    "Tansu.PropertyTests.dll --quick .simulation."
+                    "ok      the generated messages are current"
+                    "ok      dotnet format changes nothing"
+                    "ok      fantomas changes nothing"
+                    "10 passed, 0 failed\n"
+                ]
+
+                Expect.equal ended.output (String.concat "\n" expected) "output"
             })
 
         for names, runner in
             [
                 [ "domain.appends" ], "Tansu.Tests.Domain.dll"
                 [ "lint"; "domain" ], "Tansu.PropertyTests.dll"
+                [ "Gzip" ], "Tansu.PropertyTests.dll"
+                [ "handlers.OffsetDelete"; "handlers.Produce" ], "Tansu.Tests.Handlers.dll"
+                [ "simulate"; "--seeds"; "1" ], "Tansu.Tests.Simulation.dll"
+                // The script would find a whole sentence in this file too.
+                [ "a seed replays" + " identically" ], "Tansu.Tests.Simulation.dll"
             ] do
             testCaseTask $"installs nothing for {names.Length} chosen names, and starts {runner}" (fun () ->
                 task {
-                    use scratch = new Scratch()
-
-                    let path =
-                        Launching.pathWith
-                            scratch
-                            "dotnet"
-                            "[ $1 = build ] || { basename $1; echo 3 passed, 0 failed >$3; }"
-
-                    let! ended = runBy [ script ] scratch.Path [ "PATH", path ] names
-                    Expect.isMatch ended.output $"^ok [^\n]* build\n{runner}\n\n4 passed, 0 failed\n$" "output"
+                    let! ended = withCountingRunner names
+                    Expect.isMatch ended.output $"^ok [^\n]* build\n{runner} [^\n]*\n4 passed, 0 failed\n$" "output"
                 })
 
         testCase "leaves no process of its tests behind when it is killed"

@@ -2,6 +2,7 @@
 module Tansu.PropertyTests.Shipping.Tests
 
 open Expecto
+open Tansu.PropertyTests
 
 /// Run one after another: each test starts processes, and the machine may be small.
 let tests =
@@ -11,15 +12,16 @@ let tests =
             CommandLines.tests
             Roots.tests
             Footprint.tests
-            Launching.publishing
+            Layer.quick Launching.publishing
             Launching.tests
-            TestScript.tests
+            Layer.quick TestScript.tests
             FirstHour.tests
             testList "packages" [
-                Packages.Notices.tests
+                Layer.quick Packages.Notices.tests
                 Packages.Publishing.tests
                 Packages.Installing.tests
                 Packages.Debian.tests
             ]
         ]
     )
+    |> Layer.slow

@@ -116,7 +116,8 @@ let tests =
                 history
                 $"the same histories, {count} seeds from {firstSeed}"
 
-        testCase "2000 seeds: every promise holds" <| fun () -> expectSound 2000
+        testCase "100 seeds: every promise holds" <| fun () -> expectSound 100
+        Layer.slow (testCase "2000 seeds: every promise holds" <| fun () -> expectSound 2000)
 
         testCase "what leaves the scheduler's thread is noticed"
         <| fun () ->
@@ -162,7 +163,7 @@ let tests =
                     ))
                 "a livelock"
 
-        controls
+        Layer.slow controls
     ]
 
 /// Command `./test simulate --seeds N [--first SEED] [--control NAME]`. With `--tell SEED` it writes out what happens

@@ -59,19 +59,22 @@ let private prepare (command: string list) =
 
     prepared.GetOrAdd(command, lazy (run ())).Value
 
-/// Installs a server or a client that `servers/install.sh` knows, unless it is there.
+/// Installs a server or a client that `servers/install.sh` knows, unless it is there. Ends the test in a quick run.
 let need (name: string) =
+    Layer.needs name
     prepare [ "property-tests/servers/install.sh"; name ]
 
 /// Installs a program if it is one of the clients that tests run.
 let needClient (program: string) =
     match program with
-    | "kcat" -> need "kcat"
+    | "kcat"
+    | "openssl" -> need program
     | "node" -> need "kafkajs"
     | _ -> ()
 
-/// Publishes the native program if it is older than its sources. Returns its path.
+/// Publishes the native program if it is older than its sources. Returns its path. Ends the test in a quick run.
 let nativeProgram () =
+    Layer.needs "the native program"
     prepare [ "publish"; "program" ]
     Path.Combine(repository, "artifacts", "tansu")
 

@@ -13,7 +13,8 @@ type private Arguments = { countsFile: string option; names: string list; withou
 let rec private parse arguments (rest: string list) =
     match rest with
     | [] -> { arguments with names = List.rev arguments.names }
-    | "--seed" :: _ :: tail -> parse arguments tail
+    | "--seed" :: _ :: tail
+    | "--quick" :: tail -> parse arguments tail
     | "--counts" :: file :: tail -> parse { arguments with countsFile = Some file } tail
     | "--without" :: name :: tail -> parse { arguments with without = name :: arguments.without } tail
     | name :: tail -> parse { arguments with names = name :: arguments.names } tail
@@ -21,18 +22,16 @@ let rec private parse arguments (rest: string list) =
 let private isWanted (names: string list) (path: string list) =
     let full = String.Join(".", path)
 
+    let has (text: string) =
+        full.Contains(text, StringComparison.OrdinalIgnoreCase)
+
     List.isEmpty names
     || names
        |> List.exists (fun name ->
-           // `domain.TEXT` finds the text anywhere in the names of the domain's tests.
-           let parts =
-               if name.StartsWith "domain." then
-                   [ ".domain."; name.Substring "domain.".Length ]
-               else
-                   [ name ]
-
-           parts
-           |> List.forall (fun part -> full.Contains(part, StringComparison.OrdinalIgnoreCase)))
+           // `LIST.TEXT` finds the text anywhere in the names of that outermost list.
+           match name.Split('.', 2) with
+           | [| list; text |] when full.StartsWith($".{list}.", StringComparison.Ordinal) -> has text
+           | _ -> has name)
 
 let private report countsFile (passed: int) (failed: int) =
     let line = $"{passed} passed, {failed} failed"
@@ -73,6 +72,32 @@ let private tellFailed results =
             for line in lines do
                 Console.Out.WriteLine $"        {line.TrimEnd()}"
 
+/// Says how many tests a quick run has left out, and why.
+let private tellLeft (slow: int) (needs: string list) =
+    let reasons = [
+        if slow > 0 then
+            $"marked as slow: {slow}"
+        for need, count in List.countBy id needs |> List.sort do
+            $"{need}: {count}"
+    ]
+
+    if not reasons.IsEmpty then
+        Console.Out.WriteLine $"""left to ./test all: {slow + needs.Length} tests ({String.Join(", ", reasons)})"""
+
+/// Keeps a printer from reporting the tests that `Layer.needs` has ended as failed.
+let private withoutNeeds (printer: Impl.TestPrinters) =
+    let unlessNeed (failure: string) print =
+        if (Layer.needIn failure).IsSome then
+            async.Zero()
+        else
+            print ()
+
+    {
+        printer with
+            failed = fun name message took -> unlessNeed message (fun () -> printer.failed name message took)
+            exn = fun name error took -> unlessNeed (string error) (fun () -> printer.exn name error took)
+    }
+
 /// Keeps a file with the names of the tests that run. If the process dies, the file says during which tests.
 type private Running(path: string) =
     let names = HashSet<string>()
@@ -109,7 +134,7 @@ let private addSpareThreads () =
     let workers, completions = ThreadPool.GetMinThreads()
     ThreadPool.SetMinThreads(workers + 8, completions) |> ignore
 
-let private runTests all arguments =
+let private runTests (all: Test) arguments =
     addSpareThreads ()
     Console.Out.WriteLine $"seed {Check.seed} (the same cases again: ./test --seed {Check.seed})"
     let summaries = List<Impl.TestRunSummary>()
@@ -118,36 +143,53 @@ let private runTests all arguments =
         Impl.TestPrinters.withSummary
             (fun _ summary -> async { summaries.Add summary })
             (match arguments.countsFile with
-             | Some counts -> Running($"{counts}.running").In Impl.TestPrinters.defaultPrinter
-             | None -> Impl.TestPrinters.defaultPrinter)
+             | Some counts -> Running($"{counts}.running").In(withoutNeeds Impl.TestPrinters.defaultPrinter)
+             | None -> withoutNeeds Impl.TestPrinters.defaultPrinter)
 
     let run options tests =
-        if Seq.isEmpty (Test.toTestCodeList tests) then
-            0
-        else
+        let before = summaries.Count
+
+        if not (Seq.isEmpty (Test.toTestCodeList tests)) then
             runTestsWithCLIArgs (options @ [ No_Spinner; Printer printer; JoinWith "."; Colours 0 ]) [||] tests
+            |> ignore
+
+            if summaries.Count = before then
+                failwith "Expecto has refused to run the tests; its output above says why"
 
     let isLeftOut path =
         arguments.without |> List.exists (fun name -> isWanted [ name ] path)
 
-    let wanted =
-        testList "" all
+    let wanted onlyQuick =
+        Layer.select onlyQuick all
         |> Test.filter "." (fun path -> isWanted arguments.names path && not (isLeftOut path))
 
-    let others, inLanes, lanes = Lane.split wanted
+    let others, inLanes, lanes = Lane.split (wanted Layer.isQuickRun)
+    run [] others
     // Run all lanes at once, however few processors there are: their tests mostly wait.
-    let exitCode = run [] others + run [ Parallel_Workers lanes ] inLanes
-    let results = summaries |> Seq.collect _.results |> List.ofSeq
+    run [ Parallel_Workers lanes ] inLanes
+    // Expecto leaves a colour reset on its last line.
+    Console.Out.WriteLine()
+
+    let needOf (_, result: Impl.TestSummary) =
+        match result.result with
+        | Impl.Failed message -> Layer.needIn message
+        | Impl.Error error -> Layer.needIn (string error)
+        | _ -> None
+
+    let begun = summaries |> Seq.collect _.results |> List.ofSeq
+    let results = begun |> List.filter (needOf >> Option.isNone)
     tellSlowest results
     tellFailed results
-    let passed = summaries |> Seq.sumBy _.passed.Length
+    tellLeft ((Test.toTestCodeList (wanted false)).Length - begun.Length) (List.choose needOf begun)
 
-    let failed =
-        summaries
-        |> Seq.sumBy (fun summary -> summary.failed.Length + summary.errored.Length)
+    let count (isCounted: Impl.TestResult -> bool) =
+        results
+        |> List.filter (fun (_, result) -> isCounted result.result)
+        |> List.length
 
-    report arguments.countsFile passed (if exitCode <> 0 && failed = 0 then 1 else failed)
-    exitCode
+    let failed = count (fun result -> result.IsFailed || result.IsError)
+    report arguments.countsFile (count _.IsPassed) failed
+    if failed = 0 then 0 else 1
 
 /// Runs the tests or the command that the arguments name. Returns the exit code.
 let run (makeTests: unit -> Test list) (commands: Map<string, string list -> int>) (argv: string[]) =
@@ -164,8 +206,8 @@ let run (makeTests: unit -> Test list) (commands: Map<string, string list -> int
         report arguments.countsFile (if exitCode = 0 then 1 else 0) (if exitCode = 0 then 0 else 1)
         exitCode
     | names ->
-        let all = makeTests ()
-        let paths = Test.toTestCodeList (testList "" all) |> List.map _.name
+        let all = testList "" (makeTests ())
+        let paths = Test.toTestCodeList (Layer.select false all) |> List.map _.name
 
         match names |> List.filter (fun name -> not (List.exists (isWanted [ name ]) paths)) with
         | [] -> runTests all arguments

@@ -2,11 +2,12 @@
 module Tansu.PropertyTests.Testing.Tests
 
 open Expecto
+open Tansu.PropertyTests
 
 let tests =
     testList "testing package" [
         testSequenced Basics.tests
         Faults.tests
         Clock.tests
-        testSequenced Samples.tests
+        Layer.slow (testSequenced Samples.tests)
     ]

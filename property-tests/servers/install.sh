@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Installs a server or a client for the tests, unless it is there, and says so first.
-#   `install.sh kcat|postgres|pgbouncer|ceph|kafkajs|azurite|chromium`.
+#   `install.sh kcat|openssl|postgres|pgbouncer|ceph|kafkajs|azurite|chromium|eslint|shellcheck`.
 # Packages come from apt-get, which needs root or sudo without a password, and from npm into this repository.
 set -euo pipefail
 script="$(readlink -f "${BASH_SOURCE[0]}")"
@@ -25,7 +25,7 @@ packages() {
     echo "installing with apt-get: $*"
     local install=(apt install -y --no-install-recommends "$@")
     "${install[@]}" 2>/dev/null || { apt update && "${install[@]}"; } || {
-        echo "the tests need what Debian calls $*: install that, and run ./test again" >&2
+        echo "the tests need what Debian calls $*: install that, and run the tests again" >&2
         exit 1
     }
 }
@@ -38,12 +38,13 @@ modules() {
 }
 
 case "${1:-}" in
-kcat) packages kcat kcat ;;
+kcat | openssl | shellcheck) packages "$1" "$1" ;;
 postgres) packages /usr/lib/postgresql/15/bin/initdb postgresql-15 ;;
 pgbouncer) packages pgbouncer pgbouncer ;;
 ceph) packages "ceph ceph-mon ceph-osd monmaptool radosgw radosgw-admin curl" ceph-mon ceph-osd ceph-common radosgw curl ;;
 kafkajs) modules ../clients ;;
 azurite) modules azurite ;;
+eslint) modules ../Lint/eslint ;;
 chromium)
     packages chromium chromium fonts-liberation
     modules ../browser

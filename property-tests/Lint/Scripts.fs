@@ -1,0 +1,71 @@
+/// Runs ESLint on the JavaScript files of the repository, and shellcheck on its shell scripts.
+module Tansu.PropertyTests.Scripts
+
+open System.Diagnostics
+open System.IO
+open System.Text.RegularExpressions
+open Expecto
+
+/// Files that are older than these checks and do not pass them. Do not add any.
+let private exempt = [
+    "Tansu.Host/Broker/WebConsole/Page/record.js"
+    "packaging/common.sh"
+    "publish"
+]
+
+let private isShellScript (path: string) =
+    path.EndsWith ".sh"
+    || File.ReadLines(Path.Combine(Machine.repository, path))
+       |> Seq.truncate 1
+       |> Seq.exists (fun line -> Regex.IsMatch(line, @"^#!.*\b(ba|da)?sh\b"))
+
+/// Runs a checker in the repository with a text as its input. Returns its exit code and its output.
+let private run (command: string list) (input: string) =
+    use checker =
+        Process.Start(
+            ProcessStartInfo(
+                command.Head,
+                command.Tail,
+                WorkingDirectory = Machine.repository,
+                RedirectStandardInput = true,
+                RedirectStandardOutput = true
+            )
+        )
+
+    checker.StandardInput.Write input
+    checker.StandardInput.Close()
+    let output = checker.StandardOutput.ReadToEnd()
+    checker.WaitForExit()
+    checker.ExitCode, output
+
+let private expectClean (command: string list) (isChecked: string -> bool) =
+    let files = Machine.filesBelow "" |> List.filter isChecked |> List.except exempt
+    Expect.isNonEmpty files "the files to check"
+    let exitCode, output = run (command @ files) ""
+    Expect.equal exitCode 0 output
+
+let tests =
+    testList "scripts" [
+        testCase "JavaScript files pass ESLint"
+        <| fun () ->
+            Machine.need "eslint"
+            let folder = "property-tests/Lint/eslint"
+
+            let eslint = [
+                "node"
+                $"{folder}/node_modules/eslint/bin/eslint.js"
+                $"--config={folder}/eslint.config.js"
+                "--max-warnings=0"
+            ]
+
+            let _, found = run (eslint @ [ "--stdin" ]) "misspelled();\n"
+            Expect.stringContains found "no-undef" "the check sees a fault"
+            expectClean eslint (fun path -> Regex.IsMatch(path, @"\.[cm]?js$"))
+
+        testCase "shell scripts pass shellcheck"
+        <| fun () ->
+            Machine.need "shellcheck"
+            let _, found = run [ "shellcheck"; "-" ] "#!/bin/sh\nrm $1\n"
+            Expect.stringContains found "SC2086" "the check sees a fault"
+            expectClean [ "shellcheck"; "--external-sources"; "--source-path=SCRIPTDIR" ] isShellScript
+    ]
