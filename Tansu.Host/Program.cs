@@ -4,12 +4,20 @@ using Tansu.Host.CommandLine;
 using Tansu.Host.Commands;
 using Tansu.Host.Commands.Perf;
 using Tansu.Host.Commands.Records;
+using Tansu.Host.Escaping;
 using Tansu.Host.Login;
 
 var startedAt = Stopwatch.GetTimestamp();
 var version = ProgramVersion.Text;
 var command = CommandLine.ParseHere(args, version, Environment.CurrentDirectory);
 ProcessSecrets.Erase(BrokerFlags.AdminPasswordVariable);
+if (command is not (Command.Print or Command.Refuse or Command.RunBroker))
+{
+    // The tool prints names that any client of the cluster may have chosen.
+    Console.SetOut(new EscapingWriter(Console.Out));
+    Console.SetError(new EscapingWriter(Console.Error));
+}
+
 switch (command)
 {
     case Command.Print print:

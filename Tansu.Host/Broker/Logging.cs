@@ -1,7 +1,9 @@
 using System.Globalization;
 using Serilog;
+using Serilog.Configuration;
 using Serilog.Core;
 using Serilog.Events;
+using Tansu.Host.Escaping;
 using Tansu.Host.WebConsole;
 using LogLevel = Tansu.Host.CommandLine.LogLevel;
 
@@ -10,7 +12,7 @@ namespace Tansu.Host;
 /// <summary>Writes the log to the console, one line for each event.</summary>
 public static class Logging
 {
-    private const string Template = "{Timestamp:yyyy-MM-dd HH:mm:ss.fff} {Level:u3} {Message:lj}{NewLine}{Exception}";
+    private const string Template = "{Timestamp:yyyy-MM-dd HH:mm:ss.fff} {Level:u3} {Message:lj}{NewLine}";
 
     /// <summary>The last warnings of this process.</summary>
     internal static RecentWarnings Warnings { get; } = new();
@@ -19,7 +21,9 @@ public static class Logging
     public static Logger Create(LogLevel level) =>
         new LoggerConfiguration()
             .MinimumLevel.Is((LogEventLevel)(int)level)
-            .WriteTo.Console(outputTemplate: Template, formatProvider: CultureInfo.InvariantCulture)
+            .WriteTo.Sink(LoggerSinkConfiguration.Wrap(
+                static console => new EscapingSink(console),
+                static sinks => sinks.Console(outputTemplate: Template, formatProvider: CultureInfo.InvariantCulture)))
             .WriteTo.Sink(Warnings, LogEventLevel.Warning)
             .CreateLogger();
 }

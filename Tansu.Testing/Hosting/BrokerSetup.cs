@@ -3,6 +3,7 @@ using Serilog.Events;
 using Tansu.Adapters.Stores;
 using Tansu.Host;
 using Tansu.Host.CommandLine;
+using Tansu.Host.Escaping;
 
 namespace Tansu.Testing.Hosting;
 
@@ -31,7 +32,8 @@ internal sealed class BrokerSetup
         Options = command is Command.RunBroker broker ? broker.options : throw new ArgumentException(((Command.Refuse)command).text, nameof(options));
         var level = Options.Get(BrokerFlags.LoggingLevel);
         Log = options.Log is { } write
-            ? new LoggerConfiguration().MinimumLevel.Is((LogEventLevel)(int)level).WriteTo.Sink(new LineSink(write)).CreateLogger()
+            ? new LoggerConfiguration().MinimumLevel.Is((LogEventLevel)(int)level)
+                .WriteTo.Sink(new EscapingSink(new LineSink(write))).CreateLogger()
             : Serilog.Core.Logger.None;
     }
 

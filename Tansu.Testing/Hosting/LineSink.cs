@@ -9,7 +9,7 @@ namespace Tansu.Testing.Hosting;
 internal sealed class LineSink(Action<string> write) : ILogEventSink
 {
     private readonly MessageTemplateTextFormatter _formatter =
-        new("{Timestamp:HH:mm:ss.fff} {Level:u3} {Message:lj}{NewLine}{Exception}", CultureInfo.InvariantCulture);
+        new("{Timestamp:HH:mm:ss.fff} {Level:u3} {Message:lj}", CultureInfo.InvariantCulture);
 
     /// <inheritdoc/>
     public void Emit(LogEvent logEvent)

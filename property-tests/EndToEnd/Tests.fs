@@ -27,6 +27,8 @@ let tests =
             FirstUsers.tests
             Secrets.tests
             Layer.quick Administration.tests
+            ForgedText.tests
+            Administration.tests
             Quotas.tests
             Lane.file Crashes.tests
             FullDisk.tests

@@ -87,6 +87,12 @@ async function strangeRecords({ page, see, press }, producer, topic) {
       await page.waitForTimeout(100);
     }
     assert.match(await page.evaluate(() => navigator.clipboard.readText()), /^tansu cat consume \S+ --partition 0 --from 6 --count 1 /);
+    const [name, dashed] = await page.evaluate(async () => [
+        (await import('/console/elements.js')).link('group', 'a\x1b\x9b\u2028\u202e\u061cb').textContent,
+        (await import('/console/format.js')).readCommand({ protocol: 'tcp', address: "it's:1" }, '--follow', 0, 0),
+    ]);
+    assert.equal(name, 'a\\u001b\\u009b\\u2028\\u202e\\u061cb');
+    assert.match(dashed, /^tansu cat consume --topic --follow --partition 0 .* --bootstrap-server 'it'\\''s:1'$/);
     for (const line of others) await line.press('Enter');
     await see('箪end');
     await see('[[]]');

@@ -4,6 +4,7 @@ using System.Text;
 using System.Text.Encodings.Web;
 using System.Text.Json;
 using Tansu.Adapters.Log;
+using Tansu.Host.Escaping;
 
 namespace Tansu.Host.Dumping;
 
@@ -32,7 +33,9 @@ internal static class DumpText
 
         if (part > entry.Events.Count)
         {
-            return entry.Problem is null ? "" : $"    cannot be read further: {entry.Problem}\n";
+            return entry.Problem is null
+                ? ""
+                : $"    cannot be read further: {ControlCharacters.EscapeLine(entry.Problem)}\n";
         }
 
         var stored = entry.Events[part - 1];
@@ -65,7 +68,9 @@ internal static class DumpText
     private static string TextOf(StoredSnapshot snapshot)
     {
         var counts = string.Concat(snapshot.Counts.Select(count => $", {count.Key} {count.Value.ToString(CultureInfo.InvariantCulture)}"));
-        var problem = snapshot.Problem is null ? "" : $", cannot be read: {snapshot.Problem}";
+        var problem = snapshot.Problem is null
+            ? ""
+            : $", cannot be read: {ControlCharacters.EscapeLine(snapshot.Problem)}";
         return string.Create(
             CultureInfo.InvariantCulture,
             $"snapshot after entry {snapshot.Number}, {TimeOf(snapshot.TimeMs)}, {snapshot.Bytes} bytes{counts}{problem}");

@@ -3,6 +3,7 @@ using System.Text.Json;
 using Serilog.Core;
 using Serilog.Events;
 using Tansu.Host.Commands;
+using Tansu.Host.Escaping;
 
 namespace Tansu.Host.WebConsole;
 
@@ -20,7 +21,7 @@ internal sealed class RecentWarnings : ILogEventSink
     /// <inheritdoc/>
     public void Emit(LogEvent logEvent)
     {
-        var text = logEvent.RenderMessage(CultureInfo.InvariantCulture);
+        var text = ControlCharacters.EscapeLine(logEvent.RenderMessage(CultureInfo.InvariantCulture));
 
         // A store's own words may name its user or access key, so only the log gets them. Reasons about clients stay.
         var properties = logEvent.Properties;

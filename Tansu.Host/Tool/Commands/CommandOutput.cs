@@ -4,12 +4,13 @@ using System.Text.Encodings.Web;
 using System.Text.Json;
 using Tansu.Client;
 using Tansu.Codec;
+using Tansu.Host.Escaping;
 
 namespace Tansu.Host.Commands;
 
 /// <summary>
 /// The output of a command: tables or a JSON document to standard output, and a line for each failure to standard
-/// error.
+/// error. Control characters are escaped, so callers pass names from clients as they are.
 /// </summary>
 internal sealed class CommandOutput(TextWriter output, TextWriter errors, bool json)
 {
@@ -37,7 +38,7 @@ internal sealed class CommandOutput(TextWriter output, TextWriter errors, bool j
     public void Fail(string what, string hint = "")
     {
         HasFailed = true;
-        errors.WriteLine($"tansu: {what.ReplaceLineEndings(" ")}{(hint.Length > 0 ? "." : "")}{hint}");
+        WriteLine(errors, $"tansu: {what.ReplaceLineEndings(" ")}{(hint.Length > 0 ? "." : "")}{hint}");
     }
 
     /// <summary>Writes a line that is no failure to standard error. Safe for several threads.</summary>
@@ -45,7 +46,7 @@ internal sealed class CommandOutput(TextWriter output, TextWriter errors, bool j
     {
         lock (_noticing)
         {
-            errors.WriteLine($"tansu: {TextTable.OnOneLine(text)}");
+            WriteLine(errors, $"tansu: {text}");
         }
     }
 
@@ -54,12 +55,12 @@ internal sealed class CommandOutput(TextWriter output, TextWriter errors, bool j
     {
         if (!json)
         {
-            output.WriteLine(text);
+            WriteLine(output, text);
         }
     }
 
-    /// <summary>Writes text that has the wanted form already.</summary>
-    public void Verbatim(string? text) => output.Write(text);
+    /// <summary>Writes text that has its line ends already.</summary>
+    public void Verbatim(string? text) => output.Write(ControlCharacters.EscapeLines(text ?? ""));
 
     /// <summary>Writes a table for people. Does nothing for JSON output, or if the table has no rows.</summary>
     public void Table(TextTable table)
@@ -93,8 +94,11 @@ internal sealed class CommandOutput(TextWriter output, TextWriter errors, bool j
             writer.WriteEndObject();
         }
 
-        output.WriteLine(Encoding.UTF8.GetString(buffer.WrittenSpan));
+        Verbatim(Encoding.UTF8.GetString(buffer.WrittenSpan) + "\n");
     }
+
+    private static void WriteLine(TextWriter writer, string line) =>
+        writer.WriteLine(ControlCharacters.EscapeLine(line));
 }
 
 /// <summary>Writes the parts that JSON documents have in common.</summary>

@@ -19,7 +19,7 @@ internal static class NameHints
         try
         {
             // Any client can name a group, so keep control characters from the terminal.
-            return TextTable.OnOneLine(Spelling.Hint(typed, namesOf(await listing)));
+            return Spelling.Hint(typed, namesOf(await listing));
         }
         catch (KafkaClientException)
         {

@@ -1,5 +1,6 @@
 using System.Globalization;
 using System.Text;
+using Tansu.Host.Escaping;
 
 namespace Tansu.Host.Commands;
 
@@ -21,7 +22,8 @@ internal sealed class TextTable(params string[] headings)
     public void Add(params string?[] cells)
     {
         ArgumentOutOfRangeException.ThrowIfNotEqual(cells.Length, headings.Length);
-        _rows.Add(Array.ConvertAll(cells, cell => string.IsNullOrEmpty(cell) ? Nothing : cell));
+        _rows.Add(Array.ConvertAll(cells, cell =>
+            string.IsNullOrEmpty(cell) ? Nothing : ControlCharacters.EscapeLine(cell)));
     }
 
     /// <summary>Formats the table. Each line ends with a line break and has no blanks before it.</summary>
@@ -53,20 +55,8 @@ internal sealed class TextTable(params string[] headings)
                 line.Append(isNumeric[column] ? row[column].PadLeft(widths[column]) : row[column].PadRight(widths[column])).Append(Gap);
             }
 
-            text.Append(OnOneLine(line.ToString()).TrimEnd()).Append('\n');
+            text.Append(line.ToString().TrimEnd()).Append('\n');
         }
-    }
-
-    /// <summary>Replaces control characters, so that a name cannot break the table or the terminal.</summary>
-    public static string OnOneLine(string cell)
-    {
-        var characters = cell.ToCharArray();
-        for (var i = 0; i < characters.Length; i++)
-        {
-            characters[i] = char.IsControl(characters[i]) ? '?' : characters[i];
-        }
-
-        return new string(characters);
     }
 
     private static bool IsNumber(string cell) => cell == Nothing || long.TryParse(cell, CultureInfo.InvariantCulture, out _);

@@ -7,6 +7,7 @@ let tests =
     testList "command line" [
         Parsing.tests
         Output.tests
+        ClientText.tests
         RecordText.tests
         SavedText.tests
         Properties.tests

@@ -1,5 +1,5 @@
 // Makes the elements that all pages share. Every text becomes a text node, never HTML.
-import { number, sentence } from './format.js';
+import { number, sentence, visible } from './format.js';
 
 // Makes an element such as `div.row.wide`. A plain object before the children has its properties.
 export function element(selector, ...children) {
@@ -7,7 +7,9 @@ export function element(selector, ...children) {
     const made = document.createElement(tag);
     made.classList.add(...classes);
     if (children[0]?.constructor === Object) Object.assign(made, children.shift());
-    for (const child of children.flat()) if (child != null && child !== false) made.append(child);
+    for (const child of children.flat()) {
+        if (child != null && child !== false) made.append(typeof child === 'string' ? visible(child) : child);
+    }
     return made;
 }
 

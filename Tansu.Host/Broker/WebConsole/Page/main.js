@@ -1,7 +1,7 @@
 // Logs the visitor in, and shows the page that the address names.
 import { get, logIn, pause } from './api.js';
 import { button, element, field, fill, form, note, problem, title } from './elements.js';
-import { sentence } from './format.js';
+import { sentence, visible } from './format.js';
 import { group, groups } from './groups.js';
 import { access, transactions, warnings } from './lists.js';
 import { overview } from './overview.js';
@@ -45,7 +45,7 @@ function showPage(session) {
     const [wanted, query] = location.hash.slice(1).split('?');
     const page = Object.hasOwn(PAGES, wanted) ? wanted : 'overview';
     const name = new URLSearchParams(query).get('name') ?? '';
-    document.title = `${name || sentence(page)} · Tansu`;
+    document.title = `${name ? visible(name) : sentence(page)} · Tansu`;
     for (const tab of document.querySelectorAll('header nav a')) {
         tab.ariaCurrent = tab.hash === `#${SECTIONS[page] ?? page}` ? 'page' : null;
     }

@@ -1,29 +1,25 @@
 // Shows one record: a line that opens to its key, value and headers.
 import { get } from './api.js';
 import { copyButton, element, fill, note, table } from './elements.js';
-import { command, sentence, time } from './format.js';
+import { hex, readCommand, sentence, time } from './format.js';
 
 const MAX_BYTES = 128 * 1024;
 const MAX_DEPTH = 40;
-const INVISIBLE = /[\0-\x08\x0b-\x1f\x7f\u202a-\u202e\u2066-\u2069]/g;
-
-const hex = (character, digits) => character.charCodeAt(0).toString(16).padStart(digits, '0');
-const visible = text => text.replace(INVISIBLE, character => `\\u${hex(character, 4)}`);
 
 function textOf(owner, name) {
     const base64 = owner[`${name}Base64`];
     if (base64 !== undefined) return [element('i.muted', 'bytes '), [...atob(base64)].map(byte => hex(byte, 2)).join(' ')];
-    return owner[name] === null ? element('i.muted', 'null') : visible(owner[name]);
+    return owner[name] === null ? element('i.muted', 'null') : owner[name];
 }
 
 // Builds the tree from the text's own tokens, because parsing would round large numbers and drop repeated names.
 function branch(tokens, label, depth) {
     const token = tokens.pop();
-    if (token !== '{' && token !== '[') return element('div', label, element(token[0] === '"' ? 'span.string' : 'span.literal', visible(token)));
+    if (token !== '{' && token !== '[') return element('div', label, element(token[0] === '"' ? 'span.string' : 'span.literal', token));
     if (depth > MAX_DEPTH) throw new RangeError('too deep');
     const children = [];
     while (!'}]'.includes(tokens.at(-1))) {
-        children.push(branch(tokens, token === '{' ? `${visible(tokens.pop().slice(1, -1))}: ` : '', depth + 1));
+        children.push(branch(tokens, token === '{' ? `${tokens.pop().slice(1, -1)}: ` : '', depth + 1));
     }
     return element('details', { open: true }, element('summary', label, element('span.muted', token, children.length, tokens.pop())), children);
 }
@@ -47,7 +43,7 @@ async function details(topic, listed, listener) {
         table(record.headers, 'No headers.', { Header: header => textOf(header, 'key'), Value: header => textOf(header, 'value') }),
         record.cut && note('The record is longer. The command prints all of it.'),
         element('div.row',
-            copyButton('Copy as a command', command(listener, 'cat', 'consume', topic, '--partition', partition, '--from', offset, '--count', 1, '--json')),
+            copyButton('Copy as a command', readCommand(listener, topic, partition, offset)),
             !record.cut && record.value != null && copyButton('Copy the value', record.value)),
     ];
 }

@@ -30,7 +30,7 @@ internal static class MirrorReport
 
         output.Table(table);
         groups = groups.FindAll(group => group.Result is not null);
-        groups.ForEach(group => output.Line($"group {TextTable.OnOneLine(group.Name)}: {group.Result}"));
+        groups.ForEach(group => output.Line($"group {group.Name}: {group.Result}"));
         output.Line(partitions.Count == 0 ? "No topic is copied." : keepsOffsets ? "Records have kept their offsets." : "Records have new offsets.");
         output.Document(json =>
         {

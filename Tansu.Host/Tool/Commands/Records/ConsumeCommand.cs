@@ -10,7 +10,9 @@ internal sealed class ConsumeCommand(KafkaClient client, ConsumeTask task, Strea
 {
     private static readonly TimeSpan CommitInterval = TimeSpan.FromSeconds(1);
 
-    private readonly OutputBuffer _buffer = new(output);
+    private readonly OutputBuffer _buffer =
+        new(output) { IsTerminal = output is StandardOutput && !Console.IsOutputRedirected };
+
     private readonly Dictionary<TopicPartition, long> _toCommit = [];
     private readonly Dictionary<TopicPartition, long> _passed = [];
     private RecordPrinter? _printer;

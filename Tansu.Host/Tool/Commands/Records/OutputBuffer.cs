@@ -1,5 +1,7 @@
 using System.Buffers;
 using System.Buffers.Text;
+using System.Text;
+using Tansu.Host.Escaping;
 
 namespace Tansu.Host.Commands.Records;
 
@@ -12,6 +14,12 @@ internal sealed class OutputBuffer(Stream output) : IBufferWriter<byte>
 
     private byte[] _buffer = new byte[FirstBytes];
     private int _length;
+
+    /// <summary>Whether the stream is a terminal, which takes control characters as commands.</summary>
+    public bool IsTerminal { get; init; }
+
+    /// <summary>The number of collected bytes.</summary>
+    public int Length => _length;
 
     /// <summary>Whether there are enough bytes for a write.</summary>
     public bool HasEnough => _length >= EnoughBytes;
@@ -55,6 +63,20 @@ internal sealed class OutputBuffer(Stream output) : IBufferWriter<byte>
         Reserve(mostDigits);
         Utf8Formatter.TryFormat(number, _buffer.AsSpan(_length), out var written);
         _length += written;
+    }
+
+    /// <summary>
+    /// For a terminal, makes the bytes from this position on valid UTF-8 and escapes their control characters. A pipe
+    /// or a file gets the exact bytes.
+    /// </summary>
+    public void EscapeFrom(int start)
+    {
+        if (IsTerminal)
+        {
+            var text = ControlCharacters.EscapeLines(Encoding.UTF8.GetString(_buffer.AsSpan(start.._length)));
+            _length = start;
+            Encoding.UTF8.GetBytes(text, this);
+        }
     }
 
     /// <summary>Writes the collected bytes to the stream.</summary>

@@ -9,8 +9,8 @@ using Tansu.Host.CommandLine;
 namespace Tansu.Host.Commands.Records;
 
 /// <summary>
-/// Prints records as values, as text in kcat's format, or as a JSON object on each line. It allocates nothing for each
-/// record.
+/// Prints records as values, as text in kcat's format, or as a JSON object on each line. For a pipe or a file it
+/// allocates nothing for each record.
 /// </summary>
 internal sealed class RecordPrinter
 {
@@ -33,14 +33,17 @@ internal sealed class RecordPrinter
     /// <summary>Prints a record.</summary>
     public void Print(TopicPartition partition, in Record record)
     {
+        var start = _output.Length;
         if (_json is not null)
         {
             PrintJson(_json, partition, record);
+            _output.EscapeFrom(start);
             _output.Add((byte)'\n');
         }
         else if (_format is null)
         {
             PrintBytes(record.Value);
+            _output.EscapeFrom(start);
             _output.Add((byte)'\n');
         }
         else
@@ -48,6 +51,14 @@ internal sealed class RecordPrinter
             foreach (var part in _format)
             {
                 PrintPart(part, partition, record);
+
+                // The format's own text is the user's, and may set colours.
+                if (part.Letter != '\0')
+                {
+                    _output.EscapeFrom(start);
+                }
+
+                start = _output.Length;
             }
         }
     }

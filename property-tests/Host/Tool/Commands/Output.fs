@@ -23,7 +23,7 @@ let private tables =
         <| fun () ->
             let table = TextTable [| "A" |]
             table.Add [| "x\n\u001b[31my\t" |]
-            Expect.equal (string table) "A\nx??[31my?\n" "table"
+            Expect.equal (string table) "A\nx\\u000a\\u001b[31my\\u0009\n" "table"
 
         Check.property "any cells make one line for each row" (fun (rows: string list) ->
             let table = TextTable("A", "B")
