@@ -66,5 +66,6 @@ internal sealed class RunningBroker(Broker broker, KafkaListeners listeners) : I
         await broker.DisposeAsync();
     }
 
-    private static Listener Advertise(Listener listener, Endpoint address) => new(listener.Name, listener.Protocol, listener.Address, address);
+    private static Listener Advertise(Listener listener, Endpoint address) =>
+        new(listener.Name, listener.Protocol, listener.Address, address, listener.Proxies);
 }
