@@ -31,9 +31,6 @@ internal sealed class Broker(Cluster cluster, BrokerSettings settings, ILogger l
     /// </summary>
     private static readonly TimeSpan LeastTrimGrace = TimeSpan.FromMinutes(1);
 
-    /// <summary>The greatest age of the users by whom clients log in.</summary>
-    private static readonly TimeSpan UserAge = TimeSpan.FromSeconds(1);
-
     /// <summary>Parsed configurations by topic. A changed topic is a new object, and so is not found here.</summary>
     private readonly ConditionalWeakTable<Topic, TopicSettings> _settings = [];
 
@@ -67,8 +64,7 @@ internal sealed class Broker(Cluster cluster, BrokerSettings settings, ILogger l
     public FetchSessions FetchSessions { get; } = new(settings.MaxFetchSessions, settings.MaxFetchSessionPartitions, timeProvider);
 
     /// <summary>Logs clients in.</summary>
-    public Authenticator Logins { get; } = new(
-        settings.Login, new UserDirectory(() => cluster.Catalog), () => cluster.CatalogNotOlderThanAsync(UserAge), log, timeProvider);
+    public Authenticator Logins { get; } = new(settings.Login, cluster, log, timeProvider);
 
     /// <summary>Members of groups that have left over this broker.</summary>
     public DepartedMembers DepartedMembers { get; } = new(timeProvider);

@@ -23,6 +23,9 @@ let tests =
             TlsClients.tests
             Layer.quick OwnWrites.tests
             Layer.quick Logins.tests
+            OwnWrites.tests
+            Logins.tests
+            ChangedUsers.tests
             LoginSessions.tests
             FirstUsers.tests
             Secrets.tests

@@ -2,6 +2,7 @@ using System.Net;
 using System.Text;
 using Serilog;
 using Serilog.Events;
+using Tansu.Adapters;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Host.Network;
@@ -13,12 +14,7 @@ namespace Tansu.Host.Login;
 /// Logs clients in, as Kafka does. Until then a connection serves only ApiVersions, SaslHandshake and SaslAuthenticate.
 /// Any thread may use it.
 /// </summary>
-/// <param name="settings">The settings.</param>
-/// <param name="users">The users.</param>
-/// <param name="renewUsers">Learns of users that other brokers have just added.</param>
-/// <param name="log">The broker's log.</param>
-/// <param name="timeProvider">The clock.</param>
-internal sealed class Authenticator(LoginSettings settings, UserDirectory users, Func<Task> renewUsers, ILogger log, TimeProvider timeProvider) : IDisposable
+internal sealed class Authenticator : IDisposable
 {
     /// <summary>
     /// The least time between two renewals of one login, as in Kafka. The first renewal may come at once: kafkajs sends
@@ -29,16 +25,44 @@ internal sealed class Authenticator(LoginSettings settings, UserDirectory users,
     /// <summary>The longest session of a token. Some tokens expire so late that timestamps cannot tell it.</summary>
     private static readonly TimeSpan LongestSession = TimeSpan.FromDays(365);
 
-    private readonly RateLimitedLog _complaints = new(log, timeProvider);
+    /// <summary>The greatest age of the users by whom clients log in.</summary>
+    private static readonly TimeSpan UserAge = TimeSpan.FromSeconds(1);
+
+    private readonly LoginSettings _settings;
+    private readonly Cluster _cluster;
+    private readonly ILogger _log;
+    private readonly TimeProvider _timeProvider;
+    private readonly RateLimitedLog _complaints;
     private readonly PasswordChecks _passwordChecks = new(places: Math.Max(1, Environment.ProcessorCount / 2));
-    private readonly FailureDelays _failureDelays = new(settings.FailureDelay, timeProvider);
-    private readonly TokenKeySource? _tokenKeys = settings.Tokens is { } given ? new TokenKeySource(given.Keys, log, timeProvider) : null;
+    private readonly FailureDelays _failureDelays;
+    private readonly TokenKeySource? _tokenKeys;
+    private readonly UserLookups _lookups;
+    private readonly UserSessions _sessions;
     private long _successCount;
     private long _failureCount;
     private long _expiredCount;
 
+    /// <summary>Creates the authenticator for the users in a cluster's catalog.</summary>
+    public Authenticator(LoginSettings settings, Cluster cluster, ILogger log, TimeProvider timeProvider)
+    {
+        _settings = settings;
+        _cluster = cluster;
+        _log = log;
+        _timeProvider = timeProvider;
+        _complaints = new RateLimitedLog(log, timeProvider);
+        _failureDelays = new FailureDelays(settings.FailureDelay, timeProvider);
+        _tokenKeys = settings.Tokens is { } given ? new TokenKeySource(given.Keys, log, timeProvider) : null;
+        _lookups = new UserLookups(() => cluster.CatalogNotOlderThanAsync(TimeSpan.Zero), timeProvider);
+        _sessions = new UserSessions(
+            user => cluster.Catalog.Security.Users.ContainsKey(user),
+            () => cluster.CatalogNotOlderThanAsync(cluster.MaxCatalogAge),
+            _complaints,
+            timeProvider);
+        Users = new UserDirectory(() => cluster.Catalog);
+    }
+
     /// <summary>The users.</summary>
-    public UserDirectory Users => users;
+    public UserDirectory Users { get; }
 
     /// <summary>The number of successful logins, repeated ones included.</summary>
     public long SuccessCount => Interlocked.Read(ref _successCount);
@@ -64,7 +88,8 @@ internal sealed class Authenticator(LoginSettings settings, UserDirectory users,
                 $"{handler.Name} came before a login, which this listener requires (clients: security.protocol=SASL_SSL or SASL_PLAINTEXT)");
         }
 
-        if (login.EndsAt is { } end && timeProvider.GetTimestamp() > end)
+        _sessions.RequireUser(login);
+        if (login.EndsAt is { } end && _timeProvider.GetTimestamp() > end)
         {
             Interlocked.Increment(ref _expiredCount);
             throw new KafkaFormatException("its session has ended, and the client has not logged in again");
@@ -74,7 +99,7 @@ internal sealed class Authenticator(LoginSettings settings, UserDirectory users,
     /// <summary>Begins a login.</summary>
     public async ValueTask<SaslHandshakeResponse> HandshakeAsync(RequestContext context, string mechanism, CancellationToken cancellationToken)
     {
-        var now = timeProvider.GetTimestamp();
+        var now = _timeProvider.GetTimestamp();
         if (context.Connection.Login is not { } login || (login.IsDone && !MayRenew(login, now)))
         {
             return new SaslHandshakeResponse { ErrorCode = ErrorCode.IllegalSaslState };
@@ -83,12 +108,12 @@ internal sealed class Authenticator(LoginSettings settings, UserDirectory users,
         if (Create(mechanism) is { } exchange)
         {
             login.Begin(exchange, sendsTokens: context.Version == 0, now);
-            return new SaslHandshakeResponse { Mechanisms = [.. settings.Mechanisms] };
+            return new SaslHandshakeResponse { Mechanisms = [.. _settings.Mechanisms] };
         }
 
-        await FailAsync(context.Connection.RemoteAddress, context.Connection.Address, now, $"{Names.Printable(mechanism)} is none of the mechanisms {string.Join(", ", settings.Mechanisms)}", cancellationToken);
+        await FailAsync(context.Connection.RemoteAddress, context.Connection.Address, now, $"{Names.Printable(mechanism)} is none of the mechanisms {string.Join(", ", _settings.Mechanisms)}", cancellationToken);
         context.EndConnection();
-        return new SaslHandshakeResponse { ErrorCode = ErrorCode.UnsupportedSaslMechanism, Mechanisms = [.. settings.Mechanisms] };
+        return new SaslHandshakeResponse { ErrorCode = ErrorCode.UnsupportedSaslMechanism, Mechanisms = [.. _settings.Mechanisms] };
     }
 
     /// <summary>Goes on with a login.</summary>
@@ -138,10 +163,9 @@ internal sealed class Authenticator(LoginSettings settings, UserDirectory users,
     /// <returns>The client's principal; null if the user or the password is wrong.</returns>
     public async ValueTask<string?> CheckAsync(IPEndPoint client, string user, string password, CancellationToken cancellationToken)
     {
-        var begun = timeProvider.GetTimestamp();
-        await renewUsers();
-        var exchange = new PlainExchange(users, _passwordChecks);
-        var step = await exchange.AnswerAsync(Encoding.UTF8.GetBytes($"\0{user}\0{password}"), cancellationToken);
+        var begun = _timeProvider.GetTimestamp();
+        var exchange = new PlainExchange(Users, _passwordChecks);
+        var step = await AskAsync(exchange, Encoding.UTF8.GetBytes($"\0{user}\0{password}"), cancellationToken);
         if (step.User is not null)
         {
             return PrincipalOf(step.User);
@@ -154,6 +178,7 @@ internal sealed class Authenticator(LoginSettings settings, UserDirectory users,
     /// <inheritdoc/>
     public void Dispose()
     {
+        _sessions.Dispose();
         _passwordChecks.Dispose();
         _tokenKeys?.Dispose();
     }
@@ -161,13 +186,12 @@ internal sealed class Authenticator(LoginSettings settings, UserDirectory users,
     private async ValueTask<(LoginStep Step, TimeSpan Lifetime)> AnswerAsync(
         ConnectionInfo connection, ReadOnlyMemory<byte> message, CancellationToken cancellationToken)
     {
-        var begun = timeProvider.GetTimestamp();
+        var begun = _timeProvider.GetTimestamp();
         var login = connection.Login!;
         var exchange = login.Exchange!;
-        await renewUsers();
         var step = login.Mechanism is { } earlier && earlier != exchange.Mechanism
             ? Refuse($"SASL mechanism '{exchange.Mechanism}' requested by client is not supported for re-authentication of mechanism '{earlier}'")
-            : await exchange.AnswerAsync(message, cancellationToken);
+            : await AskAsync(exchange, message, cancellationToken);
         if (step.User is not null && login.IsDone && connection.Principal != PrincipalOf(step.User))
         {
             step = Refuse(
@@ -189,13 +213,42 @@ internal sealed class Authenticator(LoginSettings settings, UserDirectory users,
 
         var lifetime = LifetimeOf(step);
         connection.Principal = PrincipalOf(step.User);
-        login.Finish(lifetime is { } time ? timeProvider.GetTimestamp() + (long)(time.TotalSeconds * timeProvider.TimestampFrequency) : null);
+        login.Finish(lifetime is { } time ? _timeProvider.GetTimestamp() + (long)(time.TotalSeconds * _timeProvider.TimestampFrequency) : null);
+        if (exchange is not BearerExchange)
+        {
+            _sessions.Add(connection, step.User);
+        }
+
         _failureDelays.Forget(connection.Address);
         Interlocked.Increment(ref _successCount);
-        log.Debug("{Principal:l} has logged in from {RemoteAddress} by {Mechanism:l}", connection.Principal, connection.RemoteAddress, exchange.Mechanism);
+        _log.Debug("{Principal:l} has logged in from {RemoteAddress} by {Mechanism:l}", connection.Principal, connection.RemoteAddress, exchange.Mechanism);
         return (step, lifetime ?? default);
 
         static LoginStep Refuse(string why) => LoginStep.Fail(why, why);
+    }
+
+    /// <summary>
+    /// Answers a message, also by a password that another broker has just stored. Whether the catalog's end is read
+    /// never depends on whether the user exists, since the time of the answer would tell that.
+    /// </summary>
+    private async ValueTask<LoginStep> AskAsync(
+        ILoginExchange exchange, ReadOnlyMemory<byte> message, CancellationToken cancellationToken)
+    {
+        // The first answer of SCRAM has the salt, so a look after a failure would come too late.
+        await (exchange is ScramExchange { IsAtStart: true }
+            ? _lookups.LookAsync()
+            : _cluster.CatalogNotOlderThanAsync(UserAge));
+        var known = _cluster.Catalog.Security.Users;
+        var step = await exchange.AnswerAsync(message, cancellationToken);
+        if (step.Problem is null || exchange is not PlainExchange)
+        {
+            return step;
+        }
+
+        await _lookups.LookAsync();
+        return ReferenceEquals(known, _cluster.Catalog.Security.Users)
+            ? step
+            : await exchange.AnswerAsync(message, cancellationToken);
     }
 
     /// <summary>Counts and logs a failed login, and waits so that a client cannot try many passwords.</summary>
@@ -203,10 +256,10 @@ internal sealed class Authenticator(LoginSettings settings, UserDirectory users,
     {
         Interlocked.Increment(ref _failureCount);
         _complaints.Write(LogEventLevel.Warning, "A login from {RemoteAddress} has failed: {Problem:l}", remoteAddress, problem.ReplaceLineEndings(" "));
-        var left = _failureDelays.Next(address) - timeProvider.GetElapsedTime(begun);
+        var left = _failureDelays.Next(address) - _timeProvider.GetElapsedTime(begun);
         if (left > TimeSpan.Zero)
         {
-            await Task.Delay(left, timeProvider, cancellationToken);
+            await Task.Delay(left, _timeProvider, cancellationToken);
         }
     }
 
@@ -214,24 +267,24 @@ internal sealed class Authenticator(LoginSettings settings, UserDirectory users,
 
     /// <summary>Whether a client may log in again: only if its session ends at all, as in Kafka.</summary>
     private bool MayRenew(ClientLogin login, long now) =>
-        login.EndsAt is not null && (login.RenewedAt is not { } before || timeProvider.GetElapsedTime(before, now) >= LeastSession);
+        login.EndsAt is not null && (login.RenewedAt is not { } before || _timeProvider.GetElapsedTime(before, now) >= LeastSession);
 
     /// <summary>The time until the client must log in again; null for never.</summary>
     private TimeSpan? LifetimeOf(LoginStep step)
     {
-        TimeSpan? most = settings.MaxSession > TimeSpan.Zero ? settings.MaxSession : null;
+        TimeSpan? most = _settings.MaxSession > TimeSpan.Zero ? _settings.MaxSession : null;
         if (step.ExpiresAtMs is not { } expiresAtMs)
         {
             return most;
         }
 
-        var left = TimeSpan.FromMilliseconds(Math.Max(0, expiresAtMs - timeProvider.GetUtcNow().ToUnixTimeMilliseconds()));
+        var left = TimeSpan.FromMilliseconds(Math.Max(0, expiresAtMs - _timeProvider.GetUtcNow().ToUnixTimeMilliseconds()));
         return left < (most ?? LongestSession) ? left : most ?? LongestSession;
     }
 
-    private ILoginExchange? Create(string mechanism) => !settings.Mechanisms.Contains(mechanism, StringComparer.Ordinal) ? null
-        : mechanism == PlainExchange.Name ? new PlainExchange(users, _passwordChecks)
-        : mechanism == BearerExchange.Name && settings.Tokens is { } tokens ? new BearerExchange(tokens, _tokenKeys!, timeProvider)
-        : ScramMechanism.All.FirstOrDefault(one => one.Name == mechanism) is { } scram ? new ScramExchange(scram, users)
+    private ILoginExchange? Create(string mechanism) => !_settings.Mechanisms.Contains(mechanism, StringComparer.Ordinal) ? null
+        : mechanism == PlainExchange.Name ? new PlainExchange(Users, _passwordChecks)
+        : mechanism == BearerExchange.Name && _settings.Tokens is { } tokens ? new BearerExchange(tokens, _tokenKeys!, _timeProvider)
+        : ScramMechanism.All.FirstOrDefault(one => one.Name == mechanism) is { } scram ? new ScramExchange(scram, Users)
         : null;
 }

@@ -76,6 +76,8 @@ internal sealed partial class Connection
         if (info.Login is { } login)
         {
             login.OnDone = () => OnKnown?.Invoke();
+            login.Close = Abort;
+            login.Closed = _closed.Token;
         }
 
         _receiver = new Receiver(socket, resources.Threads);

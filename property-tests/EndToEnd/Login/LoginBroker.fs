@@ -33,7 +33,7 @@ let noUser: LoginOptions = {
 let anna = { noUser with AdminUser = "anna"; AdminPassword = "secret" }
 
 type LoginBroker private (listener: KafkaListener, broker: Broker, lines: LogLines) =
-    static member Start(options: LoginOptions, ?network: NetworkOptions, ?time: TimeProvider) =
+    static member Start(options: LoginOptions, ?network: NetworkOptions, ?time: TimeProvider, ?space: MemorySpace) =
         task {
             let lines = LogLines()
             let log = LoggerConfiguration().WriteTo.Sink(lines).CreateLogger()
@@ -43,7 +43,7 @@ type LoginBroker private (listener: KafkaListener, broker: Broker, lines: LogLin
             let cluster =
                 ClusterOptions(AdvertisedHost = "127.0.0.1", AdvertisedPort = listener.Endpoint.Port)
 
-            let store = new MemoryStore(MemorySpace(), StoreOptions.Default)
+            let store = new MemoryStore(defaultArg space (MemorySpace()), StoreOptions.Default)
             let! cluster = Cluster.OpenAsync(store, cluster, CancellationToken.None)
             let settings = BrokerSettings(Login = LoginSettings.From options)
             let broker = Broker(cluster, settings, log, defaultArg time TimeProvider.System)

@@ -33,6 +33,15 @@ internal sealed class ClientLogin
     /// <summary>Called each time when the client has logged in.</summary>
     public Action? OnDone { get; set; }
 
+    /// <summary>The user whose password the client has shown; null before that, and for a token.</summary>
+    public string? StoredUser { get; set; }
+
+    /// <summary>Closes the connection at once, without pending replies.</summary>
+    public Action? Close { get; set; }
+
+    /// <summary>Cancelled when the connection is closed.</summary>
+    public CancellationToken Closed { get; set; }
+
     /// <summary>Begins a login.</summary>
     public void Begin(ILoginExchange exchange, bool sendsTokens, long now)
     {
