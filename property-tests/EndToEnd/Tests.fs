@@ -23,15 +23,12 @@ let tests =
             TlsClients.tests
             Layer.quick OwnWrites.tests
             Layer.quick Logins.tests
-            OwnWrites.tests
-            Logins.tests
             ChangedUsers.tests
             LoginSessions.tests
             FirstUsers.tests
             Secrets.tests
             Layer.quick Administration.tests
             ForgedText.tests
-            Administration.tests
             Quotas.tests
             Lane.file Crashes.tests
             FullDisk.tests
@@ -40,7 +37,7 @@ let tests =
             Backup.tests
             Mirroring.tests
             Operating.tests
-            Layer.quick ConsoleApi.tests
+            ConsoleApi.tests
             ConsolePages.tests
             Lane.clients GroupHelloWorld.tests
             GroupFeatures.tests

@@ -96,6 +96,17 @@ let private historyElsewhere (first: int) (count: int) =
         else
             None)
 
+let private replaysElsewhere =
+    testCase "a seed replays identically in another process"
+    <| fun () ->
+        let count = 60
+        let gate = obj ()
+        let mutable history = 0UL
+
+        Run.many Sound firstSeed count (fun outcome -> lock gate (fun () -> history <- together history outcome))
+
+        Expect.equal (historyElsewhere firstSeed count) history $"the same histories, {count} seeds from {firstSeed}"
+
 let tests =
     testList "simulation" [
         testCase "a seed replays identically"
@@ -103,19 +114,7 @@ let tests =
             for seed in firstSeed .. firstSeed + 20 do
                 Expect.equal (Run.seed seed) (Run.seed seed) "the same history"
 
-        testCase "a seed replays identically in another process"
-        <| fun () ->
-            let count = 60
-            let gate = obj ()
-            let mutable history = 0UL
-
-            Run.many Sound firstSeed count (fun outcome -> lock gate (fun () -> history <- together history outcome))
-
-            Expect.equal
-                (historyElsewhere firstSeed count)
-                history
-                $"the same histories, {count} seeds from {firstSeed}"
-
+        Layer.slow replaysElsewhere
         testCase "100 seeds: every promise holds" <| fun () -> expectSound 100
         Layer.slow (testCase "2000 seeds: every promise holds" <| fun () -> expectSound 2000)
 

@@ -38,7 +38,8 @@ let isQuickRun = Array.contains "--quick" (Environment.GetCommandLineArgs())
 /// Ends the calling test in a quick run, which installs nothing. The runner counts the test as left to `./test all`.
 let needs (name: string) =
     if isQuickRun then
-        failwith $"needs <{name}>, which only ./test all provides"
+        // Tests that expect a client to fail catch the exception of `failwith`.
+        raise (NotSupportedException $"needs <{name}>, which only ./test all provides")
 
 /// Returns the need with which `needs` has ended a test. Reads the failure's text, as tasks and rigs wrap exceptions.
 let needIn (failure: string) =

@@ -2,6 +2,7 @@
 module Tansu.PropertyTests.CommandLine.Tests
 
 open Expecto
+open Tansu.PropertyTests
 
 let tests =
     testList "command line" [
@@ -18,14 +19,14 @@ let tests =
                 Logins.tests
                 Topics.tests
                 Groups.tests
-                DailyJobs.tests
+                Layer.slow DailyJobs.tests
                 Configs.tests
                 Users.tests
                 Acls.tests
                 Failures.tests
                 Cats.tests
-                CatMishaps.tests
-                Measuring.tests
+                Layer.slow CatMishaps.tests
+                Layer.slow Measuring.tests
                 Dumping.tests
             ]
         )
