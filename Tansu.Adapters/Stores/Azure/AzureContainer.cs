@@ -16,7 +16,10 @@ internal sealed class AzureContainer(S3Http http, AzureSettings settings) : IObj
     private readonly HttpMessageInvoker _http = new(http, disposeHandler: false);
 
     // Requests for tokens must not count as requests to the store, and their clock is not the store's.
-    private readonly HttpMessageInvoker _tokens = new(http.InnerHandler!, disposeHandler: false);
+    private readonly HttpMessageInvoker _tokens = settings.Credential.AsksDirectly
+        ? new(new SocketsHttpHandler { UseProxy = false, AllowAutoRedirect = false })
+        : new(http.InnerHandler!, disposeHandler: false);
+
     private readonly string _container = $"{settings.Endpoint.AbsoluteUri.TrimEnd('/')}/{settings.Container}";
 
     public ObjectPlace Place => settings;
@@ -207,6 +210,11 @@ internal sealed class AzureContainer(S3Http http, AzureSettings settings) : IObj
 
         using (response)
         {
+            if (response.StatusCode == HttpStatusCode.Unauthorized)
+            {
+                settings.Credential.OnRejected(request);
+            }
+
             throw AzureErrors.Of(response, settings);
         }
     }

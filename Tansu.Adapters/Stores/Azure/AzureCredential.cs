@@ -8,6 +8,9 @@ namespace Tansu.Adapters.Stores;
 /// <summary>Proves to the storage account who sends a request.</summary>
 internal abstract class AzureCredential
 {
+    /// <summary>Whether requests for tokens must pass no proxy.</summary>
+    public virtual bool AsksDirectly => false;
+
     /// <summary>
     /// Returns the credential from the environment: a shared access signature, the account's key, or an identity of
     /// Microsoft Entra.
@@ -21,7 +24,9 @@ internal abstract class AzureCredential
         }
 
         var key = environment("AZURE_STORAGE_KEY") ?? environment("AZURE_STORAGE_ACCOUNT_KEY") ?? environment("AZURE_STORAGE_ACCESS_KEY");
-        return key is not null ? new AzureKey(account, key) : new AzureIdentity(AzureTokenSource.Of(environment));
+        return key is not null
+            ? new AzureKey(account, key)
+            : new AzureIdentity(AzureTokenSource.Of(environment, TimeProvider.System));
     }
 
     /// <summary>Adds the proof to a request that is otherwise complete.</summary>
@@ -29,6 +34,11 @@ internal abstract class AzureCredential
     /// <param name="http">Sends the request for a token, if one is necessary.</param>
     /// <param name="cancellationToken">Abandons the request for a token.</param>
     public abstract ValueTask AuthorizeAsync(HttpRequestMessage request, HttpMessageInvoker http, CancellationToken cancellationToken);
+
+    /// <summary>Learns that the storage account has answered a request with 401.</summary>
+    public virtual void OnRejected(HttpRequestMessage request)
+    {
+    }
 }
 
 /// <summary>A shared access signature: parameters that every URL carries.</summary>
@@ -47,6 +57,11 @@ internal sealed class AzureSignature(string parameters) : AzureCredential
 /// <summary>An identity of Microsoft Entra, which gives out tokens for it. A token is valid for some hours.</summary>
 internal sealed class AzureIdentity(AzureTokenSource source) : AzureCredential
 {
+    public override bool AsksDirectly => source.IsManaged;
+
+    public override void OnRejected(HttpRequestMessage request) =>
+        source.Drop(request.Headers.Authorization?.Parameter);
+
     public override async ValueTask AuthorizeAsync(HttpRequestMessage request, HttpMessageInvoker http, CancellationToken cancellationToken)
     {
         var token = await source.GetAsync(http, cancellationToken).ConfigureAwait(false);

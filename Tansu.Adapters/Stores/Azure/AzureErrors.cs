@@ -41,6 +41,8 @@ internal static class AzureErrors
         "ContainerBeingDeleted" => $"container {settings.Container} is being deleted; wait until it is gone and create it anew, or use another one.",
         "AuthenticationFailed" when response.Headers.Date is { } date && (date - DateTimeOffset.UtcNow).Duration() > MaxSkew =>
             $"the clock of this machine differs too much from that of {settings.Where}; set it.",
+        "InvalidAuthenticationInfo" when settings.Credential is AzureIdentity =>
+            $"{settings.Where} rejects the token; check that the identity and the account have the same tenant.",
         "AuthenticationFailed" or "InvalidAuthenticationInfo" or "NoAuthenticationInformation" =>
             $"{settings.Where} rejects the credentials; check that AZURE_STORAGE_KEY is a key of account {settings.Account}, or that the shared access signature has not ended.",
         "KeyBasedAuthenticationNotPermitted" =>

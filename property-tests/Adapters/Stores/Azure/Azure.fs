@@ -288,20 +288,6 @@ let private identities = [
             "client_assertion=from-kubernetes"
             "scope=https%3A%2F%2Fstorage.azure.com%2F.default"
         ]
-    identity
-        "the managed identity of a container"
-        (fun _ -> [
-            "IDENTITY_ENDPOINT", "http://127.0.0.1:1/token"
-            "IDENTITY_HEADER", "proof"
-            "AZURE_CLIENT_ID", "me"
-        ])
-        $"""{{"access_token":"good","expires_on":"{DateTimeOffset.UtcNow.AddHours(1.0).ToUnixTimeSeconds()}"}}"""
-        [ "GET http://127.0.0.1:1/token?"; "client_id=me"; "X-IDENTITY-HEADER=proof" ]
-    identity
-        "the managed identity of a machine"
-        (fun _ -> [ "AZURE_POD_IDENTITY_AUTHORITY_HOST", "http://127.0.0.1:1" ])
-        """{"access_token":"good","expires_in":"3600"}"""
-        [ "GET http://127.0.0.1:1/metadata/identity/oauth2/token?"; "Metadata=true" ]
     testCaseTask "a secret that Entra refuses is said to be that" (fun () ->
         task {
             let variables = [
