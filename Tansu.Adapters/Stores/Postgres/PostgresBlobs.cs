@@ -21,14 +21,14 @@ internal sealed class PostgresBlobs(PostgresConnections connections) : IBlobStor
     private const char Highest = '\u007f';
 
     private const string Put =
-        """
-        INSERT INTO tansu_blob (name, content) VALUES ($1, $2)
+        $"""
+        INSERT INTO tansu_blob (name, content) SELECT $1, $2 WHERE {Durably}
         ON CONFLICT (name) DO UPDATE SET content = excluded.content, last_modified = excluded.last_modified
         """;
 
     private const string Read = "SELECT octet_length(content), substring(content FROM $2 FOR $3) FROM tansu_blob WHERE name = $1";
 
-    private const string Delete = "DELETE FROM tansu_blob WHERE name = ANY (string_to_array($1, ','))";
+    private const string Delete = $"DELETE FROM tansu_blob WHERE name = ANY (string_to_array($1, ',')) AND {Durably}";
 
     /// <summary>
     /// Lists a range of names. Names are sorted by their bytes, so those with the same beginning form a range, and no

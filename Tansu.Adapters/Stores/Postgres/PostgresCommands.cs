@@ -8,6 +8,23 @@ namespace Tansu.Adapters.Stores;
 /// <summary>Short forms for the driver's commands and parameters, which are all positional.</summary>
 internal static class PostgresCommands
 {
+    /// <summary>
+    /// A condition that is always true, and makes its transaction wait until the commit is durable. Every statement
+    /// that writes must have it.
+    /// </summary>
+    /// <remarks>
+    /// <para>A provider, or another user of a pooler's session, may have set <c>synchronous_commit</c> to <c>off</c>.
+    /// The change ends with the transaction, so it needs no session of its own.</para>
+    /// <para>Without <c>fsync</c> only standbys keep a commit, as on Neon, and <c>local</c> does not wait for
+    /// them.</para>
+    /// </remarks>
+    public const string Durably =
+        """
+        CASE WHEN current_setting('synchronous_commit') = 'off'
+            OR (current_setting('synchronous_commit') = 'local' AND current_setting('fsync') = 'off')
+        THEN set_config('synchronous_commit', 'on', true) = 'on' ELSE true END
+        """;
+
     public static NpgsqlCommand Command(this NpgsqlConnection connection, string statement, params ReadOnlySpan<NpgsqlParameter> parameters)
     {
         var command = connection.CreateCommand();

@@ -305,26 +305,19 @@ internal sealed class PostgresConnections : IAsyncDisposable
 
     /// <summary>Checks a new connection for everything that was checked when the store was opened.</summary>
     /// <remarks>
-    /// A standby may have replaced the server since then, its settings may have changed, or the tables may have been
-    /// migrated.
+    /// A standby or a pooler may have replaced the server since then, or the tables may have been migrated.
     /// </remarks>
     private async Task CheckAsync(PostgresServer server, NpgsqlConnection connection)
     {
-        var command = connection.Command("SELECT current_setting('synchronous_commit'), pg_is_in_recovery(), version, pg_backend_pid() FROM tansu_schema");
+        var command = connection.Command("SELECT version, pg_is_in_recovery(), pg_backend_pid() FROM tansu_schema");
         await using (command.ConfigureAwait(false))
         {
             command.CommandTimeout = CheckSeconds;
             var row = await command.ExecuteReaderAsync().ConfigureAwait(false);
             await using (row.ConfigureAwait(false))
             {
-                var version = await row.ReadAsync().ConfigureAwait(false) ? row.GetInt32(2) : 0;
+                var version = await row.ReadAsync().ConfigureAwait(false) ? row.GetInt32(0) : 0;
                 PostgresSchema.CheckVersion(Description, version);
-                if (PostgresSchema.FindingOn(Description, row.GetString(0)) is { } finding)
-                {
-                    // An operator may correct the setting, unlike the version of the tables.
-                    throw new StoreUnavailableException(finding);
-                }
-
                 if (row.GetBoolean(1))
                 {
                     throw new StoreUnavailableException($"{Description} is a standby that cannot be written to");
@@ -332,7 +325,8 @@ internal sealed class PostgresConnections : IAsyncDisposable
 
                 // In a shared session, another client may have prepared another statement under the same name, which
                 // would then run.
-                if (!server.Found.SharesSessions && PostgresFound.AreSessionsShared(_settings, server.Found.Host, connection, row.GetInt32(3)))
+                if (!server.Found.SharesSessions
+                    && PostgresFound.AreSessionsShared(_settings, server.Found.Host, connection, row.GetInt32(2)))
                 {
                     Use(server.Found with { SharesSessions = true });
                     throw new StoreUnavailableException($"{Description} is behind a pooler now");

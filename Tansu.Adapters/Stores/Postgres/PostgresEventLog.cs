@@ -30,21 +30,18 @@ internal sealed class PostgresEventLog(
         FROM tansu_log WHERE name = $1
         """;
 
-    private const string Create = "INSERT INTO tansu_log (name) VALUES ($1) ON CONFLICT DO NOTHING";
+    private const string Create = $"INSERT INTO tansu_log (name) SELECT $1 WHERE {Durably} ON CONFLICT DO NOTHING";
 
     /// <summary>Appends an entry by compare-and-swap.</summary>
     /// <remarks>
-    /// <para>Of two concurrent appends, the second waits for the first one's lock on the log's row. It then reads the
-    /// row again, finds another tail, and inserts nothing.</para>
-    /// <para>The reply must mean that the entry is on disk. Another user of a pooler may have told the session not to
-    /// wait for the disk, so the statement changes that setting back. The change ends with the statement's
-    /// transaction.</para>
+    /// Of two concurrent appends, the second waits for the first one's lock on the log's row. It then reads the row
+    /// again, finds another tail, and inserts nothing.
     /// </remarks>
     private const string Append =
-        """
+        $"""
         WITH advanced AS (UPDATE tansu_log SET tail = $2 WHERE id = $1 AND tail = $2 - 1 RETURNING id)
         INSERT INTO tansu_entry (log, number, head, payload) SELECT id, $2, $3, $4 FROM advanced
-        WHERE CASE current_setting('synchronous_commit') WHEN 'off' THEN set_config('synchronous_commit', 'on', true) ELSE 'on' END = 'on'
+        WHERE {Durably}
         """;
 
     /// <summary>
@@ -68,9 +65,9 @@ internal sealed class PostgresEventLog(
 
     /// <summary>Deletes the lowest entries first, so that the remaining ones have no gaps.</summary>
     private const string Trim =
-        """
+        $"""
         DELETE FROM tansu_entry
-        WHERE log = $1 AND number < least($2, (SELECT min(number) FROM tansu_entry WHERE log = $1) + $3)
+        WHERE log = $1 AND number < least($2, (SELECT min(number) FROM tansu_entry WHERE log = $1) + $3) AND {Durably}
         """;
 
     private readonly PostgresSnapshots _snapshots = new(connections, name, id, notice);

@@ -14,12 +14,15 @@ internal static class PostgresSchema
     /// The lock under which brokers that start at the same time migrate one after another. No other program should use
     /// its number.
     /// </summary>
-    private const long MigrationLock = 0x54616E7375; // "Tansu"
+    private const string MigrationLock = "362411881333"; // "Tansu" in ASCII
+
+    private const string Begin = $"SELECT pg_advisory_xact_lock({MigrationLock}), {PostgresCommands.Durably}";
 
     private const string Find =
         """
-        SELECT to_regclass('tansu_schema') IS NOT NULL, current_setting('synchronous_commit'), current_setting('fsync'), pg_is_in_recovery(),
-            current_setting('transaction_read_only'), pg_backend_pid(), current_setting('search_path')
+        SELECT to_regclass('tansu_schema') IS NOT NULL, current_setting('synchronous_standby_names'),
+            current_setting('fsync'), pg_is_in_recovery(), current_setting('transaction_read_only'), pg_backend_pid(),
+            current_setting('search_path')
         """;
 
     /// <summary>Creates the tables of version 1.</summary>
@@ -77,6 +80,21 @@ internal static class PostgresSchema
         WHERE NOT has_table_privilege(relation, privilege)
         """;
 
+    /// <summary>Returns the statement that closes the tables to Supabase's web API, or null if they are.</summary>
+    /// <remarks>
+    /// Supabase may grant every new table in <c>public</c> to these roles. They stand for everybody who has the
+    /// project's public key, and for the users of its applications.
+    /// </remarks>
+    private const string FindExposure =
+        """
+        SELECT 'REVOKE ALL ON ' || string_agg(DISTINCT relname::text, ', ')
+            || ' FROM ' || string_agg(DISTINCT rolname::text, ', ')
+        FROM pg_class, aclexplode(relacl) JOIN pg_roles ON pg_roles.oid = grantee
+        WHERE rolname IN ('anon', 'authenticated') AND grantee <> relowner AND pg_table_is_visible(pg_class.oid)
+            AND relname IN ('tansu_schema', 'tansu_cluster', 'tansu_log', 'tansu_log_id_seq', 'tansu_entry',
+                'tansu_snapshot', 'tansu_blob')
+        """;
+
     /// <summary>
     /// Checks the server and the tables, and creates missing tables. Throws the driver's errors and the exceptions of
     /// <see cref="IStore"/>.
@@ -115,6 +133,11 @@ internal static class PostgresSchema
                 throw new StoreRefusedException($"{store}: role {settings.User} lacks {missing}: let the owner of the tables GRANT it.");
             }
 
+            if (!options.IsReadOnly)
+            {
+                await CloseTablesAsync(connection, store, options.OnNotice, cancellationToken).ConfigureAwait(false);
+            }
+
             return sharesSessions;
         }
     }
@@ -129,14 +152,6 @@ internal static class PostgresSchema
                 : $"{store} has no version in table tansu_schema: restore the database from a backup.");
         }
     }
-
-    /// <summary>
-    /// Returns the problem and the remedy if the server confirms commits before they are durable; otherwise null.
-    /// </summary>
-    public static string? FindingOn(string store, string synchronousCommit) =>
-        synchronousCommit == "off"
-            ? $"{store} has synchronous_commit=off, so that acknowledged records could be lost: set it to on for the server, the database and the role"
-            : null;
 
     private static async Task<(bool HasTables, bool SharesSessions)> CheckServerAsync(
         NpgsqlConnection connection,
@@ -153,12 +168,8 @@ internal static class PostgresSchema
             await using (row.ConfigureAwait(false))
             {
                 await row.ReadAsync(cancellationToken).ConfigureAwait(false);
-                if (FindingOn(store, row.GetString(1)) is { } finding)
-                {
-                    throw new StoreRefusedException(finding + ".");
-                }
-
-                if (row.GetString(2) == "off")
+                // Neon's servers keep nothing on their own disks. Its safekeepers, the standby walproposer, do.
+                if (row.GetString(2) == "off" && row.GetString(1) != "walproposer")
                 {
                     notice?.Invoke($"{store} runs with fsync=off: a crash of its machine loses acknowledged records");
                 }
@@ -206,12 +217,31 @@ internal static class PostgresSchema
     private static async Task<int> ReadVersionAsync(NpgsqlConnection connection, CancellationToken cancellationToken) =>
         await connection.ScalarAsync("SELECT version FROM tansu_schema", cancellationToken).ConfigureAwait(false) as int? ?? 0;
 
+    /// <summary>Closes tables that an earlier version has left open, or says how their owner can.</summary>
+    private static async Task CloseTablesAsync(
+        NpgsqlConnection connection,
+        string store,
+        Action<string>? notice,
+        CancellationToken cancellationToken)
+    {
+        if (await connection.ScalarAsync(FindExposure, cancellationToken).ConfigureAwait(false) is not string revoke)
+        {
+            return;
+        }
+
+        await MigrateAsync(connection, cancellationToken).ConfigureAwait(false);
+        var left = await connection.ScalarAsync(FindExposure, cancellationToken).ConfigureAwait(false) as string;
+        notice?.Invoke(left is null
+            ? $"{store} had tables that Supabase's web API could read and change. They are closed now: {revoke}"
+            : $"{store} has tables that Supabase's web API can read and change. Let their owner run: {left}");
+    }
+
     private static async Task MigrateAsync(NpgsqlConnection connection, CancellationToken cancellationToken)
     {
         var transaction = await connection.BeginTransactionAsync(IsolationLevel.ReadCommitted, cancellationToken).ConfigureAwait(false);
         await using (transaction.ConfigureAwait(false))
         {
-            await ExecuteAsync(connection, $"SELECT pg_advisory_xact_lock({MigrationLock})", cancellationToken).ConfigureAwait(false);
+            await ExecuteAsync(connection, Begin, cancellationToken).ConfigureAwait(false);
 
             // Another broker may have created the tables first. Do not use to_regclass again: within a transaction it
             // remembers missing tables.
@@ -219,6 +249,13 @@ internal static class PostgresSchema
             if (await connection.ScalarAsync(Exists, cancellationToken).ConfigureAwait(false) is false)
             {
                 await ExecuteAsync(connection, CreateVersion1, cancellationToken).ConfigureAwait(false);
+            }
+
+            // Revoke in the same transaction, so that new tables are never open. Only the owner may revoke.
+            const string Owned = FindExposure + " AND pg_has_role(relowner, 'USAGE')";
+            if (await connection.ScalarAsync(Owned, cancellationToken).ConfigureAwait(false) is string revoke)
+            {
+                await ExecuteAsync(connection, revoke, cancellationToken).ConfigureAwait(false);
             }
 
             await transaction.CommitAsync(cancellationToken).ConfigureAwait(false);

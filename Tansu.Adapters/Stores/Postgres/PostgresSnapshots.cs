@@ -14,16 +14,16 @@ internal sealed class PostgresSnapshots(PostgresConnections connections, string 
     private const long ExpectedBytes = 64 * 1024 * 1024;
 
     private const string Save =
-        """
+        $"""
         INSERT INTO tansu_snapshot (log, number, crc32c, content)
-        SELECT $1, $2, $3, $4 FROM tansu_log WHERE id = $1 AND tail >= $2
+        SELECT $1, $2, $3, $4 FROM tansu_log WHERE id = $1 AND tail >= $2 AND {Durably}
         ON CONFLICT (log, number) DO UPDATE SET crc32c = excluded.crc32c, content = excluded.content
         """;
 
     private const string DropOld =
-        """
+        $"""
         DELETE FROM tansu_snapshot
-        WHERE log = $1
+        WHERE log = $1 AND {Durably}
             AND number < (SELECT min(number) FROM (SELECT number FROM tansu_snapshot WHERE log = $1 ORDER BY number DESC LIMIT 2) AS newest)
         """;
 

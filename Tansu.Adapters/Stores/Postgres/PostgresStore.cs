@@ -178,7 +178,7 @@ public sealed class PostgresStore : IStore, ILogSignal
         }
 
         var command = connection.Command(
-            "INSERT INTO tansu_cluster (content) VALUES ($1) ON CONFLICT DO NOTHING",
+            $"INSERT INTO tansu_cluster (content) SELECT $1 WHERE {PostgresCommands.Durably} ON CONFLICT DO NOTHING",
             PostgresCommands.Parameter(proposed));
         await using (command.ConfigureAwait(false))
         {

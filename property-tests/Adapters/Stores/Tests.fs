@@ -40,7 +40,9 @@ let tests =
         PostgresUrls.tests
         PostgresPoolers.tests
         PostgresHosts.tests
+        PostgresProviders.tests
         Azure.tests
+        AzureTokens.tests
         testList "s3" [
             S3MockTests.tests
             S3Forms.tests

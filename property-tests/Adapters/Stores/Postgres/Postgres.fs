@@ -480,25 +480,6 @@ let private appendOutcomes = [
                 let! again = later.OpenLogAsync("shard-0", none)
                 do! appendNext again 3L
             })
-    withDatabase "synchronous_commit=off is waited out once the store is open" (fun server database ->
-        task {
-            use! store = openUrl (server.Url database)
-            let! log = store.OpenLogAsync("shard-0", none)
-            do! appendNext log 1L
-            do! server.Execute("postgres", $"ALTER DATABASE {database} SET synchronous_commit = off")
-            do! server.EndSessions database
-            let mutable said = ""
-
-            while not (said.Contains "synchronous_commit") do
-                try
-                    let! outcome = tryAppend log 2L [| 2uy |] [||]
-                    Expect.notEqual outcome AppendOutcome.Appended "the outcome"
-                with :? StoreUnavailableException as error ->
-                    said <- error.Message
-
-            do! server.Execute("postgres", $"ALTER DATABASE {database} RESET synchronous_commit")
-            do! appendNext log 2L
-        })
 ]
 
 let private storing = [
@@ -706,16 +687,6 @@ let private refusals = [
                 do! appendNext log 1L
                 do! owner.DisposeAsync()
             })
-    withDatabase "synchronous_commit=off is refused, wherever it is set" (fun server database ->
-        task {
-            do!
-                refuses<StoreRefusedException> (server.Url database + "?options=-csynchronous_commit%3Doff") [
-                    "synchronous_commit"
-                ]
-
-            do! server.Execute("postgres", $"ALTER DATABASE {database} SET synchronous_commit = off")
-            do! refuses<StoreRefusedException> (server.Url database) [ "synchronous_commit" ]
-        })
     withDatabase "a database that is read-only by default is refused" (fun server database ->
         task {
             let! store = openUrl (server.Url database)

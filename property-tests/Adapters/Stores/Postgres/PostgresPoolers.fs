@@ -187,11 +187,6 @@ let private guards = [
             let! isMine = appendUntilKnown log (ref 0) 1L [| 1uy |]
             Expect.isTrue isMine "the next try"
         })
-    withPooler "synchronous_commit=off is refused at the start" (fun server pooler database ->
-        task {
-            do! server.Execute("postgres", $"ALTER DATABASE {database} SET synchronous_commit = off")
-            do! refuses<StoreRefusedException> (pooler.Url database) [ "synchronous_commit" ]
-        })
     withPooler "what the pooler does not pass on is refused" (fun server pooler database ->
         task {
             let inSchema = "?options=-c%20search_path%3Dmine"
