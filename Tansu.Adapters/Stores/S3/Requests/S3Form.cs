@@ -84,7 +84,9 @@ internal sealed class S3Form(S3Provider provider, Func<S3Provider, S3Driver> con
             return (form with { SignsPayloads = true }, "The S3 server refuses content that is not signed; from now on it is.");
         }
 
-        return !form.SendsChecksums && WantsChecksum(refusal)
+        // The driver adds a checksum to a deletion of many objects. A server that names the header in its refusal of
+        // that request does not support it.
+        return !form.SendsChecksums && isPut && WantsChecksum(refusal)
             ? (form with { SendsChecksums = true }, "The S3 server refuses content without a checksum; from now on it has one.")
             : null;
     }

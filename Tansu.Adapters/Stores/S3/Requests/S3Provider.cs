@@ -55,10 +55,10 @@ internal sealed record S3Provider
     /// <summary>Whether the server allows only one write a second to an object (<see cref="S3KeyWrites"/>).</summary>
     public bool LimitsWritesOfAnObject { get; init; }
 
-    /// <summary>Tigris: with this header, the object's leading region answers. Reads need it too.</summary>
+    /// <summary>Tigris: the header asks the object's leading region to answer. Reads need it too.</summary>
     /// <remarks>
-    /// Otherwise the nearest region answers for buckets of type Global. It learns later of writes in other regions, and
-    /// checks conditions without them.
+    /// Tigris no longer documents the header, so nothing is promised for it. It stays for clusters that already use a
+    /// bucket of type Global from several regions.
     /// </remarks>
     private static S3Provider Tigris => new() { Headers = [new("X-Tigris-Consistent", "true")], IsVirtualHosted = true };
 
@@ -84,14 +84,19 @@ internal sealed record S3Provider
     /// <summary>Returns the provider of a bucket at an endpoint; null stands for AWS.</summary>
     public static S3Provider At(Uri? endpoint, string bucket)
     {
-        if (endpoint is null)
-        {
-            // Directory buckets (S3 Express One Zone) list in no order. The driver opens the sessions that they need.
-            return Aws with { ListsInOrder = !bucket.EndsWith("--x-s3", StringComparison.Ordinal) };
-        }
+        var provider = endpoint is null
+            ? Aws
+            : Array.Find(ByDomain, known => IsIn(endpoint.Host, known.Domain)).Provider ?? Other;
 
-        var provider = Array.Find(ByDomain, known => IsIn(endpoint.Host, known.Domain)).Provider ?? Other;
-        return provider with { SendsChecksums = provider.SendsChecksums || endpoint.Scheme == "http" };
+        // Directory buckets (S3 Express One Zone) and their access points list in no order. The driver knows them by
+        // these endings too, at any endpoint, and opens the sessions that they need.
+        var isDirectory = bucket.EndsWith("--x-s3", StringComparison.Ordinal)
+            || bucket.EndsWith("--xa-s3", StringComparison.Ordinal);
+        return provider with
+        {
+            SendsChecksums = provider.SendsChecksums || endpoint?.Scheme == "http",
+            ListsInOrder = !isDirectory,
+        };
     }
 
     /// <summary>Returns this form of requests, changed as the environment says.</summary>

@@ -179,6 +179,53 @@ let private objectLock =
             })
     ]
 
+let private directories =
+    testList "a directory bucket is listed in order" [
+        for bucket in [ directory; "point--usw2-az1--xa-s3" ] do
+            for endpoint in
+                [
+                    ""
+                    "https://s3express-usw2-az1.us-west-2.amazonaws.com"
+                    "https://s3.example.com"
+                ] do
+                testCaseTask $"{bucket} at '{endpoint}'" (fun () ->
+                    task {
+                        use mock = new S3Mock({ express with buckets = [ bucket ] })
+                        use! store = openAt mock (amazon >> Map.add "AWS_ENDPOINT_URL" endpoint) bucket
+                        let names = [ for number in 10..19 -> $"a{number}" ]
+
+                        for name in names do
+                            do! store.Blobs.PutAsync(name, sequence [| 1uy |], none)
+
+                        let! listed = namesOf store.Blobs "a"
+                        Expect.equal listed names "names"
+                    })
+    ]
+
+let private withoutChecksums =
+    testCaseTask "a server that refuses the checksum of a deletion gets none with a PUT" (fun () ->
+        task {
+            use mock = new S3Mock(ordinary)
+
+            let refusal =
+                "<Error><Code>InvalidArgument</Code><Message>Unsupported header x-amz-checksum-crc32</Message></Error>"
+
+            mock.Rule <-
+                fun (request: S3Request) ->
+                    if request.headers |> Map.exists (fun name _ -> name.StartsWith "x-amz-checksum-") then
+                        Instead(Reply(400, [ "Content-Type", "application/xml" ], Encoding.UTF8.GetBytes refusal))
+                    else
+                        Serve
+
+            use! store = openAt mock (Map.add "AWS_ENDPOINT_URL" "https://s3.example.com") "test"
+            do! store.Blobs.PutAsync("a", sequence [| 1uy |], none)
+            do! store.Blobs.DeleteAsync([| "a"; "b" |], none)
+            Expect.exists mock.Requests (fun request -> request.method = "DELETE") "the deletion was refused"
+            do! store.Blobs.PutAsync("c", sequence [| 1uy |], none)
+            let! names = namesOf store.Blobs ""
+            Expect.equal names [ "c" ] "names"
+        })
+
 let tests =
     testList "providers" [
         keeps "Google Cloud Storage" google toGoogle "test"
@@ -187,4 +234,6 @@ let tests =
         signature
         limited
         objectLock
+        directories
+        withoutChecksums
     ]
