@@ -165,6 +165,24 @@ exports.login = async ({ see, row, open, press, type }) => {
     await see('Password');
 };
 
+exports.token = async ({ page, see, open, press, type }) => {
+    const token = 'a-token-for-the-console';
+    const addresses = [];
+    page.on('request', request => addresses.push(request.url(), request.headers().referer));
+    await type('Token', 'mistyped €');
+    await press('Log in');
+    await see('Wrong token');
+    await type('Token', ` ${token} `);
+    await press('Log in');
+    await see('Takes writes');
+    await open('Warnings');
+    await see('a wrong token');
+    const kept = await page.evaluate(() => JSON.stringify([location, document.cookie, localStorage, sessionStorage]));
+    assert.ok(!JSON.stringify([addresses, kept]).includes(token));
+    await press('Log out');
+    await see('WEB_CONSOLE_TOKEN');
+};
+
 // The test takes the store away at the first line, and gives it back at the second.
 exports.outage = async ({ page, see, row, open }) => {
     await see('Takes writes');

@@ -18,7 +18,8 @@ internal sealed record Visitor(ConnectionInfo? User)
 {
     /// <summary>The reason why a visitor has no user.</summary>
     public const string NotLocal = "without a login the console shows topics, records and groups only at http://localhost on the broker's own machine, "
-        + "and not through a proxy or a container's published port. Use an SSH tunnel, or give the broker a login (docs/console.md)";
+        + "and not through a proxy or a container's published port. "
+        + "Use an SSH tunnel, or start the broker with --web-console-token random (docs/console.md)";
 
     /// <summary>Returns the user, or refuses the request.</summary>
     public ConnectionInfo RequireUser() => User ?? throw new ConsoleException(ConsoleException.Forbidden, NotLocal);
@@ -27,11 +28,29 @@ internal sealed record Visitor(ConnectionInfo? User)
 /// <summary>Decides who may use the console's API, and as which principal. docs/console.md has the reasons.</summary>
 internal sealed class ConsoleAccess(Broker broker, BrokerOptions options)
 {
-    private const string Unauthorized = "401 Unauthorized";
+    private const string Unauthorized = ConsoleException.Unauthorized;
 
     private static readonly string[] ProxyHeaders = ["Forwarded:", "Via:", "X-Forwarded-", "X-Real-IP:", "X-Envoy-", "CF-Connecting-IP:", "Fly-Client-IP:"];
 
     private readonly byte[] _secret = RandomNumberGenerator.GetBytes(32);
+    private readonly ConsoleToken? _consoleToken = ConsoleToken.Of(options, broker);
+
+    private bool IsProtected =>
+        broker.Settings.Acls.HasLogin
+        || options.Tls.ClientAuth != TlsClientAuth.None
+        || options.Get(BrokerFlags.MetricsAuthentication) != MetricsAuth.None
+        || broker.Authorizer is not AclAuthorizer { IsOpenToAll: true };
+
+    /// <summary>Tells the operator why the console's token opens nothing.</summary>
+    public void WarnIfTokenIsUseless()
+    {
+        if (_consoleToken is not null && IsProtected)
+        {
+            broker.Log.Warning(
+                "--web-console-token has no effect, because this broker has authentication or ACLs. "
+                + "The console takes only users of the cluster");
+        }
+    }
 
     /// <summary>Finds the sender of a request.</summary>
     /// <exception cref="ConsoleException">The request is refused.</exception>
@@ -114,17 +133,16 @@ internal sealed class ConsoleAccess(Broker broker, BrokerOptions options)
 
     private string? PrincipalWithoutLogin(HttpRequest request)
     {
-        if (broker.Settings.Acls.HasLogin
-            || options.Tls.ClientAuth != TlsClientAuth.None
-            || options.Get(BrokerFlags.MetricsAuthentication) != MetricsAuth.None
-            || broker.Authorizer is not AclAuthorizer { IsOpenToAll: true })
+        if (IsProtected)
         {
             throw new ConsoleException(
                 ConsoleException.Forbidden,
                 "the console is shut: this broker is protected, and has no listener at which you could log in with a password (docs/console.md)");
         }
 
-        return IsLocal(request) ? ConnectionInfo.Anonymous : null;
+        // With a token the address counts for nothing: a proxy on this machine may look like a local browser.
+        _consoleToken?.Require(request);
+        return _consoleToken is not null || IsLocal(request) ? ConnectionInfo.Anonymous : null;
     }
 
     private async Task<string> LogInAsync(HttpRequest request, CancellationToken cancellationToken)

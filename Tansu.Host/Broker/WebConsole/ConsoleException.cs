@@ -3,6 +3,9 @@ namespace Tansu.Host.WebConsole;
 /// <summary>A request of the console's API that fails. The client gets the status and the message.</summary>
 internal sealed class ConsoleException(string status, string message) : Exception(message)
 {
+    /// <summary>The request lacks the right password or token.</summary>
+    public const string Unauthorized = "401 Unauthorized";
+
     /// <summary>The console is shut for this request.</summary>
     public const string Forbidden = "403 Forbidden";
 
@@ -17,6 +20,9 @@ internal sealed class ConsoleException(string status, string message) : Exceptio
 
     /// <summary>The code and text of the status line.</summary>
     public string Status => status;
+
+    /// <summary>Further header lines of the answer, each with its line end.</summary>
+    public string Header { get; init; } = "";
 
     /// <summary>Refuses a request that needs more than the console's share of the memory.</summary>
     public static ConsoleException TooLarge() =>

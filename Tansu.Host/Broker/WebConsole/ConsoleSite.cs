@@ -29,6 +29,7 @@ internal sealed class ConsoleSite : IHttpSite, IDisposable
         var dispatcher = new RequestDispatcher(apis, broker.Log) { Quotas = broker.Quotas };
         _maxBytes = (int)Math.Clamp(heapBytes / 128, MiB, 16 * MiB);
         _access = new ConsoleAccess(broker, options);
+        _access.WarnIfTokenIsUseless();
         _history = new History(broker, apis);
         _overview = new Overview(broker, metrics, _history);
         _turns = new ConsoleTurns(user => new LocalConnection(broker, dispatcher, budget, user, _maxBytes), broker.TimeProvider);
@@ -69,7 +70,8 @@ internal sealed class ConsoleSite : IHttpSite, IDisposable
         }
         catch (ConsoleException refusal)
         {
-            return JsonAnswer.Failure(refusal.Status, refusal.Message);
+            var answer = JsonAnswer.Failure(refusal.Status, refusal.Message);
+            return answer with { Header = answer.Header + refusal.Header };
         }
         catch (FormatException malformed)
         {

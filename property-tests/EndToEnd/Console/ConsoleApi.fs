@@ -118,6 +118,77 @@ let private access = [
             Expect.equal (anna.Get(recordsOf "shown") |> column "records" "value") [ "v" ] "records")
 ]
 
+let private tokens = [
+    testCase "a token opens the console from elsewhere, localhost needs it too, and it is shown nowhere"
+    <| fun () ->
+        use broker =
+            new FlaggedBroker([ "--log-level"; "verbose" ], [ "WEB_CONSOLE_TOKEN", consoleToken ])
+
+        let api = Api(broker, [])
+
+        let refused = [
+            api
+            api.Bearing ""
+            api.Bearing(consoleToken + "x")
+            api.Bearing(consoleToken.Substring 1)
+            api.As("root", consoleToken)
+        ]
+
+        for other in refused do
+            let paths = [ "session"; "overview"; "warnings"; $"topics?token={consoleToken}" ]
+            Expect.allEqual (List.map other.Status paths) 401 "without the token"
+
+        let far =
+            api.Bearing(consoleToken).With("Host", "shop.example").With("X-Forwarded-For", "192.0.2.1")
+
+        Expect.equal (fst (far.Send("POST", "topics?topic=refused"))) 403 "a change needs the session's token too"
+        far.WithToken().Must("POST", "topics?topic=t") |> ignore
+        Expect.equal (far.Get "topics" |> column "topics" "name") [ "t" ] "topics"
+        Expect.equal (far.With("Origin", "http://other.example").Status "topics") 403 "another site"
+        Expect.equal (fst (broker.Page "/metrics")) HttpStatusCode.OK "metrics"
+        eventually "the refusal is logged" (fun () -> broker.Process.Log.Contains "a wrong token")
+
+        for shown in [ broker.Process.Log; string (far.Get "session"); string (far.Get "warnings") ] do
+            Expect.isFalse (shown.Contains(consoleToken.Substring 1)) shown
+
+        tool [ "BOOTSTRAP_SERVER", broker.Process.Bootstrap ] "acl create User:ANONYMOUS --producer --topic t"
+        Expect.equal (far.Status "topics") 403 "the first ACL shuts it"
+
+    testCase "a token opens no broker that has authentication or super users, and the log says so"
+    <| fun () ->
+        for variables, status in
+            [
+                ("LISTENER_URL", "sasl+tcp://127.0.0.1:0") :: firstUser, 401
+                [ "METRICS_AUTH", "metrics" ], 403
+                [ "SUPER_USERS", "User:ANONYMOUS" ], 403
+            ] do
+            use broker = new FlaggedBroker([], ("WEB_CONSOLE_TOKEN", consoleToken) :: variables)
+            let api = Api(broker, []).Bearing consoleToken
+            Expect.allEqual (List.map api.Status [ "session"; "overview"; "topics" ]) status $"%A{variables}"
+            Expect.stringContains broker.Process.Log "--web-console-token has no effect" "the log"
+
+    testCase "a short token, or a token among the flags, is refused and not repeated"
+    <| fun () ->
+        for variables, flags, advice in
+            [
+                [ "WEB_CONSOLE_TOKEN", "s3cret" ], [], "16 to 256"
+                [ "WEB_CONSOLE_TOKEN", "s3cret with some spaces" ], [], "without spaces"
+                [], [ "--web-console-token"; "s3cret-s3cret-s3cret" ], "set the variable WEB_CONSOLE_TOKEN"
+            ] do
+            let usual = [
+                "LISTENER_URL", "tcp://127.0.0.1:0"
+                "METRICS_LISTENER_URL", "none"
+                "STORAGE_ENGINE", "memory://"
+            ]
+
+            let ended =
+                (run (Path.GetTempPath()) (usual @ variables) ("broker" :: flags)).Result
+
+            Expect.equal ended.exitCode 2 ended.error
+            Expect.stringContains ended.error advice "the advice"
+            Expect.isFalse (ended.error.Contains "s3cret") ended.error
+]
+
 let private limits = [
     testCase "the page is small and has a policy, wrong requests are explained, and records are found and counted"
     <| fun () ->
@@ -254,4 +325,5 @@ let private severalBrokers =
             eventually "four batches of 68 bytes" (fun () ->
                 (api.Get "topics" |> column "topics" "bytes" |> List.tryLast) = Some "272")
 
-let tests = testList "the console's API" (access @ limits @ [ severalBrokers ])
+let tests =
+    testList "the console's API" (access @ tokens @ limits @ [ severalBrokers ])

@@ -52,6 +52,11 @@ let tests =
         testCase "asks for a login, and then shows users, permissions and warnings"
         <| fun () -> withLogin (play "login" ignore)
 
+        testCase "asks for the console's token, and keeps it out of addresses and the browser's storage"
+        <| fun () ->
+            use broker = new FlaggedBroker([], [ "WEB_CONSOLE_TOKEN", consoleToken ])
+            play "token" ignore broker
+
         testCase "says that the broker has lost its store, and that it has it again"
         <| fun () ->
             let server = Stores.PostgresServer.shared.Value

@@ -48,6 +48,12 @@ type Api(broker: FlaggedBroker, headers: (string * string) list) =
     member this.As(user: string, password: string) =
         this.With("Authorization", "Basic " + Convert.ToBase64String(Encoding.UTF8.GetBytes $"{user}:{password}"))
 
+    member this.Bearing(token: string) =
+        this.With("Authorization", $"Bearer {token}")
+
+/// A value for `WEB_CONSOLE_TOKEN`.
+let consoleToken = "a-token-for-the-console"
+
 /// Lists a property of each object in an array.
 let column (array: string) (property: string) (json: JsonNode) = [
     for item in json[array].AsArray() -> string item[property]

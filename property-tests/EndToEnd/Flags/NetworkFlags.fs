@@ -2,6 +2,7 @@
 module Tansu.PropertyTests.EndToEnd.NetworkFlags
 
 open System.Net
+open System.Text.RegularExpressions
 open Expecto
 open Tansu.Codec
 open Tansu.Codec.Messages
@@ -45,6 +46,22 @@ let rows = [
 
         Expect.equal (fst (broker.Page "/metrics")) HttpStatusCode.OK "metrics"
         Expect.isFalse (broker.Process.Log.Contains "console") "the log names no console"
+
+    brokerRow "--web-console-token" "random" [] "shows a token once, which the console then needs"
+    <| fun broker ->
+        let shown () =
+            Regex.Match(broker.Process.Log, "until this broker stops: ([0-9a-f]{32})").Groups[1].Value
+
+        eventually "the token" (fun () -> shown () <> "")
+        Expect.equal (fst (broker.Page "/api/topics")) HttpStatusCode.Unauthorized "without it"
+        use http = new Http.HttpClient()
+        http.DefaultRequestHeaders.Add("Authorization", $"Bearer {shown ()}")
+
+        use answer =
+            http.GetAsync($"http://127.0.0.1:{broker.MetricsPort}/api/topics").Result
+
+        Expect.equal answer.StatusCode HttpStatusCode.OK "with it"
+        Expect.equal (Regex.Count(broker.Process.Log, shown ())) 1 "times shown"
 
     brokerRow "--max-request-bytes" "4KiB" [] "refuses a larger request"
     <| fun broker ->

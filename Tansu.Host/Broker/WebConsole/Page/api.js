@@ -1,7 +1,15 @@
 // Calls the broker's JSON API, which docs/console.md describes.
 
-// The password stays in this variable, and so ends with the page.
+// The password or the console's token stays in this variable, and so ends with the page.
 let login = {};
+
+// Whether the broker has asked for the console's token in place of a user.
+export let wantsToken = false;
+
+// A header takes no other characters, and no token has them.
+export function useToken(token) {
+    login = { Authorization: `Bearer ${token.trim().replace(/[^!-~]/g, ' ')}` };
+}
 
 export function logIn(user, password) {
     const bytes = new TextEncoder().encode(`${user}:${password}`);
@@ -24,6 +32,7 @@ async function send(path, parameters, options) {
         });
         const answer = await response.json().catch(() => ({ errors: [`the broker answers ${response.status}`] }));
         if (answer.errors.length === 0) return answer;
+        if (response.status === 401) wantsToken = /^Bearer/.test(response.headers.get('WWW-Authenticate'));
         if (response.status !== 429 || attempt === 3) {
             throw Object.assign(new Error(answer.errors.join('; ')), { status: response.status });
         }

@@ -1,5 +1,5 @@
 // Logs the visitor in, and shows the page that the address names.
-import { get, logIn, pause } from './api.js';
+import { get, logIn, pause, useToken, wantsToken } from './api.js';
 import { button, element, field, fill, form, note, problem, title } from './elements.js';
 import { sentence, visible } from './format.js';
 import { group, groups } from './groups.js';
@@ -55,13 +55,17 @@ function showPage(session) {
 function askForLogin() {
     visit?.abort();
     window.onhashchange = null;
+    const secret = wantsToken ? 'token' : 'password';
     main.replaceChildren(element('div.card.login', form([
         title('Log in'),
-        field('User', { name: 'user', required: true, autocomplete: 'username', autocapitalize: 'none' }),
-        field('Password', { name: 'password', type: 'password', required: true, autocomplete: 'current-password' }),
-        !isSecureContext && note('This connection is not encrypted: others on the network can read your password.'),
-    ], 'Log in', ({ user, password }) => {
-        logIn(user, password);
+        wantsToken
+            ? note('The token is in WEB_CONSOLE_TOKEN. If that is "random", the broker showed it at its start.')
+            : field('User', { name: 'user', required: true, autocomplete: 'username', autocapitalize: 'none' }),
+        field(sentence(secret), { name: secret, type: 'password', required: true, autocomplete: 'current-password' }),
+        !isSecureContext && note(`This connection is not encrypted: others on the network can read your ${secret}.`),
+    ], 'Log in', ({ user = '', password, token }) => {
+        if (token) useToken(token);
+        else logIn(user, password);
         return start(user);
     })));
     main.querySelector('input').focus();
@@ -69,7 +73,8 @@ function askForLogin() {
 
 async function start(user) {
     const session = await get('session');
-    fill(document.querySelector('#user'), user && button(`Log out ${user}`, () => location.reload()));
+    const logOut = user !== undefined && button(`Log out ${user}`.trim(), () => location.reload());
+    fill(document.querySelector('#user'), logOut);
     window.onhashchange = () => {
         showPage(session);
         main.focus({ preventScroll: true });

@@ -126,6 +126,31 @@ let WebConsole =
         "Whether the metrics port also serves the web console and its API."
     |> explained "See [who may use it](console.md#who-may-use-it)."
 
+/// The value of `--web-console-token` with which the broker makes a token.
+[<Literal>]
+let RandomToken = "random"
+
+let private consoleToken (text: string) : Result<string | null, string> =
+    let isToken =
+        text.Length >= 16
+        && text.Length <= 256
+        && text |> String.forall (fun one -> one > ' ' && one <= '~')
+
+    if isToken || text = RandomToken then
+        Ok text
+    else
+        Error "random, or 16 to 256 ASCII characters without spaces, as from `openssl rand -hex 16`"
+
+let WebConsoleToken =
+    flag
+        listeners
+        "--web-console-token"
+        (Kind.make "token" consoleToken)
+        (Unset "no token, and only localhost gets the whole console")
+        "A token that opens the web console from any address, and that localhost then needs too. With random, the \
+         broker makes a token and shows it once. Give a token of your own only in the variable."
+    |> explained "It opens no cluster that has authentication or ACLs. See [a token](console.md#a-token)."
+
 let private tls = "TLS"
 
 let TlsCertificate =

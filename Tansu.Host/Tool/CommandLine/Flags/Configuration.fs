@@ -29,7 +29,9 @@ module internal Configuration =
              || flag.Name = BrokerFlags.AdvertisedListenerUrl.Name)
             && not (text.Contains '@')
 
-        if isList then text else withoutPassword text
+        if flag.Name = BrokerFlags.WebConsoleToken.Name then "***"
+        elif isList then text
+        else withoutPassword text
 
     /// Reads the value of a flag or its variable; none if the user gave neither.
     let private read (sources: Sources) (flag: BrokerFlag) (parse: string -> Result<'value, string>) =
@@ -116,6 +118,15 @@ module internal Configuration =
              write --listener-url sasl+tls://host:port, or sasl+tcp://host:port in a private network"
     ]
 
+    /// Lists the flags whose values are secret. Everybody on a machine can read the flags of its programs.
+    let private exposures (sources: Sources) (options: BrokerOptions) = [
+        let token = BrokerFlags.WebConsoleToken
+
+        if (sources.Flag token.Name).IsSome && options.Get token <> BrokerFlags.RandomToken then
+            $"{token.Name}: other users of this machine can read flags: \
+              set the variable {token.Variable} to a new token, or write {token.Name} random"
+    ]
+
     /// Returns the options, or one line with the flag or variable, its value, and the allowed values.
     let broker (sources: Sources) : Result<BrokerOptions, string> =
         readAll sources Map.empty BrokerFlags.All
@@ -129,7 +140,7 @@ module internal Configuration =
                 else
                     Listeners.usual options.HasCertificate
 
-            match conflicts { options with Listeners = listeners } with
+            match exposures sources options @ conflicts { options with Listeners = listeners } with
             | line :: _ -> Error line
             | [] ->
                 // The allowed advertised addresses depend on the listeners, so read them again.

@@ -97,6 +97,7 @@ let private rows = [
     }
     row "--metrics-auth" BrokerFlags.MetricsAuthentication MetricsAuth.None "Metrics" MetricsAuth.Metrics
     row "--web-console" BrokerFlags.WebConsole true "false" false
+    row "--web-console-token" BrokerFlags.WebConsoleToken null "random" "random"
     row "--tls-certificate" BrokerFlags.TlsCertificate null "a.pem,b" "a.pem,b"
     |> also (fun it -> { it with Listeners = encrypting })
     row "--tls-key" BrokerFlags.TlsKey null "a.key" "a.key"

@@ -1,0 +1,60 @@
+using System.Security.Cryptography;
+using System.Text;
+using Serilog.Events;
+using Tansu.Host.CommandLine;
+using Tansu.Host.Http;
+using Tansu.Host.Network;
+
+namespace Tansu.Host.WebConsole;
+
+/// <summary>The secret of <c>--web-console-token</c>, which opens the console of a broker without users.</summary>
+/// <remarks>
+/// Only the header <c>Authorization</c> carries the token. In a URL it would reach histories, referrers and the logs of
+/// proxies.
+/// </remarks>
+internal sealed class ConsoleToken(string token, RateLimitedLog refusals)
+{
+    private const string Scheme = "Bearer ";
+
+    // Compare hashes, so that the time of a comparison does not tell the token's length.
+    private readonly byte[] _hash = HashOf(token);
+
+    /// <summary>Returns the token of the options, or null. Shows a random token, and never any other.</summary>
+    public static ConsoleToken? Of(BrokerOptions options, Broker broker)
+    {
+        var token = options.Get(BrokerFlags.WebConsoleToken);
+        if (token == BrokerFlags.RandomToken)
+        {
+            // Keep the token out of the log, which operators pass on to others.
+            token = RandomNumberGenerator.GetHexString(32, lowercase: true);
+            Console.Error.WriteLine($"The console's token, until this broker stops: {token}");
+        }
+
+        return token is null ? null : new ConsoleToken(token, new RateLimitedLog(broker.Log, broker.TimeProvider));
+    }
+
+    /// <summary>Refuses a request without this token.</summary>
+    public void Require(HttpRequest request)
+    {
+        var header = request.Header("Authorization");
+        if (header?.StartsWith(Scheme, StringComparison.OrdinalIgnoreCase) != true)
+        {
+            throw Refusal("send the console's token (--web-console-token) in the header Authorization: Bearer TOKEN");
+        }
+
+        if (!CryptographicOperations.FixedTimeEquals(HashOf(header[Scheme.Length..].Trim()), _hash))
+        {
+            refusals.Write(
+                LogEventLevel.Warning,
+                "The console refuses {RemoteAddress}: {Reason:l}",
+                request.Client.ToString(),
+                "a wrong token");
+            throw Refusal("wrong token");
+        }
+    }
+
+    private static byte[] HashOf(string text) => SHA256.HashData(Encoding.UTF8.GetBytes(text));
+
+    private static ConsoleException Refusal(string message) =>
+        new(ConsoleException.Unauthorized, message) { Header = "WWW-Authenticate: Bearer realm=\"Tansu\"\r\n" };
+}
