@@ -1,8 +1,9 @@
-# Starts a broker on localhost:9092, on one of two stores:
+# Starts a broker on 127.0.0.1:9092, on one of two stores:
 #   docker compose --profile postgres up
 #   docker compose --profile s3 up
 # Other containers reach it as tansu-postgres:29092 or tansu-s3:29092.
-# The passwords are only for trials.
+# The console is at http://127.0.0.1:9100/, and the broker shows its token at the start.
+# The broker has no authentication, so its ports are published to this machine only. The passwords are only for trials.
 services:
   postgres:
     profiles: [postgres]
@@ -19,44 +20,52 @@ services:
   tansu-postgres:
     profiles: [postgres]
     build: .
-    ports: ["9092:9092"]
+    ports: ["127.0.0.1:9092:9092", "127.0.0.1:9100:9100"]
     environment:
       LISTENER_URL: machine=tcp://[::]:9092,containers=tcp://[::]:29092
-      ADVERTISED_LISTENER_URL: machine=tcp://localhost:9092,containers=tcp://tansu-postgres:29092
+      ADVERTISED_LISTENER_URL: machine=tcp://127.0.0.1:9092,containers=tcp://tansu-postgres:29092
+      WEB_CONSOLE_TOKEN: random
       STORAGE_ENGINE: postgres://tansu:tansu@postgres/tansu
     depends_on:
       postgres: { condition: service_healthy }
 
-  # MinIO has left Docker Hub. Its own registry has the same releases, which open existing volumes.
+  # SeaweedFS, in the image of its authors. Before 4.18 several conditional writes of one object could succeed.
+  # Its master, filer and volume server have no authentication, so they listen only inside the container.
   s3:
     profiles: [s3]
-    image: quay.io/minio/minio:RELEASE.2025-09-07T16-13-09Z
-    command: server /data
+    image: chrislusf/seaweedfs:4.18
+    command: server -ip=127.0.0.1 -s3 -s3.ip.bind=0.0.0.0 -s3.port.iceberg=0 -master.volumeSizeLimitMB=64
     environment:
-      MINIO_ROOT_USER: tansuaccess
-      MINIO_ROOT_PASSWORD: tansusecret
-    volumes: [s3:/data]
+      AWS_ACCESS_KEY_ID: tansuaccess
+      AWS_SECRET_ACCESS_KEY: tansusecret
+    volumes: [seaweedfs:/data]
     healthcheck:
-      test: [CMD, mc, ready, local]
+      test: [CMD, curl, -fsS, "http://127.0.0.1:8333/healthz"]
       interval: 1s
       retries: 60
 
   s3-bucket:
     profiles: [s3]
-    image: quay.io/minio/minio:RELEASE.2025-09-07T16-13-09Z
-    entrypoint: [sh, -c, "mc alias set s3 http://s3:9000 tansuaccess tansusecret && mc mb --ignore-existing s3/tansu"]
+    image: chrislusf/seaweedfs:4.18
+    entrypoint:
+      - sh
+      - -c
+      - |
+        bucket="--aws-sigv4 aws:amz:us-east-1:s3 --user tansuaccess:tansusecret http://s3:8333/tansu"
+        curl -fs --head $$bucket || curl -fsS -X PUT $$bucket
     depends_on:
       s3: { condition: service_healthy }
 
   tansu-s3:
     profiles: [s3]
     build: .
-    ports: ["9092:9092"]
+    ports: ["127.0.0.1:9092:9092", "127.0.0.1:9100:9100"]
     environment:
       LISTENER_URL: machine=tcp://[::]:9092,containers=tcp://[::]:29092
-      ADVERTISED_LISTENER_URL: machine=tcp://localhost:9092,containers=tcp://tansu-s3:29092
+      ADVERTISED_LISTENER_URL: machine=tcp://127.0.0.1:9092,containers=tcp://tansu-s3:29092
+      WEB_CONSOLE_TOKEN: random
       STORAGE_ENGINE: s3://tansu
-      AWS_ENDPOINT_URL: http://s3:9000
+      AWS_ENDPOINT_URL: http://s3:8333
       AWS_ALLOW_HTTP: "true"
       AWS_ACCESS_KEY_ID: tansuaccess
       AWS_SECRET_ACCESS_KEY: tansusecret
@@ -65,4 +74,4 @@ services:
 
 volumes:
   postgres:
-  s3:
+  seaweedfs:
