@@ -1,9 +1,11 @@
+using Tansu.Adapters.Checking;
 using Tansu.Adapters.Compaction;
 using Tansu.Adapters.Groups;
 using Tansu.Adapters.Log;
 using Tansu.Adapters.Nodes;
 using Tansu.Adapters.Reading;
 using Tansu.Adapters.Stores;
+using Tansu.Adapters.Threads;
 using Tansu.Adapters.Transactions;
 using Tansu.Codec.Storage;
 using Tansu.Domain;
@@ -164,6 +166,9 @@ public sealed class Cluster : IAsyncDisposable
     /// <summary>Faults when a log has failed for good, so that the broker must end.</summary>
     public Task Completion { get; }
 
+    /// <summary>Marks the catalog's log; null for a store without marks.</summary>
+    internal LogGuard? CatalogGuard { get; init; }
+
     /// <summary>Opens all logs, and registers this broker's node. Creates the cluster if the store is empty.</summary>
     /// <exception cref="StoreRefusedException">
     /// The store cannot be used. The message says why, and what to do.
@@ -262,6 +267,11 @@ public sealed class Cluster : IAsyncDisposable
         }
 
         await Task.WhenAll([StopCatalogAsync(grace), .. _shards.Select(shard => shard.Replica.StopAsync(grace))]);
+        if (grace > TimeSpan.Zero)
+        {
+            // A store behind a network may not answer, and must not delay the stop for long.
+            await MarkLogsAsync().WaitAsync(_nodeLease is null ? Timeout.InfiniteTimeSpan : grace / 2, _options.TimeProvider).Settled();
+        }
     }
 
     /// <inheritdoc/>
@@ -275,8 +285,10 @@ public sealed class Cluster : IAsyncDisposable
         }
 
         ProducerIds.Dispose();
+        CatalogGuard?.Dispose();
         foreach (var shard in _shards)
         {
+            shard.Guard?.Dispose();
             await shard.Replica.DisposeAsync();
             await shard.Groups.DisposeAsync();
         }
@@ -284,6 +296,10 @@ public sealed class Cluster : IAsyncDisposable
         await Transactions.DisposeAsync();
         await _catalog.DisposeAsync();
     }
+
+    /// <summary>Moves the marks of all logs to their ends, as far as the store allows now.</summary>
+    internal Task MarkLogsAsync() =>
+        Task.WhenAll(_shards.Select(static shard => shard.Guard).Append(CatalogGuard).Select(static guard => guard?.MarkAsync() ?? Task.CompletedTask));
 
     /// <summary>Runs one pass of the housekeeping, which otherwise runs in the background.</summary>
     internal Task HousekeepAsync() => _housekeeping.DoAsync();

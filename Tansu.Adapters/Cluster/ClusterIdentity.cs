@@ -46,7 +46,8 @@ internal static class ClusterIdentity
         return writer.ToArray();
     }
 
-    private static ClusterObject Decode(ReadOnlyMemory<byte> stored, string store)
+    /// <exception cref="StoreRefusedException">The object is damaged, or from a newer version of Tansu.</exception>
+    public static ClusterObject Decode(ReadOnlyMemory<byte> stored, string store)
     {
         try
         {

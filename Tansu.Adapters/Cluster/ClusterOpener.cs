@@ -1,4 +1,5 @@
 using Microsoft.FSharp.Core;
+using Tansu.Adapters.Checking;
 using Tansu.Adapters.Compaction;
 using Tansu.Adapters.Groups;
 using Tansu.Adapters.Log;
@@ -18,7 +19,13 @@ internal static class ClusterOpener
     /// <summary>Opens the cluster of a store. <see cref="Cluster.OpenAsync"/> documents the exceptions.</summary>
     public static async Task<Cluster> OpenAsync(IStore store, ClusterOptions options, CancellationToken cancellationToken)
     {
+        await options.Patience.DoAsync(() => ClusterGuard.RestoreAsync(store, options.OnNotice, cancellationToken), cancellationToken);
         var identity = await ClusterIdentity.GetOrCreateAsync(store, options, cancellationToken);
+        var comparing = options.Patience.DoAsync(() => ClusterGuard.CompareAsync(store, options.OnNotice, isReadOnly: false, cancellationToken), cancellationToken);
+
+        // Only PostgreSQL has no checksum for the number of shards. Other stores save the round trip.
+        await (store.Limits.IsReadingFree ? comparing : Task.CompletedTask);
+        var guard = LogGuard.Begin(store, Cluster.CatalogName, options, cancellationToken);
         var settings = new CatalogSettings(identity.ShardCount, options.MaxPartitionsPerTopic);
         var replicaOptions = new ReplicaOptions
         {
@@ -61,6 +68,9 @@ internal static class ClusterOpener
                 cancellationToken)));
         var opened = await catalog;
         known = opened;
+        await comparing;
+        var signOfUse = LogGuard.FindEntries(shards.Select(static shard => shard.Replica.Current.EntryNumber));
+        await (guard?.ProveAtStartAsync(opened, () => Task.FromResult(signOfUse), cancellationToken) ?? Task.CompletedTask);
         var registry = new NodeRegistry(
             options.AdvertisedHost,
             options.AdvertisedPort,
@@ -72,7 +82,8 @@ internal static class ClusterOpener
         registry.Learn(opened.Current.State.Nodes, opened.Current.TimeMs);
         var self = await RegisterFirstAsync(opened, registry, options, store.Description);
         registry.Learn(opened.Current.State.Nodes, opened.Current.TimeMs);
-        return new Cluster(identity, options, opened, settings, shards, waiters, registry, store, cache, self, replicaOptions);
+        await (guard?.MarkIfNewAsync() ?? Task.CompletedTask).WaitAsync(cancellationToken);
+        return new Cluster(identity, options, opened, settings, shards, waiters, registry, store, cache, self, replicaOptions) { CatalogGuard = guard };
     }
 
     /// <summary>Time for which a node is live after a sign of life.</summary>
@@ -155,6 +166,7 @@ internal static class ClusterOpener
         CancellationToken cancellationToken)
     {
         var log = await OpenLogAsync(store, ClusterShard.LogName(index), options, cancellationToken);
+        var guard = LogGuard.Begin(store, log.Name, options, cancellationToken);
         var reader = new RecordsReader(index, log, store.Blobs, cache, Math.Min(store.Limits.ReadAheadBytes, options.MaxEntryBytes));
         var observer = new ShardObserver(reader, waiters);
         var replica = await ShardReplica.OpenAsync(
@@ -165,6 +177,13 @@ internal static class ClusterOpener
             observer,
             replicaOptions,
             cancellationToken);
+        if (guard is not null)
+        {
+            await guard.ProveAtStartAsync(replica, () => LogGuard.FindObjectAsync(store, log.Name, cancellationToken), cancellationToken);
+            await guard.MarkIfNewAsync().WaitAsync(cancellationToken);
+            observer.Guard = guard;
+        }
+
         observer.Groups = new GroupCoordinator(replica, new GroupCoordinatorOptions
         {
             InitialRebalanceDelay = options.GroupInitialRebalanceDelay,
@@ -177,6 +196,7 @@ internal static class ClusterOpener
         {
             MemoryBytes = options.CompactionMemoryBytes,
             Grace = options.GarbageGrace,
+            ProveLogAsync = guard is null ? null : guard.ProveAsync,
             ClaimLease = ClaimLease(options.CompactionInterval),
             UrgentClaimLease = store.Limits.IsShared ? ClaimLease(TimeSpan.Zero) : TimeSpan.Zero,
             IsUrgent = () => replicaOptions.StateBudget.IsIndexLarge,
@@ -190,6 +210,7 @@ internal static class ClusterOpener
         return new ClusterShard(index, replica, reader, observer.Groups, observer.Compactor)
         {
             GroupRecords = new GroupRecords(observer.Deletions, index, options.ShardCount),
+            Guard = guard,
         };
     }
 }

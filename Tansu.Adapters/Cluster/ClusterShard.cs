@@ -1,3 +1,4 @@
+using Tansu.Adapters.Checking;
 using Tansu.Adapters.Compaction;
 using Tansu.Adapters.Groups;
 using Tansu.Adapters.Log;
@@ -27,6 +28,9 @@ public sealed record ClusterShard(
 
     /// <summary>The records of <c>__consumer_offsets</c> about the shard's groups.</summary>
     public required GroupRecords GroupRecords { get; init; }
+
+    /// <summary>Marks the shard's log; null for a store without marks.</summary>
+    internal LogGuard? Guard { get; init; }
 
     /// <summary>The partition in the newest committed state; empty if nothing was ever written to it.</summary>
     public Partition Partition(TopicPartition key) => InternalTopics.IsConsumerOffsets(key.TopicId)

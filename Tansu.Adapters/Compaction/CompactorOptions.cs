@@ -52,6 +52,9 @@ public sealed record CompactorOptions
     /// </summary>
     public long SnapshotAfterBytes { get; init; } = 64 * 1024 * 1024;
 
+    /// <summary>Fails if the log has lost entries, which may refer to objects that look like garbage.</summary>
+    public Func<CancellationToken, Task>? ProveLogAsync { get; init; }
+
     /// <summary>The longest time to wait for a command.</summary>
     public TimeSpan StoreTimeout { get; init; } = TimeSpan.FromSeconds(30);
 

@@ -36,6 +36,7 @@ internal sealed class GarbageCollector(string logName, CompactionScope scope, Co
             return;
         }
 
+        await (options.ProveLogAsync?.Invoke(cancellationToken) ?? Task.CompletedTask);
         await scope.SubmitAsync(ShardCommand.NewCollectObjects(beforeMs));
         doomed.RemoveAll(name => !scope.State.Garbage.ContainsKey(name));
         strays.RemoveAll(name => !IsStray(name));

@@ -146,6 +146,7 @@ internal sealed class Housekeeping : IAsyncDisposable
             first ??= failure;
         }
 
+        await _cluster.MarkLogsAsync().WaitAsync(_stopping.Token);
         first?.Throw();
     }
 

@@ -137,7 +137,7 @@ internal sealed class LogFold<TState, TCommand, TEvent, TReply>
     {
         var begun = _options.TimeProvider.GetTimestamp();
         var before = _current.EntryNumber;
-        var isTrimmed = false;
+        long? missing = null;
         var isEnd = false;
         var isCutShort = false;
         try
@@ -151,14 +151,14 @@ internal sealed class LogFold<TState, TCommand, TEvent, TReply>
                 Confirm(begun);
             }
         }
-        catch (EntryMissingException)
+        catch (EntryMissingException gone)
         {
-            isTrimmed = true;
+            missing = gone.Number;
         }
 
-        if (isTrimmed)
+        if (missing is { } number)
         {
-            await SkipToSnapshotAsync(cancellationToken);
+            await SkipToSnapshotAsync(number, cancellationToken);
         }
 
         return (_current.EntryNumber - before, isEnd, isCutShort);
@@ -214,7 +214,7 @@ internal sealed class LogFold<TState, TCommand, TEvent, TReply>
     /// <summary>
     /// Loads a newer snapshot, which must exist since the next entries were trimmed. The state never goes back.
     /// </summary>
-    private async Task SkipToSnapshotAsync(CancellationToken cancellationToken)
+    private async Task SkipToSnapshotAsync(long missing, CancellationToken cancellationToken)
     {
         var backoff = new Backoff(_options, _options.MaxBackoff);
         for (var look = 0; look < MaxSnapshotLooks; look++)
@@ -230,7 +230,7 @@ internal sealed class LogFold<TState, TCommand, TEvent, TReply>
         }
 
         throw new StoreRefusedException(
-            $"log {_log.Name} no longer holds entry {_current.EntryNumber + 1}, and no usable snapshot replaces it: "
-            + "either a newer version of Tansu wrote its snapshots (start that version), or objects were deleted (restore the store from a backup)");
+            $"log {_log.Name} no longer holds entry {missing}, and no usable snapshot replaces it: "
+            + "either a newer version of Tansu wrote its snapshots (start that version), or objects were deleted (put them back from a backup, and delete nothing)");
     }
 }

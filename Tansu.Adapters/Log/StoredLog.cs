@@ -163,7 +163,7 @@ public sealed class StoredLog(IEventLog log, StorePatience patience)
         string? problem = null;
         try
         {
-            var reader = new KafkaReader(head.Head, MaxStoredElements);
+            var reader = new KafkaReader(HeadChecksum.Open(head.Head), MaxStoredElements);
             LevelMark.Read(ref reader);
             var header = EntryHeader.Read(ref reader, EntryHeader.HighestVersion);
             timeMs = header.TimeMs;

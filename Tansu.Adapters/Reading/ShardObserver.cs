@@ -1,3 +1,4 @@
+using Tansu.Adapters.Checking;
 using Tansu.Adapters.Compaction;
 using Tansu.Adapters.Groups;
 using Tansu.Adapters.Log;
@@ -22,6 +23,9 @@ internal sealed class ShardObserver(RecordsReader reader, PartitionWaiters waite
 
     /// <summary>Compacts the shard; null until the shard is open.</summary>
     public Compactor? Compactor { get; set; }
+
+    /// <summary>Marks the shard's log; null until the shard is open, and for a store without marks.</summary>
+    public LogGuard? Guard { get; set; }
 
     public void OnAppending(long entryNumber, IReadOnlyList<ShardEvent> events, IReadOnlyList<WrittenPayload> written)
     {
@@ -53,6 +57,7 @@ internal sealed class ShardObserver(RecordsReader reader, PartitionWaiters waite
         waiters.Wake(events);
         Deletions?.Learn(events);
         Groups?.OnPublished(events, _isOwn);
+        Guard?.OnPublished();
     }
 
     public void OnSkipped()

@@ -14,11 +14,23 @@ public sealed record StoreOptions
     public Action<string>? OnNotice { get; init; }
 
     /// <summary>
+    /// Receives the notices about a damaged snapshot, index or hint, which the store can do without. By default they go
+    /// to <see cref="OnNotice"/>.
+    /// </summary>
+    public Action<string>? OnDamage { get => field ?? OnNotice; init; }
+
+    /// <summary>
     /// Whether the store must not create, repair or remove anything. It then refuses a missing directory, table or log,
     /// and the caller must not call members that write.
     /// </summary>
     /// <remarks>A File store is locked nevertheless, so that no broker changes it meanwhile.</remarks>
     public bool IsReadOnly { get; init; }
+
+    /// <summary>
+    /// Whether a read-only File store does without the lock. A broker may then change the directory, so a read may fail
+    /// although nothing is damaged. The store shows each log as it was when it was opened.
+    /// </summary>
+    public bool IsBesideBroker { get; init; }
 
     /// <summary>The clock for the store's own timers, and for the ages of objects on the Memory store.</summary>
     public TimeProvider TimeProvider { get; init; } = TimeProvider.System;

@@ -68,5 +68,14 @@ public sealed class StorePatience(TimeSpan limit, Action<string>? onTrouble, Tim
         }
     }
 
+    /// <summary>Runs a step without a result until it succeeds.</summary>
+    internal Task DoAsync(Func<Task> step, CancellationToken cancellationToken) => RunAsync(
+        async () =>
+        {
+            await step();
+            return true;
+        },
+        cancellationToken);
+
     private static string Text(TimeSpan time) => time.TotalMinutes >= 1 ? $"{time.TotalMinutes:0.#} min" : $"{time.TotalSeconds:0.#} s";
 }

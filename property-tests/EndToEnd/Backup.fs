@@ -22,6 +22,7 @@ let private topic = "kept"
 let private steps: (string -> bool) list = [
     fun name ->
         name = "cluster"
+        || name.StartsWith("marks/", StringComparison.Ordinal)
         || name.EndsWith("/hint", StringComparison.Ordinal)
         || name.Contains("/snapshots/", StringComparison.Ordinal)
     fun name -> name.Contains("/entries/", StringComparison.Ordinal)

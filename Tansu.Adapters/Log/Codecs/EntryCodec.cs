@@ -9,8 +9,8 @@ internal sealed record Entry<TEvent>(CommitId CommitId, long TimeMs, IReadOnlyLi
 
 /// <summary>
 /// Encodes and decodes heads of entries, and snapshots. A head is a <see cref="LevelMark"/>, an
-/// <see cref="EntryHeader"/>, and the events. A snapshot is a <see cref="LevelMark"/>, a <see cref="SnapshotHeader"/>,
-/// and the state.
+/// <see cref="EntryHeader"/>, the events, and a <see cref="HeadChecksum"/>. A snapshot is a <see cref="LevelMark"/>, a
+/// <see cref="SnapshotHeader"/>, and the state.
 /// </summary>
 internal sealed class EntryCodec<TState, TEvent>(ILogCodec<TState, TEvent> codec, string logName)
 {
@@ -42,7 +42,7 @@ internal sealed class EntryCodec<TState, TEvent>(ILogCodec<TState, TEvent> codec
             codec.WriteEvent(writer, level, happened);
         }
 
-        return writer.ToArray();
+        return HeadChecksum.Seal(writer, level);
     }
 
     /// <exception cref="StoreRefusedException">The entry is damaged, or a newer Tansu wrote it.</exception>
@@ -50,7 +50,7 @@ internal sealed class EntryCodec<TState, TEvent>(ILogCodec<TState, TEvent> codec
     {
         try
         {
-            var reader = new KafkaReader(head.Head, MaxStoredElements);
+            var reader = new KafkaReader(HeadChecksum.Open(head.Head), MaxStoredElements);
             LevelMark.Read(ref reader);
             var header = EntryHeader.Read(ref reader, EntryHeader.HighestVersion);
             var events = new List<TEvent>(Math.Clamp(header.EventCount, 0, reader.Remaining));

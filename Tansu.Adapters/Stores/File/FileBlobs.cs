@@ -4,11 +4,9 @@ using System.Runtime.CompilerServices;
 
 namespace Tansu.Adapters.Stores;
 
-/// <summary>Stores objects as files under <c>objects</c>. The parts of a name become directories.</summary>
-internal sealed class FileBlobs(FileStoreContext context) : IBlobStore
+/// <summary>Stores objects as files in a directory. The parts of a name become directories.</summary>
+internal sealed class FileBlobs(FileStoreContext context, string root) : IBlobStore
 {
-    private readonly string _directory = Path.Combine(context.Directory, "objects");
-
     /// <summary>Directories whose names are durable, so that further objects need no sync for them.</summary>
     private readonly ConcurrentDictionary<string, bool> _durableDirectories = new(StringComparer.Ordinal);
 
@@ -68,7 +66,7 @@ internal sealed class FileBlobs(FileStoreContext context) : IBlobStore
         }
 
         await context.SharedIo
-            .RunAsync($"Deleting objects in {_directory}", () => Delete(paths, cancellationToken), cancellationToken)
+            .RunAsync($"Deleting objects in {root}", () => Delete(paths, cancellationToken), cancellationToken)
             .ConfigureAwait(false);
     }
 
@@ -79,11 +77,11 @@ internal sealed class FileBlobs(FileStoreContext context) : IBlobStore
         ArgumentNullException.ThrowIfNull(prefix);
         var found = await context.SharedIo
             .RunAsync(
-                $"Listing {_directory}",
+                $"Listing {root}",
                 () =>
                 {
                     var list = new List<BlobInfo>();
-                    Collect(_directory, string.Empty, prefix, list);
+                    Collect(root, string.Empty, prefix, list);
                     list.Sort(static (left, right) => string.CompareOrdinal(left.Name, right.Name));
                     return list;
                 },
@@ -154,6 +152,6 @@ internal sealed class FileBlobs(FileStoreContext context) : IBlobStore
     private string PathOf(string name)
     {
         StoreNames.CheckBlob(name);
-        return Path.Combine(_directory, name);
+        return Path.Combine(root, name);
     }
 }

@@ -11,6 +11,9 @@ internal sealed class FileLogOpener(FileStoreContext context, string name)
 {
     private readonly string _directory = Path.Combine(context.Directory, name);
 
+    /// <summary>The entry that the log has reached according to its mark; null if it has none.</summary>
+    private readonly long? _mark = ReadMark(Path.Combine(context.Directory, StoreMarks.Prefix + name));
+
     public FileEventLog Open()
     {
         var files = List();
@@ -28,8 +31,17 @@ internal sealed class FileLogOpener(FileStoreContext context, string name)
         }
     }
 
+    private static long? ReadMark(string path) => File.Exists(path) ? StoreMarks.DecodeEnd(File.ReadAllBytes(path)) : null;
+
     private List<LogFile> List()
     {
+        var isMissing = !Directory.Exists(_directory) || LogFile.List(_directory).Count == 0;
+        if (isMissing && _mark is not null)
+        {
+            RequireSnapshotsWithin(0);
+            throw StoreMarks.Lost($"Log {name} is missing: {_directory} has no log files", 0);
+        }
+
         if (!context.Options.IsReadOnly)
         {
             DurableFile.CreateDirectory(_directory);
@@ -39,9 +51,9 @@ internal sealed class FileLogOpener(FileStoreContext context, string name)
             Libc.SyncDirectory(_directory);
             LogFile.DeleteOrphanIndexes(_directory);
         }
-        else if (!Directory.Exists(_directory) || LogFile.List(_directory).Count == 0)
+        else if (isMissing)
         {
-            throw new StoreRefusedException($"There is no log {name} in {context.Directory}.");
+            throw new StoreRefusedException($"There is no log {name} in {context.Directory}.") { LogEnd = 0 };
         }
 
         return LogFile.List(_directory);
@@ -57,8 +69,7 @@ internal sealed class FileLogOpener(FileStoreContext context, string name)
         var (active, scan) = OpenActive(found);
         try
         {
-            var snapshots = new FileSnapshots(context, name, _directory);
-            CheckSnapshots(snapshots, active.File);
+            RequireSnapshotsWithin(active.File.NextNumber - 1);
             if (found.Count == 0)
             {
                 found.Add(active.File);
@@ -80,7 +91,7 @@ internal sealed class FileLogOpener(FileStoreContext context, string name)
                 }
             }
 
-            return new FileEventLog(context, files, writer, snapshots);
+            return new FileEventLog(context, files, writer, new FileSnapshots(context, name, _directory));
         }
         catch
         {
@@ -114,7 +125,7 @@ internal sealed class FileLogOpener(FileStoreContext context, string name)
         }
 
         var file = found[^1];
-        while (context.Owner is { MustFence: true } && TryReplaceEmpty(file, out var fresh))
+        while (context.Owner is { MustFence: true } && (_mark ?? 0) < file.FirstNumber && TryReplaceEmpty(file, out var fresh))
         {
             if (fresh is not null)
             {
@@ -122,18 +133,15 @@ internal sealed class FileLogOpener(FileStoreContext context, string name)
             }
         }
 
-        var handle = FileLogWriter.OpenForWriting(file.Path);
+        var handle = FileLogWriter.OpenForWriting(file.Path, context.Options.IsReadOnly ? FileMode.Open : FileMode.OpenOrCreate);
         try
         {
             // Check the bytes on the disk, not the kernel's copy. A killed broker may have left the newest entry only
             // in the kernel's memory. After a failed sync, the kernel may also call pages clean that it never wrote.
             context.Disk.SyncData(handle);
             Libc.DropCache(handle);
-            var scan = LogFileScan.Read(file.Path, handle, file.FirstNumber, withPayloads: true);
-            if (scan.FileTail != FileTail.Zeros)
-            {
-                CheckTail(file, handle, scan);
-            }
+            var scan = LogFileScan.Read(file.Path, handle, file.FirstNumber, withPayloads: true, _mark ?? 0);
+            CheckTail(file, handle, scan);
 
             file.Count = scan.Index.Count;
             return (new OpenLogFile(file, handle, scan.Index), scan);
@@ -210,13 +218,14 @@ internal sealed class FileLogOpener(FileStoreContext context, string name)
     }
 
     /// <summary>
-    /// Cuts off the bytes behind the last complete entry, unless they come from the file's earlier use.
+    /// Cuts off the bytes behind the last complete entry, unless they are zeros or come from the file's earlier use.
+    /// Refuses the log if a later entry or the log's mark shows that the next entry was complete.
     /// </summary>
     private void CheckTail(LogFile file, SafeFileHandle handle, LogFileScan scan)
     {
         var end = scan.Index.End;
         var damagedNumber = file.FirstNumber + scan.Index.Count;
-        if (scan.FindEntryAfterDamage(handle, file.FirstNumber) is { } after)
+        if (scan.FileTail != FileTail.Zeros && scan.FindEntryAfterDamage(handle, file.FirstNumber) is { } after)
         {
             throw FileErrors.Damaged(
                 file.Path,
@@ -224,7 +233,15 @@ internal sealed class FileLogOpener(FileStoreContext context, string name)
                 $"entry {damagedNumber} is not whole, and entry {after.Number} at byte {after.Position} after it is");
         }
 
-        if (scan.FileTail == FileTail.Older)
+        if (damagedNumber <= _mark)
+        {
+            RequireSnapshotsWithin(damagedNumber - 1);
+            throw StoreMarks.Lost(
+                $"Log {name} had reached entry {_mark}, but entry {damagedNumber} at byte {end} of {file.Path} is damaged or missing",
+                damagedNumber - 1);
+        }
+
+        if (scan.FileTail != FileTail.Torn || context.Options.IsBesideBroker)
         {
             return;
         }
@@ -241,13 +258,13 @@ internal sealed class FileLogOpener(FileStoreContext context, string name)
             $"Log {name}: cut {scan.Length - end} bytes from {file.Path} after byte {end}: the write of entry {damagedNumber} was never completed.");
     }
 
-    private void CheckSnapshots(FileSnapshots snapshots, LogFile active)
+    private void RequireSnapshotsWithin(long end)
     {
-        var newest = snapshots.NewestNumber();
-        if (newest >= active.NextNumber)
+        var newest = Directory.Exists(_directory) ? new FileSnapshots(context, name, _directory).NewestNumber() : 0;
+        if (newest > end)
         {
             throw new StoreRefusedException(
-                $"Log {name} in {_directory} ends with entry {active.NextNumber - 1}, but there is a snapshot of the state after entry {newest}: log files are missing or were cut. Restore the log's directory from a copy.");
+                $"Log {name} in {_directory} ends with entry {end}, but there is a snapshot of the state after entry {newest}: log files are missing or were cut. Restore the log's directory from a copy.");
         }
     }
 }

@@ -12,19 +12,20 @@ public sealed class FileStore : IStore
     private const string ClusterFile = "cluster";
 
     private readonly FileStoreContext _context;
-    private readonly DirectoryLock _lock;
+    private readonly DirectoryLock? _lock;
     private readonly Lock _clusterGate = new();
     private readonly Lock _logsGate = new();
     private readonly Dictionary<string, Task<FileEventLog>> _logs = new(StringComparer.Ordinal);
     private bool _disposed;
 
-    private FileStore(FileStoreContext context, DirectoryLock directoryLock)
+    private FileStore(FileStoreContext context, DirectoryLock? directoryLock)
     {
         _context = context;
         _lock = directoryLock;
-        context.Owner = directoryLock.Owner;
-        Lost = directoryLock.Owner?.Lost ?? new TaskCompletionSource().Task;
-        Blobs = new FileBlobs(context);
+        context.Owner = directoryLock?.Owner;
+        Lost = context.Owner?.Lost ?? new TaskCompletionSource().Task;
+        Blobs = new FileBlobs(context, Path.Combine(context.Directory, "objects"));
+        Marks = new FileBlobs(context, context.Directory);
     }
 
     /// <inheritdoc/>
@@ -41,6 +42,9 @@ public sealed class FileStore : IStore
 
     /// <inheritdoc/>
     public IBlobStore Blobs { get; }
+
+    /// <inheritdoc/>
+    public IBlobStore? Marks { get; }
 
     /// <summary>
     /// Fails with <see cref="StoreRefusedException"/> when another broker has taken over the directory despite the
@@ -116,6 +120,13 @@ public sealed class FileStore : IStore
     }
 
     /// <inheritdoc/>
+    public ValueTask<byte[]?> FindClusterAsync(CancellationToken cancellationToken)
+    {
+        var path = Path.Combine(_context.Directory, ClusterFile);
+        return new(_context.SharedIo.RunAsync($"Reading {path}", () => File.Exists(path) ? ReadCluster(path) : null, cancellationToken));
+    }
+
+    /// <inheritdoc/>
     public async ValueTask DisposeAsync()
     {
         Task<FileEventLog>[] logs;
@@ -141,7 +152,7 @@ public sealed class FileStore : IStore
         }
 
         _context.OpenFiles.DropSealed();
-        _lock.Dispose();
+        _lock?.Dispose();
     }
 
     private static FileStore Open(FileStoreContext context)
@@ -154,7 +165,7 @@ public sealed class FileStore : IStore
         if (context.Options.IsReadOnly)
         {
             return File.Exists(Path.Combine(context.Directory, ClusterFile))
-                ? new FileStore(context, DirectoryLock.Take(context))
+                ? new FileStore(context, context.Options.IsBesideBroker ? null : DirectoryLock.Take(context))
                 : throw new StoreRefusedException($"{context.Directory} holds no cluster.");
         }
 
@@ -200,9 +211,10 @@ public sealed class FileStore : IStore
                     new ReadOnlySequence<byte>(proposed));
             }
 
-            return ChecksummedFile.Read(path, FileKind.Cluster) is { } read
-                ? read.Content
-                : throw FileErrors.Damaged(path, 0, "its checksum does not match");
+            return ReadCluster(path);
         }
     }
+
+    private static byte[] ReadCluster(string path) =>
+        ChecksummedFile.Read(path, FileKind.Cluster)?.Content ?? throw FileErrors.Damaged(path, 0, "its checksum does not match");
 }

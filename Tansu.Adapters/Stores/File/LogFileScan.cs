@@ -29,8 +29,12 @@ internal sealed record LogFileScan(EntryIndex Index, ulong? FileId, long Length,
     /// <param name="handle">The file.</param>
     /// <param name="firstNumber">The number that the first entry must have.</param>
     /// <param name="withPayloads">Whether to check payloads too, which reads the whole file.</param>
+    /// <param name="completeThrough">
+    /// The last entry whose write is known to have completed. Damage in its payload, or in an earlier one, costs only
+    /// those records: their reader finds it.
+    /// </param>
     /// <exception cref="StoreRefusedException">An undamaged entry does not belong at its position.</exception>
-    public static LogFileScan Read(string path, SafeFileHandle handle, long firstNumber, bool withPayloads)
+    public static LogFileScan Read(string path, SafeFileHandle handle, long firstNumber, bool withPayloads, long completeThrough = 0)
     {
         var window = new FileWindow(handle);
         var isReused = EntryFrame.IsBeginning(window.At(0, EntryFrame.Size), out var beginning);
@@ -61,7 +65,7 @@ internal sealed record LogFileScan(EntryIndex Index, ulong? FileId, long Length,
             }
 
             var location = new EntryLocation(position, frame.HeadLength, frame.PayloadLength);
-            if (withPayloads && window.Crc(0, location.PayloadPosition, location.PayloadLength) != frame.PayloadCrc)
+            if (withPayloads && frame.Number > completeThrough && window.Crc(0, location.PayloadPosition, location.PayloadLength) != frame.PayloadCrc)
             {
                 break;
             }

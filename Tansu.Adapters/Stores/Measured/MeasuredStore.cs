@@ -21,6 +21,12 @@ public sealed class MeasuredStore(IStore inner, StoreMeasures measures) : IStore
     public IBlobStore Blobs { get; } = new MeasuredBlobs(inner.Blobs, measures);
 
     /// <inheritdoc/>
+    public IBlobStore? Marks => inner.Marks;
+
+    /// <inheritdoc/>
+    public ValueTask<byte[]?> FindClusterAsync(CancellationToken cancellationToken) => inner.FindClusterAsync(cancellationToken);
+
+    /// <inheritdoc/>
     public async ValueTask<IEventLog> OpenLogAsync(string name, CancellationToken cancellationToken) =>
         new MeasuredLog(await inner.OpenLogAsync(name, cancellationToken).ConfigureAwait(false), measures);
 

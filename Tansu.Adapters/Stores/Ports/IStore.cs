@@ -19,6 +19,16 @@ public interface IStore : IAsyncDisposable
     IBlobStore Blobs { get; }
 
     /// <summary>
+    /// Holds the objects named <c>marks/…</c>, by which brokers notice that a log is missing. Null for a store that
+    /// ends with its process.
+    /// </summary>
+    /// <remarks>A backup copies marks before the logs, and other objects after them.</remarks>
+    IBlobStore? Marks => null;
+
+    /// <summary>Reads the cluster object; null if there is none. Every store with <see cref="Marks"/> has this.</summary>
+    ValueTask<byte[]?> FindClusterAsync(CancellationToken cancellationToken) => default;
+
+    /// <summary>
     /// Opens a log, and creates it if necessary. Calls with the same name return the same instance until it is
     /// disposed.
     /// </summary>

@@ -17,4 +17,7 @@ public sealed class StoreRefusedException : Exception
 
     /// <summary>Whether stored bytes are not those that were written.</summary>
     public bool IsDamage { get; init; }
+
+    /// <summary>The last entry of a log that is whole up to there and has lost the rest; otherwise null.</summary>
+    public long? LogEnd { get; init; }
 }

@@ -30,7 +30,13 @@ internal sealed class PostgresEventLog(
         FROM tansu_log WHERE name = $1
         """;
 
-    private const string Create = $"INSERT INTO tansu_log (name) SELECT $1 WHERE {Durably} ON CONFLICT DO NOTHING";
+    /// <summary>Creates a log, unless its mark shows that the log has existed and is lost.</summary>
+    private const string Create =
+        $"""
+        INSERT INTO tansu_log (name) SELECT $1 WHERE NOT EXISTS (SELECT FROM tansu_blob WHERE name = '{StoreMarks.Prefix}' || $1)
+            AND {Durably}
+        ON CONFLICT DO NOTHING
+        """;
 
     /// <summary>Appends an entry by compare-and-swap.</summary>
     /// <remarks>
@@ -99,7 +105,7 @@ internal sealed class PostgresEventLog(
                 {
                     if (options.IsReadOnly)
                     {
-                        throw new StoreRefusedException($"There is no log {name} in {connections.Description}.");
+                        throw new StoreRefusedException($"There is no log {name} in {connections.Description}.") { LogEnd = 0 };
                     }
 
                     var command = connection.Command(Create, Parameter(name));
@@ -109,10 +115,10 @@ internal sealed class PostgresEventLog(
                     }
 
                     id = await FindAsync(connection, connections.Description, name, token).ConfigureAwait(false)
-                        ?? throw new StoreUnavailableException($"Log {name} was deleted while it was created.");
+                        ?? throw StoreMarks.Lost($"{connections.Description}: log {name} is missing from table tansu_log", 0);
                 }
 
-                return new PostgresEventLog(connections, name, id.Value, announcer, options.OnNotice);
+                return new PostgresEventLog(connections, name, id.Value, announcer, options.OnDamage);
             },
             CancellationToken.None);
 
@@ -372,9 +378,12 @@ internal sealed class PostgresEventLog(
                 }
 
                 NoteSeen(tail.Value);
-                return after < tail && (heads.Count == 0 || heads[0].Number != after + 1)
+
+                // Stop before a row that was lost. The next read begins there, and reports it.
+                List<EntryHead> whole = [.. heads.TakeWhile((head, index) => head.Number == after + 1 + index)];
+                return after < tail && whole.Count == 0
                     ? throw new EntryMissingException(name, after + 1)
-                    : new EntryHeads(heads, isEnd: heads.Count > 0 && heads[^1].Number >= tail);
+                    : new EntryHeads(whole, isEnd: whole.Count > 0 && whole[^1].Number >= tail) { IsCutShort = whole.Count < heads.Count };
             }
         }
     }

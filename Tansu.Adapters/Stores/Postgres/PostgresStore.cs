@@ -40,6 +40,9 @@ public sealed class PostgresStore : IStore, ILogSignal
     /// <inheritdoc/>
     public IBlobStore Blobs { get; }
 
+    /// <inheritdoc/>
+    public IBlobStore? Marks => Blobs;
+
     /// <summary>
     /// Opens a database, and creates the tables if necessary. Any number of brokers may do so at the same time.
     /// </summary>
@@ -123,6 +126,10 @@ public sealed class PostgresStore : IStore, ILogSignal
             (connection, token) => GetOrCreateClusterAsync(connection, proposed, token),
             cancellationToken).ConfigureAwait(false);
     }
+
+    /// <inheritdoc/>
+    public async ValueTask<byte[]?> FindClusterAsync(CancellationToken cancellationToken) =>
+        await _connections.RunAsync("Reading the cluster's first object", 0, ReadClusterAsync, cancellationToken).ConfigureAwait(false);
 
     /// <inheritdoc/>
     public IDisposable Subscribe(Action<string> onAppended)

@@ -3,12 +3,12 @@ using System.Runtime.CompilerServices;
 
 namespace Tansu.Adapters.Stores;
 
-/// <summary>Stores objects outside the logs, with the keys <c>blobs/&lt;name&gt;</c> and without a frame.</summary>
-internal sealed class S3Blobs(S3Client client) : IBlobStore
+/// <summary>Stores objects outside the logs, without a frame. An object's key is the folder and its name.</summary>
+internal sealed class S3Blobs(S3Client client, string folder) : IBlobStore
 {
     private const int KeysPerPage = 1000;
 
-    private string Prefix { get; } = client.Settings.Prefix + "blobs/";
+    private string Prefix { get; } = client.Settings.Prefix + folder;
 
     public async ValueTask PutAsync(string name, ReadOnlySequence<byte> content, CancellationToken cancellationToken)
     {

@@ -63,6 +63,8 @@ internal sealed class S3Client : IAsyncDisposable
     /// <summary>The store's clock, as of its latest response.</summary>
     public DateTimeOffset StoreTime => _http.StoreTime;
 
+    public StoreOptions Options => _options;
+
     public void Notice(string message) => _options.OnNotice?.Invoke(message);
 
     /// <summary>

@@ -17,6 +17,11 @@ internal sealed class S3Entries(S3Client client, S3Keys keys, string logName)
 
     private const int MaxLooksBeyondEnd = 5;
 
+    /// <summary>
+    /// The first time, a missing entry counts as the end only if at least this many numbers behind it are free too.
+    /// </summary>
+    private const int FreeBehindEnd = 8;
+
     private readonly ConcurrentDictionary<long, S3Frame> _layouts = new();
     private readonly ConcurrentDictionary<long, Lazy<Task<(S3Frame Frame, byte[] Bytes)?>>> _starts = new();
 
@@ -25,6 +30,7 @@ internal sealed class S3Entries(S3Client client, S3Keys keys, string logName)
     /// others.
     /// </summary>
     private Dictionary<long, Task<EntryHead?>>? _kept;
+    private volatile bool _hasSeenEnd;
 
     /// <summary>Remembers where an entry's payload begins, so that reading it takes one request.</summary>
     public void Remember(in S3Frame frame)
@@ -94,7 +100,11 @@ internal sealed class S3Entries(S3Client client, S3Keys keys, string logName)
                 {
                     // Wait for the other reads: as long as one is unanswered, another entry may follow.
                     await Task.WhenAll(reads[(i + 1)..]).ConfigureAwait(false);
-                    return new EntryHeads(heads, isEnd: true);
+                    if (_hasSeenEnd || !await ExistsAnyAsync(first + count, FreeBehindEnd - (count - i - 1), cancellationToken).ConfigureAwait(false))
+                    {
+                        _hasSeenEnd = true;
+                        return new EntryHeads(heads, isEnd: true);
+                    }
                 }
 
                 // Look for a missing entry again: it may have been created after the first look, but before the entries
@@ -163,6 +173,12 @@ internal sealed class S3Entries(S3Client client, S3Keys keys, string logName)
         {
             throw Damaged(number, "it is shorter than it says");
         }
+    }
+
+    private async Task<bool> ExistsAnyAsync(long first, int count, CancellationToken cancellationToken)
+    {
+        var reads = Enumerable.Range(0, Math.Max(0, count)).Select(index => ReadStartAsync(first + index, cancellationToken));
+        return Array.Exists(await Task.WhenAll(reads).ConfigureAwait(false), static start => start is not null);
     }
 
     private static bool IsFound(Task<EntryHead?> read) => read is { IsCompletedSuccessfully: true, Result: not null };

@@ -94,6 +94,20 @@ internal sealed class S3EventLog : IEventLog
         Check(cancellationToken);
         ArgumentOutOfRangeException.ThrowIfNegative(after);
         ArgumentOutOfRangeException.ThrowIfLessThan(maxEntries, 1);
+        try
+        {
+            return await ReadUntrimmedAsync(after, maxEntries, cancellationToken).ConfigureAwait(false);
+        }
+        catch (EntryMissingException gap) when (gap.Number == 1 && _hints.Known is { ETag: null })
+        {
+            // Later entries exist, so the log may have lost its hint.
+            await _hints.RebuildIfLostAsync(cancellationToken).ConfigureAwait(false);
+            throw;
+        }
+    }
+
+    private async Task<EntryHeads> ReadUntrimmedAsync(long after, int maxEntries, CancellationToken cancellationToken)
+    {
         var asked = _protection.Now;
         var reading = _readAhead.ReadAsync(after + 1, maxEntries, cancellationToken);
         var looks = !_protection.Covers(after + 1);
@@ -120,7 +134,7 @@ internal sealed class S3EventLog : IEventLog
 
         if (after == 0 && !_isKnownToBeNew && _hints.Known is { ETag: null })
         {
-            if (await _hints.RebuildIfLostAsync(cancellationToken).ConfigureAwait(false))
+            if (await _hints.FirstEntryAsync(cancellationToken).ConfigureAwait(false) > 1)
             {
                 throw new EntryMissingException(Name, 1);
             }

@@ -127,18 +127,15 @@ internal sealed class S3Hints(S3Client client, S3Keys keys, string logName, S3Pr
     }
 
     /// <summary>
-    /// Rebuilds the hint if it was lost, and returns whether it was. A log without a hint whose first entry is not
-    /// entry 1 has lost its hint.
+    /// Rebuilds the hint of a log that has neither a hint nor entry 1, if it has snapshots. Otherwise the entry is lost,
+    /// and must not count as trimmed when an operator puts it back.
     /// </summary>
-    public async Task<bool> RebuildIfLostAsync(CancellationToken cancellationToken)
+    public async Task RebuildIfLostAsync(CancellationToken cancellationToken)
     {
-        if (await FirstEntryAsync(cancellationToken).ConfigureAwait(false) <= 1)
+        if ((await ListSnapshotsAsync(cancellationToken).ConfigureAwait(false)).Count > 0)
         {
-            return false;
+            _known = await RebuildAsync(null, "is gone", cancellationToken).ConfigureAwait(false);
         }
-
-        _known = await RebuildAsync(null, "is gone", cancellationToken).ConfigureAwait(false);
-        return true;
     }
 
     /// <summary>Lists the numbers of all snapshots, newest first.</summary>
@@ -198,7 +195,15 @@ internal sealed class S3Hints(S3Client client, S3Keys keys, string logName, S3Pr
         }
 
         var first = await FirstEntryAsync(cancellationToken).ConfigureAwait(false);
-        hint = hint with { TrimBelow = first > 0 ? first : hint.Newest + 1 };
+
+        // An entry after the newest snapshot was never trimmed. If it is missing, it is lost.
+        hint = hint with { TrimBelow = first == 0 || (hint.Newest > 0 && first > hint.Newest) ? hint.Newest + 1 : first };
+        if (client.Options.IsReadOnly)
+        {
+            client.Options.OnDamage?.Invoke($"Log {logName}: {keys.Hint} {finding}; a broker makes it again.");
+            return new S3HintVersion(hint, eTag ?? "", client.StoreTime);
+        }
+
         client.Notice($"Log {logName}: {keys.Hint} {finding}; it was made again from what the store holds.");
         var put = await client.ReplaceAsync(keys.Hint, eTag, hint.Encode(), cancellationToken).ConfigureAwait(false);
         cancellationToken.ThrowIfCancellationRequested();
@@ -210,7 +215,7 @@ internal sealed class S3Hints(S3Client client, S3Keys keys, string logName, S3Pr
     }
 
     /// <summary>Returns the number of the first existing entry; 0 if there is none.</summary>
-    private async Task<long> FirstEntryAsync(CancellationToken cancellationToken)
+    public async Task<long> FirstEntryAsync(CancellationToken cancellationToken)
     {
         await foreach (var found in client.ListAsync(keys.Entries, null, 1, cancellationToken).ConfigureAwait(false))
         {

@@ -40,7 +40,8 @@ public sealed class S3Store : IStore, IScratchLogs
         _client = client;
         _options = options;
         _clusterKey = client.Settings.Prefix + "cluster";
-        Blobs = new S3Blobs(client);
+        Blobs = new S3Blobs(client, "blobs/");
+        Marks = new S3Blobs(client, "");
     }
 
     /// <inheritdoc/>
@@ -56,6 +57,9 @@ public sealed class S3Store : IStore, IScratchLogs
 
     /// <inheritdoc/>
     public IBlobStore Blobs { get; }
+
+    /// <inheritdoc/>
+    public IBlobStore? Marks { get; }
 
     /// <summary>Counts the requests that this store has sent.</summary>
     public S3Requests Requests => _client.Requests;
@@ -171,6 +175,10 @@ public sealed class S3Store : IStore, IScratchLogs
 
         throw new StoreUnavailableException($"Writing {_clusterKey} failed at {_client.Settings.Where}; it does not confirm.");
     }
+
+    /// <inheritdoc/>
+    public async ValueTask<byte[]?> FindClusterAsync(CancellationToken cancellationToken) =>
+        _cluster ?? await ReadClusterAsync(cancellationToken).ConfigureAwait(false);
 
     /// <inheritdoc/>
     public async ValueTask DisposeAsync()

@@ -68,6 +68,7 @@ type internal ClientArgument =
     | Records of count: string
     | Rename of ``old=new``: string
     | Renumber
+    | Repair
     | Replication_Factor of count: string
     | Shift_By of records: string
     | Snapshots
@@ -87,6 +88,7 @@ type internal ClientArgument =
     | Transactional_Id of name: string
     | Type of name: string
     | Until of position: string
+    | Yes
 
     /// Returns the flag and its value. An argument without a flag has an empty flag, and a switch has an empty value.
     static member FlagAndValue argument =
@@ -153,6 +155,7 @@ type internal ClientArgument =
         | Records value -> "--records", value
         | Rename value -> "--rename", value
         | Renumber -> "--renumber", ""
+        | Repair -> "--repair", ""
         | Replication_Factor value -> "--replication-factor", value
         | Shift_By value -> "--shift-by", value
         | Snapshots -> "--snapshots", ""
@@ -172,6 +175,7 @@ type internal ClientArgument =
         | Transactional_Id value -> "--transactional-id", value
         | Type value -> "--type", value
         | Until value -> "--until", value
+        | Yes -> "--yes", ""
 
     interface IArgParserTemplate with
         // Argu's help is not used: `Help` writes the help of each command.

@@ -298,7 +298,7 @@ module internal ClientCommands =
         @ users
         @ acls
         @ records
-        @ [ mirror; dump ]
+        @ [ mirror; dump; RecordCommands.check ]
 
     /// Finds a command by its name.
     let tryFind (name: string) =

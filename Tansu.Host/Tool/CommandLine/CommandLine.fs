@@ -15,6 +15,8 @@ type Command =
     | VerifyStore of storageEngine: string * rounds: int * json: bool * dotEnv: IReadOnlyDictionary<string, string>
     /// Print the content of a store. `dotEnv` is as for a broker.
     | DumpStore of storageEngine: string * task: DumpTask * dotEnv: IReadOnlyDictionary<string, string>
+    /// Find damage in a store. `dotEnv` is as for a broker.
+    | CheckStore of storageEngine: string * task: CheckTask * dotEnv: IReadOnlyDictionary<string, string>
     /// Run a client command on a cluster.
     | UseCluster of settings: ClientSettings * task: ClientTask
     /// Print a text to standard output, and exit with code 0.
@@ -235,6 +237,15 @@ type CommandLine private () =
             | Ok task ->
                 withStore engine (fun options -> DumpStore(options.Get BrokerFlags.StorageEngine, task, missing))
             | Error line -> refuse "tansu dump" line
+        | Client("check", typed) ->
+            let has flag = ClientReading.has flag typed
+            let task = { Repair = has "--repair"; IsConfirmed = has "--yes"; Json = has "--json" }
+
+            if task.IsConfirmed && not task.Repair then
+                refuse "tansu check" "--yes needs --repair"
+            else
+                withStore (Map typed).TryFind (fun options ->
+                    CheckStore(options.Get BrokerFlags.StorageEngine, task, missing))
         | Client("mirror", typed) ->
             match MirrorReading.read merged typed with
             | Ok(settings, task) -> UseCluster(settings, task)

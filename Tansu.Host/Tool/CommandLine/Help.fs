@@ -29,7 +29,7 @@ module internal Help =
         "mirror", "move topics and groups from or to Kafka"
         "perf produce|consume|latency", "measure speed: throughput and latency"
         "verify-store", "check that a store is safe for Tansu"
-        "dump", "print a log of the store, for support"
+        "check|dump", "find damage in a store; print logs for support"
     ]
 
     let private exitCodes =

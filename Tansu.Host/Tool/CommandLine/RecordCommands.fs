@@ -220,3 +220,21 @@ module internal RecordCommands =
                 flag "--snapshots" "" "Print the snapshots instead: number, time, size and a summary of the contents."
                 flag "--json" "" "Print one JSON object per line."
             ]
+
+    /// The command that finds damage in a store.
+    let check =
+        command
+            "check"
+            "Read a whole store, and list what is damaged or missing. Brokers may run meanwhile. The exit code is 1 if anything is found."
+            [
+                flag
+                    "--storage-engine"
+                    "url"
+                    $"The store. [environment: {BrokerFlags.StorageEngine.Variable}; default: {BrokerFlags.StorageEngine.DefaultText}]"
+                flag
+                    "--repair"
+                    ""
+                    "Show a plan, ask, and give up the lost offsets, so that consumers go on. Stop the broker of a file:// store first."
+                flag "--yes" "" "Repair without asking."
+                flag "--json" "" "Print one JSON document."
+            ]

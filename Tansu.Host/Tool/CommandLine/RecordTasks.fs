@@ -131,3 +131,13 @@ type DumpTask = {
     /// Whether to print JSON objects instead of text.
     Json: bool
 }
+
+/// The task of `tansu check`.
+type CheckTask = {
+    /// Whether to give up the records and entries that are lost.
+    Repair: bool
+    /// Whether to repair without asking.
+    IsConfirmed: bool
+    /// Whether to print a JSON document instead of text.
+    Json: bool
+}

@@ -3,4 +3,5 @@ module Tansu.PropertyTests.Damage.Tests
 
 open Expecto
 
-let tests = testList "damage" [ Chunks.tests ]
+let tests =
+    testList "damage" [ Chunks.tests; Salvaging.tests; Missing.tests; Everywhere.tests ]

@@ -85,6 +85,9 @@ let private countedTogether (work: Cluster -> Task<unit>) =
         let place = S3Server.freshPlace ()
         let! store = S3Server.openWith { S3Server.at place with wrap = holding }
         use! cluster = openCluster store
+        // The first entry of a log leads to a write of its mark.
+        do! flush cluster 1 1
+        do! cluster.MarkLogsAsync()
         isArmed.Value <- true
         let earlier = flush cluster 1 1
         do! held.Task.WaitAsync patience
@@ -144,6 +147,7 @@ let private flushes =
                 let! store = S3Server.openWith (S3Server.at place)
                 use! cluster = openCluster store
                 do! flush cluster 10 100
+                do! cluster.MarkLogsAsync()
 
                 let read (cluster: Cluster) =
                     task {
@@ -287,6 +291,7 @@ let private starting =
                     let! store = S3Server.openWith (S3Server.at place)
                     use! cluster = openCluster store
                     do! flush cluster 10 100
+                    do! cluster.MarkLogsAsync()
                 }
 
             let waves = Waves()

@@ -32,6 +32,7 @@ let runIn (environment: (string * string) list) (arguments: string list) =
         | Print text -> return { ExitCode = 0; Output = text; Error = "" }
         | Refuse(text, exitCode) -> return { ExitCode = exitCode; Output = ""; Error = text }
         | RunBroker _
+        | CheckStore _
         | DumpStore _
         | VerifyStore _ -> return failtest "not for a cluster"
     }

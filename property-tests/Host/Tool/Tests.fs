@@ -28,6 +28,7 @@ let tests =
                 Layer.slow CatMishaps.tests
                 Layer.slow Measuring.tests
                 Dumping.tests
+                Layer.slow Checking.tests
             ]
         )
     ]

@@ -257,6 +257,8 @@ let private costs =
                         let! _ = desk.Create("a", 50, [])
                         let transactor = Transactor("tx", isV2)
                         do! transactor.Initialize desk
+                        // The first entry of a log leads to a write of its mark.
+                        do! desk.Broker.Cluster.MarkLogsAsync()
 
                         let puts partitions =
                             task {

@@ -108,6 +108,13 @@ let tests =
                 Expect.equal seen (List.allPairs [ 0; 1 ] [ 0L .. 3L ]) "batches"
             })
 
+        testCase "a batch that does not match its CRC is an error" (fun () ->
+            let reading =
+                readSlowly (fun _ offset -> Task.FromResult(Some(recordAt offset |> Array.updateAt 67 9uy)))
+
+            let failure = Expect.throwsC (fun () -> reading.Wait()) id
+            Expect.stringContains failure.Message "the batch at offset 0 is damaged" "the reason")
+
         testCase "records of an old format are an error, and no endless loop" (fun () ->
             let reading =
                 readSlowly (fun _ offset -> Task.FromResult(Some(recordAt offset |> Array.updateAt 16 1uy)))

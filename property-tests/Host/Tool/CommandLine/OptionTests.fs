@@ -15,6 +15,7 @@ let private parse (arguments: string list) (environment: (string * string) list)
 let private options arguments environment dotEnv =
     match parse arguments environment dotEnv with
     | RunBroker(options, _) -> options
+    | CheckStore _
     | DumpStore _
     | VerifyStore _ -> failtest "a check"
     | UseCluster _ -> failtest "a command for a cluster"
@@ -28,6 +29,7 @@ let private refusal arguments environment dotEnv =
     match parse arguments environment dotEnv with
     | Refuse(text, exitCode) -> text, exitCode
     | Print text -> failtest $"printed {text}"
+    | CheckStore _
     | DumpStore _
     | VerifyStore _
     | UseCluster _

@@ -207,6 +207,7 @@ let private refusals = [
     "topic delete-records t --before -1", "an offset, or a time"
     "topic delete-records t --older-than 7", "7d"
     "transaction abort", "no transactional id"
+    "check --yes", "--yes needs --repair"
     "dump -b h:1 --storage-engine memory://", "either --storage-engine"
     "topcis", "Did you mean 'topic'?"
     "consume t", "Did you mean 'cat consume'?"
@@ -378,7 +379,7 @@ let private common =
 let commands () =
     match parse [ "--help" ] with
     | Print text ->
-        Regex.Matches(text, @"^ {4}([a-z]+ )?([a-z|-]+) {2,}\S", RegexOptions.Multiline)
+        Regex.Matches(text, @"^ {4}([a-z]+ )?([a-z|-]+)(?: \[[a-z]+\])? {2,}\S", RegexOptions.Multiline)
         |> Seq.collect (fun found ->
             found.Groups[2].Value.Split '|'
             |> Array.map (fun name -> found.Groups[1].Value + name))
@@ -399,7 +400,7 @@ let private help =
     testCase "every command is in the help, and explains itself, its flags and the exit codes"
     <| fun () ->
         let commands = commands ()
-        Expect.hasLength commands 31 "commands"
+        Expect.hasLength commands 32 "commands"
 
         for command in commands do
             Expect.isNonEmpty (flagsOf command) command
@@ -452,8 +453,9 @@ let private screen =
                     "permissions", "acl"
                     "move", "mirror"
                     "speed", "perf"
+                    "damage", @"check\|dump"
                     "safe", "verify-store"
-                    "support", "dump"
+                    "support", @"check\|dump"
                 ] do
                 Expect.isMatch text $"(?m)^    {command} .*{job}" job
         | other -> failtest $"{other}"

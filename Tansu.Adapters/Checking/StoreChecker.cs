@@ -1,0 +1,270 @@
+using System.Collections.Concurrent;
+using Tansu.Adapters.Log;
+using Tansu.Adapters.Reading;
+using Tansu.Adapters.Stores;
+using Tansu.Domain;
+
+namespace Tansu.Adapters.Checking;
+
+/// <summary>Reads a whole store, and finds the parts that are damaged or missing. Writes nothing.</summary>
+/// <remarks>
+/// Running brokers move records and delete objects meanwhile. So the checker opens the store anew for each log with
+/// findings, and keeps only the findings that hold for the newer state too.
+/// </remarks>
+/// <param name="openAsync">Opens the store with the given options.</param>
+/// <param name="patience">The time for which requests are tried again while the store fails.</param>
+public sealed class StoreChecker(Func<StoreOptions, Task<IStore>> openAsync, StorePatience patience)
+{
+    private const int ParallelReads = 16;
+
+    /// <summary>A log counts as refused after this many tries. A broker may be changing the files of a directory.</summary>
+    private const int Openings = 3;
+
+    private int _shardCount;
+    private CatalogState? _catalog;
+    private bool _hasShardEntries;
+    private long _checkedBytes;
+
+    /// <summary>Receives a log's name, the bytes of its records that have been read, and the bytes of all. Any thread may call it.</summary>
+    public Action<string, long, long>? OnProgress { get; init; }
+
+    /// <summary>The store's description; empty until the store has been opened.</summary>
+    public string Description { get; private set; } = "";
+
+    /// <summary>The bytes of records that the check has read.</summary>
+    public long CheckedBytes => Interlocked.Read(ref _checkedBytes);
+
+    /// <summary>Checks the store.</summary>
+    /// <returns>The findings, by log, topic, partition and offset.</returns>
+    /// <exception cref="StoreRefusedException">The store cannot be opened, or holds no cluster.</exception>
+    /// <exception cref="StoreUnavailableException">The store has failed for too long.</exception>
+    /// <exception cref="TimeoutException">A log could not be read to its end in time.</exception>
+    public async Task<IReadOnlyList<Finding>> CheckAsync(CancellationToken cancellationToken)
+    {
+        var findings = await CheckClusterAsync(cancellationToken);
+        var ofShards = new List<Finding>();
+        for (var index = 0; index < _shardCount; index++)
+        {
+            ofShards.AddRange(await CheckLogAsync(ClusterShard.LogName(index), cancellationToken));
+        }
+
+        // Read the catalog last, so that it has every topic of which the shards have records.
+        findings.AddRange(await CheckLogAsync(Cluster.CatalogName, cancellationToken));
+        findings.AddRange(ofShards.Select(Named)
+            .OrderBy(static finding => finding.Topic, StringComparer.Ordinal)
+            .ThenBy(static finding => (finding.Partition, finding.Unreadable?.First)));
+        return findings;
+    }
+
+    private Finding Named(Finding finding) =>
+        finding.Topic is not null && _catalog is not null && _catalog.TopicsById.TryGetValue(finding.Key.TopicId, out var topic)
+            ? finding with { Topic = topic.Name }
+            : finding;
+
+    private async Task<CheckedStore> OpenAsync(Action<string> onDamage, CancellationToken cancellationToken) => new(
+        await patience.RunAsync(() => openAsync(new StoreOptions { IsReadOnly = true, IsBesideBroker = true, OnDamage = onDamage }), cancellationToken),
+        patience);
+
+    private async Task<List<Finding>> CheckClusterAsync(CancellationToken cancellationToken)
+    {
+        var findings = new List<Finding>();
+        void Note(string problem) => findings.Add(new Finding(null, problem));
+        await using var opened = await OpenAsync(Note, cancellationToken);
+        var store = opened.Store;
+        Description = store.Description;
+        await patience.DoAsync(() => ClusterGuard.CompareAsync(store, Note, isReadOnly: true, cancellationToken), cancellationToken);
+        _shardCount = (await opened.ReadIdentityAsync(cancellationToken)).ShardCount;
+        return findings;
+    }
+
+    private async Task<List<Finding>> CheckLogAsync(string name, CancellationToken cancellationToken)
+    {
+        var suspected = await ScanAsync(name, suspects: null, cancellationToken);
+        for (var opening = 1; opening < Openings && suspected.Exists(static finding => finding.IsRefusal); opening++)
+        {
+            suspected = await ScanAsync(name, suspects: null, cancellationToken);
+        }
+
+        if (suspected.Count == 0 || suspected.Exists(static finding => finding.IsRefusal))
+        {
+            return suspected;
+        }
+
+        // Findings stay if the second look fails as a whole: nothing has cleared them.
+        var again = await ScanAsync(name, suspected, cancellationToken);
+        var problems = suspected.Select(static finding => finding.Problem).ToHashSet(StringComparer.Ordinal);
+        return again.Exists(static finding => finding.IsRefusal) ? suspected : again.FindAll(finding => problems.Contains(finding.Problem));
+    }
+
+    /// <param name="name">The log.</param>
+    /// <param name="suspects">The findings whose records are read again; null to read all records.</param>
+    /// <param name="cancellationToken">Abandons the check.</param>
+    private async Task<List<Finding>> ScanAsync(string name, List<Finding>? suspects, CancellationToken cancellationToken)
+    {
+        var findings = new ConcurrentQueue<Finding>();
+        void Note(string problem) => findings.Enqueue(new Finding(name, problem));
+        await using var opened = await OpenAsync(Note, cancellationToken);
+        var store = opened.Store;
+
+        // Read the mark before the log, which a broker may make longer meanwhile.
+        var mark = await patience.RunAsync(() => new StoreMarks(store.Marks!, Note).ReadEndAsync(name, cancellationToken), cancellationToken);
+        try
+        {
+            if (name == Cluster.CatalogName)
+            {
+                var known = (await opened.OpenCatalogAsync(cancellationToken)).Current;
+                _catalog = known.State;
+                RequireWhole(name, known.EntryNumber, mark, LogGuard.FindEntries([_hasShardEntries ? 1 : 0]));
+            }
+            else
+            {
+                var (replica, reader) = await opened.OpenShardAsync(name, cancellationToken);
+                var known = replica.Current;
+                _hasShardEntries |= known.EntryNumber > 0;
+                var sign = known.EntryNumber == 0 ? await patience.RunAsync(() => LogGuard.FindObjectAsync(store, name, cancellationToken), cancellationToken) : null;
+                RequireWhole(name, known.EntryNumber, mark, sign);
+                await CheckRecordsAsync(name, known.State, reader, suspects, findings.Enqueue, cancellationToken);
+            }
+
+            await CheckHistoryAsync(name, new StoredLog(await opened.OpenLogAsync(name, cancellationToken), patience), Note, cancellationToken);
+        }
+        catch (StoreRefusedException refused)
+        {
+            findings.Enqueue(new Finding(name, refused.Message)
+            {
+                IsRefusal = true,
+                LogEnd = refused.LogEnd,
+                Repair = refused.LogEnd is { } end
+                    ? $"Give up {(end == 0 ? "all entries" : $"the entries after {end}")} of log {name}, with the records, topics and commits in them. "
+                        + "Brokers then delete the objects that only those entries named, and use their offsets again. Stop all brokers first."
+                    : null,
+            });
+        }
+
+        return [.. findings.DistinctBy(static finding => (finding.Problem, finding.Key, finding.Unreadable))];
+    }
+
+    private static void RequireWhole(string name, long end, long? mark, string? signOfUse)
+    {
+        if (mark > end)
+        {
+            throw StoreMarks.EndsEarly(name, end, mark.Value);
+        }
+
+        if (mark is null && end == 0 && signOfUse is not null)
+        {
+            throw StoreMarks.Lost($"log {name} is missing or empty, but {signOfUse}", 0);
+        }
+    }
+
+    /// <summary>Reads the older snapshots and entries. A start needs them if the newest snapshot is lost.</summary>
+    private static async Task CheckHistoryAsync(string name, StoredLog stored, Action<string> note, CancellationToken cancellationToken)
+    {
+        try
+        {
+            await foreach (var snapshot in stored.SnapshotsAsync(cancellationToken).Where(static snapshot => snapshot.Problem is not null))
+            {
+                note($"snapshot {snapshot.Number} of log {name} cannot be read: {snapshot.Problem}");
+            }
+
+            await foreach (var entry in stored.EntriesAsync(0, cancellationToken).Where(static entry => entry.Problem is not null))
+            {
+                note($"entry {entry.Number} of log {name} cannot be read: {entry.Problem}");
+            }
+        }
+        catch (Exception failure) when (failure is EntryMissingException or StoreRefusedException)
+        {
+            note($"{failure.Message} Brokers start without it, from a later snapshot.");
+        }
+    }
+
+    private async Task CheckRecordsAsync(
+        string name, ShardState state, RecordsReader reader, List<Finding>? suspects, Action<Finding> note, CancellationToken cancellationToken)
+    {
+        var (chunks, pages) = (suspects?.Select(static found => found.Chunk).ToHashSet(), suspects?.Select(static found => found.Page).ToHashSet());
+        var total = state.Partitions.Sum(static item => PartitionModule.sizeBytes(item.Value));
+        var done = 0L;
+
+        async Task<IEnumerable<Chunk>> ListAsync(TopicPartition? key, IndexPage page)
+        {
+            try
+            {
+                return pages?.Contains(page) == false ? [] : await patience.RunAsync(() => reader.ListAsync(page, cancellationToken).AsTask(), cancellationToken);
+            }
+            catch (Exception failure) when (Salvage.IsLoss(failure))
+            {
+                note(key is { } live
+                    ? OfRecords(name, live, failure.Message, Salvage.None(page.BaseOffset, page.LastOffset), new(page.BaseOffset, page.LastOffset)) with { Page = page }
+                    : new Finding(name, failure.Message) { Page = page, Repair = $"Drop the index page in {page.ObjectName}, whose records were deleted." });
+                return [];
+            }
+        }
+
+        async IAsyncEnumerable<(TopicPartition Key, IndexPage? Page, Chunk Chunk)> AllAsync()
+        {
+            foreach (var (key, partition) in state.Partitions)
+            {
+                foreach (var page in partition.Pages.Append(null))
+                {
+                    foreach (var chunk in page is null ? partition.Chunks : await ListAsync(key, page))
+                    {
+                        if (chunk.LastOffset >= partition.LogStartOffset && chunks?.Contains(chunk) != false)
+                        {
+                            yield return (key, page, chunk);
+                        }
+                    }
+                }
+            }
+        }
+
+        await Parallel.ForEachAsync(AllAsync(), new ParallelOptions { MaxDegreeOfParallelism = ParallelReads, CancellationToken = cancellationToken }, async (item, token) =>
+        {
+            if (await CheckChunkAsync(name, reader, item.Key, item.Chunk, token) is { } finding)
+            {
+                note(finding with { Page = item.Page });
+            }
+
+            if (suspects is null)
+            {
+                Interlocked.Add(ref _checkedBytes, item.Chunk.Length);
+                var read = Interlocked.Add(ref done, item.Chunk.Length);
+                OnProgress?.Invoke(name, read, total);
+            }
+        });
+        foreach (var page in state.DeadPages)
+        {
+            await ListAsync(null, page);
+        }
+    }
+
+    private async Task<Finding?> CheckChunkAsync(string name, RecordsReader reader, TopicPartition key, Chunk chunk, CancellationToken cancellationToken)
+    {
+        var offsets = new OffsetSpan(chunk.BaseOffset, chunk.LastOffset);
+        try
+        {
+            using var lease = new RecordLease();
+            await patience.RunAsync(() => reader.ReadChunkAsync(chunk, lease, cancellationToken).AsTask(), cancellationToken);
+            return null;
+        }
+        catch (Exception failure) when (failure is StoreRefusedException or BlobMissingException or EntryMissingException)
+        {
+            // Other refusals, such as for a missing right, are no reason to give records up.
+            var salvage = Salvage.IsLoss(failure) ? await patience.RunAsync(() => Salvage.ReadAsync(reader, chunk), cancellationToken) : null;
+            return OfRecords(name, key, failure.Message, salvage, offsets) with { Chunk = chunk };
+        }
+    }
+
+    private static Finding OfRecords(string name, TopicPartition key, string problem, Salvage? salvage, OffsetSpan unreadable) => new(name, problem)
+    {
+        Key = key,
+        Topic = key.TopicId.Value.ToString(),
+        Unreadable = unreadable,
+        Lost = salvage?.Lost,
+        Repair = salvage switch
+        {
+            null => null,
+            { Lost: { } lost } => $"Give up the offsets {lost.First} to {lost.Last}.",
+            _ => $"Write the offsets {unreadable.First} to {unreadable.Last} anew; no record is lost.",
+        },
+    };
+}

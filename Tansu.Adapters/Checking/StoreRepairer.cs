@@ -1,0 +1,140 @@
+using System.Buffers;
+using Tansu.Adapters.Compaction;
+using Tansu.Adapters.Log;
+using Tansu.Adapters.Reading;
+using Tansu.Adapters.Stores;
+using Tansu.Domain;
+
+namespace Tansu.Adapters.Checking;
+
+using ShardReplica = Replica<ShardState, ShardCommand, ShardEvent, ShardReply>;
+
+/// <summary>
+/// Carries out the repairs that <see cref="StoreChecker"/> has proposed. Chunks are replaced as a compactor replaces
+/// them, so brokers of every version may run meanwhile on a shared store.
+/// </summary>
+/// <param name="openAsync">Opens the store with the given options.</param>
+/// <param name="patience">The time for which requests are tried again while the store fails.</param>
+public sealed class StoreRepairer(Func<StoreOptions, Task<IStore>> openAsync, StorePatience patience)
+{
+    private readonly Guid _writer = Guid.NewGuid();
+    private long _objects;
+
+    /// <summary>Repairs the findings that have a repair. Gives up no other offsets than the findings name.</summary>
+    /// <param name="findings">The result of a check.</param>
+    /// <param name="onDone">
+    /// Receives each of these findings, and whether it was repaired. It was not if the store has changed since the check.
+    /// </param>
+    /// <param name="cancellationToken">Stops between two repairs.</param>
+    /// <exception cref="StoreRefusedException">The store cannot be written, or a broker uses the directory.</exception>
+    /// <exception cref="StoreUnavailableException">The store has failed for too long.</exception>
+    /// <exception cref="TimeoutException">The outcome of a repair is unknown.</exception>
+    public async Task RepairAsync(IEnumerable<Finding> findings, Action<Finding, bool> onDone, CancellationToken cancellationToken)
+    {
+        ArgumentNullException.ThrowIfNull(onDone);
+        await using var opened = new CheckedStore(await patience.RunAsync(() => openAsync(StoreOptions.Default), cancellationToken), patience);
+        foreach (var ofLog in findings.Where(static finding => finding.Repair is not null).GroupBy(static finding => finding.Log!))
+        {
+            if (ofLog.First() is { LogEnd: { } end } lost)
+            {
+                await patience.DoAsync(() => AcceptEndAsync(opened.Store, ofLog.Key, end, cancellationToken), cancellationToken);
+                onDone(lost, true);
+                continue;
+            }
+
+            var (replica, reader) = await opened.OpenShardAsync(ofLog.Key, cancellationToken);
+            var shard = new OpenShard(ofLog.Key, opened.Store.Blobs, replica, reader);
+            foreach (var finding in ofLog)
+            {
+                onDone(finding, await patience.RunAsync(() => RepairAsync(shard, finding, cancellationToken), cancellationToken));
+            }
+        }
+    }
+
+    private static async Task AcceptEndAsync(IStore store, string logName, long end, CancellationToken cancellationToken)
+    {
+        var marks = new StoreMarks(store.Marks!, onDamage: null);
+        await marks.DeleteEndAsync(logName, cancellationToken);
+        await store.OpenLogAsync(logName, cancellationToken);
+        await marks.WriteEndAsync(logName, end, cancellationToken);
+    }
+
+    private async Task<bool> RepairAsync(OpenShard shard, Finding finding, CancellationToken cancellationToken)
+    {
+        await shard.Replica.CatchUpAsync(CheckedStore.Timeout);
+        var known = shard.Replica.Current;
+        var partition = Shard.partition(finding.Key, known.State);
+        var namedAtMs = Math.Max(shard.Replica.NowMs, known.State.ObjectsCollectedBeforeMs);
+        string NextName() => DataObjectName.Make(shard.Name, namedAtMs, _writer, ++_objects);
+
+        async Task<Chunk> WriteAsync(Salvage salvage, long baseOffset, long lastOffset, long maxTimestampMs)
+        {
+            var (name, bytes) = (NextName(), salvage.Fill(partition.AbortedTransactions));
+            await shard.Blobs.PutAsync(name, new ReadOnlySequence<byte>(bytes), cancellationToken);
+            return new Chunk(baseOffset, lastOffset, ChunkSource.NewSegment(name), 0, bytes.Length, maxTimestampMs);
+        }
+
+        async Task<bool> ReplaceAsync(ChunksReplaced replaced, IndexPage[] oldPages, Chunk[] oldChunks) =>
+            await shard.SubmitAsync(ShardCommand.NewReplaceChunks([new ChunksToReplace(replaced, oldPages, oldChunks)], namedAtMs))
+                is ShardReply.ReplacementsJudged { areMade: [true] };
+
+        async Task<bool> ReplacePageAsync(IndexPage old, IReadOnlyList<Chunk> oldChunks, Chunk[] chunks)
+        {
+            var (page, bytes) = IndexPager.Make(NextName(), 0, chunks);
+            await shard.Blobs.PutAsync(page.ObjectName, new ReadOnlySequence<byte>(bytes), cancellationToken);
+            var references = References.Of(chunks);
+            references.Add(oldChunks, -1);
+            return await ReplaceAsync(new ChunksReplaced(finding.Key, old.BaseOffset, old.LastOffset, [page], [], references.ToArray(), 0, 0), [old], []);
+        }
+
+        if (finding.Chunk is not { } chunk)
+        {
+            // The objects that a damaged page listed are unknown. They keep their references, so they are never deleted.
+            var page = finding.Page!;
+            if (await TryListAsync(shard, page, cancellationToken) is not null)
+            {
+                return false;
+            }
+
+            return finding.Topic is null
+                ? await shard.SubmitAsync(ShardCommand.NewFreePages([new PageToFree(page, [])])) is { IsDone: true }
+                : await ReplacePageAsync(page, [], [await WriteAsync(Salvage.None(page.BaseOffset, page.LastOffset), page.BaseOffset, page.LastOffset, page.MaxTimestampMs)]);
+        }
+
+        var salvage = await Salvage.ReadAsync(shard.Reader, chunk);
+        if (salvage.Lost != finding.Lost)
+        {
+            return false;
+        }
+
+        var made = await WriteAsync(salvage, chunk.BaseOffset, chunk.LastOffset, chunk.MaxTimestampMs);
+
+        // Look for the page anew: the repair of another chunk may have replaced it.
+        var index = PartitionModule.pagesBefore(chunk.BaseOffset, partition);
+        if (index == partition.Pages.Count)
+        {
+            return await ReplaceAsync(new ChunksReplaced(finding.Key, chunk.BaseOffset, chunk.LastOffset, [], [made], [], 0, 0), [], [chunk]);
+        }
+
+        return await TryListAsync(shard, partition.Pages[index], cancellationToken) is { } listed
+            && listed.Contains(chunk)
+            && await ReplacePageAsync(partition.Pages[index], listed, [.. listed.Select(other => other.Equals(chunk) ? made : other)]);
+    }
+
+    private static async Task<ChunkList?> TryListAsync(OpenShard shard, IndexPage page, CancellationToken cancellationToken)
+    {
+        try
+        {
+            return await shard.Reader.ListAsync(page, cancellationToken);
+        }
+        catch (Exception failure) when (Salvage.IsLoss(failure))
+        {
+            return null;
+        }
+    }
+
+    private sealed record OpenShard(string Name, IBlobStore Blobs, ShardReplica Replica, RecordsReader Reader)
+    {
+        public Task<ShardReply> SubmitAsync(ShardCommand command) => Replica.SubmitAsync(command, Payload.None, CheckedStore.Timeout);
+    }
+}

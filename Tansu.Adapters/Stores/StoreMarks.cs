@@ -1,0 +1,94 @@
+using System.Buffers;
+using System.Buffers.Binary;
+using Tansu.Codec.Records;
+
+namespace Tansu.Adapters.Stores;
+
+/// <summary>
+/// Reads and writes marks: small objects outside the logs, which show that a log or the cluster object is missing. The
+/// mark of a log is the number of an entry that the log has reached. The mark of the cluster object is a copy of it.
+/// </summary>
+/// <remarks>A CRC-32C follows the content. Version 0.1.0 neither writes nor reads marks (decision 0016).</remarks>
+/// <param name="objects">The store's <see cref="IStore.Marks"/>.</param>
+/// <param name="onDamage">Receives a line for each damaged mark, which then counts as missing.</param>
+internal sealed class StoreMarks(IBlobStore objects, Action<string>? onDamage)
+{
+    /// <summary>The beginning of the names of all marks.</summary>
+    public const string Prefix = "marks/";
+
+    private const string Cluster = Prefix + "cluster";
+    private const int MaxClusterBytes = 1024 * 1024;
+
+    /// <summary>Decodes the mark of a log; null if it is damaged.</summary>
+    public static long? DecodeEnd(byte[] stored) =>
+        Open(stored) is { Length: sizeof(long) } content ? BinaryPrimitives.ReadInt64LittleEndian(content) : null;
+
+    /// <summary>Makes the refusal of a log that ends before its mark.</summary>
+    public static StoreRefusedException EndsEarly(string logName, long end, long mark) => Lost(
+        end == 0 ? $"log {logName} is missing or empty, but it had reached entry {mark}" : $"log {logName} ends with entry {end}, but it had reached entry {mark}",
+        end);
+
+    /// <summary>Makes the refusal of a log that has lost all entries after <paramref name="end"/>.</summary>
+    public static StoreRefusedException Lost(string finding, long end) =>
+        new($"{finding}. Restore the log from a backup, or give up its lost entries with tansu check --repair.") { LogEnd = end };
+
+    /// <summary>Reads the entry that a log has reached; null if the log has no mark.</summary>
+    public async Task<long?> ReadEndAsync(string logName, CancellationToken cancellationToken) =>
+        await ReadAsync(Prefix + logName, sizeof(long), cancellationToken) is { } content ? BinaryPrimitives.ReadInt64LittleEndian(content) : null;
+
+    /// <summary>Notes that a log has reached an entry, which must be durable.</summary>
+    public Task WriteEndAsync(string logName, long end, CancellationToken cancellationToken)
+    {
+        var content = new byte[sizeof(long)];
+        BinaryPrimitives.WriteInt64LittleEndian(content, end);
+        return WriteAsync(Prefix + logName, content, cancellationToken);
+    }
+
+    /// <summary>Deletes the mark of a log, so that the store creates the log anew if it is missing.</summary>
+    public ValueTask DeleteEndAsync(string logName, CancellationToken cancellationToken) => objects.DeleteAsync([Prefix + logName], cancellationToken);
+
+    /// <summary>Reads the copy of a cluster object of this length; null if there is none.</summary>
+    public Task<byte[]?> ReadClusterAsync(int length, CancellationToken cancellationToken) => ReadAsync(Cluster, length, cancellationToken);
+
+    /// <summary>Finds out whether the store has any mark, and reads the copy of the cluster object.</summary>
+    public async Task<(bool HasMarks, byte[]? Cluster)> FindClusterAsync(CancellationToken cancellationToken)
+    {
+        var all = await objects.ListAsync(Prefix, cancellationToken).ToListAsync(cancellationToken);
+        var length = all.Find(static mark => mark.Name == Cluster).Length;
+        return (all.Count > 0, length is > sizeof(uint) and < MaxClusterBytes ? await ReadClusterAsync((int)length - sizeof(uint), cancellationToken) : null);
+    }
+
+    /// <summary>Stores a copy of the cluster object.</summary>
+    public Task WriteClusterAsync(byte[] cluster, CancellationToken cancellationToken) => WriteAsync(Cluster, cluster, cancellationToken);
+
+    private static byte[]? Open(byte[] stored) =>
+        stored.Length > sizeof(uint) && BinaryPrimitives.ReadUInt32LittleEndian(stored.AsSpan(^4)) == Crc32C.Compute(stored.AsSpan(..^4)) ? stored[..^4] : null;
+
+    private async Task<byte[]?> ReadAsync(string name, int length, CancellationToken cancellationToken)
+    {
+        var stored = new byte[length + sizeof(uint)];
+        try
+        {
+            await objects.ReadAsync(name, 0, stored, cancellationToken);
+        }
+        catch (BlobMissingException)
+        {
+            return null;
+        }
+
+        var content = Open(stored);
+        if (content is null)
+        {
+            onDamage?.Invoke($"{name} is damaged; a broker writes it anew when it starts");
+        }
+
+        return content;
+    }
+
+    private async Task WriteAsync(string name, byte[] content, CancellationToken cancellationToken)
+    {
+        byte[] stored = [.. content, 0, 0, 0, 0];
+        BinaryPrimitives.WriteUInt32LittleEndian(stored.AsSpan(^4), Crc32C.Compute(content.AsSpan()));
+        await objects.PutAsync(name, new ReadOnlySequence<byte>(stored), cancellationToken);
+    }
+}

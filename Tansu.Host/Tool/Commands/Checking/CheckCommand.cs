@@ -1,0 +1,168 @@
+using System.Diagnostics;
+using System.Globalization;
+using System.Text.Json;
+using Tansu.Adapters.Checking;
+using Tansu.Adapters.Stores;
+using Tansu.Host.CommandLine;
+using Tansu.Host.Commands.Mirror;
+
+namespace Tansu.Host.Commands;
+
+/// <summary>
+/// Runs `tansu check`, which reads a whole store and lists what is damaged or missing. With `--repair` it then gives up
+/// the lost offsets, so that consumers go on.
+/// </summary>
+public static class CheckCommand
+{
+    /// <summary>Checks a store, and repairs it if the task says so.</summary>
+    /// <param name="storageEngine">The store's URL.</param>
+    /// <param name="task">Whether to repair, and the form of the output.</param>
+    /// <param name="answers">The user's terminal, for the confirmation; null in a script.</param>
+    /// <param name="output">Gets the findings and the plan.</param>
+    /// <param name="errors">Gets the progress, the question and the failures.</param>
+    /// <returns>The exit code: 0 if nothing is damaged or all damage was repaired, else 1.</returns>
+    public static async Task<int> RunAsync(string storageEngine, CheckTask task, TextReader? answers, TextWriter output, TextWriter errors)
+    {
+        ArgumentNullException.ThrowIfNull(task);
+        ArgumentNullException.ThrowIfNull(errors);
+        var answer = new CommandOutput(output, errors, task.Json);
+        var trouble = new TroubleNotice(answer.Notice, TimeProvider.System);
+        var patience = StoreUrl.PatienceWith(storageEngine, StorePatience.OfCommand, trouble.Tell, TimeProvider.System);
+        Task<IStore> OpenAsync(StoreOptions options) => StoreUrl.OpenAsync(storageEngine, options, CancellationToken.None);
+        var checker = new StoreChecker(OpenAsync, patience) { OnProgress = Progress(answer) };
+        IReadOnlyList<Finding> findings = [];
+        var repaired = new HashSet<Finding>();
+        string? problem = null;
+        try
+        {
+            findings = await checker.CheckAsync(CancellationToken.None).ConfigureAwait(false);
+            Show(checker, findings, answer);
+            if (findings.Any(static finding => finding.Repair is not null) && await IsConfirmedAsync(findings, task, answers, answer, errors).ConfigureAwait(false))
+            {
+                await new StoreRepairer(OpenAsync, patience).RepairAsync(findings, NoteDone, CancellationToken.None).ConfigureAwait(false);
+                if (repaired.Any(static finding => finding.Topic is null))
+                {
+                    answer.Line("Run tansu check again: it reads no records of a log that it cannot open.");
+                }
+            }
+        }
+        catch (Exception failure) when (failure is StoreRefusedException or StoreUnavailableException or TimeoutException)
+        {
+            problem = failure.Message;
+            answer.Fail(problem);
+        }
+
+        answer.Document(document =>
+        {
+            document.WriteString("store", checker.Description);
+            document.WriteNumber("checkedBytes", checker.CheckedBytes);
+            document.WriteObjects("findings", findings, finding => Write(document, finding, repaired.Contains(finding)));
+            document.WriteString("problem", problem);
+        });
+        return answer.HasFailed || findings.Count > repaired.Count ? 1 : 0;
+
+        void NoteDone(Finding finding, bool isRepaired)
+        {
+            if (isRepaired)
+            {
+                repaired.Add(finding);
+                answer.Line($"Done: {Subject(finding)}: {finding.Repair}");
+            }
+            else
+            {
+                answer.Fail($"{Subject(finding)} has changed since the check, and was left as it is; run tansu check again");
+            }
+        }
+    }
+
+    private static void Show(StoreChecker checker, IReadOnlyList<Finding> findings, CommandOutput answer)
+    {
+        var table = new TextTable("LOG", "TOPIC", "PARTITION", "OFFSETS", "PROBLEM");
+        foreach (var finding in findings)
+        {
+            table.Add(
+                finding.Log,
+                finding.Topic,
+                finding.Partition?.ToString(CultureInfo.InvariantCulture),
+                finding.Unreadable is { } offsets ? $"{offsets.First}-{offsets.Last}" : null,
+                finding.Problem);
+        }
+
+        answer.Table(table);
+        answer.Line($"Checked {checker.Description}, with {checker.CheckedBytes} bytes of records: "
+            + (findings.Count == 0 ? "nothing is damaged or missing." : $"{findings.Count} damaged or missing."));
+    }
+
+    private static async Task<bool> IsConfirmedAsync(IReadOnlyList<Finding> findings, CheckTask task, TextReader? answers, CommandOutput answer, TextWriter errors)
+    {
+        if (!task.Repair)
+        {
+            answer.Line("Put the named objects back from a backup if you can. Otherwise tansu check --repair gives up what is lost.");
+            return false;
+        }
+
+        answer.Line("The plan, which cannot be undone:");
+        foreach (var finding in findings.Where(static finding => finding.Repair is not null))
+        {
+            answer.Line($"  {Subject(finding)}: {finding.Repair}");
+        }
+
+        if (task.IsConfirmed)
+        {
+            return true;
+        }
+
+        // With JSON the user has not seen the plan yet.
+        if (answers is not null && !task.Json)
+        {
+            await errors.WriteAsync("Type yes to carry it out: ").ConfigureAwait(false);
+            if ((await answers.ReadLineAsync().ConfigureAwait(false))?.Trim() == "yes")
+            {
+                return true;
+            }
+        }
+
+        answer.Fail("nothing was changed; --yes carries the plan out without asking");
+        return false;
+    }
+
+    private static string Subject(Finding finding) => finding.Topic is null ? $"log {finding.Log}" : $"topic {finding.Topic}, partition {finding.Partition}";
+
+    private static void Write(Utf8JsonWriter document, Finding finding, bool isRepaired)
+    {
+        document.WriteString("log", finding.Log);
+        document.WriteString("topic", finding.Topic);
+        document.WriteNumberOrNull("partition", finding.Partition);
+        document.WriteNumberOrNull("firstOffset", finding.Unreadable?.First);
+        document.WriteNumberOrNull("lastOffset", finding.Unreadable?.Last);
+        document.WriteNumberOrNull("firstLostOffset", finding.Lost?.First);
+        document.WriteNumberOrNull("lastLostOffset", finding.Lost?.Last);
+        document.WriteString("problem", finding.Problem);
+        document.WriteString("repair", finding.Repair);
+        document.WriteBoolean("isRepaired", isRepaired);
+    }
+
+    /// <summary>Makes a callback that tells once a second how far the check of a log is.</summary>
+    private static Action<string, long, long> Progress(CommandOutput answer)
+    {
+        var clock = new Stopwatch();
+        var (gate, current, toldAtSeconds) = (new Lock(), "", 0.0);
+        return (log, bytes, allBytes) =>
+        {
+            lock (gate)
+            {
+                if (log != current)
+                {
+                    (current, toldAtSeconds) = (log, 0);
+                    clock.Restart();
+                }
+
+                if (clock.Elapsed.TotalSeconds is var seconds && seconds >= toldAtSeconds + 1)
+                {
+                    toldAtSeconds = seconds;
+                    answer.Notice($"checking {log}: {MirrorProgress.Describe((double)bytes / allBytes, bytes, seconds)}");
+                }
+            }
+        };
+    }
+}
