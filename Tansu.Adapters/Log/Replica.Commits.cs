@@ -1,6 +1,7 @@
 using System.Buffers;
 using Tansu.Adapters.Stores;
 using Tansu.Adapters.Threads;
+using Tansu.Codec;
 
 namespace Tansu.Adapters.Log;
 
@@ -46,8 +47,7 @@ public sealed partial class Replica<TState, TCommand, TEvent, TReply>
             }
 
             var commitId = new CommitId(_writerNonce, ++_commitNumber);
-            var head = _codec.EncodeEntry(commitId, nowMs, round.Events, round.State);
-            if (head.Length > _options.MaxHeadBytes)
+            if (Encode(commitId, nowMs, round, out var head) is { } problem)
             {
                 if (round.TryHalve(out var first, out var second))
                 {
@@ -56,7 +56,7 @@ public sealed partial class Replica<TState, TCommand, TEvent, TReply>
                 }
                 else
                 {
-                    round.Fail(new EntryTooLargeException(head.Length, _options.MaxHeadBytes));
+                    round.Fail(problem);
                 }
 
                 return;
@@ -216,5 +216,24 @@ public sealed partial class Replica<TState, TCommand, TEvent, TReply>
 
         /// <summary>The entry was trimmed, and may have been ours.</summary>
         Undecidable,
+    }
+
+    /// <summary>Encodes a head. A head that cannot be stored fails its commands, and the replica goes on.</summary>
+    /// <returns>The failure for the commands; null if the head is good.</returns>
+    private Exception? Encode(
+        CommitId commitId, long nowMs, Round<TState, TCommand, TEvent, TReply> round, out ReadOnlyMemory<byte> head)
+    {
+        try
+        {
+            head = _codec.EncodeEntry(commitId, nowMs, round.Events, round.State);
+        }
+        catch (KafkaFormatException tooLong)
+        {
+            head = default;
+            return tooLong;
+        }
+
+        var maxBytes = _options.MaxHeadBytes;
+        return head.Length > maxBytes ? new EntryTooLargeException(head.Length, maxBytes) : null;
     }
 }

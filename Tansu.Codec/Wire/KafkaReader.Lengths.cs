@@ -1,3 +1,5 @@
+using System.Text;
+
 namespace Tansu.Codec;
 
 /// <content>
@@ -32,7 +34,12 @@ public ref partial struct KafkaReader
 
         var bytes = Take(length);
         AddCost(length * TextCostBytes);
-        return Text(bytes);
+        var text = Text(bytes);
+
+        // A replacement character has three bytes. A string that cannot be written again must not get into a state.
+        return length <= MaxStringBytes / 3 || Encoding.UTF8.GetByteCount(text) <= MaxStringBytes
+            ? text
+            : throw Malformed($"a string of {length} bytes is not UTF-8");
     }
 
     /// <summary>Reads bytes that must not be null, as a slice of the frame.</summary>

@@ -16,7 +16,6 @@ public sealed partial class KafkaWriter
         var length = Encoding.UTF8.GetByteCount(value);
         if (length > KafkaReader.MaxStringBytes)
         {
-            // A client's broken UTF-8 can get here: it grows by replacement characters when it is sent back.
             throw new KafkaFormatException($"A string of {length} bytes does not fit; {KafkaReader.MaxStringBytes} are allowed.");
         }
 

@@ -175,7 +175,15 @@ let private limits =
             Expect.equal request.GroupsNames [| "\ufffdA" |] "name"
         }
 
-        test "a string that grew too long by replacement characters is refused when it is sent back" {
+        test "a string that replacement characters would make too long to store is refused" {
+            let frame length =
+                Array.concat [ write4 1; (write4 length)[2..]; Array.create length 0xffuy ]
+
+            refused (named "DeleteGroupsRequest") 0 (frame 10_922) "nothing"
+            refused (named "DeleteGroupsRequest") 0 (frame 10_923) "is not UTF-8"
+        }
+
+        test "a string that is too long is not written" {
             use writer = new KafkaWriter()
 
             Expect.throwsT<KafkaFormatException>
