@@ -75,17 +75,27 @@ internal sealed class EntryIndex(long start = 0)
     }
 
     /// <summary>Decodes the result of <see cref="ToBytes"/>.</summary>
-    public static EntryIndex FromBytes(ReadOnlySpan<byte> bytes)
+    /// <returns>Null unless the entries follow each other up to <paramref name="end"/>.</returns>
+    public static EntryIndex? FromBytes(ReadOnlySpan<byte> bytes, long end)
     {
         var index = new EntryIndex { _locations = new EntryLocation[Math.Max(1, bytes.Length / LocationBytes)] };
         for (; bytes.Length >= LocationBytes; bytes = bytes[LocationBytes..])
         {
-            index.Add(new EntryLocation(
+            var location = new EntryLocation(
                 BinaryPrimitives.ReadInt64LittleEndian(bytes),
                 BinaryPrimitives.ReadInt32LittleEndian(bytes[8..]),
-                BinaryPrimitives.ReadInt32LittleEndian(bytes[12..])));
+                BinaryPrimitives.ReadInt32LittleEndian(bytes[12..]));
+            var follows = index.Count == 0
+                ? location.Position is 0 or EntryFrame.BeginningBytes
+                : location.Position == index.End;
+            if (!follows || location.HeadLength < 0 || location.PayloadLength < 0)
+            {
+                return null;
+            }
+
+            index.Add(location);
         }
 
-        return index;
+        return index.Count == 0 || index.End == end ? index : null;
     }
 }

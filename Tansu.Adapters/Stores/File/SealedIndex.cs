@@ -42,9 +42,11 @@ internal static class SealedIndex
     /// <exception cref="StoreRefusedException">The log file is damaged.</exception>
     public static EntryIndex Load(FileStoreContext context, string logName, LogFile file, SafeFileHandle handle)
     {
-        if (TryCount(file, file.Count) is not null && ChecksummedFile.Read(file.IndexPath, FileKind.Index) is { } read)
+        if (TryCount(file, file.Count) is not null
+            && ChecksummedFile.Read(file.IndexPath, FileKind.Index) is { } read
+            && EntryIndex.FromBytes(read.Content, read.Header.Covers) is { } index)
         {
-            return EntryIndex.FromBytes(read.Content);
+            return index;
         }
 
         var scan = LogFileScan.Read(file.Path, handle, file.FirstNumber, withPayloads: false);
