@@ -2,6 +2,7 @@
 module Tansu.PropertyTests.Handlers.Tests
 
 open Expecto
+open Tansu.PropertyTests.Fuzz
 
 let tests =
     testList "handlers" [
@@ -46,4 +47,5 @@ let tests =
         Outages.tests
         FullState.tests
         OffsetsTopic.tests
+        testList "fuzz" [ FuzzedRequests.tests; FuzzedStores.tests; FuzzedStrangers.tests ]
     ]
