@@ -138,6 +138,9 @@ public sealed class Cluster : IAsyncDisposable
     /// <summary>Coordinates transactions.</summary>
     public TransactionCoordinator Transactions { get; }
 
+    /// <summary>Erases deleted records on an operator's request.</summary>
+    public Erasures Erasures => _housekeeping.Erasures;
+
     /// <summary>The newest committed state of the catalog.</summary>
     public CatalogState Catalog => _catalog.Current.State;
 

@@ -14,6 +14,8 @@ type Cleanup = {
     RetentionMs: int64
     /// `retention.bytes`; -1 for no limit.
     RetentionBytes: int64
+    /// `segment.ms`.
+    SegmentMs: int64
     /// `delete.retention.ms`.
     DeleteRetentionMs: int64
     /// `min.compaction.lag.ms`.
@@ -92,7 +94,7 @@ type CompactionLimits = {
     }
 
     /// The same sizes for a broker that is short of memory: it rewrites more, so that fewer chunks stay in the state.
-    /// A page of fewer chunks would save no memory. Pages stay short, because retention removes only whole ones.
+    /// A page of fewer chunks would save no memory. Pages stay short, because `retention.bytes` takes only whole ones.
     member this.Tight = { this with MergeWidth = 2; PagedAtChunks = 7; UnpagedChunks = 1; PageChunks = 32 }
 
 /// Reads a topic's configuration.
@@ -111,12 +113,18 @@ module Cleanup =
             Compacts = Array.contains "compact" policies
             RetentionMs = number "retention.ms" configs
             RetentionBytes = number "retention.bytes" configs
+            SegmentMs = number "segment.ms" configs
             DeleteRetentionMs = number "delete.retention.ms" configs
             MinCompactionLagMs = number "min.compaction.lag.ms" configs
             MaxCompactionLagMs = number "max.compaction.lag.ms" configs
             MinCleanableDirtyRatio =
                 Double.Parse(TopicConfig.effective "min.cleanable.dirty.ratio" configs, CultureInfo.InvariantCulture)
         }
+
+    /// The time for which an expired record may stay because it shares a chunk with newer ones, in milliseconds. Kafka
+    /// allows `segment.ms`. Without such a time, each pass would read the first chunk of each partition.
+    let retentionSlackMs (cleanup: Cleanup) =
+        min cleanup.SegmentMs (cleanup.RetentionMs / 10L)
 
 /// Plans the work of a compactor from one state of a shard. A plan is a proposal: `Shard.decide` accepts each change
 /// only if the state still allows it.
@@ -131,7 +139,7 @@ module CompactionPlan =
         | Segment _ -> false
 
     /// The log start offset after `retention.ms` and `retention.bytes` are applied, never below the present one.
-    /// Retention removes only whole pages and chunks.
+    /// The state knows only whole pages and chunks, so a compactor has to look inside the first one that stays.
     let retentionOffset (cleanup: Cleanup) (nowMs: int64) (partition: Partition) =
         if not cleanup.Deletes then
             partition.LogStartOffset
@@ -471,6 +479,22 @@ module CompactionPlan =
         |> ResizeArray
         |> inJobs budgetBytes
 
+    /// Plans to rewrite the chunks that the state has in the named objects, in jobs of at most `budgetBytes`.
+    let rewriteJobs (budgetBytes: int64) (objects: HashSet<string>) (state: ShardState) : ChunkRange[][] =
+        let ranges = ResizeArray<ChunkRange>()
+
+        if objects.Count > 0 then
+            for KeyValue(key, partition) in state.Partitions do
+                runs
+                    (fun chunk ->
+                        match chunk.Source.ObjectName with
+                        | null -> false
+                        | name -> objects.Contains name)
+                    (whole key partition)
+                    ranges
+
+        ranges |> Seq.collect (partsOf budgetBytes) |> ResizeArray |> inJobs budgetBytes
+
     /// Plans to rewrite the chunks of objects of which less than half is still needed, in jobs of at most
     /// `budgetBytes`. Otherwise a single chunk would keep its whole object. Objects with chunks that index pages list
     /// are left alone.
@@ -498,25 +522,9 @@ module CompactionPlan =
             | (true, struct (count, bytes)), (true, references), (true, size) -> count = references && bytes < size / 2L
             | _ -> false
 
-        let sparse = HashSet<string>(Seq.filter isSparse needed.Keys)
-        let ranges = ResizeArray<ChunkRange>()
+        rewriteJobs budgetBytes (HashSet<string>(Seq.filter isSparse needed.Keys)) state
 
-        if sparse.Count > 0 then
-            for KeyValue(key, partition) in state.Partitions do
-                runs
-                    (fun chunk ->
-                        match chunk.Source.ObjectName with
-                        | null -> false
-                        | name -> sparse.Contains name)
-                    (whole key partition)
-                    ranges
-
-        ranges |> Seq.collect (partsOf budgetBytes) |> ResizeArray |> inJobs budgetBytes
-
-    /// The work for compaction by key in a partition, if it is due. It is due when more than
-    /// `min.cleanable.dirty.ratio` of the bytes are new, or a new chunk is older than `max.compaction.lag.ms`. Records
-    /// younger than `min.compaction.lag.ms` are left out.
-    let cleaning (cleanup: Cleanup) (nowMs: int64) (key: TopicPartition) (partition: Partition) : Cleaning voption =
+    let private cleaningIf isForced (cleanup: Cleanup) (nowMs: int64) (key: TopicPartition) (partition: Partition) =
         let stableOffset = Partition.lastStableOffset partition
 
         let isOld maxTimestampMs =
@@ -558,13 +566,12 @@ module CompactionPlan =
         let endOffset = min endOffset stableOffset
 
         let isDue =
-            cleanup.Compacts
-            && dirty > 0L
+            dirty > 0L
             && endOffset > dirtyFrom
             && (float dirty / float all > cleanup.MinCleanableDirtyRatio
                 || oldestDirtyMs < nowMs - cleanup.MaxCompactionLagMs)
 
-        if isDue then
+        if cleanup.Compacts && (isDue || (isForced && all > 0L)) then
             ValueSome {
                 Partition = key
                 Pages = pages
@@ -579,6 +586,16 @@ module CompactionPlan =
             }
         else
             ValueNone
+
+    /// The work for compaction by key in a partition, if it is due. It is due when more than
+    /// `min.cleanable.dirty.ratio` of the bytes are new, or a new chunk is older than `max.compaction.lag.ms`. Records
+    /// younger than `min.compaction.lag.ms` are left out.
+    let cleaning (cleanup: Cleanup) (nowMs: int64) (key: TopicPartition) (partition: Partition) : Cleaning voption =
+        cleaningIf false cleanup nowMs key partition
+
+    /// The part of a partition that may be compacted by key, however little of it is new.
+    let cleanable (cleanup: Cleanup) (nowMs: int64) (key: TopicPartition) (partition: Partition) : Cleaning voption =
+        cleaningIf true cleanup nowMs key partition
 
     /// The partitions that are due for compaction by key.
     let cleanings (cleanup: TopicId -> Cleanup voption) (nowMs: int64) (state: ShardState) = [|

@@ -326,7 +326,7 @@ module TopicConfig =
             "604800000"
             "log.roll.ms"
             (AtLeast 1.0)
-            "Accepted for compatibility; segments are shared by many partitions."
+            "The longest time for which a record stays after retention.ms, in milliseconds."
         |> withOlder ("log.roll.hours", "168")
         define
             "unclean.leader.election.enable"

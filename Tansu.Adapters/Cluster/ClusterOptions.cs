@@ -97,6 +97,15 @@ public sealed record ClusterOptions
     /// </summary>
     public TimeSpan GarbageGrace { get; init; } = TimeSpan.FromHours(1);
 
+    /// <summary>Time within which the bytes of deleted records leave the store (<c>--erase-within</c>).</summary>
+    public TimeSpan EraseWithin { get; init; } = TimeSpan.FromDays(1);
+
+    /// <summary>Time between two erasures of a shard.</summary>
+    internal TimeSpan ErasePeriod => ErasurePlan.period(EraseWithin, GarbageGrace);
+
+    /// <summary>Time between two passes: <see cref="CompactionInterval"/>, or less if erasures need that.</summary>
+    internal TimeSpan PassInterval => ErasurePlan.passInterval(ErasePeriod, CompactionInterval);
+
     /// <summary>Time that background work waits for the store to answer.</summary>
     public TimeSpan StoreTimeout { get; init; } = TimeSpan.FromSeconds(30);
 

@@ -5,7 +5,8 @@ namespace Tansu.Adapters.Compaction;
 
 /// <summary>
 /// Merges chunks of many partitions into segments: batches from entries and data objects, and small chunks of segments.
-/// Chunks of one partition lie side by side, and large topics get segments of their own. The records do not change.
+/// Chunks of one partition lie side by side, and large topics get segments of their own. Records before the log start
+/// offset are left out; the others do not change.
 /// </summary>
 internal sealed class ChunkMerger(CompactionScope scope)
 {
@@ -40,7 +41,7 @@ internal sealed class ChunkMerger(CompactionScope scope)
                 continue;
             }
 
-            var made = Write(parts.Span);
+            var made = Write(parts.Span, Shard.partition(range.Partition, scope.State).LogStartOffset);
             requests.Add(new ChunksToReplace(
                 new ChunksReplaced(range.Partition, chunks[0].BaseOffset, chunks[^1].LastOffset, [], made, [], 0, 0),
                 [],
@@ -92,7 +93,7 @@ internal sealed class ChunkMerger(CompactionScope scope)
         }
     }
 
-    private Chunk[] Write(ReadOnlySpan<LoadedChunk> parts)
+    private Chunk[] Write(ReadOnlySpan<LoadedChunk> parts, long logStartOffset)
     {
         long bytes = 0;
         foreach (var part in parts)
@@ -103,7 +104,7 @@ internal sealed class ChunkMerger(CompactionScope scope)
         scope.Writer.Begin(bytes);
         foreach (var part in parts)
         {
-            scope.Writer.AddAll(part.Bytes);
+            scope.Writer.AddAll(part.Bytes, logStartOffset);
         }
 
         return scope.Writer.End();

@@ -56,11 +56,18 @@ internal sealed class CompactionScope : IDisposable
     /// <summary>The time for which this pass may still rest between its jobs.</summary>
     public TimeSpan RestLeft { get; set; }
 
+    /// <summary>Receives everything that is added to the counts.</summary>
+    public Action<CompactionCounts>? OnCounted { get; set; }
+
     /// <summary>Frees the memory.</summary>
     public void Dispose() => Memory.Dispose();
 
     /// <summary>Adds to the counts of the pass.</summary>
-    public void Count(CompactionCounts more) => Counts += more;
+    public void Count(CompactionCounts more)
+    {
+        Counts += more;
+        OnCounted?.Invoke(more);
+    }
 
     /// <summary>Uploads the gathered batches as a segment. The next replacement of chunks refers to it.</summary>
     public async ValueTask PutSegmentAsync(CancellationToken cancellationToken)

@@ -32,6 +32,7 @@ public sealed partial class Compactor
     private readonly Func<TopicId, FSharpValueOption<Cleanup>> _cleanup;
     private readonly CompactorOptions _options;
     private readonly SegmentNames _names;
+    private readonly FirstChunkExpiry _expiry;
     private readonly long _broker;
     private DateTimeOffset _claimedAt = DateTimeOffset.MinValue;
 
@@ -83,6 +84,11 @@ public sealed partial class Compactor
         _names = new SegmentNames(log.Name, new Guid(writer), () => replica.Current, options.TimeProvider);
         _trimsSince = options.TimeProvider.GetUtcNow();
         _lastPayloadEntry = replica.Current.EntryNumber;
+        _expiry = new FirstChunkExpiry(reader, log.Name, options.ParallelReads);
+
+        // An earlier broker may have left deleted records of any age.
+        _deletions = replica.Current.EntryNumber;
+        _erasedAt = _deletions == 0 ? options.TimeProvider.GetUtcNow() : DateTimeOffset.MinValue;
     }
 
     /// <summary>Counts of all passes.</summary>
@@ -100,6 +106,8 @@ public sealed partial class Compactor
 
     private long NowMs => _options.TimeProvider.GetUtcNow().ToUnixTimeMilliseconds();
 
+    private TimeSpan Lease => _options.IsUrgent() ? _options.UrgentClaimLease : _options.ClaimLease;
+
     private TimeSpan TrimPatience => _options.TrimGrace * 3;
 
     /// <summary>Counts the records of a committed entry. Called for every entry, in order.</summary>
@@ -115,6 +123,10 @@ public sealed partial class Compactor
                 _ => (0, null),
             };
             bytes += length;
+            if (ErasurePlan.deletesRecords(events[index]))
+            {
+                Interlocked.Increment(ref _deletions);
+            }
 
             // The end of a transaction stores a marker batch even if the transaction has only offsets.
             var isEnd = events[index] is ShardEvent.TransactionChanged { @event.IsTransactionPrepared: true }
@@ -139,7 +151,11 @@ public sealed partial class Compactor
     }
 
     /// <summary>Notes that a snapshot has replaced entries, which this broker has not read.</summary>
-    public void OnSkipped() => Interlocked.Exchange(ref _lastPayloadEntry, _replica.Current.EntryNumber);
+    public void OnSkipped()
+    {
+        Interlocked.Exchange(ref _lastPayloadEntry, _replica.Current.EntryNumber);
+        Interlocked.Increment(ref _deletions);
+    }
 
     /// <summary>Resets the backlog, because a pass begins or another broker compacts the shard.</summary>
     public void ForgetBacklog()
@@ -162,8 +178,11 @@ public sealed partial class Compactor
         {
             scope.RestLeft = _options.MostRest;
             await TryAsync(scope, () => CompactAsync(scope, cancellationToken), int.MaxValue);
+            await TryAsync(scope, () => ExpireInsideAsync(scope, isExact: false, cancellationToken), int.MaxValue);
+            await TryAsync(scope, () => EraseIfDueAsync(scope, cancellationToken), int.MaxValue);
             await TryAsync(scope, () => CollectAsync(scope, cancellationToken), int.MaxValue);
             await TrimAsync(scope, cancellationToken);
+            await EraseEntriesAsync(isUrgent: false, cancellationToken);
         });
     }
 
@@ -193,7 +212,7 @@ public sealed partial class Compactor
         // Look for objects that no entry ever named only now and then: they are few, and listing a large store is
         // expensive.
         var now = _options.TimeProvider.GetUtcNow();
-        var listsStrays = now - _listedAt >= _options.Grace / 4;
+        var listsStrays = now - _listedAt >= _options.Grace / 4 || now - _listedAt >= _options.ErasePeriod / 4;
         var collector = new GarbageCollector(_log.Name, scope, _options);
         await collector.CollectAsync(listsStrays, cancellationToken);
 
@@ -247,7 +266,36 @@ public sealed partial class Compactor
 
     private async Task ExpireAsync(CompactionScope scope, FSharpFunc<TopicId, FSharpValueOption<Cleanup>> cleanup)
     {
-        foreach (var expired in CompactionPlan.expired(cleanup, NowMs, scope.State).Chunk(CompactionScope.PartitionsAtOnce))
+        var (state, nowMs) = (scope.State, NowMs);
+        var expired = CompactionPlan.expired(cleanup, nowMs, state);
+        await DeleteAsync(scope, expired);
+        _expiry.NoteDeleted(expired, state, cleanup, nowMs);
+    }
+
+    /// <summary>Deletes expired records that share their chunk or index page with newer ones.</summary>
+    /// <returns>False if some could not be read, or another broker has claimed the shard.</returns>
+    private async Task<bool> ExpireInsideAsync(CompactionScope scope, bool isExact, CancellationToken cancellationToken)
+    {
+        if (IsClaimedByAnother(scope.State))
+        {
+            return false;
+        }
+
+        var failedReads = scope.FailedReads;
+        var expired = await _expiry.FindAsync(
+            scope.State, Cleanups(), NowMs, isExact, part => TryAsync(scope, part, int.MaxValue), cancellationToken);
+        if (expired.Count > 0 && !await ClaimAsync(scope))
+        {
+            return false;
+        }
+
+        await DeleteAsync(scope, expired);
+        return scope.FailedReads == failedReads;
+    }
+
+    private static async Task DeleteAsync(CompactionScope scope, IEnumerable<RecordsToDelete> all)
+    {
+        foreach (var expired in all.Chunk(CompactionScope.PartitionsAtOnce))
         {
             await scope.SubmitAsync(ShardCommand.NewDeleteRecords(expired));
             scope.Count(new CompactionCounts { PartitionsCut = expired.Length });
@@ -381,10 +429,16 @@ public sealed partial class Compactor
     /// <summary>
     /// Claims the shard for this broker, unless it has just done so; false if another broker has the claim.
     /// </summary>
-    private async Task<bool> ClaimAsync(CompactionScope scope)
+    private Task<bool> ClaimAsync(CompactionScope scope) => ClaimAsync(scope, Lease);
+
+    private bool IsClaimedByAnother(ShardState state) =>
+        state.Compactor.TryGet(out var claim)
+        && claim.Broker != _broker
+        && _replica.NowMs - claim.AtMs < Lease.TotalMilliseconds;
+
+    private async Task<bool> ClaimAsync(CompactionScope scope, TimeSpan lease)
     {
         var now = _options.TimeProvider.GetUtcNow();
-        var lease = _options.IsUrgent() ? _options.UrgentClaimLease : _options.ClaimLease;
         if (now - _claimedAt < lease / 4)
         {
             return true;
@@ -410,11 +464,7 @@ public sealed partial class Compactor
         var superfluous = Math.Min(Interlocked.Read(ref _lastPayloadEntry), Shard.oldestEntry(scope.State) - 1);
         if (_replica.TrimBelow <= superfluous)
         {
-            _replica.WantSnapshot();
-            _claimedAt = DateTimeOffset.MinValue;
-            await ClaimAsync(scope);
-            await _replica.LastSave;
-            _trimsSince = now;
+            await SaveSnapshotAsync(scope);
         }
         else if (_trimsSince is { } since)
         {
@@ -424,5 +474,16 @@ public sealed partial class Compactor
                 _trimsSince = null;
             }
         }
+    }
+
+    /// <summary>Renews the claim, for an entry after which a snapshot is saved.</summary>
+    private async Task SaveSnapshotAsync(CompactionScope scope)
+    {
+        var now = _options.TimeProvider.GetUtcNow();
+        _replica.WantSnapshot();
+        _claimedAt = DateTimeOffset.MinValue;
+        await ClaimAsync(scope);
+        await _replica.LastSave;
+        _trimsSince = now;
     }
 }

@@ -17,6 +17,9 @@ public sealed record CompactorOptions
     /// <summary>Time for which an object stays after the last reference to it has gone (<c>--gc-grace</c>).</summary>
     public TimeSpan Grace { get; init; } = TimeSpan.FromHours(1);
 
+    /// <summary>The time between two erasures of deleted records; null for none.</summary>
+    public TimeSpan? ErasePeriod { get; init; }
+
     /// <summary>The time between the trim of an entry and its deletion in the store.</summary>
     public TimeSpan TrimGrace { get; init; } = TimeSpan.FromHours(1);
 

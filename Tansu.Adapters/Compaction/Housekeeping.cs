@@ -44,15 +44,19 @@ internal sealed class Housekeeping : IAsyncDisposable
             shard.Compactor.OnBacklog = _wakeSignal.Wake;
         }
 
+        Erasures = new Erasures(cluster, options, _turn, _stopping.Token);
         _loop = RunAsync();
         _urgentLoop = urgent.RunAsync(_turn);
     }
+
+    public Erasures Erasures { get; }
 
     public async Task StopAsync()
     {
         _stopping.Cancel();
         await _loop;
         await _urgentLoop;
+        await Erasures.WaitAsync();
     }
 
     public async ValueTask DisposeAsync()
@@ -66,11 +70,12 @@ internal sealed class Housekeeping : IAsyncDisposable
     /// The least time between the starts of two passes. The compaction of all shards may rest as long within one pass,
     /// in total.
     /// </summary>
-    public static TimeSpan LeastPause(ClusterOptions options) => LeastPauseUnderLoad < options.CompactionInterval ? LeastPauseUnderLoad : options.CompactionInterval;
+    public static TimeSpan LeastPause(ClusterOptions options) =>
+        LeastPauseUnderLoad < options.PassInterval ? LeastPauseUnderLoad : options.PassInterval;
 
     private async Task RunAsync()
     {
-        var interval = _options.CompactionInterval;
+        var interval = _options.PassInterval;
         var leastPause = LeastPause(_options);
         var pauseAfterFailure = TimeSpan.Zero;
         await PauseAsync(leastPause);
@@ -188,7 +193,7 @@ internal sealed class Housekeeping : IAsyncDisposable
 
         var begun = _options.TimeProvider.GetTimestamp();
         var done = await shard.Compactor.PassAsync(_stopping.Token);
-        if (done.Passes + done.ObjectsWritten + done.ObjectsDeleted > 0)
+        if (done.Passes + done.PartitionsCut + done.ObjectsWritten + done.ObjectsDeleted > 0)
         {
             var elapsed = _options.TimeProvider.GetElapsedTime(begun);
             _options.OnCompacted?.Invoke(

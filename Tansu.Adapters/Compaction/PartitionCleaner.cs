@@ -15,6 +15,13 @@ internal sealed class PartitionCleaner(CompactionScope scope, CompactorOptions o
     /// <summary>Allocated only when a partition is compacted by key.</summary>
     private readonly Lazy<KeyOffsets> _keys = new(() => new KeyOffsets(options.MemoryBytes / 2));
 
+    private readonly PageRewriter _pages = new(scope, options.MemoryBytes / 4);
+
+    /// <summary>
+    /// The earliest time at which a tombstone that the last pass has kept may go, in milliseconds since 1970.
+    /// </summary>
+    public long NextHorizonMs { get; private set; }
+
     /// <summary>Runs one pass over a partition; false if another broker has changed the partition meanwhile.</summary>
     /// <exception cref="RecordFormatException">The partition's records are damaged.</exception>
     public async Task<bool> CleanAsync(Cleaning cleaning, Cleanup cleanup, CancellationToken cancellationToken)
@@ -28,13 +35,16 @@ internal sealed class PartitionCleaner(CompactionScope scope, CompactorOptions o
             AlwaysKeepOffset = cleaning.LastOffset,
             IsAborted = new AbortedRanges(cleaning.Aborted).Contains,
         };
+        NextHorizonMs = long.MaxValue;
         var endOffset = await IndexAsync(cleaning, rule, cancellationToken);
 
         // Markers of ended transactions can go as soon as the records that they abort are gone.
         rule = rule with { EndOffset = endOffset, DropsControlBatch = header => header.BaseOffset < endOffset };
-        foreach (var page in cleaning.Pages)
+        Task<Chunk[]?> Rewrite(Chunk chunk) => RewriteAsync(chunk, rule, cancellationToken);
+        var markersBelow = MarkersRemovedBelow(rule);
+        foreach (var page in cleaning.Pages.Where(page => page.BaseOffset < endOffset))
         {
-            if (page.BaseOffset < rule.EndOffset && !await CleanPageAsync(cleaning.Partition, page, rule, cancellationToken))
+            if (!await _pages.RewriteAsync(cleaning.Partition, page, Rewrite, markersBelow, cancellationToken))
             {
                 return false;
             }
@@ -93,44 +103,6 @@ internal sealed class PartitionCleaner(CompactionScope scope, CompactorOptions o
         return null;
     }
 
-    /// <summary>Cleans the chunks of a page, and writes a new page that lists the results.</summary>
-    private async Task<bool> CleanPageAsync(TopicPartition partition, IndexPage page, CleaningRule rule, CancellationToken cancellationToken)
-    {
-        var old = await scope.Reader.ListAsync(page, cancellationToken);
-        var listed = new List<Chunk>();
-        var isChanged = false;
-        foreach (var chunk in old)
-        {
-            var made = await RewriteAsync(chunk, rule, cancellationToken);
-            isChanged |= made is not null;
-            listed.AddRange(made ?? [chunk]);
-            if (scope.Writer.Length >= options.MemoryBytes / 4)
-            {
-                await scope.PutSegmentAsync(cancellationToken);
-            }
-        }
-
-        if (!isChanged)
-        {
-            return true;
-        }
-
-        await scope.PutSegmentAsync(cancellationToken);
-        var references = References.Of(listed);
-        references.Add(old, -1);
-        IndexPage[] pages = [];
-        if (listed.Count > 0)
-        {
-            var (name, namedAtMs) = scope.Names.Next();
-            var (made, bytes) = IndexPager.Make(name, 0, listed);
-            pages = [made];
-            await scope.PutPagesAsync(name, namedAtMs, [bytes], cancellationToken);
-        }
-
-        var replaced = new ChunksReplaced(partition, page.BaseOffset, page.LastOffset, pages, [], references.ToArray(), 0, MarkersRemovedBelow(rule));
-        return (await scope.ReplaceAsync([new ChunksToReplace(replaced, [page], [])]))[0];
-    }
-
     private async Task<bool> CleanChunksAsync(Cleaning cleaning, CleaningRule rule, CancellationToken cancellationToken)
     {
         var old = new List<Chunk>();
@@ -156,7 +128,8 @@ internal sealed class PartitionCleaner(CompactionScope scope, CompactorOptions o
             }
         }
 
-        return await ReplaceAsync(cleaning.Partition, old, made, rule, rule.EndOffset, cancellationToken);
+        var cleanedTo = rule.EndOffset > cleaning.DirtyFromOffset ? rule.EndOffset : 0;
+        return await ReplaceAsync(cleaning.Partition, old, made, rule, cleanedTo, cancellationToken);
     }
 
     private async Task<bool> ReplaceAsync(
@@ -208,6 +181,10 @@ internal sealed class PartitionCleaner(CompactionScope scope, CompactorOptions o
             {
                 kept.Add((cleaned.Bytes, header));
                 length += cleaned.Bytes.Length;
+                if (header.HasDeleteHorizon && (header.BaseTimestamp > rule.NowMs || !batch.Header.HasDeleteHorizon))
+                {
+                    NextHorizonMs = Math.Min(NextHorizonMs, header.BaseTimestamp);
+                }
             }
 
             if (length > BatchCleaner.MaxCleanedBytes(bytes.Length))

@@ -65,14 +65,43 @@ internal sealed class SegmentWriter(IBlobStore blobs, SegmentNames names, Compac
     }
 
     /// <summary>Adds whole batches as one slice, since a slice takes more memory than a small batch.</summary>
-    public void AddAll(ReadOnlyMemory<byte> batches)
+    /// <param name="batches">Whole batches with their base offsets set.</param>
+    /// <param name="logStartOffset">Records before this offset are deleted, and are left out.</param>
+    public void AddAll(ReadOnlyMemory<byte> batches, long logStartOffset)
     {
+        var skipped = 0;
         foreach (var batch in new RecordBatches(batches))
         {
-            Place(batch.TotalLength, batch.Header);
+            if (batch.Header.BaseOffset >= logStartOffset)
+            {
+                Place(batch.TotalLength, batch.Header);
+                continue;
+            }
+
+            skipped += batch.TotalLength;
+            if (batch.Header.LastOffset >= logStartOffset)
+            {
+                AddAll(Cut(batches.Slice(batch.Position, batch.TotalLength), logStartOffset), logStartOffset: 0);
+            }
         }
 
-        _slices.Add(batches);
+        if (skipped < batches.Length)
+        {
+            _slices.Add(batches[skipped..]);
+        }
+    }
+
+    private static ReadOnlyMemory<byte> Cut(ReadOnlyMemory<byte> batch, long firstOffset)
+    {
+        try
+        {
+            return RecordBatchFilter.From(batch, firstOffset, BatchCleaner.MaxCleanedBytes(batch.Length));
+        }
+        catch (RecordFormatException)
+        {
+            // Keep the batch whole, so that merging goes on. An erasure reports that deleted records remain.
+            return batch;
+        }
     }
 
     private void Place(int length, in RecordBatchHeader header)

@@ -156,6 +156,7 @@ internal sealed class Broker(Cluster cluster, BrokerSettings settings, ILogger l
                 CompactionInterval = options.Get(BrokerFlags.CompactionInterval),
                 CompactionMemoryBytes = memory.CompactionBytes,
                 GarbageGrace = grace,
+                EraseWithin = options.Get(BrokerFlags.EraseWithin),
                 OnCompacted = text => log.Information("{Compacted:l}", text),
                 TimeProvider = timeProvider,
                 Patience = patience,

@@ -309,6 +309,12 @@ type Broker(number: int, cluster: World) =
 
                     shardObserver.Groups <- groups
 
+                    // Controls are there to show that the checks notice a fault, which needs no erasures.
+                    let erasePeriod =
+                        match settings.Control with
+                        | Sound -> Nullable(TimeSpan.FromSeconds 60.0)
+                        | _ -> Nullable()
+
                     let compactor =
                         Compactor(
                             replica,
@@ -321,6 +327,7 @@ type Broker(number: int, cluster: World) =
                                 Limits = settings.CompactionLimits,
                                 Grace = settings.ObjectGrace,
                                 TrimGrace = ObjectLayout.grace,
+                                ErasePeriod = erasePeriod,
                                 ClaimLease = settings.ClaimLease,
                                 StoreTimeout = settings.BrokerPatience,
                                 TimeProvider = itsProcess.Time,

@@ -70,7 +70,8 @@ internal sealed class DirectoryOwner : IDisposable
         var text = Encoding.ASCII.GetBytes(string.Create(CultureInfo.InvariantCulture, $"{Environment.ProcessId} {Guid.NewGuid():N}\n"));
 
         // Write in place, so that a broker that has the file open sees the new text.
-        var handle = File.OpenHandle(path, FileMode.OpenOrCreate, FileAccess.ReadWrite, FileShare.ReadWrite | FileShare.Delete);
+        var handle = PrivateFiles.Open(
+            path, FileMode.OpenOrCreate, FileAccess.ReadWrite, FileShare.ReadWrite | FileShare.Delete);
         try
         {
             var hadOwner = RandomAccess.GetLength(handle) > 0;

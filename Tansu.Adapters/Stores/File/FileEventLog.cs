@@ -185,6 +185,22 @@ internal sealed class FileEventLog(
     }
 
     /// <inheritdoc/>
+    public async ValueTask<long> SealAsync(long below, CancellationToken cancellationToken)
+    {
+        ObjectDisposedException.ThrowIf(IsDisposed, this);
+        return await context.SharedIo
+            .RunAsync($"Sealing the newest file in {files.Directory}", () => files.Seal(writer.Seal), cancellationToken)
+            .ConfigureAwait(false);
+    }
+
+    /// <inheritdoc/>
+    public async ValueTask<bool> EraseAsync(long below, bool isUrgent, CancellationToken cancellationToken)
+    {
+        await TrimAsync(below, cancellationToken).ConfigureAwait(false);
+        return files.FirstNumber >= below;
+    }
+
+    /// <inheritdoc/>
     public async ValueTask DisposeAsync()
     {
         if (Interlocked.Exchange(ref _disposed, 1) != 0)

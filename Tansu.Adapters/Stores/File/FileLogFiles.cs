@@ -18,6 +18,9 @@ internal sealed class FileLogFiles(FileStoreContext context, string name, string
     /// </summary>
     private LogFile? _unfinished;
 
+    /// <summary>Files that begin before this entry are to be erased, so they must not become spare files.</summary>
+    private long _reusedFrom;
+
     public string Name => name;
 
     public string Directory => directory;
@@ -84,9 +87,20 @@ internal sealed class FileLogFiles(FileStoreContext context, string name, string
         return true;
     }
 
+    /// <summary>Deletes the spare files, and ensures that no file before the active one becomes one.</summary>
+    /// <param name="sealActive">Begins a file without old payloads, and returns the number of its first entry.</param>
+    public long Seal(Func<long> sealActive)
+    {
+        lock (_trimGate)
+        {
+            spares.DeleteAll();
+            return _reusedFrom = sealActive();
+        }
+    }
+
     private void Remove(LogFile file)
     {
-        var spare = spares.TryRename(file);
+        var spare = file.FirstNumber < _reusedFrom ? null : spares.TryRename(file);
         var deleted = spare is null ? UnlinkedFile.Delete(file.Path) : null;
         try
         {

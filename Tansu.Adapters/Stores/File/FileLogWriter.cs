@@ -147,6 +147,33 @@ internal sealed class FileLogWriter
         }
     }
 
+    /// <summary>
+    /// Ensures that the active file has neither payloads nor older bytes, and returns the number of its first entry.
+    /// The active file is never deleted, so a quiet log would otherwise keep its last records for ever.
+    /// </summary>
+    public long Seal()
+    {
+        lock (_gate)
+        {
+            ObjectDisposedException.ThrowIf(_isClosed, this);
+            ResolveInGate();
+            var index = _active.Index;
+            if (_rolling || Enumerable.Range(0, index.Count).Any(entry => index[entry].PayloadLength > 0))
+            {
+                _context.Write(Roll);
+            }
+
+            if (_hasOlderBytes)
+            {
+                _context.Owner?.Check();
+                CutAtEnd();
+                _context.Disk.SyncData(_active.Handle);
+            }
+
+            return _active.File.FirstNumber;
+        }
+    }
+
     /// <summary>Resolves the doubt that a failed write has left, if any.</summary>
     /// <returns>Always true.</returns>
     /// <exception cref="IOException">The doubt cannot be resolved now.</exception>
@@ -446,7 +473,7 @@ internal sealed class FileLogWriter
 
     /// <summary>Opens a log file for reading and appending, and creates it if necessary.</summary>
     public static SafeFileHandle OpenForWriting(string path, FileMode mode = FileMode.OpenOrCreate) =>
-        File.OpenHandle(path, mode, FileAccess.ReadWrite, FileShare.ReadWrite | FileShare.Delete);
+        PrivateFiles.Open(path, mode, FileAccess.ReadWrite, FileShare.ReadWrite | FileShare.Delete);
 
     internal static ulong NewFileId()
     {

@@ -169,7 +169,7 @@ public sealed class FileStore : IStore
                 : throw new StoreRefusedException($"{context.Directory} holds no cluster.");
         }
 
-        DurableFile.CreateDirectory(context.Directory);
+        DurableFile.CreateDirectory(context.Directory, isOwn: false);
         var directoryLock = DirectoryLock.Take(context);
         try
         {

@@ -155,6 +155,24 @@ internal sealed class SpareLogFiles : IDisposable
         return null;
     }
 
+    /// <summary>Deletes the spare files, because they hold old records.</summary>
+    /// <exception cref="IOException">A file cannot be deleted.</exception>
+    public void DeleteAll()
+    {
+        while (TryTake() is { } spare)
+        {
+            try
+            {
+                _context.FreedSpace.Take(UnlinkedFile.Delete(spare));
+            }
+            catch
+            {
+                Add(spare);
+                throw;
+            }
+        }
+    }
+
     /// <summary>Stops the timer. The spare files stay where they are.</summary>
     public void Dispose()
     {

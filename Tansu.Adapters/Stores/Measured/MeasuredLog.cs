@@ -36,5 +36,11 @@ internal sealed class MeasuredLog(IEventLog inner, StoreMeasures measures) : IEv
     public ValueTask TrimAsync(long below, CancellationToken cancellationToken) =>
         measures.TimeAsync(StoreRequestKind.Trim, 0, () => inner.TrimAsync(below, cancellationToken));
 
+    public ValueTask<long> SealAsync(long below, CancellationToken cancellationToken) =>
+        inner.SealAsync(below, cancellationToken);
+
+    public ValueTask<bool> EraseAsync(long below, bool isUrgent, CancellationToken cancellationToken) =>
+        measures.TimeAsync(StoreRequestKind.Trim, 0, () => inner.EraseAsync(below, isUrgent, cancellationToken));
+
     public ValueTask DisposeAsync() => inner.DisposeAsync();
 }

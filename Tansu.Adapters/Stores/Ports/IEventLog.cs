@@ -125,4 +125,24 @@ public interface IEventLog : IAsyncDisposable
     /// </param>
     /// <param name="cancellationToken">Stops the deletion between two files or groups of entries.</param>
     ValueTask TrimAsync(long below, CancellationToken cancellationToken);
+
+    /// <summary>
+    /// Keeps later entries apart from the payloads before entry <paramref name="below"/>, so that those can be erased.
+    /// Only a store that deletes entries in groups has anything to do.
+    /// </summary>
+    /// <param name="below">At most the number of the log's next entry.</param>
+    /// <param name="cancellationToken">Abandons the call.</param>
+    /// <returns>The number for <see cref="EraseAsync"/> with which all those payloads go.</returns>
+    ValueTask<long> SealAsync(long below, CancellationToken cancellationToken) => new(below);
+
+    /// <summary>Trims as <see cref="TrimAsync"/> does, and keeps no copy of the bytes.</summary>
+    /// <param name="below">A result of <see cref="SealAsync"/>. No state needs the entries before it.</param>
+    /// <param name="isUrgent">Whether to shorten a grace period as far as that is safe for brokers.</param>
+    /// <param name="cancellationToken">Stops the deletion between two files or groups of entries.</param>
+    /// <returns>Whether the entries are gone. If not, the caller asks again later.</returns>
+    async ValueTask<bool> EraseAsync(long below, bool isUrgent, CancellationToken cancellationToken)
+    {
+        await TrimAsync(below, cancellationToken);
+        return true;
+    }
 }

@@ -185,6 +185,13 @@ internal sealed class S3EventLog : IEventLog
         }
     }
 
+    public async ValueTask<bool> EraseAsync(long below, bool isUrgent, CancellationToken cancellationToken)
+    {
+        Check(cancellationToken);
+        var tail = Volatile.Read(ref _tail);
+        return below <= 1 || await _trimmer.EraseAsync(below, tail, isUrgent, cancellationToken).ConfigureAwait(false);
+    }
+
     public ValueTask DisposeAsync()
     {
         IsDisposed = true;

@@ -7,6 +7,25 @@ namespace Tansu.Adapters.Stores;
 /// <remarks>A trim deletes the entries of the last announcement before it makes the next one.</remarks>
 internal sealed class S3Trimmer(S3Client client, S3Keys keys, S3Hints hints, TimeSpan grace)
 {
+    /// <summary>The shortest grace period that is much longer than <see cref="S3Protection"/> lasts.</summary>
+    private static readonly TimeSpan LeastSafeGrace = TimeSpan.FromMinutes(1);
+
+    /// <summary>Trims, and returns whether no entry below the number is left.</summary>
+    public async Task<bool> EraseAsync(long below, long tail, bool isUrgent, CancellationToken cancellationToken)
+    {
+        var trimmer = isUrgent && grace > LeastSafeGrace ? new S3Trimmer(client, keys, hints, LeastSafeGrace) : this;
+        await trimmer.TrimAsync(below, tail, cancellationToken).ConfigureAwait(false);
+        await foreach (var found in client.ListAsync(keys.Entries, null, 1, cancellationToken).ConfigureAwait(false))
+        {
+            if (S3Keys.NumberOf(found.Key) is > 0 and var first)
+            {
+                return first >= below;
+            }
+        }
+
+        return true;
+    }
+
     /// <returns>The highest number that is known to exist or to have existed.</returns>
     public async Task<long> TrimAsync(long below, long tail, CancellationToken cancellationToken)
     {

@@ -15,15 +15,35 @@ public static class RecordBatchFilter
     public static byte[] Keep(ReadOnlyMemory<byte> batch, BitArray isKept, long? deleteHorizonMs, long maxBytes)
     {
         ArgumentNullException.ThrowIfNull(isKept);
+        return Write(batch, isKept, firstOffset: null, deleteHorizonMs, maxBytes);
+    }
 
+    /// <summary>
+    /// Makes a batch that begins at a later offset, without the records before it. The other records keep their offsets
+    /// and sequence numbers. The batch is empty if compaction has left none of them.
+    /// </summary>
+    /// <param name="batch">A whole batch with its base offset set.</param>
+    /// <param name="firstOffset">The new base offset, which the batch covers.</param>
+    /// <param name="maxBytes">The length of the new batch above which to give up.</param>
+    /// <exception cref="RecordFormatException">The records are malformed, or the new batch is too long.</exception>
+    public static byte[] From(ReadOnlyMemory<byte> batch, long firstOffset, long maxBytes)
+    {
+        var hasHorizon = RecordBatchHeader.TryRead(batch.Span, out var header) && header.HasDeleteHorizon;
+        return Write(batch, isKept: null, firstOffset, hasHorizon ? header.BaseTimestamp : null, maxBytes);
+    }
+
+    private static byte[] Write(
+        ReadOnlyMemory<byte> batch, BitArray? isKept, long? firstOffset, long? deleteHorizonMs, long maxBytes)
+    {
         // Count the bytes first: some clients read a large zstd frame only if it says its size.
         long totalBytes = 0;
-        var header = WriteRecords(batch, isKept, deleteHorizonMs, piece => totalBytes += piece.Length);
+        var header = WriteRecords(batch, isKept, firstOffset, deleteHorizonMs, piece => totalBytes += piece.Length);
         using var output = new MemoryStream();
-        output.Position = RecordBatchHeader.Length;
-        using (var packer = new Packer(new CompressionSetting(header.Codec), totalBytes, output, maxBytes))
+        output.Write(stackalloc byte[RecordBatchHeader.Length]);
+        if (header.RecordCount > 0)
         {
-            WriteRecords(batch, isKept, deleteHorizonMs, packer.Write);
+            using var packer = new Packer(new CompressionSetting(header.Codec), totalBytes, output, maxBytes);
+            WriteRecords(batch, isKept, firstOffset, deleteHorizonMs, packer.Write);
             packer.End();
         }
 
@@ -35,16 +55,22 @@ public static class RecordBatchFilter
 
     /// <summary>Writes the kept records. Returns their header, but for length and CRC.</summary>
     private static RecordBatchHeader WriteRecords(
-        ReadOnlyMemory<byte> batch, BitArray isKept, long? deleteHorizonMs, Action<ReadOnlySpan<byte>> write)
+        ReadOnlyMemory<byte> batch,
+        BitArray? isKept,
+        long? firstOffset,
+        long? deleteHorizonMs,
+        Action<ReadOnlySpan<byte>> write)
     {
         using var records = new RecordCursor(batch, int.MaxValue);
+        var old = records.Header;
+        var baseOffset = firstOffset ?? old.BaseOffset;
         var (length, beginning) = (new ArrayBufferWriter<byte>(), new ArrayBufferWriter<byte>());
         var baseTimestampMs = deleteHorizonMs;
         var maxTimestampMs = RecordBatchHeader.NoTimestamp;
         var count = 0;
         for (var index = 0; records.MoveToKey(); index++)
         {
-            if (!isKept[index])
+            if (isKept?[index] == false || records.Offset < baseOffset)
             {
                 records.PassRest(take: null);
                 continue;
@@ -56,7 +82,7 @@ public static class RecordBatchFilter
             beginning.ResetWrittenCount();
             beginning.Write([(byte)0]);
             Varint.Write(beginning, records.TimestampMs - baseTimestampMs.Value);
-            Varint.Write(beginning, records.Offset - records.Header.BaseOffset);
+            Varint.Write(beginning, records.Offset - baseOffset);
             length.ResetWrittenCount();
             Varint.Write(length, beginning.WrittenCount + records.RestBytes);
             write(length.WrittenSpan);
@@ -64,12 +90,18 @@ public static class RecordBatchFilter
             records.PassRest(write);
         }
 
-        var attributes = records.Header.Attributes & ~RecordBatchLayout.DeleteHorizonBit;
-        return records.Header with
+        // As in Kafka, an empty batch has no codec and keeps its timestamp.
+        var attributes = old.Attributes & ~RecordBatchLayout.DeleteHorizonBit;
+        attributes &= count > 0 ? ~0 : ~RecordBatchLayout.CodecMask;
+        var skipped = baseOffset - old.BaseOffset;
+        return old with
         {
+            BaseOffset = baseOffset,
+            LastOffsetDelta = (int)(old.LastOffsetDelta - skipped),
+            BaseSequence = old.BaseSequence < 0 ? old.BaseSequence : (int)((old.BaseSequence + skipped) & int.MaxValue),
             Attributes = (short)(deleteHorizonMs is null ? attributes : attributes | RecordBatchLayout.DeleteHorizonBit),
             BaseTimestamp = baseTimestampMs ?? RecordBatchHeader.NoTimestamp,
-            MaxTimestamp = maxTimestampMs,
+            MaxTimestamp = count > 0 ? maxTimestampMs : old.MaxTimestamp,
             RecordCount = count,
         };
     }

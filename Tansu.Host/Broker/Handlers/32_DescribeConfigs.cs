@@ -5,13 +5,14 @@ using Tansu.Host.Access;
 using Tansu.Host.CommandLine;
 using Tansu.Host.Configs;
 using Tansu.Host.Dumping;
+using Tansu.Host.Erasing;
 using Tansu.Host.Requests;
 
 namespace Tansu.Host.Handlers;
 
 /// <summary>
 /// DescribeConfigs (API key 32). Version 1 brought sources and synonyms (KIP-226), 3 types and documentation (KIP-569),
-/// 4 is flexible. `tansu dump` asks for its pages with a resource type of its own.
+/// 4 is flexible. `tansu dump` and `tansu erase` have resource types of their own.
 /// </summary>
 internal sealed class DescribeConfigsHandler(
     TopicAccess topicAccess, GroupAccess groupAccess, ClusterAccess clusterAccess)
@@ -27,6 +28,11 @@ internal sealed class DescribeConfigsHandler(
         if (request.Resources is [{ ResourceType: DumpQuery.ResourceType } log])
         {
             return new DescribeConfigsResponse { Results = [await DumpAnswer.MakeAsync(clusterAccess, context, log, cancellationToken)] };
+        }
+
+        if (request.Resources is [{ ResourceType: EraseAnswer.ResourceType, ResourceName: var id }])
+        {
+            return new DescribeConfigsResponse { Results = [await EraseAnswer.MakeAsync(clusterAccess, context, id)] };
         }
 
         await topicAccess.Messages.HoldResponseAsync(

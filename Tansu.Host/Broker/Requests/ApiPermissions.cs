@@ -45,7 +45,7 @@ internal sealed class ApiPermissions
         ["CreateAcls"] = Of(Cluster(Operation.Alter)),
         ["DeleteAcls"] = Of(Cluster(Operation.Alter)),
 
-        // Only the pages of `tansu dump` need Alter.
+        // Only `tansu dump` and `tansu erase` need Alter.
         ["DescribeConfigs"] = Of(Topic(Operation.DescribeConfigs), Group(Operation.DescribeConfigs), Cluster(Operation.DescribeConfigs), Cluster(Operation.Alter)),
         ["AlterConfigs"] = Of(Topic(Operation.AlterConfigs), Group(Operation.AlterConfigs), Cluster(Operation.AlterConfigs)),
         ["IncrementalAlterConfigs"] = Of(Topic(Operation.AlterConfigs), Group(Operation.AlterConfigs), Cluster(Operation.AlterConfigs)),

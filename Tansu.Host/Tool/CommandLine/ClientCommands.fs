@@ -288,6 +288,13 @@ module internal ClientCommands =
         ]
     }
 
+    let private erase =
+        command
+            "erase"
+            "Erase the bytes of deleted topics and records from Tansu's store now, and wait until they are gone. \
+             The user must be authorized to ALTER the cluster."
+            []
+
     /// All commands, in the order of the help.
     let all: ClientCommand list =
         cluster
@@ -298,7 +305,7 @@ module internal ClientCommands =
         @ users
         @ acls
         @ records
-        @ [ mirror; dump; RecordCommands.check ]
+        @ [ erase; mirror; dump; RecordCommands.check ]
 
     /// Finds a command by its name.
     let tryFind (name: string) =

@@ -481,6 +481,7 @@ module internal ClientReading =
         match command with
         | "cluster" -> ShowCluster
         | "cluster upgrade" -> UpgradeCluster(has "--dry-run" typed, has "--force" typed)
+        | "erase" -> EraseDeleted
         | "topic create" -> OnTopics(createTopics typed)
         | "topic list" -> OnTopics(ListTopics(Array.ofList (all "" typed)))
         | "topic describe" -> OnTopics(DescribeTopics(Array.ofList (List.distinct (all "" typed))))

@@ -218,6 +218,8 @@ type ClientTask =
     | ProduceRecords of ProduceTask
     | ConsumeRecords of ConsumeTask
     | Measure of PerfTask
+    /// Erase the bytes of deleted records from the store.
+    | EraseDeleted
     /// Copy topics and groups to another cluster.
     | MirrorTo of MirrorTask
     /// Print a log of the store, which a broker of Tansu reads.

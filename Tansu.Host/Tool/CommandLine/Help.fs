@@ -26,6 +26,7 @@ module internal Help =
         "config get|set", "see and change retention and other settings"
         "user create|list|delete", "manage SASL users and passwords"
         "acl create|list|delete", "manage ACLs (permissions)"
+        "erase", "remove deleted records from the store now"
         "mirror", "move topics and groups from or to Kafka"
         "perf produce|consume|latency", "measure speed: throughput and latency"
         "verify-store", "check that a store is safe for Tansu"
@@ -71,8 +72,7 @@ module internal Help =
         $"tansu {version}: a Kafka-compatible broker, and tools for any Kafka cluster\n\n\
           USAGE: tansu [command] [flags]\n\n\
           {lines jobs}\n\n\
-          -b host:port names the cluster. `tansu <command> --help` explains all flags\n\
-          of a command, and `tansu --version` prints the version."
+          -b host:port names the cluster. See `tansu <command> --help`, `tansu --version`."
 
     /// The text of `tansu topic --help` and of other groups.
     let ofGroup (group: string) =

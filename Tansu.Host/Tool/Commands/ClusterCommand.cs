@@ -1,6 +1,7 @@
 using Tansu.Client;
 using Tansu.Host.CommandLine;
 using Tansu.Host.Commands.Mirror;
+using Tansu.Host.Commands.Records;
 using Tansu.Host.Commands.Security;
 
 namespace Tansu.Host.Commands;
@@ -76,6 +77,7 @@ public static class ClusterCommand
             ClientTask.OnAcls acls => new AclCommands(client, output).RunAsync(acls.Item, cancellationToken),
             ClientTask.OnTransactions transactions => new TransactionCommands(client, output).RunAsync(transactions.Item, cancellationToken),
             ClientTask.DumpThroughBroker dump => DumpCommand.AskBrokerAsync(client, dump.Item, output, cancellationToken),
+            { IsEraseDeleted: true } => EraseCommand.RunAsync(client, output, cancellationToken),
             { IsShowCluster: true } => new ClusterOverview(client, output).RunAsync(cancellationToken),
             ClientTask.UpgradeCluster upgrade => new UpgradeCommand(client, output).RunAsync(upgrade, cancellationToken),
             _ => throw new ArgumentOutOfRangeException(nameof(task)),

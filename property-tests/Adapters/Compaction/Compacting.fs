@@ -21,6 +21,7 @@ let kept = {
     Compacts = false
     RetentionMs = -1L
     RetentionBytes = -1L
+    SegmentMs = 604_800_000L
     DeleteRetentionMs = 0L
     MinCompactionLagMs = 0L
     MaxCompactionLagMs = Int64.MaxValue

@@ -43,6 +43,26 @@ let tests =
                     Expect.equal (readWithOffsets (cleaned.Bytes.ToArray())) [ 102L, value "c" "3" ] "records"
                 }
 
+        for codec in codecs do
+            test $"of {codec} that begins later keeps the offsets and sequence numbers of its other records" {
+                let batch = buildWith (builderOf codec true (Nullable())) abcab
+                let cut = RecordBatchFilter.From(memory batch, 103L, Int64.MaxValue)
+                let header = headerOf cut
+                Expect.equal (readWithOffsets cut) (List.skip 3 (readWithOffsets batch)) "records"
+                Expect.equal (header.BaseOffset, header.LastOffset) (103L, 104L) "offsets"
+                Expect.equal (header.BaseSequence, header.LastSequence) (1, 2) "sequence numbers"
+                Expect.equal (header.Codec, header.IsTransactional) (codec, true) "attributes"
+                Expect.isTrue (header.IsIntact(ReadOnlySpan cut)) "CRC"
+            }
+
+            test $"of {codec} that begins after its last record is empty, and keeps its end" {
+                let batch = buildWith (builderOf codec false (Nullable())) abcab
+                let cleaned = clean (newestOffsets [ "a", 200L; "b", 200L ]) (rule t0) batch
+                let header = headerOf (RecordBatchFilter.From(cleaned.Bytes, 103L, Int64.MaxValue))
+                Expect.equal (header.BaseOffset, header.LastOffset, header.RecordCount) (103L, 104L, 0) "offsets"
+                Expect.equal (header.Codec, header.TotalLength) (CompressionCodec.None, 61) "only a header"
+            }
+
         test "has the largest timestamp of the records that stay" {
             let batch =
                 at100 [

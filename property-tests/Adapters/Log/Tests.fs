@@ -26,6 +26,7 @@ let tests =
         StoredValues.tests
         WithoutPower.tests
         GarbageGrace.tests
+        Erasing.tests
         ProducerIds.tests
         CompactingTransactions.tests
     ]

@@ -237,6 +237,16 @@ let private trims make = [
             with :? EntryMissingException as missing ->
                 Expect.equal (missing.LogName, missing.Number) ("shard-0", 1L) "missing"
         })
+    withLog make "erased entries are gone, and later ones stay" (fun log ->
+        task {
+            do! appendRange log 1L 5L
+            let! below = log.SealAsync(6L, none)
+            do! appendRange log 6L 8L
+            let! isErased = log.EraseAsync(below, false, none)
+            Expect.equal (below, isErased) (6L, true) "erased"
+            do! failsWith<EntryMissingException> "entry 5" (fun () -> readPayload log 5L 0 1)
+            do! expectEntries log 6L 8L
+        })
     withLog make "a log trimmed to nothing goes on at the same number" (fun log ->
         task {
             do! appendRange log 1L 5L

@@ -32,6 +32,7 @@ let tests =
             FileRecovery.tests
             FileFaults.tests
             FileSpares.tests
+            FileModes.tests
             FileOwners.tests
             FileModel.tests
             FileDurability.tests

@@ -112,6 +112,24 @@ let rows = [
             caller.Ask<DeleteTopicsResponse>(RawClients.frame request 5) |> ignore
             eventually "the segment is deleted" (fun () -> broker.Metric "tansu_objects_deleted_total" > 0.0))
 
+    row "--erase-within" "is when the records of a deleted topic are gone from the newest log file"
+    <| fun given ->
+        use scratch = new Scratch()
+        let flags = [ "--storage-engine"; scratch.Store; "--gc-grace"; "0" ]
+        use broker = new FlaggedBroker(given "2s" @ flags)
+        let caller = broker.Connect()
+        caller.Produce 400_000
+        let log = IO.DirectoryInfo(IO.Path.Combine(Uri(scratch.Store).LocalPath, "shard-0"))
+
+        let hasRecords () =
+            log.GetFiles "*.log"
+            |> Array.exists (fun file -> file.Exists && file.Length > 400_000L)
+
+        Expect.isTrue (hasRecords ()) "before"
+        let request = DeleteTopicsRequest(TopicNames = [| "t" |], TimeoutMs = 30_000)
+        caller.Ask<DeleteTopicsResponse>(RawClients.frame request 5) |> ignore
+        eventually "the file is deleted" (hasRecords >> not)
+
     brokerRow "--auto-create-topics" "false" [] "leaves a topic unknown"
     <| fun broker -> Expect.equal (broker.Connect().TopicError()) ErrorCode.UnknownTopicOrPartition "the topic"
 

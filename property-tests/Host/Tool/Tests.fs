@@ -29,6 +29,7 @@ let tests =
                 Layer.slow Measuring.tests
                 Dumping.tests
                 Layer.slow Checking.tests
+                Erasing.tests
             ]
         )
     ]

@@ -16,7 +16,7 @@ internal class Disk
         // On Linux, .NET must not lock the file too (FileShare.None). It would take every error except a held lock for
         // success, and a network file system may refuse to lock a file twice.
         var share = OperatingSystem.IsLinux() ? FileShare.ReadWrite : FileShare.None;
-        var handle = File.OpenHandle(path, FileMode.OpenOrCreate, FileAccess.ReadWrite, share);
+        var handle = PrivateFiles.Open(path, FileMode.OpenOrCreate, FileAccess.ReadWrite, share);
         try
         {
             Lock(handle);

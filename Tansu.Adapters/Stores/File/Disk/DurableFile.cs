@@ -32,7 +32,7 @@ internal static class DurableFile
         var temporary = Path.Combine(temporaryDirectory, Guid.NewGuid().ToString("N"));
         try
         {
-            using (var handle = File.OpenHandle(temporary, FileMode.CreateNew, FileAccess.Write))
+            using (var handle = PrivateFiles.Open(temporary, FileMode.CreateNew, FileAccess.Write, FileShare.Read))
             {
                 WriteDurably(handle, header, content);
             }
@@ -86,7 +86,11 @@ internal static class DurableFile
     /// The name of an existing directory is synced too. Its creator may have been killed before the sync, or may be
     /// another thread that has not got there yet.
     /// </remarks>
-    public static void CreateDirectory(string path)
+    /// <param name="path">The directory.</param>
+    /// <param name="isOwn">
+    /// Whether the directory lies inside the store, so that it is closed to other users if it exists already.
+    /// </param>
+    public static void CreateDirectory(string path, bool isOwn = true)
     {
         if (Path.GetDirectoryName(path) is not { } parent)
         {
@@ -96,8 +100,12 @@ internal static class DurableFile
         var isNew = !Directory.Exists(path);
         if (isNew)
         {
-            CreateDirectory(parent);
-            Directory.CreateDirectory(path);
+            CreateDirectory(parent, isOwn: false);
+            PrivateFiles.CreateDirectory(path);
+        }
+        else if (isOwn)
+        {
+            PrivateFiles.TryClose(path);
         }
 
         try

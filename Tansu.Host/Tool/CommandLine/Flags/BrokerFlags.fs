@@ -430,6 +430,15 @@ let GcGrace =
         "How long the broker waits before it deletes objects from the store that merging, compaction or retention \
          made obsolete."
 
+let EraseWithin =
+    flag
+        topics
+        "--erase-within"
+        (Kind.milliseconds 1000 2073600000)
+        (Default "86400000")
+        "The time within which the bytes of deleted topics and records leave the store. Keep it at least three times \
+         --gc-grace, or it takes longer. `tansu erase` erases them at once."
+
 let private groups = "Consumer groups"
 
 let GroupInitialRebalanceDelay =

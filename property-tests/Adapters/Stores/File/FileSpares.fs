@@ -48,6 +48,27 @@ let private recycled root (log: IEventLog) =
         return! goOn root log 751L
     }
 
+let private erasing =
+    withDirectory "erasing leaves no spare file, no older bytes and no payload, and the log goes on" (fun root ->
+        task {
+            let! last =
+                withStore TimeProvider.System root (fun _ log ->
+                    task {
+                        let! last = recycled root log
+                        let! below = log.SealAsync(last + 1L, none)
+                        let! isErased = log.EraseAsync(below, false, none)
+                        Expect.equal (below, isErased) (last + 1L, true) "all entries"
+                        Expect.isEmpty (filesOf root ".spare") "spare files"
+                        Expect.equal [ for path in filesOf root ".log" -> FileInfo(path).Length ] [ 0L ] "log files"
+                        let! again = log.SealAsync(last + 1L, none)
+                        Expect.equal again below "a file without payloads stays"
+                        do! appendNext log (last + 1L)
+                        return last + 1L
+                    })
+
+            do! withStore TimeProvider.System root (fun _ log -> expectEntries log last last)
+        })
+
 /// Files that a crash leaves of such a log.
 type private Crashed = {
     directory: TemporaryDirectory
@@ -529,4 +550,4 @@ let private crashing = [
 ]
 
 let tests =
-    testList "spares" [ testList "using" using; testList "crashing" crashing ]
+    testList "spares" [ testList "using" using; testList "crashing" crashing; erasing ]

@@ -394,6 +394,10 @@ type S3Mock(options: S3MockOptions) =
     member _.Keys =
         lock objects (fun () -> objects.List(0, true, "", "") |> List.map (fun (key, _, _) -> key))
 
+    /// The bytes of all objects.
+    member _.Contents =
+        lock objects (fun () -> objects.List(0, true, "", "") |> List.map (fun (_, _, body) -> body))
+
     /// Sends every request to this region, so that a store can be opened with a provider's host name. The Host header
     /// keeps that name. For `Opening.wrap`.
     member this.InPlaceOfAllHosts region =

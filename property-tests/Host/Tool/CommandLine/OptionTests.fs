@@ -122,6 +122,7 @@ let private rows = [
     row "--compaction-interval" BrokerFlags.CompactionInterval (ms 300000) "1000" (ms 1000)
     row "--compaction-memory" BrokerFlags.CompactionMemory (Nullable()) "8MiB" (Nullable 8388608L)
     row "--gc-grace" BrokerFlags.GcGrace (ms 3600000) "60000" (ms 60000)
+    row "--erase-within" BrokerFlags.EraseWithin (ms 86400000) "60000" (ms 60000)
     row "--max-request-bytes" BrokerFlags.MaxRequestBytes (Nullable()) "1048576" (Nullable 1048576)
     row "--max-connections" BrokerFlags.MaxConnections (Nullable()) "100" (Nullable 100)
     row "--max-connections-per-ip" BrokerFlags.MaxConnectionsPerIp 2147483647 "10" 10
@@ -264,6 +265,7 @@ let private badValues = [
     "--compaction-interval", "COMPACTION_INTERVAL", [ "99"; "86400001"; "5M" ], "from 100 to"
     "--compaction-memory", "COMPACTION_MEMORY", [ "1"; "1TB" ], "number of bytes"
     "--gc-grace", "GC_GRACE", [ "-1"; "4w" ], "from 0 to"
+    "--erase-within", "ERASE_WITHIN", [ "999"; "4w" ], "from 1000 to"
     "--max-request-bytes", "MAX_REQUEST_BYTES", [ "0"; "2GiB" ], "number of bytes"
     "--max-connections", "MAX_CONNECTIONS", [ "0"; "-1"; "many" ], "from 1"
     "--max-connections-per-ip", "MAX_CONNECTIONS_PER_IP", [ "0"; "1.5" ], "from 1"

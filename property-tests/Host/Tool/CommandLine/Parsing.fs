@@ -72,6 +72,7 @@ let private meanings: (string * ClientTask) list = [
     "cluster", ShowCluster
     "cluster upgrade", UpgradeCluster(false, false)
     "cluster upgrade --dry-run --force", UpgradeCluster(true, true)
+    "erase", EraseDeleted
     "topic list", OnTopics(ListTopics [||])
     "topic list a b*", OnTopics(ListTopics [| "a"; "b*" |])
     "topic delete-records t:1 --before 5 --execute",
@@ -400,7 +401,7 @@ let private help =
     testCase "every command is in the help, and explains itself, its flags and the exit codes"
     <| fun () ->
         let commands = commands ()
-        Expect.hasLength commands 32 "commands"
+        Expect.hasLength commands 33 "commands"
 
         for command in commands do
             Expect.isNonEmpty (flagsOf command) command
@@ -451,6 +452,7 @@ let private screen =
                     "retention", "config"
                     "passwords", "user"
                     "permissions", "acl"
+                    "deleted records", "erase"
                     "move", "mirror"
                     "speed", "perf"
                     "damage", @"check\|dump"

@@ -1,0 +1,62 @@
+using System.Runtime.Versioning;
+using Microsoft.Win32.SafeHandles;
+
+namespace Tansu.Adapters.Stores;
+
+/// <summary>
+/// Creates files (0600) and directories (0700) that only the broker's user can read, because they hold records and the
+/// keys of users. In a directory with the set-group-ID bit they get the directory's rights for the group as well.
+/// </summary>
+internal static class PrivateFiles
+{
+    private const UnixFileMode User = UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute;
+    private const UnixFileMode Group = UnixFileMode.GroupRead | UnixFileMode.GroupWrite | UnixFileMode.GroupExecute;
+    private const UnixFileMode Others = UnixFileMode.OtherRead | UnixFileMode.OtherWrite | UnixFileMode.OtherExecute;
+    private const UnixFileMode Execute = UnixFileMode.UserExecute | UnixFileMode.GroupExecute;
+
+    /// <summary>Opens a file as <see cref="File.OpenHandle"/> does, which cannot set the mode of a new file.</summary>
+    public static SafeFileHandle Open(string path, FileMode mode, FileAccess access, FileShare share)
+    {
+        if (OperatingSystem.IsWindows() || mode == FileMode.Open)
+        {
+            return File.OpenHandle(path, mode, access, share);
+        }
+
+        // A stream without a buffer owns nothing but its handle, and does not close it when it is collected.
+        var options = new FileStreamOptions { Mode = mode, Access = access, Share = share, BufferSize = 0 };
+        options.UnixCreateMode = (User | GroupRightsOf(Path.GetDirectoryName(path)!)) & ~Execute;
+        return new FileStream(path, options).SafeFileHandle;
+    }
+
+    /// <summary>Creates a directory in an existing one.</summary>
+    public static void CreateDirectory(string path) => _ = OperatingSystem.IsWindows()
+        ? Directory.CreateDirectory(path)
+        : Directory.CreateDirectory(path, User | GroupRightsOf(Path.GetDirectoryName(path)!));
+
+    /// <summary>Closes a directory to other users. Earlier versions created files that everybody can read.</summary>
+    public static void TryClose(string directory)
+    {
+        if (OperatingSystem.IsWindows())
+        {
+            return;
+        }
+
+        try
+        {
+            var mode = File.GetUnixFileMode(directory);
+            var closed = (mode & ~(Group | Others)) | GroupRightsOf(directory);
+            if (closed != mode)
+            {
+                File.SetUnixFileMode(directory, closed);
+            }
+        }
+        catch (Exception error) when (error is IOException or UnauthorizedAccessException)
+        {
+            // The directory belongs to another user, or its file system has no modes.
+        }
+    }
+
+    [UnsupportedOSPlatform("windows")]
+    private static UnixFileMode GroupRightsOf(string directory) =>
+        File.GetUnixFileMode(directory) is var mode && mode.HasFlag(UnixFileMode.SetGroup) ? mode & Group : 0;
+}

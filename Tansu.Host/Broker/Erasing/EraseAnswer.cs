@@ -1,0 +1,66 @@
+using System.Globalization;
+using Tansu.Codec;
+using Tansu.Codec.Messages;
+using Tansu.Host.Access;
+using Tansu.Host.Requests;
+using Result = Tansu.Codec.Messages.DescribeConfigsResponse.DescribeConfigsResult;
+
+namespace Tansu.Host.Erasing;
+
+/// <summary>
+/// Starts an erasure for `tansu erase`, and reports its progress as the configurations of a DescribeConfigs resource.
+/// The resource's name is an id that the client chooses. See docs/decisions/0015-erasure-stores-nothing.md.
+/// </summary>
+internal static class EraseAnswer
+{
+    /// <summary>The type of the resource. Kafka's own types are powers of two.</summary>
+    public const sbyte ResourceType = 85;
+
+    /// <summary>The configuration with the present step. An erasure that is done has none.</summary>
+    public const string StepName = "step";
+
+    /// <summary>The configuration with the number of rewritten bytes.</summary>
+    public const string WrittenName = "written.bytes";
+
+    /// <summary>The configuration with the number of deleted objects.</summary>
+    public const string DeletedName = "deleted.objects";
+
+    /// <summary>Makes the report, or the error to answer.</summary>
+    public static async Task<Result> MakeAsync(ClusterAccess access, RequestContext context, string name)
+    {
+        var (broker, denied) = access.EnterCluster(context, Operation.Alter);
+        if (broker is null)
+        {
+            return Answer(denied, "an erasure needs the permission to alter the cluster");
+        }
+
+        if (!Guid.TryParse(name, out var id))
+        {
+            return Answer(ErrorCode.InvalidRequest, "the name is no id of an erasure");
+        }
+
+        if (broker.Cluster.Erasures.GetOrStart(id) is not { } erasure)
+        {
+            return Answer(ErrorCode.PolicyViolation, "too many erasures are under way: try again when they have ended");
+        }
+
+        var isDone = erasure.Completion.IsCompleted;
+        if (isDone && !await erasure.Completion)
+        {
+            // A store's own words may name its user or access key, so only the log gets them.
+            return Answer(ErrorCode.PolicyViolation, "some deleted records are not erased: the broker's log says why");
+        }
+
+        var result = Answer(ErrorCode.None, null);
+        result.Configs =
+        [
+            new() { Name = StepName, Value = isDone ? null : erasure.Step },
+            new() { Name = WrittenName, Value = erasure.Counts.WrittenBytes.ToString(CultureInfo.InvariantCulture) },
+            new() { Name = DeletedName, Value = erasure.Counts.ObjectsDeleted.ToString(CultureInfo.InvariantCulture) },
+        ];
+        return result;
+
+        Result Answer(ErrorCode error, string? message) =>
+            new() { ErrorCode = error, ErrorMessage = message, ResourceType = ResourceType, ResourceName = name };
+    }
+}
