@@ -493,17 +493,6 @@ let private clusterRequests = [
                 )
             |]
         ))
-    valid
-        4
-        (DescribeConfigsRequest(
-            Resources = [|
-                DescribeConfigsRequest.DescribeConfigsResource(
-                    ResourceType = Tansu.Host.Erasing.EraseAnswer.ResourceType,
-                    ResourceName = "00000000-0000-0000-0000-000000000001",
-                    ConfigurationKeys = null
-                )
-            |]
-        ))
     valid 1 alterConfigs
     valid
         2
