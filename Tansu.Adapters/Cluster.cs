@@ -273,7 +273,8 @@ public sealed class Cluster : IAsyncDisposable
         if (grace > TimeSpan.Zero)
         {
             // A store behind a network may not answer, and must not delay the stop for long.
-            await MarkLogsAsync().WaitAsync(_nodeLease is null ? Timeout.InfiniteTimeSpan : grace / 2, _options.TimeProvider).Settled();
+            await MarkLogsAsync().WaitAsync(
+                _nodeLease is null ? Timeout.InfiniteTimeSpan : grace / 2, _options.TimeProvider).Settled();
         }
     }
 
@@ -302,7 +303,8 @@ public sealed class Cluster : IAsyncDisposable
 
     /// <summary>Moves the marks of all logs to their ends, as far as the store allows now.</summary>
     internal Task MarkLogsAsync() =>
-        Task.WhenAll(_shards.Select(static shard => shard.Guard).Append(CatalogGuard).Select(static guard => guard?.MarkAsync() ?? Task.CompletedTask));
+        Task.WhenAll(_shards.Select(static shard => shard.Guard).Append(CatalogGuard).Select(
+            static guard => guard?.MarkAsync() ?? Task.CompletedTask));
 
     /// <summary>Runs one pass of the housekeeping, which otherwise runs in the background.</summary>
     internal Task HousekeepAsync() => _housekeeping.DoAsync();

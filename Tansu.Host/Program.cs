@@ -34,7 +34,9 @@ switch (command)
         return await VerifyStoreCommand.RunAsync(verify.storageEngine, verify.rounds, verify.json, Console.Out, Console.Error).ConfigureAwait(false);
     case Command.CheckStore check:
         Publish(check.dotEnv);
-        return await CheckCommand.RunAsync(check.storageEngine, check.task, Console.IsInputRedirected ? null : Console.In, Console.Out, Console.Error).ConfigureAwait(false);
+        var answers = Console.IsInputRedirected ? null : Console.In;
+        return await CheckCommand.RunAsync(check.storageEngine, check.task, answers, Console.Out, Console.Error)
+            .ConfigureAwait(false);
     case Command.DumpStore dump:
         Publish(dump.dotEnv);
         return await Interruption.RunUntilStoppedAsync(

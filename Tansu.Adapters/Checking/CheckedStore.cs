@@ -34,17 +34,20 @@ internal sealed class CheckedStore(IStore store, StorePatience patience) : IAsyn
     {
         var identity = await ReadIdentityAsync(cancellationToken);
         var settings = new CatalogSettings(identity.ShardCount, int.MaxValue);
-        return await OpenAsync(Cluster.CatalogName, new CatalogDecider(settings, identity.FormatLevel), new CatalogCodec(settings), cancellationToken);
+        var decider = new CatalogDecider(settings, identity.FormatLevel);
+        return await OpenAsync(Cluster.CatalogName, decider, new CatalogCodec(settings), cancellationToken);
     }
 
     /// <summary>Opens a shard, and reads it to its end. The reader has no cache.</summary>
-    public async Task<(ShardReplica Replica, RecordsReader Reader)> OpenShardAsync(string name, CancellationToken cancellationToken)
+    public async Task<(ShardReplica Replica, RecordsReader Reader)> OpenShardAsync(
+        string name, CancellationToken cancellationToken)
     {
         // Settings affect only the decisions about producers, groups and transactions, and none are made here.
         var settings = new ShardSettings(long.MaxValue, GroupSettings.Default, TransactionSettings.Default);
         var decider = new ShardDecider(settings, (await ReadIdentityAsync(cancellationToken)).FormatLevel);
         var replica = await OpenAsync(name, decider, new ShardCodec(), cancellationToken);
-        return (replica, new RecordsReader(0, await OpenLogAsync(name, cancellationToken), store.Blobs, new RecordCache(0), 0));
+        var log = await OpenLogAsync(name, cancellationToken);
+        return (replica, new RecordsReader(0, log, store.Blobs, new RecordCache(0), 0));
     }
 
     public Task<IEventLog> OpenLogAsync(string name, CancellationToken cancellationToken) =>
@@ -61,12 +64,22 @@ internal sealed class CheckedStore(IStore store, StorePatience patience) : IAsyn
     }
 
     private async Task<Replica<TState, TCommand, TEvent, TReply>> OpenAsync<TState, TCommand, TEvent, TReply>(
-        string name, IDecider<TState, TCommand, TEvent, TReply> decider, ILogCodec<TState, TEvent> codec, CancellationToken cancellationToken)
+        string name,
+        IDecider<TState, TCommand, TEvent, TReply> decider,
+        ILogCodec<TState, TEvent> codec,
+        CancellationToken cancellationToken)
         where TState : class
     {
-        var options = new ReplicaOptions { IsShared = store.Limits.IsShared, Patience = patience, Trims = false, MaxBackoff = TimeSpan.FromMilliseconds(50) };
+        var options = new ReplicaOptions
+        {
+            IsShared = store.Limits.IsShared,
+            Patience = patience,
+            Trims = false,
+            MaxBackoff = TimeSpan.FromMilliseconds(50),
+        };
+        var log = await OpenLogAsync(name, cancellationToken);
         var replica = await Replica<TState, TCommand, TEvent, TReply>.OpenAsync(
-            await OpenLogAsync(name, cancellationToken), store.Blobs, decider, codec, new NoObserver<TEvent>(), options, cancellationToken);
+            log, store.Blobs, decider, codec, new NoObserver<TEvent>(), options, cancellationToken);
         _replicas.Add(replica);
         await replica.CatchUpAsync(Timeout).WaitAsync(cancellationToken);
         return replica;

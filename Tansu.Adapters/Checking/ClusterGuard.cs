@@ -10,7 +10,9 @@ namespace Tansu.Adapters.Checking;
 internal static class ClusterGuard
 {
     /// <summary>Puts a lost cluster object back from its copy. Call this before the cluster object is read.</summary>
-    /// <exception cref="StoreRefusedException">The store has been used, and both the object and its copy are lost.</exception>
+    /// <exception cref="StoreRefusedException">
+    /// The store has been used, and both the object and its copy are lost.
+    /// </exception>
     public static async Task RestoreAsync(IStore store, Action<string>? onNotice, CancellationToken cancellationToken)
     {
         if (store.Marks is null || await store.FindClusterAsync(cancellationToken) is not null)
@@ -19,7 +21,8 @@ internal static class ClusterGuard
         }
 
         var (isUsed, copy) = await new StoreMarks(store.Marks, onNotice).FindClusterAsync(cancellationToken);
-        isUsed = isUsed || await HasEntriesAsync(await store.OpenLogAsync(Cluster.CatalogName, cancellationToken), cancellationToken);
+        isUsed = isUsed || await HasEntriesAsync(
+            await store.OpenLogAsync(Cluster.CatalogName, cancellationToken), cancellationToken);
 
         // Look again: another broker may have created the cluster meanwhile.
         if (!isUsed || await store.FindClusterAsync(cancellationToken) is not null)
@@ -30,7 +33,8 @@ internal static class ClusterGuard
         if (copy is null)
         {
             throw new StoreRefusedException(
-                $"{store.Description} has logs, but its cluster object is missing. Restore the cluster object from a backup of any age.");
+                $"{store.Description} has logs, but its cluster object is missing. Restore the cluster object from a "
+                    + "backup of any age.");
         }
 
         await store.GetOrCreateClusterAsync(copy, cancellationToken);
@@ -41,7 +45,8 @@ internal static class ClusterGuard
     /// Compares the cluster object with its copy, since PostgreSQL has no checksum for it. Writes a missing copy.
     /// </summary>
     /// <exception cref="StoreRefusedException">The two differ.</exception>
-    public static async Task CompareAsync(IStore store, Action<string>? onDamage, bool isReadOnly, CancellationToken cancellationToken)
+    public static async Task CompareAsync(
+        IStore store, Action<string>? onDamage, bool isReadOnly, CancellationToken cancellationToken)
     {
         if (store.Marks is null || await store.FindClusterAsync(cancellationToken) is not { } cluster)
         {
@@ -53,8 +58,8 @@ internal static class ClusterGuard
         if (copy is not null && !copy.AsSpan().SequenceEqual(cluster))
         {
             throw new StoreRefusedException(
-                $"the cluster object of {store.Description} differs from its copy {StoreMarks.Prefix}cluster: it is damaged, or from another cluster. "
-                + "Move it aside, and a starting broker puts the copy back.")
+                $"the cluster object of {store.Description} differs from its copy {StoreMarks.Prefix}cluster: it is "
+                + "damaged, or from another cluster. Move it aside, and a starting broker puts the copy back.")
             {
                 IsDamage = true,
             };

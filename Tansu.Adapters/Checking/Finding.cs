@@ -12,7 +12,9 @@ public readonly record struct OffsetSpan(long First, long Last);
 /// <param name="Problem">The part, and what is wrong with it.</param>
 public sealed record Finding(string? Log, string Problem)
 {
-    /// <summary>The topic's name, or its id if the catalog lacks it; null if the finding is not about records.</summary>
+    /// <summary>
+    /// The topic's name, or its id if the catalog lacks it; null if the finding is not about records.
+    /// </summary>
     public string? Topic { get; init; }
 
     /// <summary>The partition's number; null if the finding is not about records.</summary>

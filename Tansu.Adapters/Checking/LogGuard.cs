@@ -32,17 +32,22 @@ internal sealed class LogGuard : IDisposable
     /// Begins to read a log's mark while the log is opened, which saves a round trip. Returns null for a store without
     /// marks. Call <see cref="ProveAtStartAsync"/> next.
     /// </summary>
-    public static LogGuard? Begin(IStore store, string name, ClusterOptions options, CancellationToken cancellationToken) =>
-        store.Marks is null ? null : new LogGuard(name, new StoreMarks(store.Marks, options.OnNotice), options, cancellationToken);
+    public static LogGuard? Begin(
+        IStore store, string name, ClusterOptions options, CancellationToken cancellationToken) =>
+        store.Marks is null
+            ? null
+            : new LogGuard(name, new StoreMarks(store.Marks, options.OnNotice), options, cancellationToken);
 
     /// <summary>Finds the sign that an empty shard's log has had entries: an object of that shard.</summary>
-    public static async Task<string?> FindObjectAsync(IStore store, string logName, CancellationToken cancellationToken) =>
+    public static async Task<string?> FindObjectAsync(
+        IStore store, string logName, CancellationToken cancellationToken) =>
         await store.Blobs.ListAsync(DataObjectName.Prefix(logName), cancellationToken).AnyAsync(cancellationToken)
             ? $"the store has objects under {DataObjectName.Prefix(logName)}"
             : null;
 
     /// <summary>Finds the sign that an empty catalog has had entries: an entry in the log of a shard.</summary>
-    public static string? FindEntries(IEnumerable<long> endsOfShards) => endsOfShards.Any(static end => end > 0) ? "shards have entries" : null;
+    public static string? FindEntries(IEnumerable<long> endsOfShards) =>
+        endsOfShards.Any(static end => end > 0) ? "shards have entries" : null;
 
     /// <summary>Checks a log that has just been opened, before anything is written to it.</summary>
     /// <param name="replica">The log's replica.</param>
@@ -50,9 +55,13 @@ internal sealed class LogGuard : IDisposable
     /// Finds a sign that the log has had entries; null if there is none. Stores of version 0.1.0 have no marks.
     /// </param>
     /// <param name="cancellationToken">Abandons the check.</param>
-    /// <exception cref="StoreRefusedException">The log ends before its mark, or is empty although it was used.</exception>
+    /// <exception cref="StoreRefusedException">
+    /// The log ends before its mark, or is empty although it was used.
+    /// </exception>
     public async Task ProveAtStartAsync<TState, TCommand, TEvent, TReply>(
-        Replica<TState, TCommand, TEvent, TReply> replica, Func<Task<string?>> findUseAsync, CancellationToken cancellationToken)
+        Replica<TState, TCommand, TEvent, TReply> replica,
+        Func<Task<string?>> findUseAsync,
+        CancellationToken cancellationToken)
         where TState : class
     {
         _log = new GuardedLog(() => replica.Current.EntryNumber, replica.CatchUpAsync, replica.Stored);
@@ -77,9 +86,12 @@ internal sealed class LogGuard : IDisposable
 
     /// <summary>Checks that the log reaches its mark, which other brokers may have moved.</summary>
     /// <exception cref="StoreRefusedException">The log ends before its mark.</exception>
-    public async Task ProveAsync(CancellationToken cancellationToken) => await ReachesAsync(await _marks.ReadEndAsync(_name, cancellationToken));
+    public async Task ProveAsync(CancellationToken cancellationToken) =>
+        await ReachesAsync(await _marks.ReadEndAsync(_name, cancellationToken));
 
-    /// <summary>Marks a new log soon after its first entry. The loop of the replica calls this for each entry.</summary>
+    /// <summary>
+    /// Marks a new log soon after its first entry. The loop of the replica calls this for each entry.
+    /// </summary>
     public void OnPublished()
     {
         if (!_hasSeenCommit)
@@ -168,8 +180,8 @@ internal sealed class LogGuard : IDisposable
                 Volatile.Write(ref _marked, number);
             }
         }
-        catch (Exception failure) when (
-            failure is StoreUnavailableException or StoreRefusedException or EntryMissingException or ObjectDisposedException or OperationCanceledException)
+        catch (Exception failure) when (failure is StoreUnavailableException or StoreRefusedException
+            or EntryMissingException or ObjectDisposedException or OperationCanceledException)
         {
             // The replica, the collector or the next start meets the same failure, and reports it.
         }

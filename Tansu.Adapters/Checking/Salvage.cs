@@ -12,7 +12,8 @@ namespace Tansu.Adapters.Checking;
 internal sealed record Salvage(byte[] Before, OffsetSpan? Lost, byte[] After)
 {
     /// <summary>Stands for offsets of which no batch is left.</summary>
-    public static Salvage None(long firstOffset, long lastOffset) => new([], new OffsetSpan(firstOffset, lastOffset), []);
+    public static Salvage None(long firstOffset, long lastOffset) =>
+        new([], new OffsetSpan(firstOffset, lastOffset), []);
 
     /// <summary>Reads a chunk unchecked, and finds its intact batches.</summary>
     public static async Task<Salvage> ReadAsync(RecordsReader reader, Chunk chunk)
@@ -43,22 +44,32 @@ internal sealed record Salvage(byte[] Before, OffsetSpan? Lost, byte[] After)
             batches.Add(batch);
         }
 
-        bool IsIntact(RecordBatches.Entry batch) => batch.Header.IsIntact(bytes.AsSpan(batch.Position, batch.TotalLength));
+        bool IsIntact(RecordBatches.Entry batch) =>
+            batch.Header.IsIntact(bytes.AsSpan(batch.Position, batch.TotalLength));
         var isTiled = batches.Sum(static batch => batch.TotalLength) == bytes.Length;
         var before = batches.TakeWhile(IsIntact).ToList();
         if (isTiled && before.Count == batches.Count)
         {
             // Only base offsets are damaged. Without gaps between the batches they follow from the first.
             BatchOffsets.Place(bytes, chunk.BaseOffset);
-            return OffsetsIn(batches) == chunk.LastOffset - chunk.BaseOffset + 1 ? new Salvage(bytes, null, []) : None(chunk.BaseOffset, chunk.LastOffset);
+            return OffsetsIn(batches) == chunk.LastOffset - chunk.BaseOffset + 1
+                ? new Salvage(bytes, null, [])
+                : None(chunk.BaseOffset, chunk.LastOffset);
         }
 
         // After a damaged length, the place of the next batch is unknown.
         var after = isTiled ? batches[(batches.FindLastIndex(batch => !IsIntact(batch)) + 1)..] : [];
         var lost = new OffsetSpan(
-            before.Count > 0 && chunk.Source.IsSegment ? before[^1].Header.LastOffset + 1 : chunk.BaseOffset + OffsetsIn(before),
-            after.Count > 0 && chunk.Source.IsSegment ? after[0].Header.BaseOffset - 1 : chunk.LastOffset - OffsetsIn(after));
-        var salvage = new Salvage(bytes[..before.Sum(static batch => batch.TotalLength)], lost, after.Count > 0 ? bytes[after[0].Position..] : []);
+            before.Count > 0 && chunk.Source.IsSegment
+                ? before[^1].Header.LastOffset + 1
+                : chunk.BaseOffset + OffsetsIn(before),
+            after.Count > 0 && chunk.Source.IsSegment
+                ? after[0].Header.BaseOffset - 1
+                : chunk.LastOffset - OffsetsIn(after));
+        var salvage = new Salvage(
+            bytes[..before.Sum(static batch => batch.TotalLength)],
+            lost,
+            after.Count > 0 ? bytes[after[0].Position..] : []);
         return lost.First <= lost.Last
             && ChunkCheck.Prepare(Part(chunk, chunk.BaseOffset, lost.First - 1), salvage.Before) is null
             && ChunkCheck.Prepare(Part(chunk, lost.Last + 1, chunk.LastOffset), salvage.After) is null
@@ -94,7 +105,8 @@ internal sealed record Salvage(byte[] Before, OffsetSpan? Lost, byte[] After)
         foreach (var ended in aborted.Where(ended => ended.LastOffset >= lost.First && ended.LastOffset <= lost.Last))
         {
             FillUpTo(ended.LastOffset);
-            var marker = new EndTransactionMarker(ControlRecordType.Abort, 0).ToBatch(ended.ProducerId, 0, RecordBatchHeader.NoTimestamp);
+            var marker = new EndTransactionMarker(ControlRecordType.Abort, 0).ToBatch(
+                ended.ProducerId, 0, RecordBatchHeader.NoTimestamp);
             RecordBatchEditor.SetBaseOffset(marker, next++);
             filled.AddRange(marker);
         }
@@ -103,7 +115,9 @@ internal sealed record Salvage(byte[] Before, OffsetSpan? Lost, byte[] After)
         return [.. filled, .. After];
     }
 
-    private static long OffsetsIn(List<RecordBatches.Entry> batches) => batches.Sum(static batch => batch.Header.LastOffsetDelta + 1L);
+    private static long OffsetsIn(List<RecordBatches.Entry> batches) =>
+        batches.Sum(static batch => batch.Header.LastOffsetDelta + 1L);
 
-    private static Chunk Part(Chunk chunk, long baseOffset, long lastOffset) => new(baseOffset, lastOffset, chunk.Source, 0, 0, 0);
+    private static Chunk Part(Chunk chunk, long baseOffset, long lastOffset) =>
+        new(baseOffset, lastOffset, chunk.Source, 0, 0, 0);
 }

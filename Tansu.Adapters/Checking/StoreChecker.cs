@@ -17,7 +17,9 @@ public sealed class StoreChecker(Func<StoreOptions, Task<IStore>> openAsync, Sto
 {
     private const int ParallelReads = 16;
 
-    /// <summary>A log counts as refused after this many tries. A broker may be changing the files of a directory.</summary>
+    /// <summary>
+    /// A log counts as refused after this many tries. A broker may be changing the files of a directory.
+    /// </summary>
     private const int Openings = 3;
 
     private int _shardCount;
@@ -25,7 +27,10 @@ public sealed class StoreChecker(Func<StoreOptions, Task<IStore>> openAsync, Sto
     private bool _hasShardEntries;
     private long _checkedBytes;
 
-    /// <summary>Receives a log's name, the bytes of its records that have been read, and the bytes of all. Any thread may call it.</summary>
+    /// <summary>
+    /// Receives a log's name, the bytes of its records that have been read, and the bytes of all. Any thread may call
+    /// it.
+    /// </summary>
     public Action<string, long, long>? OnProgress { get; init; }
 
     /// <summary>The store's description; empty until the store has been opened.</summary>
@@ -57,13 +62,16 @@ public sealed class StoreChecker(Func<StoreOptions, Task<IStore>> openAsync, Sto
     }
 
     private Finding Named(Finding finding) =>
-        finding.Topic is not null && _catalog is not null && _catalog.TopicsById.TryGetValue(finding.Key.TopicId, out var topic)
+        finding.Topic is not null && _catalog is not null
+            && _catalog.TopicsById.TryGetValue(finding.Key.TopicId, out var topic)
             ? finding with { Topic = topic.Name }
             : finding;
 
-    private async Task<CheckedStore> OpenAsync(Action<string> onDamage, CancellationToken cancellationToken) => new(
-        await patience.RunAsync(() => openAsync(new StoreOptions { IsReadOnly = true, IsBesideBroker = true, OnDamage = onDamage }), cancellationToken),
-        patience);
+    private async Task<CheckedStore> OpenAsync(Action<string> onDamage, CancellationToken cancellationToken)
+    {
+        var options = new StoreOptions { IsReadOnly = true, IsBesideBroker = true, OnDamage = onDamage };
+        return new CheckedStore(await patience.RunAsync(() => openAsync(options), cancellationToken), patience);
+    }
 
     private async Task<List<Finding>> CheckClusterAsync(CancellationToken cancellationToken)
     {
@@ -72,7 +80,8 @@ public sealed class StoreChecker(Func<StoreOptions, Task<IStore>> openAsync, Sto
         await using var opened = await OpenAsync(Note, cancellationToken);
         var store = opened.Store;
         Description = store.Description;
-        await patience.DoAsync(() => ClusterGuard.CompareAsync(store, Note, isReadOnly: true, cancellationToken), cancellationToken);
+        await patience.DoAsync(
+            () => ClusterGuard.CompareAsync(store, Note, isReadOnly: true, cancellationToken), cancellationToken);
         _shardCount = (await opened.ReadIdentityAsync(cancellationToken)).ShardCount;
         return findings;
     }
@@ -93,13 +102,16 @@ public sealed class StoreChecker(Func<StoreOptions, Task<IStore>> openAsync, Sto
         // Findings stay if the second look fails as a whole: nothing has cleared them.
         var again = await ScanAsync(name, suspected, cancellationToken);
         var problems = suspected.Select(static finding => finding.Problem).ToHashSet(StringComparer.Ordinal);
-        return again.Exists(static finding => finding.IsRefusal) ? suspected : again.FindAll(finding => problems.Contains(finding.Problem));
+        return again.Exists(static finding => finding.IsRefusal)
+            ? suspected
+            : again.FindAll(finding => problems.Contains(finding.Problem));
     }
 
     /// <param name="name">The log.</param>
     /// <param name="suspects">The findings whose records are read again; null to read all records.</param>
     /// <param name="cancellationToken">Abandons the check.</param>
-    private async Task<List<Finding>> ScanAsync(string name, List<Finding>? suspects, CancellationToken cancellationToken)
+    private async Task<List<Finding>> ScanAsync(
+        string name, List<Finding>? suspects, CancellationToken cancellationToken)
     {
         var findings = new ConcurrentQueue<Finding>();
         void Note(string problem) => findings.Enqueue(new Finding(name, problem));
@@ -107,7 +119,8 @@ public sealed class StoreChecker(Func<StoreOptions, Task<IStore>> openAsync, Sto
         var store = opened.Store;
 
         // Read the mark before the log, which a broker may make longer meanwhile.
-        var mark = await patience.RunAsync(() => new StoreMarks(store.Marks!, Note).ReadEndAsync(name, cancellationToken), cancellationToken);
+        var mark = await patience.RunAsync(
+            () => new StoreMarks(store.Marks!, Note).ReadEndAsync(name, cancellationToken), cancellationToken);
         try
         {
             if (name == Cluster.CatalogName)
@@ -121,12 +134,14 @@ public sealed class StoreChecker(Func<StoreOptions, Task<IStore>> openAsync, Sto
                 var (replica, reader) = await opened.OpenShardAsync(name, cancellationToken);
                 var known = replica.Current;
                 _hasShardEntries |= known.EntryNumber > 0;
-                var sign = known.EntryNumber == 0 ? await patience.RunAsync(() => LogGuard.FindObjectAsync(store, name, cancellationToken), cancellationToken) : null;
+                Task<string?> FindUseAsync() => LogGuard.FindObjectAsync(store, name, cancellationToken);
+                var sign = known.EntryNumber == 0 ? await patience.RunAsync(FindUseAsync, cancellationToken) : null;
                 RequireWhole(name, known.EntryNumber, mark, sign);
                 await CheckRecordsAsync(name, known.State, reader, suspects, findings.Enqueue, cancellationToken);
             }
 
-            await CheckHistoryAsync(name, new StoredLog(await opened.OpenLogAsync(name, cancellationToken), patience), Note, cancellationToken);
+            var stored = new StoredLog(await opened.OpenLogAsync(name, cancellationToken), patience);
+            await CheckHistoryAsync(name, stored, Note, cancellationToken);
         }
         catch (StoreRefusedException refused)
         {
@@ -135,8 +150,9 @@ public sealed class StoreChecker(Func<StoreOptions, Task<IStore>> openAsync, Sto
                 IsRefusal = true,
                 LogEnd = refused.LogEnd,
                 Repair = refused.LogEnd is { } end
-                    ? $"Give up {(end == 0 ? "all entries" : $"the entries after {end}")} of log {name}, with the records, topics and commits in them. "
-                        + "Brokers then delete the objects that only those entries named, and use their offsets again. Stop all brokers first."
+                    ? $"Give up {(end == 0 ? "all entries" : $"the entries after {end}")} of log {name}, with the "
+                        + "records, topics and commits in them. Brokers then delete the objects that only those "
+                        + "entries named, and use their offsets again. Stop all brokers first."
                     : null,
             });
         }
@@ -158,16 +174,19 @@ public sealed class StoreChecker(Func<StoreOptions, Task<IStore>> openAsync, Sto
     }
 
     /// <summary>Reads the older snapshots and entries. A start needs them if the newest snapshot is lost.</summary>
-    private static async Task CheckHistoryAsync(string name, StoredLog stored, Action<string> note, CancellationToken cancellationToken)
+    private static async Task CheckHistoryAsync(
+        string name, StoredLog stored, Action<string> note, CancellationToken cancellationToken)
     {
         try
         {
-            await foreach (var snapshot in stored.SnapshotsAsync(cancellationToken).Where(static snapshot => snapshot.Problem is not null))
+            await foreach (var snapshot in stored.SnapshotsAsync(cancellationToken).Where(
+                static snapshot => snapshot.Problem is not null))
             {
                 note($"snapshot {snapshot.Number} of log {name} cannot be read: {snapshot.Problem}");
             }
 
-            await foreach (var entry in stored.EntriesAsync(0, cancellationToken).Where(static entry => entry.Problem is not null))
+            await foreach (var entry in stored.EntriesAsync(0, cancellationToken).Where(
+                static entry => entry.Problem is not null))
             {
                 note($"entry {entry.Number} of log {name} cannot be read: {entry.Problem}");
             }
@@ -179,9 +198,15 @@ public sealed class StoreChecker(Func<StoreOptions, Task<IStore>> openAsync, Sto
     }
 
     private async Task CheckRecordsAsync(
-        string name, ShardState state, RecordsReader reader, List<Finding>? suspects, Action<Finding> note, CancellationToken cancellationToken)
+        string name,
+        ShardState state,
+        RecordsReader reader,
+        List<Finding>? suspects,
+        Action<Finding> note,
+        CancellationToken cancellationToken)
     {
-        var (chunks, pages) = (suspects?.Select(static found => found.Chunk).ToHashSet(), suspects?.Select(static found => found.Page).ToHashSet());
+        var chunks = suspects?.Select(static found => found.Chunk).ToHashSet();
+        var pages = suspects?.Select(static found => found.Page).ToHashSet();
         var total = state.Partitions.Sum(static item => PartitionModule.sizeBytes(item.Value));
         var done = 0L;
 
@@ -189,13 +214,17 @@ public sealed class StoreChecker(Func<StoreOptions, Task<IStore>> openAsync, Sto
         {
             try
             {
-                return pages?.Contains(page) == false ? [] : await patience.RunAsync(() => reader.ListAsync(page, cancellationToken).AsTask(), cancellationToken);
+                return pages?.Contains(page) == false ? [] : await patience.RunAsync(
+                    () => reader.ListAsync(page, cancellationToken).AsTask(), cancellationToken);
             }
             catch (Exception failure) when (Salvage.IsLoss(failure))
             {
-                note(key is { } live
-                    ? OfRecords(name, live, failure.Message, Salvage.None(page.BaseOffset, page.LastOffset), new(page.BaseOffset, page.LastOffset)) with { Page = page }
-                    : new Finding(name, failure.Message) { Page = page, Repair = $"Drop the index page in {page.ObjectName}, whose records were deleted." });
+                var offsets = new OffsetSpan(page.BaseOffset, page.LastOffset);
+                var drop = $"Drop the index page in {page.ObjectName}, whose records were deleted.";
+                var finding = key is { } live
+                    ? OfRecords(name, live, failure.Message, Salvage.None(offsets.First, offsets.Last), offsets)
+                    : new Finding(name, failure.Message) { Repair = drop };
+                note(finding with { Page = page });
                 return [];
             }
         }
@@ -217,7 +246,12 @@ public sealed class StoreChecker(Func<StoreOptions, Task<IStore>> openAsync, Sto
             }
         }
 
-        await Parallel.ForEachAsync(AllAsync(), new ParallelOptions { MaxDegreeOfParallelism = ParallelReads, CancellationToken = cancellationToken }, async (item, token) =>
+        var parallel = new ParallelOptions
+        {
+            MaxDegreeOfParallelism = ParallelReads,
+            CancellationToken = cancellationToken,
+        };
+        await Parallel.ForEachAsync(AllAsync(), parallel, async (item, token) =>
         {
             if (await CheckChunkAsync(name, reader, item.Key, item.Chunk, token) is { } finding)
             {
@@ -237,24 +271,29 @@ public sealed class StoreChecker(Func<StoreOptions, Task<IStore>> openAsync, Sto
         }
     }
 
-    private async Task<Finding?> CheckChunkAsync(string name, RecordsReader reader, TopicPartition key, Chunk chunk, CancellationToken cancellationToken)
+    private async Task<Finding?> CheckChunkAsync(
+        string name, RecordsReader reader, TopicPartition key, Chunk chunk, CancellationToken cancellationToken)
     {
         var offsets = new OffsetSpan(chunk.BaseOffset, chunk.LastOffset);
         try
         {
             using var lease = new RecordLease();
-            await patience.RunAsync(() => reader.ReadChunkAsync(chunk, lease, cancellationToken).AsTask(), cancellationToken);
+            await patience.RunAsync(
+                () => reader.ReadChunkAsync(chunk, lease, cancellationToken).AsTask(), cancellationToken);
             return null;
         }
-        catch (Exception failure) when (failure is StoreRefusedException or BlobMissingException or EntryMissingException)
+        catch (Exception failure) when (failure is StoreRefusedException || Salvage.IsLoss(failure))
         {
             // Other refusals, such as for a missing right, are no reason to give records up.
-            var salvage = Salvage.IsLoss(failure) ? await patience.RunAsync(() => Salvage.ReadAsync(reader, chunk), cancellationToken) : null;
+            var salvage = Salvage.IsLoss(failure)
+                ? await patience.RunAsync(() => Salvage.ReadAsync(reader, chunk), cancellationToken)
+                : null;
             return OfRecords(name, key, failure.Message, salvage, offsets) with { Chunk = chunk };
         }
     }
 
-    private static Finding OfRecords(string name, TopicPartition key, string problem, Salvage? salvage, OffsetSpan unreadable) => new(name, problem)
+    private static Finding OfRecords(
+        string name, TopicPartition key, string problem, Salvage? salvage, OffsetSpan unreadable) => new(name, problem)
     {
         Key = key,
         Topic = key.TopicId.Value.ToString(),

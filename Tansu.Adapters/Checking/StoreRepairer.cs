@@ -23,21 +23,25 @@ public sealed class StoreRepairer(Func<StoreOptions, Task<IStore>> openAsync, St
     /// <summary>Repairs the findings that have a repair. Gives up no other offsets than the findings name.</summary>
     /// <param name="findings">The result of a check.</param>
     /// <param name="onDone">
-    /// Receives each of these findings, and whether it was repaired. It was not if the store has changed since the check.
+    /// Receives each of these findings, and whether it was repaired. It was not if the store has changed since.
     /// </param>
     /// <param name="cancellationToken">Stops between two repairs.</param>
     /// <exception cref="StoreRefusedException">The store cannot be written, or a broker uses the directory.</exception>
     /// <exception cref="StoreUnavailableException">The store has failed for too long.</exception>
     /// <exception cref="TimeoutException">The outcome of a repair is unknown.</exception>
-    public async Task RepairAsync(IEnumerable<Finding> findings, Action<Finding, bool> onDone, CancellationToken cancellationToken)
+    public async Task RepairAsync(
+        IEnumerable<Finding> findings, Action<Finding, bool> onDone, CancellationToken cancellationToken)
     {
         ArgumentNullException.ThrowIfNull(onDone);
-        await using var opened = new CheckedStore(await patience.RunAsync(() => openAsync(StoreOptions.Default), cancellationToken), patience);
-        foreach (var ofLog in findings.Where(static finding => finding.Repair is not null).GroupBy(static finding => finding.Log!))
+        await using var opened = new CheckedStore(
+            await patience.RunAsync(() => openAsync(StoreOptions.Default), cancellationToken), patience);
+        foreach (var ofLog in findings.Where(static finding => finding.Repair is not null).GroupBy(
+            static finding => finding.Log!))
         {
             if (ofLog.First() is { LogEnd: { } end } lost)
             {
-                await patience.DoAsync(() => AcceptEndAsync(opened.Store, ofLog.Key, end, cancellationToken), cancellationToken);
+                await patience.DoAsync(
+                    () => AcceptEndAsync(opened.Store, ofLog.Key, end, cancellationToken), cancellationToken);
                 onDone(lost, true);
                 continue;
             }
@@ -46,12 +50,14 @@ public sealed class StoreRepairer(Func<StoreOptions, Task<IStore>> openAsync, St
             var shard = new OpenShard(ofLog.Key, opened.Store.Blobs, replica, reader);
             foreach (var finding in ofLog)
             {
-                onDone(finding, await patience.RunAsync(() => RepairAsync(shard, finding, cancellationToken), cancellationToken));
+                onDone(finding,
+                    await patience.RunAsync(() => RepairAsync(shard, finding, cancellationToken), cancellationToken));
             }
         }
     }
 
-    private static async Task AcceptEndAsync(IStore store, string logName, long end, CancellationToken cancellationToken)
+    private static async Task AcceptEndAsync(
+        IStore store, string logName, long end, CancellationToken cancellationToken)
     {
         var marks = new StoreMarks(store.Marks!, onDamage: null);
         await marks.DeleteEndAsync(logName, cancellationToken);
@@ -75,7 +81,8 @@ public sealed class StoreRepairer(Func<StoreOptions, Task<IStore>> openAsync, St
         }
 
         async Task<bool> ReplaceAsync(ChunksReplaced replaced, IndexPage[] oldPages, Chunk[] oldChunks) =>
-            await shard.SubmitAsync(ShardCommand.NewReplaceChunks([new ChunksToReplace(replaced, oldPages, oldChunks)], namedAtMs))
+            await shard.SubmitAsync(
+                ShardCommand.NewReplaceChunks([new ChunksToReplace(replaced, oldPages, oldChunks)], namedAtMs))
                 is ShardReply.ReplacementsJudged { areMade: [true] };
 
         async Task<bool> ReplacePageAsync(IndexPage old, IReadOnlyList<Chunk> oldChunks, Chunk[] chunks)
@@ -84,12 +91,13 @@ public sealed class StoreRepairer(Func<StoreOptions, Task<IStore>> openAsync, St
             await shard.Blobs.PutAsync(page.ObjectName, new ReadOnlySequence<byte>(bytes), cancellationToken);
             var references = References.Of(chunks);
             references.Add(oldChunks, -1);
-            return await ReplaceAsync(new ChunksReplaced(finding.Key, old.BaseOffset, old.LastOffset, [page], [], references.ToArray(), 0, 0), [old], []);
+            return await ReplaceAsync(new ChunksReplaced(
+                finding.Key, old.BaseOffset, old.LastOffset, [page], [], references.ToArray(), 0, 0), [old], []);
         }
 
         if (finding.Chunk is not { } chunk)
         {
-            // The objects that a damaged page listed are unknown. They keep their references, so they are never deleted.
+            // The objects of a damaged page are unknown. They keep their references, so they are never deleted.
             var page = finding.Page!;
             if (await TryListAsync(shard, page, cancellationToken) is not null)
             {
@@ -98,7 +106,8 @@ public sealed class StoreRepairer(Func<StoreOptions, Task<IStore>> openAsync, St
 
             return finding.Topic is null
                 ? await shard.SubmitAsync(ShardCommand.NewFreePages([new PageToFree(page, [])])) is { IsDone: true }
-                : await ReplacePageAsync(page, [], [await WriteAsync(Salvage.None(page.BaseOffset, page.LastOffset), page.BaseOffset, page.LastOffset, page.MaxTimestampMs)]);
+                : await ReplacePageAsync(page, [], [await WriteAsync(Salvage.None(page.BaseOffset, page.LastOffset),
+                    page.BaseOffset, page.LastOffset, page.MaxTimestampMs)]);
         }
 
         var salvage = await Salvage.ReadAsync(shard.Reader, chunk);
@@ -113,15 +122,18 @@ public sealed class StoreRepairer(Func<StoreOptions, Task<IStore>> openAsync, St
         var index = PartitionModule.pagesBefore(chunk.BaseOffset, partition);
         if (index == partition.Pages.Count)
         {
-            return await ReplaceAsync(new ChunksReplaced(finding.Key, chunk.BaseOffset, chunk.LastOffset, [], [made], [], 0, 0), [], [chunk]);
+            return await ReplaceAsync(
+                new ChunksReplaced(finding.Key, chunk.BaseOffset, chunk.LastOffset, [], [made], [], 0, 0), [], [chunk]);
         }
 
         return await TryListAsync(shard, partition.Pages[index], cancellationToken) is { } listed
             && listed.Contains(chunk)
-            && await ReplacePageAsync(partition.Pages[index], listed, [.. listed.Select(other => other.Equals(chunk) ? made : other)]);
+            && await ReplacePageAsync(
+                partition.Pages[index], listed, [.. listed.Select(other => other.Equals(chunk) ? made : other)]);
     }
 
-    private static async Task<ChunkList?> TryListAsync(OpenShard shard, IndexPage page, CancellationToken cancellationToken)
+    private static async Task<ChunkList?> TryListAsync(
+        OpenShard shard, IndexPage page, CancellationToken cancellationToken)
     {
         try
         {
@@ -135,6 +147,7 @@ public sealed class StoreRepairer(Func<StoreOptions, Task<IStore>> openAsync, St
 
     private sealed record OpenShard(string Name, IBlobStore Blobs, ShardReplica Replica, RecordsReader Reader)
     {
-        public Task<ShardReply> SubmitAsync(ShardCommand command) => Replica.SubmitAsync(command, Payload.None, CheckedStore.Timeout);
+        public Task<ShardReply> SubmitAsync(ShardCommand command) =>
+            Replica.SubmitAsync(command, Payload.None, CheckedStore.Timeout);
     }
 }

@@ -19,9 +19,11 @@ internal static class ClusterOpener
     /// <summary>Opens the cluster of a store. <see cref="Cluster.OpenAsync"/> documents the exceptions.</summary>
     public static async Task<Cluster> OpenAsync(IStore store, ClusterOptions options, CancellationToken cancellationToken)
     {
-        await options.Patience.DoAsync(() => ClusterGuard.RestoreAsync(store, options.OnNotice, cancellationToken), cancellationToken);
+        await options.Patience.DoAsync(
+            () => ClusterGuard.RestoreAsync(store, options.OnNotice, cancellationToken), cancellationToken);
         var identity = await ClusterIdentity.GetOrCreateAsync(store, options, cancellationToken);
-        var comparing = options.Patience.DoAsync(() => ClusterGuard.CompareAsync(store, options.OnNotice, isReadOnly: false, cancellationToken), cancellationToken);
+        var comparing = options.Patience.DoAsync(() => ClusterGuard.CompareAsync(
+            store, options.OnNotice, isReadOnly: false, cancellationToken), cancellationToken);
 
         // Only PostgreSQL has no checksum for the number of shards. Other stores save the round trip.
         await (store.Limits.IsReadingFree ? comparing : Task.CompletedTask);
@@ -70,7 +72,8 @@ internal static class ClusterOpener
         known = opened;
         await comparing;
         var signOfUse = LogGuard.FindEntries(shards.Select(static shard => shard.Replica.Current.EntryNumber));
-        await (guard?.ProveAtStartAsync(opened, () => Task.FromResult(signOfUse), cancellationToken) ?? Task.CompletedTask);
+        await (guard?.ProveAtStartAsync(opened, () => Task.FromResult(signOfUse), cancellationToken)
+            ?? Task.CompletedTask);
         var registry = new NodeRegistry(
             options.AdvertisedHost,
             options.AdvertisedPort,
@@ -83,7 +86,11 @@ internal static class ClusterOpener
         var self = await RegisterFirstAsync(opened, registry, options, store.Description);
         registry.Learn(opened.Current.State.Nodes, opened.Current.TimeMs);
         await (guard?.MarkIfNewAsync() ?? Task.CompletedTask).WaitAsync(cancellationToken);
-        return new Cluster(identity, options, opened, settings, shards, waiters, registry, store, cache, self, replicaOptions) { CatalogGuard = guard };
+        return new Cluster(
+            identity, options, opened, settings, shards, waiters, registry, store, cache, self, replicaOptions)
+        {
+            CatalogGuard = guard,
+        };
     }
 
     /// <summary>Time for which a node is live after a sign of life.</summary>
@@ -180,7 +187,8 @@ internal static class ClusterOpener
             cancellationToken);
         if (guard is not null)
         {
-            await guard.ProveAtStartAsync(replica, () => LogGuard.FindObjectAsync(store, log.Name, cancellationToken), cancellationToken);
+            await guard.ProveAtStartAsync(
+                replica, () => LogGuard.FindObjectAsync(store, log.Name, cancellationToken), cancellationToken);
             await guard.MarkIfNewAsync().WaitAsync(cancellationToken);
             observer.Guard = guard;
         }

@@ -231,6 +231,7 @@ internal sealed class LogFold<TState, TCommand, TEvent, TReply>
 
         throw new StoreRefusedException(
             $"log {_log.Name} no longer holds entry {missing}, and no usable snapshot replaces it: "
-            + "either a newer version of Tansu wrote its snapshots (start that version), or objects were deleted (put them back from a backup, and delete nothing)");
+            + "either a newer version of Tansu wrote its snapshots (start that version), or objects were deleted (put "
+                + "them back from a backup, and delete nothing)");
     }
 }

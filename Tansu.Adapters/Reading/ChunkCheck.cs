@@ -64,7 +64,8 @@ internal static class ChunkCheck
             maxTimestampMs = Math.Max(maxTimestampMs, chunk.MaxTimestampMs);
         }
 
-        return chunks.Length == page.ChunkCount && chunks[0].BaseOffset == page.BaseOffset && next == page.LastOffset + 1
+        return chunks.Length == page.ChunkCount && chunks[0].BaseOffset == page.BaseOffset
+            && next == page.LastOffset + 1
             && bytes == page.RecordBytes && maxTimestampMs == page.MaxTimestampMs
             ? null
             : "its chunks do not add up to the page";
@@ -76,5 +77,6 @@ internal static class ChunkCheck
 
     /// <summary>Describes damaged records, for the log.</summary>
     public static string Describe(Chunk chunk, string logName, string finding) =>
-        $"the records from offset {chunk.BaseOffset} to {chunk.LastOffset} in {PlaceOf(chunk, logName)} are damaged: {finding}";
+        $"the records from offset {chunk.BaseOffset} to {chunk.LastOffset} in {PlaceOf(chunk, logName)} are damaged: "
+            + finding;
 }

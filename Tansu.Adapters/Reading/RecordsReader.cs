@@ -326,7 +326,8 @@ public sealed class RecordsReader(int shard, IEventLog log, IBlobStore blobs, Re
 
     /// <summary>Reads bytes of a chunk's entry, unchecked.</summary>
     /// <exception cref="StoreRefusedException">The entry is damaged.</exception>
-    internal async ValueTask ReadPayloadAsync(Chunk chunk, int position, Memory<byte> bytes, CancellationToken cancellationToken)
+    internal async ValueTask ReadPayloadAsync(
+        Chunk chunk, int position, Memory<byte> bytes, CancellationToken cancellationToken)
     {
         try
         {
@@ -578,7 +579,8 @@ public sealed class RecordsReader(int shard, IEventLog log, IBlobStore blobs, Re
             finding = malformed.Message.TrimEnd('.');
         }
 
-        throw Damaged($"the index page of the offsets {page.BaseOffset} to {page.LastOffset} in object {page.ObjectName} is damaged: {finding}");
+        throw Damaged($"the index page of the offsets {page.BaseOffset} to {page.LastOffset} in object "
+            + $"{page.ObjectName} is damaged: {finding}");
     }
 
     private StoreRefusedException Damaged(string message)

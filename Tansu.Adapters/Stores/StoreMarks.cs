@@ -25,16 +25,23 @@ internal sealed class StoreMarks(IBlobStore objects, Action<string>? onDamage)
 
     /// <summary>Makes the refusal of a log that ends before its mark.</summary>
     public static StoreRefusedException EndsEarly(string logName, long end, long mark) => Lost(
-        end == 0 ? $"log {logName} is missing or empty, but it had reached entry {mark}" : $"log {logName} ends with entry {end}, but it had reached entry {mark}",
+        end == 0
+            ? $"log {logName} is missing or empty, but it had reached entry {mark}"
+            : $"log {logName} ends with entry {end}, but it had reached entry {mark}",
         end);
 
     /// <summary>Makes the refusal of a log that has lost all entries after <paramref name="end"/>.</summary>
     public static StoreRefusedException Lost(string finding, long end) =>
-        new($"{finding}. Restore the log from a backup, or give up its lost entries with tansu check --repair.") { LogEnd = end };
+        new($"{finding}. Restore the log from a backup, or give up its lost entries with tansu check --repair.")
+        {
+            LogEnd = end,
+        };
 
     /// <summary>Reads the entry that a log has reached; null if the log has no mark.</summary>
     public async Task<long?> ReadEndAsync(string logName, CancellationToken cancellationToken) =>
-        await ReadAsync(Prefix + logName, sizeof(long), cancellationToken) is { } content ? BinaryPrimitives.ReadInt64LittleEndian(content) : null;
+        await ReadAsync(Prefix + logName, sizeof(long), cancellationToken) is { } content
+            ? BinaryPrimitives.ReadInt64LittleEndian(content)
+            : null;
 
     /// <summary>Notes that a log has reached an entry, which must be durable.</summary>
     public Task WriteEndAsync(string logName, long end, CancellationToken cancellationToken)
@@ -45,24 +52,33 @@ internal sealed class StoreMarks(IBlobStore objects, Action<string>? onDamage)
     }
 
     /// <summary>Deletes the mark of a log, so that the store creates the log anew if it is missing.</summary>
-    public ValueTask DeleteEndAsync(string logName, CancellationToken cancellationToken) => objects.DeleteAsync([Prefix + logName], cancellationToken);
+    public ValueTask DeleteEndAsync(string logName, CancellationToken cancellationToken) =>
+        objects.DeleteAsync([Prefix + logName], cancellationToken);
 
     /// <summary>Reads the copy of a cluster object of this length; null if there is none.</summary>
-    public Task<byte[]?> ReadClusterAsync(int length, CancellationToken cancellationToken) => ReadAsync(Cluster, length, cancellationToken);
+    public Task<byte[]?> ReadClusterAsync(int length, CancellationToken cancellationToken) =>
+        ReadAsync(Cluster, length, cancellationToken);
 
     /// <summary>Finds out whether the store has any mark, and reads the copy of the cluster object.</summary>
     public async Task<(bool HasMarks, byte[]? Cluster)> FindClusterAsync(CancellationToken cancellationToken)
     {
         var all = await objects.ListAsync(Prefix, cancellationToken).ToListAsync(cancellationToken);
         var length = all.Find(static mark => mark.Name == Cluster).Length;
-        return (all.Count > 0, length is > sizeof(uint) and < MaxClusterBytes ? await ReadClusterAsync((int)length - sizeof(uint), cancellationToken) : null);
+        var copy = length is > sizeof(uint) and < MaxClusterBytes
+            ? await ReadClusterAsync((int)length - sizeof(uint), cancellationToken)
+            : null;
+        return (all.Count > 0, copy);
     }
 
     /// <summary>Stores a copy of the cluster object.</summary>
-    public Task WriteClusterAsync(byte[] cluster, CancellationToken cancellationToken) => WriteAsync(Cluster, cluster, cancellationToken);
+    public Task WriteClusterAsync(byte[] cluster, CancellationToken cancellationToken) =>
+        WriteAsync(Cluster, cluster, cancellationToken);
 
     private static byte[]? Open(byte[] stored) =>
-        stored.Length > sizeof(uint) && BinaryPrimitives.ReadUInt32LittleEndian(stored.AsSpan(^4)) == Crc32C.Compute(stored.AsSpan(..^4)) ? stored[..^4] : null;
+        stored.Length > sizeof(uint)
+        && BinaryPrimitives.ReadUInt32LittleEndian(stored.AsSpan(^4)) == Crc32C.Compute(stored.AsSpan(..^4))
+            ? stored[..^4]
+            : null;
 
     private async Task<byte[]?> ReadAsync(string name, int length, CancellationToken cancellationToken)
     {

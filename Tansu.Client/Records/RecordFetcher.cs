@@ -273,7 +273,8 @@ internal sealed class RecordFetcher(KafkaClient client, FetcherOptions options, 
                 }
 
                 throw new KafkaClientException(
-                    $"topic {partition.Topic}, partition {partition.Partition}: the batch at offset {header.BaseOffset} is damaged: it does not match its CRC", isRetriable: false);
+                    $"topic {partition.Topic}, partition {partition.Partition}: the batch at offset "
+                        + $"{header.BaseOffset} is damaged: it does not match its CRC", isRetriable: false);
             }
 
             fetched.Bytes += batch.Length;
@@ -295,7 +296,8 @@ internal sealed class RecordFetcher(KafkaClient client, FetcherOptions options, 
         if (error.Code == ErrorCode.CorruptMessage)
         {
             throw new KafkaClientException(
-                $"topic {partition.Topic}, partition {partition.Partition}: the stored records are damaged (CORRUPT_MESSAGE); the broker's log says where", isRetriable: false);
+                $"topic {partition.Topic}, partition {partition.Partition}: the stored records are damaged "
+                    + "(CORRUPT_MESSAGE); the broker's log says where", isRetriable: false);
         }
 
         if (error.Code != ErrorCode.OffsetOutOfRange)

@@ -147,7 +147,8 @@ internal static class CompactionCodec
         var reader = new KafkaReader(bytes);
         var content = EventFrame.Read<IndexPageContent>(ref reader);
         if (reader.Remaining != 0
-            && (reader.Remaining != sizeof(uint) || BinaryPrimitives.ReadUInt32BigEndian(bytes.Span[^4..]) != Crc32C.Compute(bytes.Span[..^4])))
+            && (reader.Remaining != sizeof(uint)
+                || BinaryPrimitives.ReadUInt32BigEndian(bytes.Span[^4..]) != Crc32C.Compute(bytes.Span[..^4])))
         {
             throw new KafkaFormatException("its checksum does not match");
         }

@@ -26,7 +26,9 @@ internal static class HeadChecksum
     }
 
     /// <summary>Checks a head, and returns it without its checksum.</summary>
-    /// <exception cref="KafkaFormatException">The head is damaged, or its level is too high for this program.</exception>
+    /// <exception cref="KafkaFormatException">
+    /// The head is damaged, or its level is too high for this program.
+    /// </exception>
     public static ReadOnlyMemory<byte> Open(ReadOnlyMemory<byte> head)
     {
         var reader = new KafkaReader(head);
@@ -35,7 +37,8 @@ internal static class HeadChecksum
             return head;
         }
 
-        return reader.Remaining >= sizeof(uint) && BinaryPrimitives.ReadUInt32BigEndian(head.Span[^4..]) == Crc32C.Compute(head.Span[..^4])
+        return reader.Remaining >= sizeof(uint)
+            && BinaryPrimitives.ReadUInt32BigEndian(head.Span[^4..]) == Crc32C.Compute(head.Span[..^4])
             ? head[..^4]
             : throw new KafkaFormatException("its checksum does not match");
     }

@@ -31,7 +31,8 @@ internal sealed class FileLogOpener(FileStoreContext context, string name)
         }
     }
 
-    private static long? ReadMark(string path) => File.Exists(path) ? StoreMarks.DecodeEnd(File.ReadAllBytes(path)) : null;
+    private static long? ReadMark(string path) =>
+        File.Exists(path) ? StoreMarks.DecodeEnd(File.ReadAllBytes(path)) : null;
 
     private List<LogFile> List()
     {
@@ -125,7 +126,8 @@ internal sealed class FileLogOpener(FileStoreContext context, string name)
         }
 
         var file = found[^1];
-        while (context.Owner is { MustFence: true } && (_mark ?? 0) < file.FirstNumber && TryReplaceEmpty(file, out var fresh))
+        while (context.Owner is { MustFence: true } && (_mark ?? 0) < file.FirstNumber
+            && TryReplaceEmpty(file, out var fresh))
         {
             if (fresh is not null)
             {
@@ -133,7 +135,8 @@ internal sealed class FileLogOpener(FileStoreContext context, string name)
             }
         }
 
-        var handle = FileLogWriter.OpenForWriting(file.Path, context.Options.IsReadOnly ? FileMode.Open : FileMode.OpenOrCreate);
+        var handle = FileLogWriter.OpenForWriting(
+            file.Path, context.Options.IsReadOnly ? FileMode.Open : FileMode.OpenOrCreate);
         try
         {
             // Check the bytes on the disk, not the kernel's copy. A killed broker may have left the newest entry only
@@ -237,7 +240,8 @@ internal sealed class FileLogOpener(FileStoreContext context, string name)
         {
             RequireSnapshotsWithin(damagedNumber - 1);
             throw StoreMarks.Lost(
-                $"Log {name} had reached entry {_mark}, but entry {damagedNumber} at byte {end} of {file.Path} is damaged or missing",
+                $"Log {name} had reached entry {_mark}, but entry {damagedNumber} at byte {end} of {file.Path} is "
+                    + "damaged or missing",
                 damagedNumber - 1);
         }
 
@@ -264,7 +268,8 @@ internal sealed class FileLogOpener(FileStoreContext context, string name)
         if (newest > end)
         {
             throw new StoreRefusedException(
-                $"Log {name} in {_directory} ends with entry {end}, but there is a snapshot of the state after entry {newest}: log files are missing or were cut. Restore the log's directory from a copy.");
+                $"Log {name} in {_directory} ends with entry {end}, but there is a snapshot of the state after entry "
+                    + $"{newest}: log files are missing or were cut. Restore the log's directory from a copy.");
         }
     }
 }

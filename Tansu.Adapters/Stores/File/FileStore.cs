@@ -123,7 +123,8 @@ public sealed class FileStore : IStore
     public ValueTask<byte[]?> FindClusterAsync(CancellationToken cancellationToken)
     {
         var path = Path.Combine(_context.Directory, ClusterFile);
-        return new(_context.SharedIo.RunAsync($"Reading {path}", () => File.Exists(path) ? ReadCluster(path) : null, cancellationToken));
+        return new(_context.SharedIo.RunAsync(
+            $"Reading {path}", () => File.Exists(path) ? ReadCluster(path) : null, cancellationToken));
     }
 
     /// <inheritdoc/>
@@ -216,5 +217,6 @@ public sealed class FileStore : IStore
     }
 
     private static byte[] ReadCluster(string path) =>
-        ChecksummedFile.Read(path, FileKind.Cluster)?.Content ?? throw FileErrors.Damaged(path, 0, "its checksum does not match");
+        ChecksummedFile.Read(path, FileKind.Cluster)?.Content
+            ?? throw FileErrors.Damaged(path, 0, "its checksum does not match");
 }

@@ -34,7 +34,8 @@ internal sealed record LogFileScan(EntryIndex Index, ulong? FileId, long Length,
     /// those records: their reader finds it.
     /// </param>
     /// <exception cref="StoreRefusedException">An undamaged entry does not belong at its position.</exception>
-    public static LogFileScan Read(string path, SafeFileHandle handle, long firstNumber, bool withPayloads, long completeThrough = 0)
+    public static LogFileScan Read(
+        string path, SafeFileHandle handle, long firstNumber, bool withPayloads, long completeThrough = 0)
     {
         var window = new FileWindow(handle);
         var isReused = EntryFrame.IsBeginning(window.At(0, EntryFrame.Size), out var beginning);
@@ -65,7 +66,8 @@ internal sealed record LogFileScan(EntryIndex Index, ulong? FileId, long Length,
             }
 
             var location = new EntryLocation(position, frame.HeadLength, frame.PayloadLength);
-            if (withPayloads && frame.Number > completeThrough && window.Crc(0, location.PayloadPosition, location.PayloadLength) != frame.PayloadCrc)
+            if (withPayloads && frame.Number > completeThrough
+                && window.Crc(0, location.PayloadPosition, location.PayloadLength) != frame.PayloadCrc)
             {
                 break;
             }

@@ -57,7 +57,8 @@ internal static class SealedIndex
 
         if (context.Options.IsReadOnly)
         {
-            context.Options.OnDamage?.Invoke($"Log {logName}: the index {file.IndexPath} is missing or damaged; a broker makes it again.");
+            context.Options.OnDamage?.Invoke(
+                $"Log {logName}: the index {file.IndexPath} is missing or damaged; a broker makes it again.");
             return scan.Index;
         }
 

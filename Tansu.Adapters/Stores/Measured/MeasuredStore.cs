@@ -24,7 +24,8 @@ public sealed class MeasuredStore(IStore inner, StoreMeasures measures) : IStore
     public IBlobStore? Marks => inner.Marks;
 
     /// <inheritdoc/>
-    public ValueTask<byte[]?> FindClusterAsync(CancellationToken cancellationToken) => inner.FindClusterAsync(cancellationToken);
+    public ValueTask<byte[]?> FindClusterAsync(CancellationToken cancellationToken) =>
+        inner.FindClusterAsync(cancellationToken);
 
     /// <inheritdoc/>
     public async ValueTask<IEventLog> OpenLogAsync(string name, CancellationToken cancellationToken) =>

@@ -25,7 +25,9 @@ public interface IStore : IAsyncDisposable
     /// <remarks>A backup copies marks before the logs, and other objects after them.</remarks>
     IBlobStore? Marks => null;
 
-    /// <summary>Reads the cluster object; null if there is none. Every store with <see cref="Marks"/> has this.</summary>
+    /// <summary>
+    /// Reads the cluster object; null if there is none. Every store with <see cref="Marks"/> has this.
+    /// </summary>
     ValueTask<byte[]?> FindClusterAsync(CancellationToken cancellationToken) => default;
 
     /// <summary>

@@ -33,8 +33,8 @@ internal sealed class PostgresEventLog(
     /// <summary>Creates a log, unless its mark shows that the log has existed and is lost.</summary>
     private const string Create =
         $"""
-        INSERT INTO tansu_log (name) SELECT $1 WHERE NOT EXISTS (SELECT FROM tansu_blob WHERE name = '{StoreMarks.Prefix}' || $1)
-            AND {Durably}
+        INSERT INTO tansu_log (name) SELECT $1
+        WHERE NOT EXISTS (SELECT FROM tansu_blob WHERE name = '{StoreMarks.Prefix}' || $1) AND {Durably}
         ON CONFLICT DO NOTHING
         """;
 
@@ -105,7 +105,10 @@ internal sealed class PostgresEventLog(
                 {
                     if (options.IsReadOnly)
                     {
-                        throw new StoreRefusedException($"There is no log {name} in {connections.Description}.") { LogEnd = 0 };
+                        throw new StoreRefusedException($"There is no log {name} in {connections.Description}.")
+                        {
+                            LogEnd = 0,
+                        };
                     }
 
                     var command = connection.Command(Create, Parameter(name));
@@ -115,7 +118,8 @@ internal sealed class PostgresEventLog(
                     }
 
                     id = await FindAsync(connection, connections.Description, name, token).ConfigureAwait(false)
-                        ?? throw StoreMarks.Lost($"{connections.Description}: log {name} is missing from table tansu_log", 0);
+                        ?? throw StoreMarks.Lost(
+                            $"{connections.Description}: log {name} is missing from table tansu_log", 0);
                 }
 
                 return new PostgresEventLog(connections, name, id.Value, announcer, options.OnDamage);
@@ -381,9 +385,10 @@ internal sealed class PostgresEventLog(
 
                 // Stop before a row that was lost. The next read begins there, and reports it.
                 List<EntryHead> whole = [.. heads.TakeWhile((head, index) => head.Number == after + 1 + index)];
+                var isEnd = whole.Count > 0 && whole[^1].Number >= tail;
                 return after < tail && whole.Count == 0
                     ? throw new EntryMissingException(name, after + 1)
-                    : new EntryHeads(whole, isEnd: whole.Count > 0 && whole[^1].Number >= tail) { IsCutShort = whole.Count < heads.Count };
+                    : new EntryHeads(whole, isEnd) { IsCutShort = whole.Count < heads.Count };
             }
         }
     }

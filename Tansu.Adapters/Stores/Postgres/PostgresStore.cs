@@ -129,7 +129,8 @@ public sealed class PostgresStore : IStore, ILogSignal
 
     /// <inheritdoc/>
     public async ValueTask<byte[]?> FindClusterAsync(CancellationToken cancellationToken) =>
-        await _connections.RunAsync("Reading the cluster's first object", 0, ReadClusterAsync, cancellationToken).ConfigureAwait(false);
+        await _connections.RunAsync(
+            "Reading the cluster's first object", 0, ReadClusterAsync, cancellationToken).ConfigureAwait(false);
 
     /// <inheritdoc/>
     public IDisposable Subscribe(Action<string> onAppended)

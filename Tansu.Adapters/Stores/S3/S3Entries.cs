@@ -100,7 +100,8 @@ internal sealed class S3Entries(S3Client client, S3Keys keys, string logName)
                 {
                     // Wait for the other reads: as long as one is unanswered, another entry may follow.
                     await Task.WhenAll(reads[(i + 1)..]).ConfigureAwait(false);
-                    if (_hasSeenEnd || !await ExistsAnyAsync(first + count, FreeBehindEnd - (count - i - 1), cancellationToken).ConfigureAwait(false))
+                    if (_hasSeenEnd || !await ExistsAnyAsync(
+                        first + count, FreeBehindEnd - (count - i - 1), cancellationToken).ConfigureAwait(false))
                     {
                         _hasSeenEnd = true;
                         return new EntryHeads(heads, isEnd: true);
@@ -177,7 +178,8 @@ internal sealed class S3Entries(S3Client client, S3Keys keys, string logName)
 
     private async Task<bool> ExistsAnyAsync(long first, int count, CancellationToken cancellationToken)
     {
-        var reads = Enumerable.Range(0, Math.Max(0, count)).Select(index => ReadStartAsync(first + index, cancellationToken));
+        var reads = Enumerable.Range(0, Math.Max(0, count)).Select(
+            index => ReadStartAsync(first + index, cancellationToken));
         return Array.Exists(await Task.WhenAll(reads).ConfigureAwait(false), static start => start is not null);
     }
 
@@ -265,5 +267,9 @@ internal sealed class S3Entries(S3Client client, S3Keys keys, string logName)
     }
 
     private StoreRefusedException Damaged(long number, string finding) =>
-        new($"{keys.Entry(number)} in {client.Settings.Holder} is damaged: {finding}. Restore the object from a copy or an older version of it.") { IsDamage = true };
+        new($"{keys.Entry(number)} in {client.Settings.Holder} is damaged: {finding}. Restore the object from a copy "
+            + "or an older version of it.")
+        {
+            IsDamage = true,
+        };
 }

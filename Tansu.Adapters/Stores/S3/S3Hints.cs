@@ -127,8 +127,8 @@ internal sealed class S3Hints(S3Client client, S3Keys keys, string logName, S3Pr
     }
 
     /// <summary>
-    /// Rebuilds the hint of a log that has neither a hint nor entry 1, if it has snapshots. Otherwise the entry is lost,
-    /// and must not count as trimmed when an operator puts it back.
+    /// Rebuilds the hint of a log that has neither a hint nor entry 1, if it has snapshots. Otherwise the entry is
+    /// lost, and must not count as trimmed when an operator puts it back.
     /// </summary>
     public async Task RebuildIfLostAsync(CancellationToken cancellationToken)
     {
@@ -197,7 +197,8 @@ internal sealed class S3Hints(S3Client client, S3Keys keys, string logName, S3Pr
         var first = await FirstEntryAsync(cancellationToken).ConfigureAwait(false);
 
         // An entry after the newest snapshot was never trimmed. If it is missing, it is lost.
-        hint = hint with { TrimBelow = first == 0 || (hint.Newest > 0 && first > hint.Newest) ? hint.Newest + 1 : first };
+        var isBeyond = first == 0 || (hint.Newest > 0 && first > hint.Newest);
+        hint = hint with { TrimBelow = isBeyond ? hint.Newest + 1 : first };
         if (client.Options.IsReadOnly)
         {
             client.Options.OnDamage?.Invoke($"Log {logName}: {keys.Hint} {finding}; a broker makes it again.");

@@ -65,7 +65,8 @@ internal sealed class S3Snapshots(S3Client client, S3Keys keys, S3Hints hints, s
         }
 
         var finding = found is null ? "missing" : "damaged, or of a newer format";
-        client.Options.OnDamage?.Invoke($"Log {logName}: the snapshot {keys.Snapshot(number)} is {finding}; an older one is used, or the log from its start.");
+        client.Options.OnDamage?.Invoke($"Log {logName}: the snapshot {keys.Snapshot(number)} is {finding}; an older "
+            + "one is used, or the log from its start.");
         return null;
     }
 }

@@ -536,7 +536,8 @@ internal sealed class FetchReader(RecordAccess broker, RequestContext context, F
                 failure.Message);
 
             // Consumers report CORRUPT_MESSAGE to their application. After KAFKA_STORAGE_ERROR they only ask again.
-            return Failed(partition, failure is StoreRefusedException { IsDamage: true } ? ErrorCode.CorruptMessage : ErrorCode.KafkaStorageError);
+            var isDamage = failure is StoreRefusedException { IsDamage: true };
+            return Failed(partition, isDamage ? ErrorCode.CorruptMessage : ErrorCode.KafkaStorageError);
         }
     }
 

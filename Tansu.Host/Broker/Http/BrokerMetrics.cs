@@ -282,7 +282,8 @@ internal sealed class BrokerMetrics(string version, DateTimeOffset startedAt, IR
         text.Counter("tansu_compaction_records_removed_total", "Records that compaction by key has removed.").Sample(done.RecordsRemoved);
         text.Counter("tansu_retention_partitions_cut_total", "Partitions cut back by retention.ms or retention.bytes, each time.").Sample(done.PartitionsCut);
         text.Counter("tansu_objects_deleted_total", "Objects deleted after nothing referred to them any more.").Sample(done.ObjectsDeleted);
-        text.Counter("tansu_damaged_reads_total", "Reads that found stored records damaged or missing; run tansu check.")
+        text.Counter(
+            "tansu_damaged_reads_total", "Reads that found stored records damaged or missing; run tansu check.")
             .Sample(cluster.Shards.Sum(static shard => shard.Reader.DamagedReads));
         text.Gauge("tansu_objects", "Data objects, segments and index pages in use.").Sample(objects);
         text.Gauge("tansu_objects_garbage", "Objects that nothing refers to, waiting to be deleted.").Sample(garbage);

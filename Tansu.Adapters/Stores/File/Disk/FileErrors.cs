@@ -35,5 +35,8 @@ internal static class FileErrors
 
     /// <summary>Creates the exception for acknowledged data that can no longer be read.</summary>
     public static StoreRefusedException Damaged(string path, long position, string finding) =>
-        new($"{path} is damaged at byte {position}: {finding}. Restore the log's directory from a copy.") { IsDamage = true };
+        new($"{path} is damaged at byte {position}: {finding}. Restore the log's directory from a copy.")
+        {
+            IsDamage = true,
+        };
 }

@@ -21,14 +21,16 @@ public static class CheckCommand
     /// <param name="output">Gets the findings and the plan.</param>
     /// <param name="errors">Gets the progress, the question and the failures.</param>
     /// <returns>The exit code: 0 if nothing is damaged or all damage was repaired, else 1.</returns>
-    public static async Task<int> RunAsync(string storageEngine, CheckTask task, TextReader? answers, TextWriter output, TextWriter errors)
+    public static async Task<int> RunAsync(
+        string storageEngine, CheckTask task, TextReader? answers, TextWriter output, TextWriter errors)
     {
         ArgumentNullException.ThrowIfNull(task);
         ArgumentNullException.ThrowIfNull(errors);
         var answer = new CommandOutput(output, errors, task.Json);
         var trouble = new TroubleNotice(answer.Notice, TimeProvider.System);
         var patience = StoreUrl.PatienceWith(storageEngine, StorePatience.OfCommand, trouble.Tell, TimeProvider.System);
-        Task<IStore> OpenAsync(StoreOptions options) => StoreUrl.OpenAsync(storageEngine, options, CancellationToken.None);
+        Task<IStore> OpenAsync(StoreOptions options) =>
+            StoreUrl.OpenAsync(storageEngine, options, CancellationToken.None);
         var checker = new StoreChecker(OpenAsync, patience) { OnProgress = Progress(answer) };
         IReadOnlyList<Finding> findings = [];
         var repaired = new HashSet<Finding>();
@@ -37,16 +39,19 @@ public static class CheckCommand
         {
             findings = await checker.CheckAsync(CancellationToken.None).ConfigureAwait(false);
             Show(checker, findings, answer);
-            if (findings.Any(static finding => finding.Repair is not null) && await IsConfirmedAsync(findings, task, answers, answer, errors).ConfigureAwait(false))
+            if (findings.Any(static finding => finding.Repair is not null)
+                && await IsConfirmedAsync(findings, task, answers, answer, errors).ConfigureAwait(false))
             {
-                await new StoreRepairer(OpenAsync, patience).RepairAsync(findings, NoteDone, CancellationToken.None).ConfigureAwait(false);
+                await new StoreRepairer(OpenAsync, patience).RepairAsync(
+                    findings, NoteDone, CancellationToken.None).ConfigureAwait(false);
                 if (repaired.Any(static finding => finding.Topic is null))
                 {
                     answer.Line("Run tansu check again: it reads no records of a log that it cannot open.");
                 }
             }
         }
-        catch (Exception failure) when (failure is StoreRefusedException or StoreUnavailableException or TimeoutException)
+        catch (Exception failure) when (
+            failure is StoreRefusedException or StoreUnavailableException or TimeoutException)
         {
             problem = failure.Message;
             answer.Fail(problem);
@@ -56,7 +61,8 @@ public static class CheckCommand
         {
             document.WriteString("store", checker.Description);
             document.WriteNumber("checkedBytes", checker.CheckedBytes);
-            document.WriteObjects("findings", findings, finding => Write(document, finding, repaired.Contains(finding)));
+            document.WriteObjects(
+                "findings", findings, finding => Write(document, finding, repaired.Contains(finding)));
             document.WriteString("problem", problem);
         });
         return answer.HasFailed || findings.Count > repaired.Count ? 1 : 0;
@@ -70,7 +76,8 @@ public static class CheckCommand
             }
             else
             {
-                answer.Fail($"{Subject(finding)} has changed since the check, and was left as it is; run tansu check again");
+                answer.Fail(
+                    $"{Subject(finding)} has changed since the check, and was left as it is; run tansu check again");
             }
         }
     }
@@ -93,11 +100,13 @@ public static class CheckCommand
             + (findings.Count == 0 ? "nothing is damaged or missing." : $"{findings.Count} damaged or missing."));
     }
 
-    private static async Task<bool> IsConfirmedAsync(IReadOnlyList<Finding> findings, CheckTask task, TextReader? answers, CommandOutput answer, TextWriter errors)
+    private static async Task<bool> IsConfirmedAsync(
+        IReadOnlyList<Finding> findings, CheckTask task, TextReader? answers, CommandOutput answer, TextWriter errors)
     {
         if (!task.Repair)
         {
-            answer.Line("Put the named objects back from a backup if you can. Otherwise tansu check --repair gives up what is lost.");
+            answer.Line("Put the named objects back from a backup if you can. Otherwise tansu check --repair gives up "
+                + "what is lost.");
             return false;
         }
 
@@ -126,7 +135,8 @@ public static class CheckCommand
         return false;
     }
 
-    private static string Subject(Finding finding) => finding.Topic is null ? $"log {finding.Log}" : $"topic {finding.Topic}, partition {finding.Partition}";
+    private static string Subject(Finding finding) =>
+        finding.Topic is null ? $"log {finding.Log}" : $"topic {finding.Topic}, partition {finding.Partition}";
 
     private static void Write(Utf8JsonWriter document, Finding finding, bool isRepaired)
     {
@@ -160,7 +170,8 @@ public static class CheckCommand
                 if (clock.Elapsed.TotalSeconds is var seconds && seconds >= toldAtSeconds + 1)
                 {
                     toldAtSeconds = seconds;
-                    answer.Notice($"checking {log}: {MirrorProgress.Describe((double)bytes / allBytes, bytes, seconds)}");
+                    answer.Notice(
+                        $"checking {log}: {MirrorProgress.Describe((double)bytes / allBytes, bytes, seconds)}");
                 }
             }
         };
