@@ -294,16 +294,16 @@ public sealed class StoreChecker(Func<StoreOptions, Task<IStore>> openAsync, Sto
 
     private static Finding OfRecords(
         string name, TopicPartition key, string problem, Salvage? salvage, OffsetSpan unreadable) => new(name, problem)
-    {
-        Key = key,
-        Topic = key.TopicId.Value.ToString(),
-        Unreadable = unreadable,
-        Lost = salvage?.Lost,
-        Repair = salvage switch
         {
-            null => null,
-            { Lost: { } lost } => $"Give up the offsets {lost.First} to {lost.Last}.",
-            _ => $"Write the offsets {unreadable.First} to {unreadable.Last} anew; no record is lost.",
-        },
-    };
+            Key = key,
+            Topic = key.TopicId.Value.ToString(),
+            Unreadable = unreadable,
+            Lost = salvage?.Lost,
+            Repair = salvage switch
+            {
+                null => null,
+                { Lost: { } lost } => $"Give up the offsets {lost.First} to {lost.Last}.",
+                _ => $"Write the offsets {unreadable.First} to {unreadable.Last} anew; no record is lost.",
+            },
+        };
 }

@@ -92,7 +92,10 @@ let private fuzzLog (store: IStore) (name: string) (codec: ILogCodec<'State, 'Ev
         for seed in Mutations.rounds 300 do
             let random = Random seed
             let _, head, _ = Mutations.pick random heads
-            expectJudged<StoreRefusedException> "an entry" (decode >> ignore) (Mutations.ofBytes random [] head)
+            let changed = Mutations.ofBytes random [] head[.. head.Length - 5]
+
+            Array.append changed (written (fun writer -> writer.WriteUInt32(Crc32C.Compute(ReadOnlySpan changed))))
+            |> expectJudged<StoreRefusedException> "an entry" (decode >> ignore)
 
             let event =
                 written (fun writer -> codec.WriteEvent(writer, FormatLevel.Highest, Mutations.pick random events))
