@@ -14,8 +14,17 @@ internal sealed class FileLogOpener(FileStoreContext context, string name)
     /// <summary>The entry that the log has reached according to its mark; null if it has none.</summary>
     private readonly long? _mark = ReadMark(Path.Combine(context.Directory, StoreMarks.Prefix + name));
 
+    /// <summary>The entry of the newest snapshot; 0 if there is none.</summary>
+    private long _newestSnapshot;
+
     public FileEventLog Open()
     {
+        // Look at the snapshots first: a broker beside this reader may save one of later entries.
+        if (Directory.Exists(_directory))
+        {
+            _newestSnapshot = new FileSnapshots(context, name, _directory).NewestNumber();
+        }
+
         var files = List();
 
         // Register the spare files first, because the next steps may need their space.
@@ -230,6 +239,14 @@ internal sealed class FileLogOpener(FileStoreContext context, string name)
         var damagedNumber = file.FirstNumber + scan.Index.Count;
         if (scan.FileTail != FileTail.Zeros && scan.FindEntryAfterDamage(handle, file.FirstNumber) is { } after)
         {
+            // A broker beside this reader may have written both entries since the scan.
+            if (context.Options.IsBesideBroker
+                && LogFileScan.Read(file.Path, handle, file.FirstNumber, withPayloads: true, _mark ?? 0)
+                    .Index.End > end)
+            {
+                return;
+            }
+
             throw FileErrors.Damaged(
                 file.Path,
                 end,
@@ -264,12 +281,11 @@ internal sealed class FileLogOpener(FileStoreContext context, string name)
 
     private void RequireSnapshotsWithin(long end)
     {
-        var newest = Directory.Exists(_directory) ? new FileSnapshots(context, name, _directory).NewestNumber() : 0;
-        if (newest > end)
+        if (_newestSnapshot > end)
         {
             throw new StoreRefusedException(
                 $"Log {name} in {_directory} ends with entry {end}, but there is a snapshot of the state after entry "
-                    + $"{newest}: log files are missing or were cut. Restore the log's directory from a copy.");
+                    + $"{_newestSnapshot}: log files are missing or were cut. Restore the log's directory from a copy.");
         }
     }
 }

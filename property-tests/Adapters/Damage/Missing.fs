@@ -161,4 +161,33 @@ let private lostEnds = [
             })
 ]
 
-let tests = testList "missing" (lostLogs @ lostEnds)
+let private besideWriter =
+    withDirectory "directory: a log that grows while it is opened is not taken for damaged" (fun root ->
+        task {
+            use! store = FileStore.OpenAsync(root, StoreOptions.Default, none)
+            let! _ = store.GetOrCreateClusterAsync(ReadOnlyMemory [| 1uy |], none)
+            let! log = store.OpenLogAsync("shard-0", none)
+
+            let write () =
+                task {
+                    for number in 1L .. 3000L do
+                        do! appendNext log number
+
+                        if number % 50L = 0L then
+                            do! log.SaveSnapshotAsync(number, sequence [| 1uy |], none)
+                }
+                :> Task
+
+            let writing = Task.Run(Func<Task> write)
+
+            while not writing.IsCompleted do
+                use! reader =
+                    FileStore.OpenAsync(root, StoreOptions(IsReadOnly = true, IsBesideBroker = true), none)
+
+                let! _ = reader.OpenLogAsync("shard-0", none)
+                ()
+
+            do! writing
+        })
+
+let tests = testList "missing" (besideWriter :: lostLogs @ lostEnds)
