@@ -239,10 +239,14 @@ public sealed class Cluster : IAsyncDisposable
     /// Deletes topics. The first write hides them from clients; then their shards drop them. After a crash in between,
     /// the housekeeping of any broker finishes.
     /// </summary>
+    /// <param name="topics">The topics.</param>
+    /// <param name="timeout">The time for each write.</param>
+    /// <param name="submit">Makes the first write; <see cref="SubmitAsync"/> if null.</param>
     /// <returns>The outcome for each topic, in order.</returns>
-    public async Task<TopicReply[]> DeleteTopicsAsync(TopicReference[] topics, TimeSpan timeout)
+    public async Task<TopicReply[]> DeleteTopicsAsync(
+        TopicReference[] topics, TimeSpan timeout, Func<CatalogCommand, TimeSpan, Task<CatalogReply>>? submit = null)
     {
-        var reply = (CatalogReply.TopicsJudged)await SubmitAsync(CatalogCommand.NewDeleteTopics(topics), timeout);
+        var reply = (CatalogReply.TopicsJudged)await (submit ?? SubmitAsync)(CatalogCommand.NewDeleteTopics(topics), timeout);
 
         await FinishRemovalsAsync(reply.replies.OfType<TopicReply.TopicChanged>().Select(static changed => changed.topic), timeout);
         return reply.replies;

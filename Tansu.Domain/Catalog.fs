@@ -2,252 +2,6 @@ namespace Tansu.Domain
 
 open System.Collections.Immutable
 
-/// A topic. `Configs` holds only what was set on the topic itself.
-type Topic = {
-    /// The topic's id, which never changes.
-    Id: TopicId
-    /// The topic's name, which never changes.
-    Name: string
-    /// The number of partitions.
-    PartitionCount: int
-    /// The shard of partition 0; partition n is on shard `(FirstShard + n) mod K`.
-    FirstShard: int
-    /// The number of replicas that clients are told of. The store keeps the records durable, whatever this says.
-    ReplicationFactor: int
-    /// Overrides of the broker's defaults, by Kafka's config name.
-    Configs: Map<string, string>
-    /// The time of creation, in milliseconds since 1970.
-    CreatedAtMs: int64
-} with
-
-    /// Whether the topic has a partition of this number.
-    member topic.Has(partition: int) =
-        partition >= 0 && partition < topic.PartitionCount
-
-/// An advertised address that brokers answer at. Brokers behind one address are one node.
-type Node = {
-    /// The id clients see.
-    Id: int
-    /// Host name or address.
-    Host: string
-    /// TCP port.
-    Port: int
-    /// The end of the node's lease, in milliseconds since 1970 by the clock of the broker that wrote it; or one of the
-    /// values in `Lease`.
-    LeaseUntilMs: int64
-}
-
-/// Special values of `Node.LeaseUntilMs`.
-[<RequireQualifiedAccess>]
-module Lease =
-    /// A lease that lasts until another node registers: a node that sees no other need not renew.
-    [<Literal>]
-    let WithoutEnd = System.Int64.MaxValue
-
-    /// The lease of a node that has left, or that was stored before there were leases.
-    [<Literal>]
-    let Ended = 0L
-
-/// The catalog's settings: the same on every broker of a cluster.
-type CatalogSettings = {
-    /// K, the number of shards partitions are spread over.
-    ShardCount: int
-    /// The most partitions one topic may have.
-    MaxPartitionsPerTopic: int
-}
-
-/// The owner of configurations that do not belong to a topic.
-type ConfigOwner =
-    /// All brokers. Their configurations are the defaults of topics, stored by the topics' names (Kafka's dynamic
-    /// default broker configs).
-    | AllBrokers
-    /// A single node. It has only the configurations that tools set while they move replicas (`BrokerConfig`).
-    | OneBroker of nodeId: int
-    /// A group (KIP-848).
-    | OneGroup of groupId: string
-
-/// The state of the catalog: what the whole cluster shares.
-type CatalogState = {
-    /// Topics by name.
-    TopicsByName: ImmutableDictionary<string, Topic>
-    /// The same topics by id.
-    TopicsById: ImmutableDictionary<TopicId, Topic>
-    /// Names by `TopicName.collisionKey`.
-    NamesByCollisionKey: ImmutableDictionary<string, string>
-    /// Deleted topics that some shards may not have dropped yet.
-    TopicsBeingRemoved: ImmutableDictionary<TopicId, Topic>
-    /// The first producer id that no broker has been given.
-    NextProducerId: int64
-    /// Registered nodes by id.
-    Nodes: Map<int, Node>
-    /// The shard of the next new topic's partition 0.
-    NextFirstShard: int
-    /// Defaults of topics that were set for the whole cluster, by the topics' names of the configurations.
-    DefaultConfigs: Map<string, string>
-    /// Configurations of groups, by group id. Groups without any are left out.
-    GroupConfigs: Map<string, Map<string, string>>
-    /// Configurations of single brokers, by node id. Brokers without any are left out.
-    BrokerConfigs: Map<int, Map<string, string>>
-    /// The advertised addresses of each node's further listeners, by the listeners' names. `Node` has the first one.
-    Listeners: Map<int, Map<string, struct (string * int)>>
-    /// ACLs, users and quotas.
-    Security: SecurityState
-    /// The cluster's format level. The levels of the shards follow it.
-    Level: int
-}
-
-/// A topic to create. The caller brings the id, because the domain has no randomness.
-type NewTopic = {
-    /// The topic's name.
-    Name: string
-    /// A fresh random id.
-    Id: TopicId
-    /// The number of partitions, at least 1.
-    PartitionCount: int
-    /// The replication factor, from 1 to `Catalog.MaxReplicationFactor`.
-    ReplicationFactor: int
-    /// Overrides, by Kafka's config name.
-    Configs: Map<string, string>
-}
-
-/// The two ways in which DeleteTopics names a topic.
-type TopicReference =
-    /// The topic's name.
-    | ByName of name: string
-    /// The topic's id.
-    | ById of topicId: TopicId
-
-/// A change of one configuration (KIP-339).
-type ConfigChange =
-    /// Set a value.
-    | SetConfig of name: string * value: string
-    /// Return to the default.
-    | DeleteConfig of name: string
-    /// Add values to a list.
-    | AppendConfig of name: string * value: string
-    /// Remove values from a list.
-    | SubtractConfig of name: string * value: string
-
-/// Configuration changes of one topic: all of them are applied, or none.
-type TopicConfigChanges = {
-    /// The topic's name.
-    Topic: string
-    /// Whether configurations that are not named return to their defaults (AlterConfigs, unlike
-    /// IncrementalAlterConfigs).
-    ReplacesAll: bool
-    /// The changes, applied in order.
-    Changes: ConfigChange[]
-}
-
-/// Configuration changes of an owner other than a topic: all of them are applied, or none.
-type OwnerConfigChanges = {
-    /// The owner of the configurations.
-    Owner: ConfigOwner
-    /// Whether configurations that are not named return to their defaults (AlterConfigs, unlike
-    /// IncrementalAlterConfigs).
-    ReplacesAll: bool
-    /// The changes, applied in order. Changes for all brokers use the names of Kafka's broker configs.
-    Changes: ConfigChange[]
-}
-
-/// A request for more partitions of a topic.
-type PartitionsToAdd = {
-    /// The topic's name.
-    Topic: string
-    /// The new total number of partitions.
-    Count: int
-}
-
-/// A request for another replication factor of a topic.
-type ReplicationFactorChange = {
-    /// The topic's name.
-    Topic: string
-    /// The new factor.
-    ReplicationFactor: int
-}
-
-/// Commands to the catalog. With `validateOnly` a command is judged but changes nothing.
-type CatalogCommand =
-    /// Create topics; each one succeeds or fails by itself.
-    | CreateTopics of topics: NewTopic[] * validateOnly: bool
-    /// Delete topics; each one succeeds or fails by itself.
-    | DeleteTopics of topics: TopicReference[]
-    /// Note that all shards have dropped a deleted topic.
-    | ConfirmTopicRemoved of topicId: TopicId
-    /// Add partitions to topics; each topic succeeds or fails by itself.
-    | CreatePartitions of requests: PartitionsToAdd[] * validateOnly: bool
-    /// Change replication factors; each topic succeeds or fails by itself.
-    | ChangeReplicationFactors of requests: ReplicationFactorChange[]
-    /// Change topics' configurations; each topic succeeds or fails by itself.
-    | AlterTopicConfigs of requests: TopicConfigChanges[] * validateOnly: bool
-    /// Change the configurations of an owner other than a topic.
-    | AlterOwnerConfigs of request: OwnerConfigChanges * validateOnly: bool
-    /// Change ACLs, users or quotas.
-    | AlterSecurity of command: SecurityCommand * validateOnly: bool
-    /// Replace the further listeners of a node.
-    | SetListeners of nodeId: int * listeners: Map<string, struct (string * int)>
-    /// Raise the cluster's format level.
-    | RaiseClusterLevel of level: int * validateOnly: bool
-    /// Give the caller a block of producer ids that no other broker gets.
-    | AllocateProducerIds of count: int
-    /// Register an advertised address as a node, or renew its lease. A broker that sees no other node sends
-    /// `Lease.WithoutEnd` as `leaseMs`. A lease that ends also cuts the endless leases of other nodes to that length,
-    /// so that they renew from now on.
-    | RegisterNode of host: string * port: int * leaseMs: int64
-    /// End the lease of a node that leaves. Its address keeps the id.
-    | DeregisterNode of nodeId: int
-
-/// Events of the catalog.
-type CatalogEvent =
-    /// A topic was created. At format level 1 the event also replaces a topic that has a new replication factor.
-    | TopicCreated of topic: Topic
-    /// A topic was deleted for clients; its shards have yet to drop it.
-    | TopicDeleted of topicId: TopicId
-    /// All shards have dropped a deleted topic.
-    | TopicRemovalConfirmed of topicId: TopicId
-    /// A topic has more partitions.
-    | PartitionsAdded of topicId: TopicId * partitionCount: int
-    /// A topic's overrides changed; `configs` holds all of them.
-    | TopicConfigsChanged of topicId: TopicId * configs: Map<string, string>
-    /// The configurations of another owner changed; `configs` holds all of them.
-    | OwnerConfigsChanged of owner: ConfigOwner * configs: Map<string, string>
-    /// Producer ids up to `firstProducerId + count - 1` were given away.
-    | ProducerIdsAllocated of firstProducerId: int64 * count: int
-    /// An address became a node, or a node renewed its lease. Either is a sign of life.
-    | NodeRegistered of node: Node
-    /// A node's lease ends sooner: the node has left (`Lease.Ended`), or another node came and both must renew from now
-    /// on. Not a sign of life.
-    | NodeLeaseCut of nodeId: int * leaseUntilMs: int64
-    /// A topic has another replication factor.
-    | ReplicationFactorChanged of topicId: TopicId * replicationFactor: int
-    /// The further listeners of a node changed; `listeners` holds all of them.
-    | ListenersChanged of nodeId: int * listeners: Map<string, struct (string * int)>
-    /// ACLs, users or quotas changed.
-    | SecurityChanged of event: SecurityEvent
-    /// The cluster has a higher format level. Brokers that do not know the level cannot read past this event.
-    | ClusterLevelRaised of level: int
-
-/// The result for one topic of a request.
-type TopicReply =
-    /// The topic after the change, or after the change that `validateOnly` asks about; for a deletion, the topic before
-    /// it.
-    | TopicChanged of topic: Topic
-    /// The topic did not change.
-    | TopicRefused of refusal: Refusal
-
-/// The catalog's reply. Results are in the order of the request.
-type CatalogReply =
-    /// The reply to commands about topics.
-    | TopicsJudged of replies: TopicReply[]
-    /// The reply to other commands that can be refused: the refusal, if there was one.
-    | ChangeJudged of refusal: Refusal voption
-    /// The reply to AllocateProducerIds.
-    | ProducerIdBlock of firstProducerId: int64 * count: int
-    /// The reply to RegisterNode.
-    | NodeIs of node: Node
-    /// The reply to commands that have nothing to report.
-    | CatalogDone
-
 /// The rules of the catalog.
 [<RequireQualifiedAccess>]
 module Catalog =
@@ -269,6 +23,7 @@ module Catalog =
         BrokerConfigs = Map.empty
         Listeners = Map.empty
         Security = Security.initial
+        Trail = Map.empty
         Level = FormatLevel.Highest
     }
 
@@ -299,6 +54,7 @@ module Catalog =
             for KeyValue(groupId, configs) in state.GroupConfigs -> OwnerConfigsChanged(OneGroup groupId, configs)
             for KeyValue(nodeId, listeners) in state.Listeners -> ListenersChanged(nodeId, listeners)
             yield! Seq.map SecurityChanged (Security.events state.Security)
+            yield! Seq.map ChangeRecorded (Seq.concat state.Trail.Values)
         }
 
     /// The shard of a partition.
@@ -367,6 +123,7 @@ module Catalog =
         | ListenersChanged(nodeId, listeners) -> { state with Listeners = withConfigs nodeId listeners state.Listeners }
         | SecurityChanged event -> { state with Security = Security.evolve state.Security event }
         | ClusterLevelRaised level -> { state with Level = level }
+        | ChangeRecorded record -> { state with Trail = Audit.add record state.Trail }
 
     /// Restores a topic from a snapshot that was taken while shards were still dropping it.
     let restoreTopicBeingRemoved (topic: Topic) (state: CatalogState) = {
@@ -634,8 +391,34 @@ module Catalog =
           }
         | _ -> { Events = [||]; Reply = CatalogDone }
 
+    /// The events that record changes; none below the level of the audit trail.
+    let private recorded level nowMs actor changes =
+        if level >= Audit.Level then
+            Audit.records nowMs actor changes |> Array.map ChangeRecorded
+        else
+            [||]
+
+    let private audited (state: CatalogState) nowMs actor (decision: Decision<CatalogEvent, CatalogReply>) =
+        let changes =
+            decision.Events |> Seq.collect (CatalogAudit.describe state) |> Array.ofSeq
+
+        let level =
+            match decision.Events with
+            | [| ClusterLevelRaised level |] -> level
+            | _ -> state.Level
+
+        {
+            Events = Array.append decision.Events (recorded level nowMs actor changes)
+            Reply = AuditedReply(decision.Reply, changes)
+        }
+
     /// Decides one command.
-    let decide (settings: CatalogSettings) (state: CatalogState) (command: CatalogCommand) (context: DecideContext) =
+    let rec decide
+        (settings: CatalogSettings)
+        (state: CatalogState)
+        (command: CatalogCommand)
+        (context: DecideContext)
+        =
         match command with
         | CreateTopics(topics, validateOnly) ->
             judgeEach settings state (judgeNewTopic settings context.NowMs) validateOnly topics
@@ -650,6 +433,15 @@ module Catalog =
         | ChangeReplicationFactors requests -> judgeEach settings state judgeReplicationFactor false requests
         | AlterTopicConfigs(requests, validateOnly) -> judgeEach settings state judgeConfigChanges validateOnly requests
         | AlterOwnerConfigs(request, validateOnly) -> alterOwnerConfigs state request |> judged validateOnly
+        | Audited(actor, command) -> decide settings state command context |> audited state context.NowMs actor
+        | RecordChanges(actor, changes) -> {
+            Events = recorded state.Level context.NowMs actor changes
+            Reply = CatalogDone
+          }
+        | AlterSecurity(SetClosed _, _) when state.Level < 2 -> {
+            Events = [||]
+            Reply = ChangeJudged(FormatLevel.require 2 "Closing and opening a cluster" state.Level)
+          }
         | AlterSecurity(command, validateOnly) ->
             Security.decide state.Security command
             |> Result.map (Array.map SecurityChanged)

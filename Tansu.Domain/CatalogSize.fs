@@ -1,5 +1,5 @@
 /// Estimates the memory of the catalog's state, in bytes. Nodes and their listeners are few, and topics that are being
-/// removed go soon, so neither is counted.
+/// removed go soon, so neither is counted. The audit trail has limits of its own.
 [<RequireQualifiedAccess>]
 module Tansu.Domain.CatalogSize
 
@@ -66,7 +66,8 @@ let private ofSecurity (state: SecurityState) (event: SecurityEvent) =
     | AclsChanged(pattern, _) -> ofAcls state pattern
     | UserChanged(name, _) -> ofUser state name
     | QuotasChanged(entity, _) -> ofQuotas state entity
-    | DecoySecretCreated _ -> 0L
+    | DecoySecretCreated _
+    | ClosedChanged _ -> 0L
 
 /// The size of the whole state.
 let whole (state: CatalogState) =
@@ -94,6 +95,7 @@ let growth (event: CatalogEvent) (before: CatalogState) (after: CatalogState) =
     | OwnerConfigsChanged(owner, _) -> ofOwner after owner - ofOwner before owner
     | SecurityChanged event -> ofSecurity after.Security event - ofSecurity before.Security event
     | ListenersChanged _
+    | ChangeRecorded _
     | ClusterLevelRaised _
     | TopicRemovalConfirmed _
     | ProducerIdsAllocated _
@@ -101,8 +103,9 @@ let growth (event: CatalogEvent) (before: CatalogState) (after: CatalogState) =
     | NodeLeaseCut _ -> 0L
 
 /// The precedence of a command when memory is short.
-let precedence (command: CatalogCommand) =
+let rec precedence (command: CatalogCommand) =
     match command with
+    | Audited(_, command) -> precedence command
     | CreateTopics _
     | ChangeReplicationFactors _
     | CreatePartitions _ -> Precedence.NewWork
@@ -111,7 +114,8 @@ let precedence (command: CatalogCommand) =
     | AlterSecurity((AddAcls _ | RemoveAcls _ | AlterCredential _ | AlterQuotas _), _) -> Precedence.Settings
     | DeleteTopics _
     | ConfirmTopicRemoved _
-    | AlterSecurity((CreateFirstUser _ | CreateDecoySecret _), _)
+    | AlterSecurity((CreateFirstUser _ | CreateDecoySecret _ | SetClosed _), _)
+    | RecordChanges _
     | SetListeners _
     | RaiseClusterLevel _
     | AllocateProducerIds _

@@ -33,6 +33,8 @@ module FormatLevel =
             LevelNumber = 2
             FirstVersion = "0.2.0"
             Brings = [|
+                "the audit trail of `tansu audit`"
+                "a stored mark that the cluster is closed, also if only client certificates or super users close it"
                 "events of their own for ACLs, users, quotas, listeners, broker configs and replication factors"
             |]
         }

@@ -10,6 +10,8 @@ type SecurityState = {
     DecoySecret: byte[]
     /// Quotas by entity. Entities without any are left out.
     Quotas: Map<QuotaEntity, Map<QuotaKind, float>>
+    /// Whether a broker has closed or opened the cluster; none if no broker has, as always at format level 1.
+    IsClosed: bool voption
 }
 
 /// Commands about ACLs, users and quotas. Each is applied as a whole or not at all.
@@ -26,6 +28,8 @@ type SecurityCommand =
     | CreateDecoySecret of secret: byte[]
     /// Set quotas of an entity by Kafka's names, and remove those without a value.
     | AlterQuotas of entity: QuotaEntity * changes: struct (string * float voption)[]
+    /// Note that the cluster requires authentication or ACLs, or that it no longer does.
+    | SetClosed of isClosed: bool
 
 /// Events about ACLs, users and quotas.
 type SecurityEvent =
@@ -37,12 +41,25 @@ type SecurityEvent =
     | DecoySecretCreated of secret: byte[]
     /// The quotas of an entity changed; `quotas` holds all of them.
     | QuotasChanged of entity: QuotaEntity * quotas: Map<QuotaKind, float>
+    /// The cluster was closed or opened.
+    | ClosedChanged of isClosed: bool
 
 /// The rules of ACLs, users and quotas.
 [<RequireQualifiedAccess>]
 module Security =
     /// The state of a new cluster.
-    let initial = { Acls = Map.empty; Users = Map.empty; DecoySecret = [||]; Quotas = Map.empty }
+    let initial = {
+        Acls = Map.empty
+        Users = Map.empty
+        DecoySecret = [||]
+        Quotas = Map.empty
+        IsClosed = ValueNone
+    }
+
+    /// Whether brokers without authentication must not serve everybody. Until a broker has stored that, the decoy
+    /// secret shows it: only brokers that require SASL create one.
+    let isClosed (state: SecurityState) =
+        state.IsClosed |> ValueOption.defaultValue (state.DecoySecret.Length > 0)
 
     /// All ACLs.
     let acls (state: SecurityState) : Acl[] = [|
@@ -71,6 +88,9 @@ module Security =
 
             if state.DecoySecret.Length > 0 then
                 yield DecoySecretCreated state.DecoySecret
+
+            if state.IsClosed.IsSome then
+                yield ClosedChanged state.IsClosed.Value
         }
 
     let private unlessSame before after (event: SecurityEvent) = [|
@@ -106,6 +126,7 @@ module Security =
         | CreateDecoySecret secret when state.DecoySecret.Length = 0 -> Ok [| DecoySecretCreated secret |]
         | CreateFirstUser _
         | CreateDecoySecret _ -> Ok [||]
+        | SetClosed isClosed -> Ok(unlessSame state.IsClosed (ValueSome isClosed) (ClosedChanged isClosed))
         | AlterQuotas(entity, changes) ->
             let before = quotasOf entity state
 
@@ -126,3 +147,4 @@ module Security =
         | UserChanged(name, user) -> { state with Users = put name user.Credentials.IsEmpty user state.Users }
         | DecoySecretCreated secret -> { state with DecoySecret = secret }
         | QuotasChanged(entity, quotas) -> { state with Quotas = put entity quotas.IsEmpty quotas state.Quotas }
+        | ClosedChanged isClosed -> { state with IsClosed = ValueSome isClosed }

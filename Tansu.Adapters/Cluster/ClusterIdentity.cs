@@ -7,7 +7,9 @@ using Tansu.Domain;
 
 namespace Tansu.Adapters;
 
-/// <summary>Reads and writes the cluster object, which holds a cluster's id, number of shards and first level.</summary>
+/// <summary>
+/// Reads and writes the cluster object, which holds a cluster's id, number of shards and first level.
+/// </summary>
 internal static class ClusterIdentity
 {
     /// <summary>Reads the cluster object, or creates it in an empty store.</summary>

@@ -18,7 +18,9 @@ internal sealed class NodeListeners(int selfId, Addresses own)
 {
     private readonly FSharpMap<string, (string Host, int Port)> _own = MapOf(own);
 
-    /// <summary>Returns the command that stores a node's further listeners; null if the catalog already has them.</summary>
+    /// <summary>
+    /// Returns the command that stores a node's further listeners; null if the catalog already has them.
+    /// </summary>
     public static CatalogCommand? Change(CatalogState catalog, int nodeId, Addresses listeners) =>
         MapOf(listeners) is var wanted && wanted.Equals(Catalog.listenersOf(catalog, nodeId))
             ? null

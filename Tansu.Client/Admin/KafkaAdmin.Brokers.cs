@@ -50,11 +50,17 @@ internal sealed partial class KafkaAdmin
         cancellationToken);
 
     /// <summary>Finds the version of Tansu that a broker runs; null if it tells none.</summary>
-    public async Task<string?> TansuVersionAsync(int nodeId, CancellationToken cancellationToken)
+    public Task<string?> TansuVersionAsync(int nodeId, CancellationToken cancellationToken) =>
+        TryBrokerConfigAsync(nodeId, VersionConfig, cancellationToken);
+
+    /// <summary>
+    /// Finds one configuration of a broker; null if the broker does not tell it to this client, or not soon.
+    /// </summary>
+    public async Task<string?> TryBrokerConfigAsync(int nodeId, string name, CancellationToken cancellationToken)
     {
-        var request = ConfigRequest((sbyte)ConfigResourceType.Broker, nodeId.ToString(CultureInfo.InvariantCulture), VersionConfig);
+        var request = ConfigRequest((sbyte)ConfigResourceType.Broker, nodeId.ToString(CultureInfo.InvariantCulture), name);
         var response = await TryAskAsync<DescribeConfigsRequest, DescribeConfigsResponse>(nodeId, request, cancellationToken);
-        return response is { Results: [{ Configs: [{ Name: VersionConfig } config] }] } ? config.Value : null;
+        return response is { Results: [{ Configs: [var config] }] } && config.Name == name ? config.Value : null;
     }
 
     /// <summary>Finds the bytes of topics, counting each partition once, with its largest replica.</summary>

@@ -11,6 +11,7 @@ using Tansu.Host.Configs;
 using Tansu.Host.Fetching;
 using Tansu.Host.Login;
 using Tansu.Host.Memory;
+using Tansu.Host.Network;
 using Tansu.Host.Quotas;
 using Tansu.Host.Requests;
 
@@ -56,6 +57,9 @@ internal sealed class Broker(Cluster cluster, BrokerSettings settings, ILogger l
 
     /// <summary>The broker's log.</summary>
     public ILogger Log => log;
+
+    /// <summary>Limits the lines about refused requests, which any client can cause.</summary>
+    public RateLimitedLog Refusals { get; } = new(log, timeProvider);
 
     /// <summary>The clock.</summary>
     public TimeProvider TimeProvider => timeProvider;

@@ -29,6 +29,7 @@ internal static class BrokerWiring
     /// <summary>Stores what logins need. To be called before the broker serves clients.</summary>
     public static async Task PrepareLoginsAsync(Broker broker, BrokerOptions options)
     {
+        await ClosedCluster.SettleAsync(broker).ConfigureAwait(false);
         await FirstUser.CreateAsync(broker, options.Login).ConfigureAwait(false);
         if (broker.Settings.Acls.HasLogin)
         {

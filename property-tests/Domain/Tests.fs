@@ -17,6 +17,7 @@ let tests =
         Patterns.tests
         Users.tests
         FormatLevels.tests
+        Auditing.tests
         Laws.tests
         Compacting.tests
         GroupJoins.tests

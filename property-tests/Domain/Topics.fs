@@ -20,6 +20,7 @@ let private judged (decision: Decision<CatalogEvent, CatalogReply>) =
     match decision.Reply with
     | TopicsJudged replies -> List.ofArray replies
     | ChangeJudged _
+    | AuditedReply _
     | ProducerIdBlock _
     | NodeIs _
     | CatalogDone -> failtest "not a reply about topics"

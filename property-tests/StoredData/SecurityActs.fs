@@ -1,5 +1,5 @@
-/// Writes the facts that format level 1 keeps in old fields: ACLs, users, quotas, listeners, configurations of a broker,
-/// replication factors, and the gaps of a mirrored topic.
+/// Writes the facts that format level 1 keeps in old fields: ACLs, users, quotas, listeners, configurations of a
+/// broker, replication factors, and the gaps of a mirrored topic.
 module Tansu.PropertyTests.StoredData.SecurityActs
 
 open System
@@ -76,7 +76,12 @@ let secure (real: RealBroker) (user: string) =
         let broker = client :> IBroker
         let file = Path.Combine(scratch.Path, "password")
         File.WriteAllText(file, passwordOf user)
-        do! admin real $"topic create {user} {user}-lowered --partitions 1 --replication-factor 3"
+
+        do!
+            admin
+                real
+                $"topic create {user} {user}-lowered --partitions 1 --replication-factor 3 --config retention.ms=-1"
+
         do! replicate broker $"{user}-lowered"
         let! _ = produce broker null (place user 0) (plain user)
         do! admin real $"user create {user} --password-file {file}"

@@ -98,7 +98,7 @@ let private produceUntil (started: Started) (topic: string) (isOver: unit -> boo
 /// Raises the level while both versions take records.
 let private upgradeBeside (older: Started) (newer: Started) =
     task {
-        do! admin newer.Real "topic create during --partitions 3"
+        do! admin newer.Real "topic create during --partitions 3 --config retention.ms=-1"
         let isRaised = ref false
         let toOlder = produceUntil older "during" (fun () -> false)
         let toNewer = produceUntil newer "during" (fun () -> isRaised.Value)
@@ -149,6 +149,8 @@ let private upgrade (kind: string) =
         let users = [ "anna"; "bertram" ]
         let! extended = contentOf second users
         stop second
+        let! dump = newer.Run [ "dump"; "--storage-engine"; home.Engine ]
+        Expect.isTrue (dump.output.Contains "(hidden)" && not (dump.output.Contains "salt=")) "a dump hides the keys"
 
         let third = launch older securedPort
         use _ = third.Real

@@ -40,9 +40,9 @@ let private scenes = [
     { Name = "s3"; Shards = 3; Play = fun program -> Scenes.everything program true false }
     { Name = "postgres-forgotten"; Shards = 3; Play = RareScenes.forgotten }
     { Name = "file-written-over"; Shards = 1; Play = RareScenes.writtenOver }
-    { Name = "file-secured"; Shards = 3; Play = SecurityActs.secured false }
-    { Name = "postgres-secured"; Shards = 3; Play = SecurityActs.secured true }
-    { Name = "s3-secured"; Shards = 3; Play = SecurityActs.secured true }
+    { Name = "file-secured"; Shards = 1; Play = SecurityActs.secured false }
+    { Name = "postgres-secured"; Shards = 1; Play = SecurityActs.secured true }
+    { Name = "s3-secured"; Shards = 1; Play = SecurityActs.secured true }
 ]
 
 /// Returns the kind of store that a name begins with.

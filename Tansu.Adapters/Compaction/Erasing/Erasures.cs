@@ -50,10 +50,11 @@ public sealed class Erasures
     /// Returns the erasure with an id that the client has chosen, and starts it if this broker does not know it. So a
     /// client may go on with any broker. Null if too many erasures are under way.
     /// </summary>
-    public Erasure? GetOrStart(Guid id)
+    public Erasure? GetOrStart(Guid id, out bool isNew)
     {
         lock (_known)
         {
+            isNew = !_known.ContainsKey(id);
             if (_known.TryGetValue(id, out var erasure))
             {
                 return erasure;

@@ -27,6 +27,7 @@ public sealed class CatalogCodec(CatalogSettings settings) : ILogCodec<CatalogSt
         ReplicationFactorChanged = 11,
         BrokerConfigsChanged = 12,
         ListenersChanged = 13,
+        ChangeRecorded = 14,
     }
 
     /// <inheritdoc/>
@@ -99,6 +100,18 @@ public sealed class CatalogCodec(CatalogSettings settings) : ILogCodec<CatalogSt
                 {
                     NodeId = changed.nodeId,
                     Listeners = Maps.ToArray(changed.listeners, static (name, at) => new ListenersChangedEvent.Listener { Name = name, Host = at.Item1, Port = at.Item2 }),
+                });
+                break;
+            case CatalogEvent.ChangeRecorded { record: var record }:
+                EventFrame.Write(writer, level, (sbyte)EventType.ChangeRecorded, new ChangeRecordedEvent
+                {
+                    TimeMs = record.ChangedAtMs,
+                    Principal = record.Actor.ActingPrincipal,
+                    Address = record.Actor.ActingAddress,
+                    Area = (sbyte)record.Change.Area,
+                    Action = record.Change.Action,
+                    Subject = record.Change.Subject,
+                    Details = record.Change.Details,
                 });
                 break;
             case CatalogEvent.SecurityChanged changed:
@@ -177,6 +190,12 @@ public sealed class CatalogCodec(CatalogSettings settings) : ILogCodec<CatalogSt
             case EventType.ListenersChanged:
                 var node = EventFrame.Read<ListenersChangedEvent>(ref reader);
                 return CatalogEvent.NewListenersChanged(node.NodeId, Maps.Of(node.Listeners.Select(static one => (one.Name, (one.Host, one.Port)))));
+            case EventType.ChangeRecorded:
+                var recorded = EventFrame.Read<ChangeRecordedEvent>(ref reader);
+                return CatalogEvent.NewChangeRecorded(new AuditRecord(
+                    recorded.TimeMs,
+                    new Actor(recorded.Principal, recorded.Address),
+                    new AuditedChange((AuditArea)recorded.Area, recorded.Action, recorded.Subject, recorded.Details)));
             case EventType.FormatLevelRaised:
                 return CatalogEvent.NewClusterLevelRaised(LevelMark.Require(EventFrame.Read<FormatLevelRaisedEvent>(ref reader).Level, []));
             case EventType.ProducerIdsAllocated:
@@ -297,7 +316,9 @@ public sealed class CatalogCodec(CatalogSettings settings) : ILogCodec<CatalogSt
     private int ToStoredShard(Topic topic, int level) =>
         level == FormatLevel.Lowest ? LevelOneCodec.ToStoredShard(topic, settings.ShardCount) : topic.FirstShard;
 
-    /// <summary>Reads a topic's first shard and replication factor. The versions of level 1 have no field for the factor.</summary>
+    /// <summary>
+    /// Reads a topic's first shard and replication factor. The versions of level 1 have no field for the factor.
+    /// </summary>
     private (int FirstShard, int ReplicationFactor) FromStoredShard(int firstShard, int factor) =>
         factor == 0 ? LevelOneCodec.FromStoredShard(firstShard, settings.ShardCount) : (firstShard, factor);
 

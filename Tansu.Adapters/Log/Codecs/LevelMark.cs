@@ -23,7 +23,9 @@ internal static class LevelMark
     }
 
     /// <returns>The level.</returns>
-    /// <exception cref="KafkaFormatException">The level is too high for this program, or the bytes are damaged.</exception>
+    /// <exception cref="KafkaFormatException">
+    /// The level is too high for this program, or the bytes are damaged.
+    /// </exception>
     public static int Read(ref KafkaReader reader)
     {
         var level = reader.ReadInt16();
@@ -32,7 +34,9 @@ internal static class LevelMark
 
     /// <summary>Checks that this program reads a level that it has found in the store.</summary>
     /// <returns>The level.</returns>
-    /// <exception cref="KafkaFormatException">The level is too high for this program, or the bytes are damaged.</exception>
+    /// <exception cref="KafkaFormatException">
+    /// The level is too high for this program, or the bytes are damaged.
+    /// </exception>
     public static int Require(int level, ReadOnlySpan<byte> firstVersion)
     {
         if (level is >= FormatLevel.Lowest and <= FormatLevel.Highest)

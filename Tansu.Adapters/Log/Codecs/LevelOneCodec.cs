@@ -14,8 +14,8 @@ using Texts = IEnumerable<(string Name, string Value)>;
 /// in fields that they keep: never change these forms, and add none.
 /// </summary>
 /// <remarks>
-/// ACLs, users, quotas, listeners and the configurations of a single broker are text among the configurations of groups.
-/// Their names begin with a zero byte, which no group's id contains.
+/// ACLs, users, quotas, listeners and the configurations of a single broker are text among the configurations of
+/// groups. Their names begin with a zero byte, which no group's id contains.
 /// </remarks>
 internal static class LevelOneCodec
 {
@@ -31,7 +31,9 @@ internal static class LevelOneCodec
     /// <summary>The name of a user's text with the mechanism that got the newest password.</summary>
     private const string Newest = "newest";
 
-    /// <summary>The name of the text with the decoy secret. Its user has an empty name, which no real one has.</summary>
+    /// <summary>
+    /// The name of the text with the decoy secret. Its user has an empty name, which no real one has.
+    /// </summary>
     private const string Secret = "secret";
 
     /// <summary>The default name in a quota's entity. No escaped name contains these brackets.</summary>
@@ -130,7 +132,9 @@ internal static class LevelOneCodec
         ? new ResourcePattern((ResourceType)sbyte.Parse(type, Plain), name, (PatternType)sbyte.Parse(pattern, Plain))
         : throw new FormatException();
 
-    /// <summary>Writes an ACL such as <c>3 4 * User:alice</c>. A blank ends the host, so blanks in it are escaped.</summary>
+    /// <summary>
+    /// Writes an ACL such as <c>3 4 * User:alice</c>. A blank ends the host, so blanks in it are escaped.
+    /// </summary>
     private static string LineOf(AclEntry entry) => string.Create(
         Plain, $"{(int)entry.Permission} {(int)entry.Operation} {entry.Host.Replace("%", "%25").Replace(" ", "%20")} {entry.Principal}");
 

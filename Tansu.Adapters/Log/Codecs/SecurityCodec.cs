@@ -19,6 +19,7 @@ internal static class SecurityCodec
         UserChanged = 33,
         DecoySecretCreated = 34,
         QuotasChanged = 35,
+        ClosedChanged = 36,
     }
 
     public static void WriteEvent(KafkaWriter writer, int level, SecurityEvent value)
@@ -37,6 +38,9 @@ internal static class SecurityCodec
             case SecurityEvent.QuotasChanged changed:
                 EventFrame.Write(writer, level, (sbyte)EventType.QuotasChanged, ToStored(changed.entity, changed.quotas));
                 break;
+            case SecurityEvent.ClosedChanged changed:
+                EventFrame.Write(writer, level, (sbyte)EventType.ClosedChanged, new ClosedChangedEvent { IsClosed = changed.isClosed });
+                break;
             default:
                 throw new InvalidOperationException($"no stored form for event {value.Tag}");
         }
@@ -49,6 +53,7 @@ internal static class SecurityCodec
         EventType.UserChanged => FromStored(EventFrame.Read<UserChangedEvent>(ref reader)),
         EventType.DecoySecretCreated => SecurityEvent.NewDecoySecretCreated(EventFrame.Read<DecoySecretCreatedEvent>(ref reader).Secret.ToArray()),
         EventType.QuotasChanged => FromStored(EventFrame.Read<QuotasChangedEvent>(ref reader)),
+        EventType.ClosedChanged => SecurityEvent.NewClosedChanged(EventFrame.Read<ClosedChangedEvent>(ref reader).IsClosed),
         _ => throw new KafkaFormatException($"it holds an event of unknown type {type}"),
     };
 

@@ -23,6 +23,7 @@ internal static class StoredEvents
         CatalogCodec.EventType.ReplicationFactorChanged => Read<ReplicationFactorChangedEvent>(ref reader),
         CatalogCodec.EventType.BrokerConfigsChanged => Read<BrokerConfigsChangedEvent>(ref reader),
         CatalogCodec.EventType.ListenersChanged => Read<ListenersChangedEvent>(ref reader),
+        CatalogCodec.EventType.ChangeRecorded => Read<ChangeRecordedEvent>(ref reader),
         var other => ReadSecurity((sbyte)other, ref reader),
     };
 
@@ -55,6 +56,7 @@ internal static class StoredEvents
         SecurityCodec.EventType.UserChanged => Read<UserChangedEvent>(ref reader),
         SecurityCodec.EventType.DecoySecretCreated => Read<DecoySecretCreatedEvent>(ref reader),
         SecurityCodec.EventType.QuotasChanged => Read<QuotasChangedEvent>(ref reader),
+        SecurityCodec.EventType.ClosedChanged => Read<ClosedChangedEvent>(ref reader),
         _ => throw new KafkaFormatException($"its event of type {type} is not known"),
     };
 

@@ -44,7 +44,7 @@ public sealed class CatalogSnapshot : IStoredMessage<CatalogSnapshot>
     /// <remarks>Only in version 3. 1 by default.</remarks>
     public short FormatLevel { get; set; } = 1;
 
-    /// <summary>The rest of the state, as the events that make it: configurations, listeners, ACLs, users and quotas. Each is stored as in an entry.</summary>
+    /// <summary>The rest of the state, as the events that make it: configurations, listeners, ACLs, users, quotas and the audit trail. Each is stored as in an entry.</summary>
     /// <remarks>Only in version 3.</remarks>
     public ReadOnlyMemory<byte> Events { get; set; }
 

@@ -46,9 +46,9 @@ internal class BrokerAccess(Broker broker)
             return ErrorCode.None;
         }
 
-        if (Broker.Log.IsEnabled(LogEventLevel.Debug))
+        if (Broker.Log.IsEnabled(LogEventLevel.Information) && Broker.Refusals.MayWrite())
         {
-            Broker.Log.Debug(
+            Broker.Log.Information(
                 "{Principal} from {Address} lacks the permission {Operation} on {ResourceType} {Name}",
                 context.Connection.Principal, context.Connection.Address, operation, type, name ?? AclModule.ClusterName);
         }
@@ -81,6 +81,13 @@ internal class BrokerAccess(Broker broker)
 
         return allowed;
     }
+
+    /// <summary>Logs changes that a request has made in shards, and adds them to the audit trail.</summary>
+    public Task AuditAsync(RequestContext context, string action, IEnumerable<(string Subject, string Details)> changes) => Broker.RecordAsync(
+        ActorOf(context), [.. changes.Select(change => new AuditedChange(AuditArea.Data, action, change.Subject, change.Details))]);
+
+    /// <summary>The author of a request's changes.</summary>
+    protected static Actor ActorOf(RequestContext context) => new(context.Connection.Principal, context.Connection.Address.ToString());
 
     /// <summary>Judges every request: by the permission that the API needs, or by one that serves as well.</summary>
     protected bool Allows(RequestContext context, Operation operation, ResourceType type, string? name)

@@ -41,6 +41,6 @@ internal abstract class CatalogAccess(Broker broker) : BrokerAccess(broker)
     public Task<CatalogReply> SubmitAsync(RequestContext context, CatalogCommand command, TimeSpan timeout)
     {
         RequireChange(context);
-        return Broker.Cluster.SubmitAsync(command, timeout);
+        return Broker.SubmitAsAsync(ActorOf(context), command, timeout);
     }
 }

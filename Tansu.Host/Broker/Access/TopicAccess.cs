@@ -91,6 +91,6 @@ internal class TopicAccess(Broker broker) : CatalogAccess(broker)
     public Task<TopicReply[]> DeleteTopicsAsync(RequestContext context, TopicReference[] topics, TimeSpan timeout)
     {
         RequireChange(context);
-        return Broker.Cluster.DeleteTopicsAsync(topics, timeout);
+        return Broker.Cluster.DeleteTopicsAsync(topics, timeout, (command, time) => SubmitAsync(context, command, time));
     }
 }

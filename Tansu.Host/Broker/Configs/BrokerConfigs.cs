@@ -14,6 +14,17 @@ internal static class BrokerConfigs
 {
     private const string Never = "9223372036854775807";
 
+    /// <summary>The name of <see cref="FirstAcl"/>. Only a request for this key alone gets it.</summary>
+    public const string FirstAclName = "tansu.first.acl.closes";
+
+    /// <summary>Whether this broker serves everybody, and would stop that at the first ACL.</summary>
+    public static DescribedConfig FirstAcl(Broker broker) => Row(
+        FirstAclName,
+        ConfigType.Boolean,
+        broker.Authorizer.IsOpenToAll && broker.Settings.Acls.AllowsWithoutAcl is null ? "true" : "false",
+        null,
+        "Whether the first ACL takes all other rights from everybody.");
+
     /// <summary>The version of Tansu, which Kafka has no configuration for.</summary>
     public static DescribedConfig Version => Row(ProgramVersion.ConfigName, ConfigType.String, ProgramVersion.Text, null, "The version of Tansu.");
 

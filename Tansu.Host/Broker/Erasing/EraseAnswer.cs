@@ -39,9 +39,14 @@ internal static class EraseAnswer
             return Answer(ErrorCode.InvalidRequest, "the name is no id of an erasure");
         }
 
-        if (broker.Cluster.Erasures.GetOrStart(id) is not { } erasure)
+        if (broker.Cluster.Erasures.GetOrStart(id, out var isNew) is not { } erasure)
         {
             return Answer(ErrorCode.PolicyViolation, "too many erasures are under way: try again when they have ended");
+        }
+
+        if (isNew)
+        {
+            await access.AuditAsync(context, "erase", [("deleted records", "")]);
         }
 
         var isDone = erasure.Completion.IsCompleted;

@@ -36,6 +36,13 @@ internal sealed class DeleteRecordsHandler(TopicAccess broker) : Handler<DeleteR
 
         var timeout = broker.AdminTimeout(request.TimeoutMs);
         await Task.WhenAll(perShard.Select(part => DeleteAsync(part.Key, part.Value, timeout)));
+        await broker.AuditAsync(
+            context,
+            "delete records",
+            from topic in topics
+            let done = Array.FindAll(topic.Partitions, static partition => partition.ErrorCode == ErrorCode.None)
+            where done.Length > 0
+            select (topic.Name, string.Join(", ", done.Select(static one => $"partition {one.PartitionIndex} before {one.LowWatermark}"))));
         return new DeleteRecordsResponse { Topics = topics };
     }
 

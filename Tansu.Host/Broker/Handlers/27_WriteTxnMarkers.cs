@@ -28,17 +28,19 @@ internal sealed class WriteTxnMarkersHandler(ClusterAccess access) : Handler<Wri
         var results = new WriteTxnMarkersResponse.WritableTxnMarkerResult[request.Markers.Length];
         for (var index = 0; index < results.Length; index++)
         {
-            results[index] = await AnswerAsync(broker, request.Markers[index], error);
+            results[index] = await AnswerAsync(context, broker, request.Markers[index], error);
         }
 
         return new WriteTxnMarkersResponse { Markers = results };
     }
 
     /// <summary>Answers a marker.</summary>
+    /// <param name="context">The request.</param>
     /// <param name="broker">The broker; null if the client may not do this.</param>
     /// <param name="marker">The end of a transaction in some partitions.</param>
     /// <param name="error">The error for all partitions; NONE if there is none.</param>
-    private static async ValueTask<WriteTxnMarkersResponse.WritableTxnMarkerResult> AnswerAsync(
+    private async ValueTask<WriteTxnMarkersResponse.WritableTxnMarkerResult> AnswerAsync(
+        RequestContext context,
         Broker? broker,
         WriteTxnMarkersRequest.WritableTxnMarker marker,
         ErrorCode error)
@@ -52,7 +54,7 @@ internal sealed class WriteTxnMarkersHandler(ClusterAccess access) : Handler<Wri
                 partitions.Add(new WriteTxnMarkersResponse.WritableTxnMarkerPartitionResult
                 {
                     PartitionIndex = partition,
-                    ErrorCode = broker is null || error != ErrorCode.None ? error : await EndAsync(broker, marker, wanted.Name, partition),
+                    ErrorCode = broker is null || error != ErrorCode.None ? error : await EndAsync(context, broker, marker, wanted.Name, partition),
                 });
             }
 
@@ -62,7 +64,8 @@ internal sealed class WriteTxnMarkersHandler(ClusterAccess access) : Handler<Wri
         return new WriteTxnMarkersResponse.WritableTxnMarkerResult { ProducerId = marker.ProducerId, Topics = [.. topics] };
     }
 
-    private static async ValueTask<ErrorCode> EndAsync(Broker broker, WriteTxnMarkersRequest.WritableTxnMarker marker, string topicName, int partition)
+    private async ValueTask<ErrorCode> EndAsync(
+        RequestContext context, Broker broker, WriteTxnMarkersRequest.WritableTxnMarker marker, string topicName, int partition)
     {
         if (broker.FindTopic(false, default, topicName) is not { } topic || !topic.Has(partition))
         {
@@ -95,6 +98,7 @@ internal sealed class WriteTxnMarkersHandler(ClusterAccess access) : Handler<Wri
                     {
                         await broker.Cluster.Transactions.FenceAsync(transactionalId, broker.Settings.CoordinatorTimeout);
                         await broker.Cluster.Transactions.FinishAsync(transactionalId, broker.Settings.CoordinatorTimeout);
+                        await access.AuditAsync(context, "abort transaction", [(transactionalId, "")]);
                         return ErrorCode.None;
                     });
                 }

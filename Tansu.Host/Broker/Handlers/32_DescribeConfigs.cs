@@ -35,6 +35,11 @@ internal sealed class DescribeConfigsHandler(
             return new DescribeConfigsResponse { Results = [await EraseAnswer.MakeAsync(clusterAccess, context, id)] };
         }
 
+        if (request.Resources is [{ ResourceType: AuditAnswer.ResourceType, ResourceName: var count }])
+        {
+            return new DescribeConfigsResponse { Results = [await AuditAnswer.MakeAsync(clusterAccess, context, count, cancellationToken)] };
+        }
+
         await topicAccess.Messages.HoldResponseAsync(
             context, request.Resources.SelectMany(resource => Describe(context, request, resource).Configs).Select(BytesOf), cancellationToken);
 
@@ -119,6 +124,8 @@ internal sealed class DescribeConfigsHandler(
         return whole is null ? Failed(error, null) : type switch
         {
             ConfigResourceType.Broker when resource.ConfigurationKeys is [ProgramVersion.ConfigName] => Select(request, resource, [BrokerConfigs.Version]),
+            ConfigResourceType.Broker when resource.ConfigurationKeys is [BrokerConfigs.FirstAclName] =>
+                Select(request, resource, [BrokerConfigs.FirstAcl(whole)]),
             ConfigResourceType.Broker => Select(request, resource, BrokerConfigs.Of(whole, ofAllBrokers: resource.ResourceName.Length == 0)),
             ConfigResourceType.BrokerLogger => Select(
                 request, resource, [DescribedConfig.OfRootLogger(topicAccess.Settings.Get(BrokerFlags.LoggingLevel))]),

@@ -1,3 +1,4 @@
+using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
 using Tansu.Host.Access;
@@ -21,6 +22,7 @@ internal sealed class DeleteGroupsHandler(GroupAccess broker) : Handler<DeleteGr
             GroupId = groupId,
             ErrorCode = (await broker.AskGroupAsync(context, Operation.Delete, groupId, GroupCommand.DeleteGroup)).Error,
         });
+        await broker.AuditAsync(context, "delete group", results.Where(static one => one.ErrorCode == ErrorCode.None).Select(static one => (one.GroupId, "")));
         return new DeleteGroupsResponse { Results = results };
     }
 }

@@ -45,6 +45,8 @@ internal sealed class OffsetDeleteHandler(GroupAccess groupAccess, TopicAccess t
             places[index].ErrorCode = deletion.outcomes[index].IsOffsetInUse ? ErrorCode.GroupSubscribedToTopic : ErrorCode.None;
         }
 
+        string[] deleted = [.. partitions.Where((_, index) => places[index].ErrorCode == ErrorCode.None).Select(static one => $"{one.Item2}-{one.Item1.Partition}")];
+        await groupAccess.AuditAsync(context, "delete offsets", deleted.Length > 0 ? [(request.GroupId, string.Join(", ", deleted))] : []);
         return response;
     }
 

@@ -16,8 +16,16 @@ internal static class FirstUser
     /// <exception cref="StoreUnavailableException">The store did not answer in time.</exception>
     public static async Task CreateAsync(Broker broker, LoginOptions options)
     {
-        if (options.AdminUser is not { } user || !broker.Logins.Users.IsEmpty)
+        if (options.AdminUser is not { } user || broker.Logins.Users.KeysOf(user).Length > 0)
         {
+            return;
+        }
+
+        if (!broker.Logins.Users.IsEmpty)
+        {
+            broker.Log.Warning(
+                "User {User} was not created, since the cluster has other users. Create it with `tansu user create`; "
+                + "if nobody may do that, see \"Getting back in\" in docs/security.md", user);
             return;
         }
 
@@ -32,7 +40,7 @@ internal static class FirstUser
         var command = CatalogCommand.NewAlterSecurity(SecurityCommand.NewCreateFirstUser(user, keys), false);
         try
         {
-            await broker.Cluster.SubmitAsync(command, broker.Settings.AdminTimeout);
+            await broker.SubmitAsAsync(broker.Itself(), command, broker.Settings.AdminTimeout);
         }
         catch (TimeoutException failure)
         {

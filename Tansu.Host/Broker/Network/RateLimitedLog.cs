@@ -35,7 +35,8 @@ public sealed class RateLimitedLog(ILogger log, TimeProvider timeProvider)
         }
     }
 
-    private bool MayWrite()
+    /// <summary>Whether the caller may write a line now. Otherwise the line counts as left out.</summary>
+    public bool MayWrite()
     {
         long leftOut;
         lock (_lock)

@@ -18,6 +18,15 @@ internal sealed record AclSettings
     /// <summary>Whether clients log in at one of the broker's listeners.</summary>
     public bool HasLogin { get; init; }
 
+    /// <summary>Whether the broker asks clients for certificates.</summary>
+    public bool HasClientCertificates { get; init; }
+
+    /// <summary>Whether the operator wants a closed cluster to be open again (<c>--open-cluster</c>).</summary>
+    public bool OpensCluster { get; init; }
+
+    /// <summary>Whether these settings keep out clients that do not authenticate.</summary>
+    public bool ClosesCluster => HasLogin || HasClientCertificates || (!IsOpenWithoutAcls && !SuperUsers.Contains("User:ANONYMOUS"));
+
     /// <summary>
     /// The most memory for remembered verdicts. Beyond that the broker forgets all, since clients choose the names.
     /// </summary>
@@ -40,7 +49,7 @@ internal sealed class AclAuthorizer(AclSettings settings, Func<CatalogState> cat
     private readonly Lock _lock = new();
     private AclVerdicts? _current;
 
-    /// <summary>Whether everybody may do everything, since nobody has begun to close the cluster.</summary>
+    /// <inheritdoc/>
     public bool IsOpenToAll => Current().IsOpen;
 
     /// <summary>Whether nobody may do anything, since there are no super users and no permissions.</summary>
@@ -64,9 +73,9 @@ internal sealed class AclAuthorizer(AclSettings settings, Func<CatalogState> cat
 
     private AclVerdicts Current()
     {
-        var acls = catalog().Security.Acls;
+        var security = catalog().Security;
         var current = Volatile.Read(ref _current);
-        return current is not null && ReferenceEquals(current.Acls, acls) && !current.IsFull ? current : Renew();
+        return current is not null && current.AreBy(security) && !current.IsFull ? current : Renew();
     }
 
     private AclVerdicts Renew()
@@ -75,7 +84,7 @@ internal sealed class AclAuthorizer(AclSettings settings, Func<CatalogState> cat
         {
             // Another thread may have done it, perhaps by a newer catalog.
             var security = catalog().Security;
-            if (_current is null || !ReferenceEquals(_current.Acls, security.Acls) || _current.IsFull)
+            if (_current is null || !_current.AreBy(security) || _current.IsFull)
             {
                 Volatile.Write(ref _current, AclVerdicts.By(settings, security, _current));
             }

@@ -21,26 +21,26 @@ internal sealed class AclVerdicts
     private const int MaxNameLength = 249;
 
     private readonly ConcurrentDictionary<Requester, OfRequester> _requesters = new(SameRequester.Instance);
+    private readonly FSharpMap<ResourcePattern, FSharpSet<AclEntry>> _acls;
+    private readonly bool _isClosed;
     private readonly AclIndex _index;
     private readonly long _maxBytes;
     private long _bytes;
 
-    private AclVerdicts(FSharpMap<ResourcePattern, FSharpSet<AclEntry>> acls, AclIndex index, bool isOpen, long maxBytes)
+    private AclVerdicts(SecurityState security, AclIndex index, bool isOpen, long maxBytes)
     {
-        Acls = acls;
+        _acls = security.Acls;
+        _isClosed = Security.isClosed(security);
         _index = index;
         IsOpen = isOpen;
         _maxBytes = maxBytes;
     }
 
-    /// <summary>The catalog's ACLs, by which the verdicts are.</summary>
-    public FSharpMap<ResourcePattern, FSharpSet<AclEntry>> Acls { get; }
-
     /// <summary>Whether everybody may do everything.</summary>
     public bool IsOpen { get; }
 
     /// <summary>Whether there are any permissions.</summary>
-    public bool HasAcls => !Acls.IsEmpty;
+    public bool HasAcls => !_acls.IsEmpty;
 
     /// <summary>Whether there are too many verdicts to remember more.</summary>
     public bool IsFull => Volatile.Read(ref _bytes) > _maxBytes;
@@ -51,11 +51,20 @@ internal sealed class AclVerdicts
     /// <param name="previous">The verdicts so far. Their index stays if the ACLs are the same.</param>
     public static AclVerdicts By(AclSettings settings, SecurityState security, AclVerdicts? previous)
     {
-        var index = previous is not null && ReferenceEquals(previous.Acls, security.Acls)
+        if (Security.isClosed(security) && !settings.ClosesCluster && !settings.OpensCluster)
+        {
+            // The broker lacks the settings that have closed the cluster.
+            settings = settings with { AllowsWithoutAcl = false };
+        }
+
+        var index = previous is not null && previous.AreBy(security)
             ? previous._index
             : new AclIndex(new AclPolicy(settings.SuperUsers, settings.AllowsWithoutAcl ?? false), Security.acls(security));
-        return new AclVerdicts(security.Acls, index, security.Acls.IsEmpty && settings.IsOpenWithoutAcls, settings.VerdictBytes);
+        return new AclVerdicts(security, index, security.Acls.IsEmpty && settings.IsOpenWithoutAcls, settings.VerdictBytes);
     }
+
+    /// <summary>Whether the verdicts hold for this state of the catalog.</summary>
+    public bool AreBy(SecurityState security) => ReferenceEquals(_acls, security.Acls) && _isClosed == Security.isClosed(security);
 
     /// <summary>The verdicts about one requester.</summary>
     public OfRequester For(Requester requester)

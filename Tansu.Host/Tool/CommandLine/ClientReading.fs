@@ -482,6 +482,7 @@ module internal ClientReading =
         | "cluster" -> ShowCluster
         | "cluster upgrade" -> UpgradeCluster(has "--dry-run" typed, has "--force" typed)
         | "erase" -> EraseDeleted
+        | "audit" -> ShowAudit(Array.ofList (all "" typed), number "--count" 1 Int32.MaxValue 100 typed)
         | "topic create" -> OnTopics(createTopics typed)
         | "topic list" -> OnTopics(ListTopics(Array.ofList (all "" typed)))
         | "topic describe" -> OnTopics(DescribeTopics(Array.ofList (List.distinct (all "" typed))))

@@ -27,6 +27,7 @@ module internal Help =
         "user create|list|delete", "manage SASL users and passwords"
         "acl create|list|delete", "manage ACLs (permissions)"
         "erase", "remove deleted records from the store now"
+        "audit", "see who has changed what, and when"
         "mirror", "move topics and groups from or to Kafka"
         "perf produce|consume|latency", "measure speed: throughput and latency"
         "verify-store", "check that a store is safe for Tansu"
@@ -69,7 +70,7 @@ module internal Help =
 
     /// The text of `tansu --help`.
     let ofAll (version: string) =
-        $"tansu {version}: a Kafka-compatible broker, and tools for any Kafka cluster\n\n\
+        $"tansu {version}: a Kafka-compatible broker, and tools for any Kafka cluster\n\
           USAGE: tansu [command] [flags]\n\n\
           {lines jobs}\n\n\
           -b host:port names the cluster. See `tansu <command> --help`, `tansu --version`."

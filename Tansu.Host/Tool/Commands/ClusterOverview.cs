@@ -29,7 +29,8 @@ internal sealed class ClusterOverview(KafkaClient client, CommandOutput output)
         var (level, highest) = UpgradeCommand.LevelsOf([.. brokers.Select(static broker => broker.Features)]);
         if (level > 0)
         {
-            output.Line(level < highest ? $"format level {level}; `tansu cluster upgrade` raises it to {highest}{UpgradeCommand.Gains(level)}" : $"format level {level}");
+            var line = level < highest ? $"; `tansu cluster upgrade` raises it to {highest}" : "";
+            UpgradeCommand.WriteWithGains(output, $"format level {level}{line}", level);
         }
 
         var table = new TextTable("BROKER", "ADDRESS", "TANSU", "KAFKA", "LEADS", "SIZE", "STORE");

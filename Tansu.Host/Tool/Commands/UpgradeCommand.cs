@@ -10,14 +10,19 @@ internal sealed class UpgradeCommand(KafkaClient client, CommandOutput output)
 {
     private readonly KafkaAdmin _admin = new(client);
 
-    /// <summary>The cluster's format level, and the highest that a broker supports; zeros if no broker has levels.</summary>
+    /// <summary>
+    /// The cluster's format level, and the highest that a broker supports; zeros if no broker has levels.
+    /// </summary>
     public static (int Level, int Highest) LevelsOf(BrokerFeatures[] brokers) =>
         (brokers.DefaultIfEmpty().Max(static one => one.FormatLevel), brokers.DefaultIfEmpty().Max(static one => one.HighestFormatLevel));
 
-    /// <summary>Lists the gains of an upgrade from this level, to end a line.</summary>
-    public static string Gains(int level) => FormatLevel.gainsAbove(level) is { Length: > 0 } gains
-        ? ", which brings:" + string.Concat(gains.Select(static gain => $"{Environment.NewLine}  - {gain}"))
-        : "";
+    /// <summary>Writes a line about an upgrade from this level, and its gains below it.</summary>
+    public static void WriteWithGains(CommandOutput output, string line, int level)
+    {
+        var gains = FormatLevel.gainsAbove(level);
+        output.Line(gains.Length > 0 ? $"{line}, which brings:" : line);
+        Array.ForEach(gains, gain => output.Line($"  - {gain}"));
+    }
 
     /// <summary>Runs the task.</summary>
     /// <exception cref="KafkaClientException">The cluster cannot be upgraded, or has refused.</exception>
@@ -40,9 +45,10 @@ internal sealed class UpgradeCommand(KafkaClient client, CommandOutput output)
 
         // Ask also if the level is reached, so that an upgrade that was cut short is finished.
         await _admin.RaiseFormatLevelAsync(brokers.First(broker => broker.Value.HighestFormatLevel == highest).Key, highest, task.dryRun, cancellationToken);
-        output.Line(level == highest ? $"the format level is {level}, the highest that the brokers support"
-            : task.dryRun ? $"would raise the format level from {level} to {highest}{Gains(level)}"
-            : $"raised the format level from {level} to {highest}{Gains(level)}");
+        var line = level == highest
+            ? $"the format level is {level}, the highest that the brokers support"
+            : $"{(task.dryRun ? "would raise" : "raised")} the format level from {level} to {highest}";
+        WriteWithGains(output, line, level);
         output.Document(json =>
         {
             json.WriteBoolean("executed", !task.dryRun);
@@ -51,7 +57,9 @@ internal sealed class UpgradeCommand(KafkaClient client, CommandOutput output)
         });
     }
 
-    /// <summary>Asks each broker for its features. A killed broker is still listed for a while, and is left out.</summary>
+    /// <summary>
+    /// Asks each broker for its features. A killed broker is still listed for a while, and is left out.
+    /// </summary>
     private async Task<SortedDictionary<int, BrokerFeatures>> AskBrokersAsync(CancellationToken cancellationToken)
     {
         var metadata = await client.RetryAsync(token => client.MetadataAsync([], token), cancellationToken);

@@ -237,7 +237,7 @@ type private Scene(place: Place) =
         }
 
     member _.Erase() =
-        cluster.Erasures.GetOrStart(Guid.NewGuid()).Completion.WaitAsync patience
+        (fst (cluster.Erasures.GetOrStart(Guid.NewGuid()))).Completion.WaitAsync patience
 
 let private on (make: unit -> Task<Place>) name (body: Scene -> Task<unit>) =
     testCaseTask name (fun () ->

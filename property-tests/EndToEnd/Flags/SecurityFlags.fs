@@ -119,6 +119,22 @@ let private permissions = [
 
     brokerRow "--allow-everyone-if-no-acl-found" "false" [] "closes a topic without permissions"
     <| fun broker -> Expect.equal (broker.Connect().TopicError()) ErrorCode.TopicAuthorizationFailed "the topic"
+
+    row "--open-cluster" "opens a cluster that was closed"
+    <| fun given ->
+        use scratch = new RealBroker.Scratch()
+
+        let topicError (arguments: string list) =
+            let fixedArguments = [ "--listener-url"; "tcp://127.0.0.1:0"; "--storage-engine"; scratch.Store ]
+            use broker = RealBroker.RealBroker.Start(scratch.Path, fixedArguments @ arguments)
+            use client = new System.Net.Sockets.TcpClient()
+            client.Connect(System.Net.IPEndPoint.Parse broker.Bootstrap)
+            Caller(client.GetStream()).TopicError()
+
+        for arguments in [ [ "--super-users"; "User:root" ]; [] ] do
+            Expect.equal (topicError arguments) ErrorCode.TopicAuthorizationFailed "closed"
+
+        Expect.equal (topicError (given "true")) ErrorCode.None "open"
 ]
 
 let private asksForLogin = "LISTENER_URL", "sasl+tcp://127.0.0.1:0"

@@ -23,6 +23,7 @@ let tests =
                 Configs.tests
                 Users.tests
                 Acls.tests
+                Guarding.tests
                 Failures.tests
                 Cats.tests
                 Layer.slow CatMishaps.tests

@@ -53,6 +53,7 @@ let private completion =
         for line, expected in
             [
                 "top", "topic"
+                "cluster up", "upgrade"
                 "--vers", "--version"
                 "--shards 2 --stor", "--storage-engine"
                 "topic create orders --json --part", "--partitions"

@@ -1,4 +1,4 @@
-// Shows the pages that are only tables: transactions, users with permissions, and warnings.
+// Shows the pages that are only tables: transactions, users with ACLs, the audit trail, and warnings.
 import { get } from './api.js';
 import { badge, card, note, table, title } from './elements.js';
 import { duration, time } from './format.js';
@@ -28,6 +28,18 @@ export const access = ({ live }) => [
         Operation: acl => [acl.permission === 'Deny' ? badge('may not', '.bad') : badge('may', '.good'), ' ', acl.operation],
         Resource: acl => `${acl.resourceType} ${acl.name}${acl.pattern === 'Prefixed' ? '…' : ''}`,
         From: acl => (acl.host === '*' ? 'anywhere' : acl.host),
+    }))),
+];
+
+export const audit = ({ live }) => [
+    title('Audit'),
+    note('The last 200 administrative changes, the newest first. "tansu audit" shows more.'),
+    card(null, live(async () => table((await get('audit')).changes.reverse(), 'No changes yet.', {
+        '#Time': change => time(change.timeMs),
+        Principal: change => change.principal,
+        From: change => change.address,
+        Change: change => `${change.action} ${change.subject}`,
+        Details: change => change.details,
     }))),
 ];
 

@@ -3,12 +3,12 @@ import { get, logIn, pause, useToken, wantsToken } from './api.js';
 import { button, element, field, fill, form, note, problem, title } from './elements.js';
 import { sentence, visible } from './format.js';
 import { group, groups } from './groups.js';
-import { access, transactions, warnings } from './lists.js';
+import { access, audit, transactions, warnings } from './lists.js';
 import { overview } from './overview.js';
 import { records } from './records.js';
 import { partitions, settings, topics } from './topics.js';
 
-const PAGES = { overview, topics, records, partitions, settings, groups, group, transactions, access, warnings };
+const PAGES = { overview, topics, records, partitions, settings, groups, group, transactions, access, audit, warnings };
 const SECTIONS = { records: 'topics', partitions: 'topics', settings: 'topics', group: 'groups' };
 const main = document.querySelector('main');
 let visit;

@@ -321,6 +321,15 @@ let AllowEveryoneIfNoAclFound =
          allow.everyone.if.no.acl.found."
     |> explained "`tansu acl create` and Kafka's `kafka-acls` create ACLs."
 
+let OpenCluster =
+    flag
+        authorization
+        "--open-cluster"
+        Kind.boolean
+        (Default "false")
+        "Open a cluster again that has required authentication. Without this a broker that lacks the settings of the \
+         others allows only what ACLs and super users allow."
+
 let private memory = "Memory"
 
 let MemoryLimit =

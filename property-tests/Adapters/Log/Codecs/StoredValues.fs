@@ -42,8 +42,21 @@ let private withIndexes (catalog: CatalogState) =
                 Collect.Dictionary [| for topic in topics -> TopicName.collisionKey topic.Name, topic.Name |]
             TopicsBeingRemoved =
                 Collect.Dictionary [| for topic in catalog.TopicsBeingRemoved.Values -> topic.Id, topic |]
+            Trail = Seq.fold (fun trail record -> Audit.add record trail) Map.empty (Seq.concat catalog.Trail.Values)
             Nodes = Map [ for node in catalog.Nodes.Values -> node.Id, node ]
     }
+
+/// Leaves out the parts of a catalog that a level does not have.
+let private catalogAt (level: int) (catalog: CatalogState) =
+    if level > 1 then
+        { catalog with Level = level }
+    else
+        {
+            catalog with
+                Level = level
+                Trail = Map.empty
+                Security = { catalog.Security with IsClosed = ValueNone }
+        }
 
 /// Makes a random value keep the rules that the codecs rely on.
 let private mend (value: obj) : obj =
@@ -153,10 +166,12 @@ let private catalogEventsOfLevel2 = [
     11, "ReplicationFactorChanged"
     12, "OwnerConfigsChanged"
     13, "ListenersChanged"
+    14, "ChangeRecorded"
     32, "AclsChanged"
     33, "UserChanged"
     34, "DecoySecretCreated"
     35, "QuotasChanged"
+    36, "ClosedChanged"
 ]
 
 let private shardEventsOfLevel2 = [ 11, "ShardLevelRaised" ]
@@ -246,7 +261,7 @@ let tests =
             <| fun () -> expectStatesKept shardCodec Shard.initial (fun state -> { state with Level = level })
 
             testCase $"the catalog's snapshot keeps every field at level {level}"
-            <| fun () -> expectStatesKept catalogCodec Catalog.initial (fun state -> { state with Level = level })
+            <| fun () -> expectStatesKept catalogCodec Catalog.initial (catalogAt level)
 
         testCase "a shard's events keep their numbers and fields"
         <| fun () ->

@@ -70,6 +70,8 @@ let private meanings: (string * ClientTask) list = [
     "topic create --replica-assignment 0 a",
     OnTopics(CreateTopics([| "a" |], { newTopic with Assignments = [| [| 0 |] |] }))
     "cluster", ShowCluster
+    "audit", ShowAudit([||], 100)
+    "audit anna delete --count 5", ShowAudit([| "anna"; "delete" |], 5)
     "cluster upgrade", UpgradeCluster(false, false)
     "cluster upgrade --dry-run --force", UpgradeCluster(true, true)
     "erase", EraseDeleted
@@ -401,7 +403,7 @@ let private help =
     testCase "every command is in the help, and explains itself, its flags and the exit codes"
     <| fun () ->
         let commands = commands ()
-        Expect.hasLength commands 33 "commands"
+        Expect.hasLength commands 34 "commands"
 
         for command in commands do
             Expect.isNonEmpty (flagsOf command) command

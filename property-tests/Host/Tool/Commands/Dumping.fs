@@ -189,7 +189,7 @@ let private guarded =
             let! _ = expect 0 "root" "acl create anna --cluster --operation alter"
             let! told = expect 0 "anna" "dump --json"
             Expect.exists (told.Split '\n') (fun line -> line.Length > 300_000) "an entry is longer than a page"
-            Expect.stringContains told "(hidden)" "the users' keys"
+            Expect.stringContains told "\"storedKeyLength\":32" "only the lengths of the users' keys"
 
             for secret in [ "salt="; "key="; "pass-word" ] do
                 Expect.isFalse (told.Contains secret) secret

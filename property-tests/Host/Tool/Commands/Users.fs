@@ -71,7 +71,7 @@ let private managing =
                     scratch.Store
                 ]
 
-            Expect.stringContains dump.output "user anna" "the dump names the user"
+            Expect.stringContains dump.output """UserChanged {"name":"anna",""" "the dump names the user"
 
             for secret in [ "salt="; "key="; "hidden-" ] do
                 Expect.isFalse (dump.output.Contains secret) $"{secret} in the dump"

@@ -3,6 +3,7 @@ using Tansu.Client;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
 using Tansu.Host.CommandLine;
+using Tansu.Host.Configs;
 
 namespace Tansu.Host.Commands;
 
@@ -38,7 +39,30 @@ internal sealed class AclCommands(KafkaClient client, CommandOutput output)
                    new ResourcePattern(TypeOf(grant.Kind), grant.Name, choice.IsPrefixed ? PatternType.Prefixed : PatternType.Literal),
                    new AclEntry(principal, host, OperationOf(grant.Operation), choice.IsDenied ? PermissionType.Deny : PermissionType.Allow)),
         ];
+        await ConfirmIfFirstAsync(cancellationToken);
         Write(await _admin.CreateAclsAsync(Array.ConvertAll(acls, ClientValues.ToBinding), cancellationToken), "created");
+    }
+
+    /// <summary>Says that the first ACL closes an open cluster. At a terminal the operator has to agree.</summary>
+    private async Task ConfirmIfFirstAsync(CancellationToken cancellationToken)
+    {
+        var metadata = await client.RetryAsync(token => client.MetadataAsync([], token), cancellationToken);
+        if (await _admin.TryBrokerConfigAsync(metadata.ControllerId, BrokerConfigs.FirstAclName, cancellationToken) != "true")
+        {
+            return;
+        }
+
+        output.Notice(
+            "this is the first ACL of an open cluster: from now on every client, this one too, may do only what an ACL allows. "
+            + "To keep all rights for clients without authentication, restart the brokers with SUPER_USERS=User:ANONYMOUS");
+        if (!Console.IsInputRedirected && !Console.IsErrorRedirected)
+        {
+            await Console.Error.WriteAsync("Create it? [y/N] ");
+            if (Console.ReadLine()?.Trim().ToUpperInvariant() is not ("Y" or "YES"))
+            {
+                throw new KafkaClientException("no ACL was created", isRetriable: false);
+            }
+        }
     }
 
     private async Task DeleteAsync(AclChoice choice, CancellationToken cancellationToken)

@@ -1,0 +1,130 @@
+/// Puts the catalog's events into words for the audit trail and the log.
+[<RequireQualifiedAccess>]
+module internal Tansu.Domain.CatalogAudit
+
+open System.Globalization
+
+let private change area action subject details : AuditedChange = {
+    Area = area
+    Action = action
+    Subject = subject
+    Details = details
+}
+
+/// Lists the values that differ, each with the one before.
+let private differences (before: Map<string, string>) (after: Map<string, string>) =
+    Seq.append before.Keys after.Keys
+    |> Set.ofSeq
+    |> Seq.choose (fun name ->
+        match before.TryFind name, after.TryFind name with
+        | None, Some value -> Some $"{name}={value}"
+        | Some old, None -> Some $"{name} deleted (was {old})"
+        | Some old, Some value when old <> value -> Some $"{name}={value} (was {old})"
+        | _ -> None)
+    |> String.concat ", "
+
+let private ofAcl action (pattern: ResourcePattern) (entry: AclEntry) =
+    let prefixed =
+        if pattern.Pattern = PatternType.Prefixed then
+            " (prefix)"
+        else
+            ""
+
+    change
+        AuditArea.Security
+        action
+        $"{pattern.Type} {pattern.Name}{prefixed}"
+        $"{entry.Permission} {entry.Operation} for {entry.Principal} from {entry.Host}"
+
+let private ofUser name (before: ScramUser) (after: ScramUser) =
+    let action =
+        if before.Credentials.IsEmpty then
+            "create user"
+        elif after.Credentials.IsEmpty then
+            "delete user"
+        elif after.Credentials.Count < before.Credentials.Count then
+            "delete password"
+        else
+            "set password"
+
+    [ ScramVariant.Sha256, "SCRAM-SHA-256"; ScramVariant.Sha512, "SCRAM-SHA-512" ]
+    |> List.filter (fun (variant, _) -> before.Credentials.TryFind variant <> after.Credentials.TryFind variant)
+    |> List.map snd
+    |> String.concat ", "
+    |> change AuditArea.Security action name
+
+let private ofQuotas (entity: QuotaEntity) before after =
+    let texts quotas =
+        ClientQuota.named quotas
+        |> Array.map (fun quota -> quota.Key, quota.Value.ToString("R", CultureInfo.InvariantCulture))
+        |> Map.ofArray
+
+    let part (KeyValue(entityType: string, name)) =
+        match name with
+        | OneName name -> $"{entityType} {name}"
+        | DefaultName -> $"default {entityType}"
+
+    let subject = ClientQuota.partsOf entity |> Array.map part |> String.concat ", "
+    change AuditArea.Security "change quotas" subject (differences (texts before) (texts after))
+
+let private ofSecurity (before: SecurityState) (event: SecurityEvent) =
+    match event with
+    | AclsChanged(pattern, entries) ->
+        let old = Security.entriesOf pattern before
+
+        [
+            for entry in entries - old -> ofAcl "create ACL" pattern entry
+            for entry in old - entries -> ofAcl "delete ACL" pattern entry
+        ]
+    | UserChanged(name, user) -> [ ofUser name (Security.user name before) user ]
+    | QuotasChanged(entity, quotas) -> [ ofQuotas entity (Security.quotasOf entity before) quotas ]
+    | ClosedChanged isClosed -> [
+        change AuditArea.Security (if isClosed then "close" else "open") "cluster" ""
+      ]
+    | DecoySecretCreated _ -> []
+
+let private ofOwner (before: CatalogState) (owner: ConfigOwner) configs =
+    let subject, old =
+        match owner with
+        | AllBrokers -> "all brokers", Some before.DefaultConfigs
+        | OneBroker nodeId -> $"broker {nodeId}", before.BrokerConfigs.TryFind nodeId
+        | OneGroup groupId -> $"group {groupId}", before.GroupConfigs.TryFind groupId
+
+    change AuditArea.Topics "change configs" subject (differences (Option.defaultValue Map.empty old) configs)
+
+/// The changes that an event makes to a state; none for the cluster's own upkeep.
+let describe (before: CatalogState) (event: CatalogEvent) : AuditedChange list =
+    let ofTopic topicId action (details: Topic -> string) =
+        match before.TopicsById.TryGetValue topicId with
+        | true, topic -> [ change AuditArea.Topics action topic.Name (details topic) ]
+        | _ -> []
+
+    let ofFactor topicId (factor: int) =
+        ofTopic topicId "change replication factor" (fun topic -> $"{factor} (was {topic.ReplicationFactor})")
+
+    match event with
+    | TopicCreated topic when before.TopicsById.ContainsKey topic.Id -> ofFactor topic.Id topic.ReplicationFactor
+    | TopicCreated topic ->
+        let details =
+            $"partitions={topic.PartitionCount}, {differences Map.empty topic.Configs}"
+
+        [
+            change AuditArea.Topics "create topic" topic.Name (details.TrimEnd(',', ' '))
+        ]
+    | ReplicationFactorChanged(topicId, factor) -> ofFactor topicId factor
+    | TopicDeleted topicId -> ofTopic topicId "delete topic" (fun _ -> "")
+    | PartitionsAdded(topicId, count) ->
+        ofTopic topicId "add partitions" (fun topic -> $"{count} (was {topic.PartitionCount})")
+    | TopicConfigsChanged(topicId, configs) ->
+        ofTopic topicId "change topic configs" (fun topic -> differences topic.Configs configs)
+    | OwnerConfigsChanged(owner, configs) -> [ ofOwner before owner configs ]
+    | SecurityChanged event -> ofSecurity before.Security event
+    | ClusterLevelRaised level -> [
+        change AuditArea.Security "raise format level" "cluster" $"{level} (was {before.Level})"
+      ]
+    | TopicRemovalConfirmed _
+    | ProducerIdsAllocated _
+    | NodeRegistered _
+    | NodeLeaseCut _
+    | ListenersChanged _
+    | ChangeRecorded _ -> []

@@ -1,0 +1,50 @@
+using Tansu.Adapters.Log;
+using Tansu.Adapters.Stores;
+using Tansu.Domain;
+
+namespace Tansu.Host;
+
+/// <summary>Submits administrative changes with their author, who is stored in the same entry, and logs them.</summary>
+internal static class Auditor
+{
+    /// <summary>The author of changes that a broker makes because of its own settings.</summary>
+    public static Actor Itself(this Broker broker) => new($"Broker:{broker.Cluster.Self.Id}", broker.Cluster.Self.Host);
+
+    /// <summary>Submits a command to the catalog.</summary>
+    public static async Task<CatalogReply> SubmitAsAsync(this Broker broker, Actor actor, CatalogCommand command, TimeSpan timeout)
+    {
+        var audited = (CatalogReply.AuditedReply)await broker.Cluster.SubmitAsync(CatalogCommand.NewAudited(actor, command), timeout);
+        Log(broker, actor, audited.changes);
+        return audited.reply;
+    }
+
+    /// <summary>
+    /// Records changes that were made in a shard. They stand whether or not the catalog takes the record, so a failure
+    /// is only logged.
+    /// </summary>
+    public static async Task RecordAsync(this Broker broker, Actor actor, AuditedChange[] changes)
+    {
+        Log(broker, actor, changes);
+        try
+        {
+            if (changes.Length > 0)
+            {
+                await broker.Cluster.SubmitAsync(CatalogCommand.NewRecordChanges(actor, changes), broker.Settings.CatchUpTimeout);
+            }
+        }
+        catch (Exception failure) when (failure is TimeoutException or StoreUnavailableException or StoreRefusedException or EntryTooLargeException)
+        {
+            broker.Log.Warning("The audit trail may lack the last change of {Principal:l}, since the store has not taken it", actor.ActingPrincipal);
+        }
+    }
+
+    private static void Log(Broker broker, Actor actor, AuditedChange[] changes)
+    {
+        foreach (var change in changes)
+        {
+            broker.Log.Information(
+                "Audit: {Principal:l} from {Address:l}: {Action:l} {Subject:l}{Details:l}",
+                actor.ActingPrincipal, actor.ActingAddress, change.Action, change.Subject, change.Details.Length > 0 ? $": {change.Details}" : "");
+        }
+    }
+}

@@ -1,0 +1,152 @@
+/// Administrative changes are recorded with their author, in the entry that makes them.
+module Tansu.PropertyTests.Domain.Auditing
+
+open Expecto
+open Tansu.Domain
+open Tansu.PropertyTests.Domain.Given
+
+let private olga = { ActingPrincipal = "User:olga"; ActingAddress = "10.0.0.7" }
+
+let private decide state command =
+    Catalog.decide catalogSettings state (Audited(olga, command)) (at 5L)
+
+let private after state command =
+    evolveCatalog state (decide state command).Events
+
+let private wordsOf (changes: AuditedChange seq) = [
+    for change in changes -> $"{change.Action}|{change.Subject}|{change.Details}"
+]
+
+let private trailOf (state: CatalogState) =
+    Audit.all state.Trail |> Seq.map _.Change |> wordsOf
+
+let private create (names: string list) =
+    let topic (name: string) : NewTopic = {
+        Name = name
+        Id = topicId (hash name)
+        PartitionCount = 1
+        ReplicationFactor = 1
+        Configs = Map.empty
+    }
+
+    CreateTopics(List.map topic names |> Array.ofList, false)
+
+let private security command = AlterSecurity(command, false)
+let private keys = { Salt = [| 1uy |]; StoredKey = [| 2uy |]; ServerKey = [| 3uy |]; Iterations = 4096 }
+
+let private addUser =
+    security (AlterCredential("anna", ScramVariant.Sha256, ValueSome keys))
+
+/// Commands in their order, each with the words of its record.
+let private story =
+    let configure change =
+        AlterTopicConfigs([| { Topic = "a"; ReplacesAll = false; Changes = [| change |] } |], false)
+
+    let pattern: ResourcePattern = { Type = ResourceType.Topic; Name = "a"; Pattern = PatternType.Prefixed }
+
+    let entries: AclEntry[] = [|
+        {
+            Principal = "User:anna"
+            Host = "*"
+            Operation = Operation.Read
+            Permission = PermissionType.Allow
+        }
+    |]
+
+    let ofGroup = {
+        Owner = OneGroup "g"
+        ReplacesAll = false
+        Changes = [| SetConfig("consumer.session.timeout.ms", "50000") |]
+    }
+
+    let entity = { ClientQuota.nobody with User = ValueSome(OneName "anna"); ClientId = ValueSome DefaultName }
+
+    [
+        create [ "a" ], "create topic|a|partitions=1"
+        CreatePartitions([| { Topic = "a"; Count = 4 } |], false), "add partitions|a|4 (was 1)"
+        ChangeReplicationFactors [| { Topic = "a"; ReplicationFactor = 3 } |], "change replication factor|a|3 (was 1)"
+        configure (SetConfig("retention.ms", "7")), "change topic configs|a|retention.ms=7"
+        configure (SetConfig("retention.ms", "8")), "change topic configs|a|retention.ms=8 (was 7)"
+        configure (DeleteConfig "retention.ms"), "change topic configs|a|retention.ms deleted (was 8)"
+        AlterOwnerConfigs(ofGroup, false), "change configs|group g|consumer.session.timeout.ms=50000"
+        DeleteTopics [| ByName "a" |], "delete topic|a|"
+        security (AddAcls(pattern, entries)), "create ACL|Topic a (prefix)|Allow Read for User:anna from *"
+        security (RemoveAcls(pattern, entries)), "delete ACL|Topic a (prefix)|Allow Read for User:anna from *"
+        addUser, "create user|anna|SCRAM-SHA-256"
+        security (AlterCredential("anna", ScramVariant.Sha512, ValueSome keys)), "set password|anna|SCRAM-SHA-512"
+        security (AlterCredential("anna", ScramVariant.Sha256, ValueNone)), "delete password|anna|SCRAM-SHA-256"
+        security (AlterCredential("anna", ScramVariant.Sha512, ValueNone)), "delete user|anna|SCRAM-SHA-512"
+        security (AlterQuotas(entity, [| struct ("request_percentage", ValueSome 0.5) |])),
+        "change quotas|user anna, default client-id|request_percentage=0.5"
+        security (SetClosed true), "close|cluster|"
+    ]
+
+let private changesOf (decision: Decision<CatalogEvent, CatalogReply>) =
+    match decision.Reply with
+    | AuditedReply(_, changes) -> wordsOf changes
+    | _ -> failtest "not the reply to Audited"
+
+let tests =
+    testList "audit" [
+        testCase "every kind of change is recorded with its author and time"
+        <| fun () ->
+            let state = List.fold after Catalog.initial (List.map fst story)
+            Expect.equal (trailOf state) (List.map snd story) "the words"
+            Expect.all (Audit.all state.Trail) (fun one -> one.Actor = olga && one.ChangedAtMs = 5L) "who and when"
+
+        testCase "a command that is refused, only judged or changes nothing leaves no record"
+        <| fun () ->
+            let state = List.fold after Catalog.initial [ create [ "a" ]; addUser ]
+
+            for command in
+                [
+                    create [ "a" ]
+                    addUser
+                    CreatePartitions([| { Topic = "a"; Count = 4 } |], true)
+                ] do
+                Expect.isEmpty (decide state command).Events "no event"
+
+        testCase "at level 1 changes are only told, and the upgrade is the first record"
+        <| fun () ->
+            let released = { Catalog.initial with Level = 1 }
+            let created = decide released (create [ "a" ])
+            Expect.equal (changesOf created) [ "create topic|a|partitions=1" ] "for the log"
+            Expect.all created.Events _.IsTopicCreated "nothing that older brokers cannot read"
+            Expect.isEmpty (decide released (security (SetClosed true))).Events "no mark"
+
+            Expect.isEmpty
+                (decide
+                    released
+                    (RecordChanges(olga, [| { Area = AuditArea.Data; Action = "a"; Subject = ""; Details = "" } |])))
+                    .Events
+                "no record"
+
+            Expect.equal
+                (trailOf (after released (RaiseClusterLevel(2, false))))
+                [ "raise format level|cluster|2 (was 1)" ]
+                "the upgrade"
+
+        testCase "a flood of topics stays within the limits, and hides no change of a user"
+        <| fun () ->
+            let floods = [
+                for round in 1..11 -> create [ for number in 1..150 -> $"t{round}-{number}" ]
+            ]
+
+            let trail = List.fold after Catalog.initial (addUser :: floods) |> trailOf
+            Expect.equal trail.Length (Audit.MostOfArea + 1) "the number of records"
+            Expect.contains trail "create user|anna|SCRAM-SHA-256" "the user"
+
+            Expect.contains
+                trail
+                "create topic|t11-100|and 50 more changes, which the broker's log names"
+                "the rest is counted"
+
+            Expect.equal (changesOf (decide Catalog.initial floods.Head)).Length 150 "the log gets all"
+
+        testCase "long texts are cut between characters"
+        <| fun () ->
+            let long = "a" + String.replicate 500 "😀"
+            let change = { Area = AuditArea.Data; Action = "delete group"; Subject = long; Details = "" }
+            let record = Audit.records 5L olga [| change |] |> Array.exactlyOne
+            Expect.equal record.Change.Subject ("a" + String.replicate 129 "😀" + "…") "the subject"
+    ]
