@@ -42,7 +42,8 @@ internal sealed class LogGuard : IDisposable
     public static async Task<string?> FindObjectAsync(
         IStore store, string logName, CancellationToken cancellationToken) =>
         await store.Blobs.ListAsync(DataObjectName.Prefix(logName), cancellationToken).AnyAsync(cancellationToken)
-            ? $"the store has objects under {DataObjectName.Prefix(logName)}"
+            ? $"the store has objects under {DataObjectName.Prefix(logName)} (if the shard has never taken a record, they are "
+                + "left from a write that was cut short, and the repair loses nothing)"
             : null;
 
     /// <summary>Finds the sign that an empty catalog has had entries: an entry in the log of a shard.</summary>

@@ -127,6 +127,7 @@ public sealed class StoreChecker(Func<StoreOptions, Task<IStore>> openAsync, Sto
             {
                 var known = (await opened.OpenCatalogAsync(cancellationToken)).Current;
                 _catalog = known.State;
+                await RequireNoGapAsync(opened, name, known.EntryNumber, cancellationToken);
                 RequireWhole(name, known.EntryNumber, mark, LogGuard.FindEntries([_hasShardEntries ? 1 : 0]));
             }
             else
@@ -134,6 +135,7 @@ public sealed class StoreChecker(Func<StoreOptions, Task<IStore>> openAsync, Sto
                 var (replica, reader) = await opened.OpenShardAsync(name, cancellationToken);
                 var known = replica.Current;
                 _hasShardEntries |= known.EntryNumber > 0;
+                await RequireNoGapAsync(opened, name, known.EntryNumber, cancellationToken);
                 Task<string?> FindUseAsync() => LogGuard.FindObjectAsync(store, name, cancellationToken);
                 var sign = known.EntryNumber == 0 ? await patience.RunAsync(FindUseAsync, cancellationToken) : null;
                 RequireWhole(name, known.EntryNumber, mark, sign);
@@ -158,6 +160,22 @@ public sealed class StoreChecker(Func<StoreOptions, Task<IStore>> openAsync, Sto
         }
 
         return [.. findings.DistinctBy(static finding => (finding.Problem, finding.Key, finding.Unreadable))];
+    }
+
+    /// <summary>
+    /// Refuses a log that only seems to end, and offers no repair. Brokers would write up to the later entries, and
+    /// then take them for new ones.
+    /// </summary>
+    private async Task RequireNoGapAsync(CheckedStore opened, string name, long end, CancellationToken cancellationToken)
+    {
+        var log = await opened.OpenLogAsync(name, cancellationToken);
+        if (await patience.RunAsync(() => log.FindBehindEndAsync(end, cancellationToken).AsTask(), cancellationToken) is { } next
+            && next > end + 1)
+        {
+            throw new StoreRefusedException(
+                $"log {name} lacks the entries {end + 1} to {next - 1}, and has later ones. Put them back from a backup, "
+                + "or see \"A gap in a log\" in docs/damage.md.");
+        }
     }
 
     private static void RequireWhole(string name, long end, long? mark, string? signOfUse)

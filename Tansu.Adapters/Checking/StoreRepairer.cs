@@ -60,7 +60,9 @@ public sealed class StoreRepairer(Func<StoreOptions, Task<IStore>> openAsync, St
         IStore store, string logName, long end, CancellationToken cancellationToken)
     {
         var marks = new StoreMarks(store.Marks!, onDamage: null);
-        await marks.DeleteEndAsync(logName, cancellationToken);
+
+        // A directory cuts its log where the mark allows that, and makes a new log only if there is no mark.
+        await (end > 0 ? marks.WriteEndAsync(logName, end, cancellationToken) : marks.DeleteEndAsync(logName, cancellationToken).AsTask());
         await store.OpenLogAsync(logName, cancellationToken);
         await marks.WriteEndAsync(logName, end, cancellationToken);
     }
@@ -110,6 +112,12 @@ public sealed class StoreRepairer(Func<StoreOptions, Task<IStore>> openAsync, St
                     page.BaseOffset, page.LastOffset, page.MaxTimestampMs)]);
         }
 
+        // The operator may have put the object back since the check.
+        if (await IsReadableAsync(shard, chunk, cancellationToken))
+        {
+            return false;
+        }
+
         var salvage = await Salvage.ReadAsync(shard.Reader, chunk);
         if (salvage.Lost != finding.Lost)
         {
@@ -130,6 +138,20 @@ public sealed class StoreRepairer(Func<StoreOptions, Task<IStore>> openAsync, St
             && listed.Contains(chunk)
             && await ReplacePageAsync(
                 partition.Pages[index], listed, [.. listed.Select(other => other.Equals(chunk) ? made : other)]);
+    }
+
+    private static async Task<bool> IsReadableAsync(OpenShard shard, Chunk chunk, CancellationToken cancellationToken)
+    {
+        try
+        {
+            using var lease = new RecordLease();
+            await shard.Reader.ReadChunkAsync(chunk, lease, cancellationToken);
+            return true;
+        }
+        catch (Exception failure) when (Salvage.IsLoss(failure))
+        {
+            return false;
+        }
     }
 
     private static async Task<ChunkList?> TryListAsync(

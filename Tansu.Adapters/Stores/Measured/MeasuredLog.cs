@@ -42,5 +42,8 @@ internal sealed class MeasuredLog(IEventLog inner, StoreMeasures measures) : IEv
     public ValueTask<bool> EraseAsync(long below, bool isUrgent, CancellationToken cancellationToken) =>
         measures.TimeAsync(StoreRequestKind.Trim, 0, () => inner.EraseAsync(below, isUrgent, cancellationToken));
 
+    public ValueTask<long?> FindBehindEndAsync(long last, CancellationToken cancellationToken) =>
+        inner.FindBehindEndAsync(last, cancellationToken);
+
     public ValueTask DisposeAsync() => inner.DisposeAsync();
 }

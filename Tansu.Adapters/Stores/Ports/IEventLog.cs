@@ -145,4 +145,10 @@ public interface IEventLog : IAsyncDisposable
         await TrimAsync(below, cancellationToken);
         return true;
     }
+
+    /// <summary>
+    /// Finds the first entry after a number, however many are missing in between; null if there is none. Only a store
+    /// whose reads take a long gap for the log's end has to look.
+    /// </summary>
+    ValueTask<long?> FindBehindEndAsync(long last, CancellationToken cancellationToken) => new((long?)null);
 }

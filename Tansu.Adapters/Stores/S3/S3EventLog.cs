@@ -192,6 +192,20 @@ internal sealed class S3EventLog : IEventLog
         return below <= 1 || await _trimmer.EraseAsync(below, tail, isUrgent, cancellationToken).ConfigureAwait(false);
     }
 
+    public async ValueTask<long?> FindBehindEndAsync(long last, CancellationToken cancellationToken)
+    {
+        Check(cancellationToken);
+        await foreach (var found in _client.ListAsync(_keys.Entries, _keys.Entry(last), 16, cancellationToken).ConfigureAwait(false))
+        {
+            if (S3Keys.NumberOf(found.Key) is var number && number > last)
+            {
+                return number;
+            }
+        }
+
+        return null;
+    }
+
     public ValueTask DisposeAsync()
     {
         IsDisposed = true;

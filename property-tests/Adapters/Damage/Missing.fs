@@ -101,6 +101,55 @@ let private lostEnds = [
             Expect.stringContains message "but it had reached entry" "the reason"
         })
 
+    onFilled
+        "directory: a repair of the end keeps an earlier entry whose records are damaged"
+        directory
+        (fun place whole ->
+            task {
+                let file =
+                    whole.Keys
+                    |> Seq.filter (fun name -> name.StartsWith "shard-0/" && name.EndsWith ".log")
+                    |> Seq.max
+
+                let value =
+                    whole[file].AsSpan().IndexOf(ReadOnlySpan(Text.Encoding.ASCII.GetBytes "value-042"))
+
+                Expect.isGreaterThan value 0 "an earlier entry of the same file has these records"
+                let bytes = Chunks.flipped (8 * value) whole[file]
+                do! place.Write(whole.Add(file, bytes[.. bytes.Length - 2]))
+                let! findings = check place
+                do! repair place findings
+                let! offset = endOffset place
+                Expect.equal offset (Ok 46L) "the end after the repair"
+            })
+
+    onFilled "s3: a log that only seems to end at a long gap gets no repair" s3 (fun place whole ->
+        task {
+            let last = whole.Keys |> Seq.filter _.StartsWith("shard-0/entries/") |> Seq.max
+            let number = int64 (last.Substring(last.LastIndexOf '/' + 1))
+            do! place.Write(whole.Remove(last).Add($"shard-0/entries/{number + 200L:D20}", whole[last]))
+            let! findings = check place
+            let finding = List.exactlyOne findings
+            Expect.stringContains finding.Problem $"lacks the entries {number} to {number + 199L}" "the gap"
+            Expect.isNull finding.Repair "no repair"
+        })
+
+    onFilled "s3: a repair leaves alone the objects that were put back after the check" s3 (fun place whole ->
+        task {
+            do! place.Write(whole |> Map.filter (fun name _ -> not (name.Contains "data/shard-0/")))
+            let! findings = check place
+            Expect.exists findings (fun finding -> finding.Lost.HasValue) "records are missing"
+            do! place.Write whole
+
+            do!
+                Tansu.Adapters.Checking
+                    .StoreRepairer(place.Open, StorePatience.None)
+                    .RepairAsync(findings, (fun finding isDone -> Expect.isFalse isDone finding.Problem), none)
+
+            let! fetched = withBroker place (fun _ cluster -> fetchAll cluster)
+            Expect.equal (Result.map (offsetsThatAre Right) fetched) (Ok allOffsets) "all records"
+        })
+
     onFilled "s3: the collector deletes nothing while the log ends before its mark" s3 (fun place _ ->
         task {
             let! result =
