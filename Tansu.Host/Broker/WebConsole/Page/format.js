@@ -11,6 +11,7 @@ function inUnits(value, units) {
 export const bytes = value => inUnits(value, { B: 1, KiB: 2 ** 10, MiB: 2 ** 20, GiB: 2 ** 30, TiB: 2 ** 40 });
 export const duration = ms => inUnits(ms, { ms: 1, s: 1e3, min: 6e4, h: 36e5, d: 864e5 });
 export const counted = (count, noun) => `${number(count)} ${noun}${count === 1 ? '' : 's'}`;
+// eslint-disable-next-line no-control-regex -- The control characters are the ones to find.
 const INVISIBLE = /[\0-\x08\x0b-\x1f\x7f-\x9f\u2028\u2029\p{Bidi_Control}]/gu;
 
 export const hex = (character, digits) => character.charCodeAt(0).toString(16).padStart(digits, '0');
