@@ -35,6 +35,7 @@ module FormatLevel =
             Brings = [|
                 "the audit trail of `tansu audit`"
                 "a stored mark that the cluster is closed, also if only client certificates or super users close it"
+                "a checksum for each entry, which PostgreSQL lacks at level 1"
                 "events of their own for ACLs, users, quotas, listeners, broker configs and replication factors"
             |]
         }

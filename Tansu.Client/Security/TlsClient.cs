@@ -164,7 +164,7 @@ internal sealed class TlsClient
                             continue;
                         }
 
-                        return $"its certificate comes from an unknown authority, {element.Certificate.Issuer} "
+                        return $"its certificate comes from an unknown CA, {element.Certificate.Issuer} "
                             + "(ssl.truststore.location or BOOTSTRAP_CA names those to trust)";
                     default:
                         return $"the certificate {element.Certificate.Subject} is not valid: {status.StatusInformation.TrimEnd('.')}";

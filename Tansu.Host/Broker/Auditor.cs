@@ -13,9 +13,19 @@ internal static class Auditor
     /// <summary>Submits a command to the catalog.</summary>
     public static async Task<CatalogReply> SubmitAsAsync(this Broker broker, Actor actor, CatalogCommand command, TimeSpan timeout)
     {
-        var audited = (CatalogReply.AuditedReply)await broker.Cluster.SubmitAsync(CatalogCommand.NewAudited(actor, command), timeout);
-        Log(broker, actor, audited.changes);
-        return audited.reply;
+        try
+        {
+            var audited = (CatalogReply.AuditedReply)await broker.Cluster.SubmitAsync(CatalogCommand.NewAudited(actor, command), timeout);
+            Log(broker, actor, audited.changes);
+            return audited.reply;
+        }
+        catch (TimeoutException) when (broker.Refusals.MayWrite())
+        {
+            // A client chooses its timeout, so the log must not be silent. The trail has the change if it was made.
+            broker.Log.Information(
+                "Audit: {Principal:l} from {Address:l}: a change has timed out, and may have been made", actor.ActingPrincipal, actor.ActingAddress);
+            throw;
+        }
     }
 
     /// <summary>

@@ -193,7 +193,7 @@ internal sealed class Broker(Cluster cluster, BrokerSettings settings, ILogger l
                 if (authorizer.IsClosedToAll)
                 {
                     log.Warning(
-                        "There are no permissions and no super users, so nobody may do anything. Set SUPER_USERS, such as User:root; "
+                        "There are no ACLs and no super users, so nobody may do anything. Set SUPER_USERS, such as User:root; "
                         + "clients that have not logged in are User:ANONYMOUS");
                 }
 

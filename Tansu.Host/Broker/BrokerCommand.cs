@@ -113,7 +113,7 @@ public static class BrokerCommand
         if (isProtected && broker.Authorizer is AclAuthorizer { IsOpenToAll: true })
         {
             log.Warning(
-                "Every client that can connect may do everything, since no listener asks for a login, and there are no super users and no permissions. "
+                "Every client that can connect may do everything, since no listener asks for a login, and there are no super users and no ACLs. "
                 + "Set SUPER_USERS, such as User:CN=root");
         }
     }

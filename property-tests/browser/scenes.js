@@ -146,6 +146,9 @@ exports.tour = async user => {
     const topic = '__proto__.'.padEnd(249, 'W');
     await strangeRecords(user, producer, topic);
     await strangeClients(user, topic);
+    await user.open('Audit');
+    await user.row(`create topic ${topic}`);
+    await fitsAndIsText(user.page);
 };
 
 exports.login = async ({ see, row, open, press, type }) => {

@@ -49,7 +49,7 @@ internal class BrokerAccess(Broker broker)
         if (Broker.Log.IsEnabled(LogEventLevel.Information) && Broker.Refusals.MayWrite())
         {
             Broker.Log.Information(
-                "{Principal} from {Address} lacks the permission {Operation} on {ResourceType} {Name}",
+                "{Principal} from {Address} has no ACL for {Operation} on {ResourceType} {Name}",
                 context.Connection.Principal, context.Connection.Address, operation, type, name ?? AclModule.ClusterName);
         }
 

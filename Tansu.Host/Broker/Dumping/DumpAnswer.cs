@@ -21,7 +21,7 @@ internal static class DumpAnswer
         var (broker, denied) = access.EnterCluster(context, Operation.Alter);
         if (broker is null)
         {
-            return Answer(denied, "a dump needs the permission to alter the cluster");
+            return Answer(denied, "a dump needs an ACL for Alter on the cluster");
         }
 
         if (resource.ConfigurationKeys is not [var key] || DumpQuery.Parse(key) is not { } query)

@@ -31,7 +31,7 @@ internal static class EraseAnswer
         var (broker, denied) = access.EnterCluster(context, Operation.Alter);
         if (broker is null)
         {
-            return Answer(denied, "an erasure needs the permission to alter the cluster");
+            return Answer(denied, "an erasure needs an ACL for Alter on the cluster");
         }
 
         if (!Guid.TryParse(name, out var id))

@@ -35,15 +35,25 @@ internal sealed class DeleteRecordsHandler(TopicAccess broker) : Handler<DeleteR
         }
 
         var timeout = broker.AdminTimeout(request.TimeoutMs);
+        var asked = perShard.SelectMany(static part => part.Value, static (part, item) =>
+            (item.Result, item.Wanted.BeforeOffset, Start: part.Key.Partition(item.Wanted.Partition).LogStartOffset)).ToDictionary(static one => one.Result);
         await Task.WhenAll(perShard.Select(part => DeleteAsync(part.Key, part.Value, timeout)));
         await broker.AuditAsync(
             context,
             "delete records",
             from topic in topics
-            let done = Array.FindAll(topic.Partitions, static partition => partition.ErrorCode == ErrorCode.None)
-            where done.Length > 0
-            select (topic.Name, string.Join(", ", done.Select(static one => $"partition {one.PartitionIndex} before {one.LowWatermark}"))));
+            let changes = string.Join(", ", topic.Partitions.Select(ChangeOf).OfType<string>())
+            where changes.Length > 0
+            select (topic.Name, changes));
         return new DeleteRecordsResponse { Topics = topics };
+
+        // A client chooses its timeout, and a deletion may be committed after it.
+        string? ChangeOf(DeleteRecordsResponse.DeleteRecordsPartitionResult one) => one.ErrorCode switch
+        {
+            ErrorCode.None when one.LowWatermark > asked[one].Start => $"partition {one.PartitionIndex} before {one.LowWatermark}",
+            ErrorCode.RequestTimedOut => $"partition {one.PartitionIndex} perhaps before {asked[one].BeforeOffset} (timed out)",
+            _ => null,
+        };
     }
 
     private DeleteRecordsResponse.DeleteRecordsTopicResult Plan(

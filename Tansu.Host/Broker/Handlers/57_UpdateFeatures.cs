@@ -58,6 +58,9 @@ internal sealed class UpdateFeaturesHandler(ClusterAccess access) : Handler<Upda
             if (result.Error == ErrorCode.None && !request.ValidateOnly)
             {
                 await broker.Cluster.FinishUpgradeAsync(access.AdminTimeout(request.TimeoutMs));
+
+                // The lower level had no event for this.
+                await ClosedCluster.SettleAsync(broker);
                 access.Log.Information("The cluster is at format level {Level}", format.MaxVersionLevel);
             }
 

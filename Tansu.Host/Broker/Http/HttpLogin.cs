@@ -64,7 +64,7 @@ internal sealed class HttpLogin(MetricsAuth auth, BrokerMetrics metrics)
         var connection = new ConnectionInfo(0, client.ToString(), "", cancellationToken) { Principal = principal, Address = client.Address };
         return broker.Authorizer.Allows(new RequestContext(connection, 0, 0, null), Operation.Describe, ResourceType.Cluster, null)
             ? null
-            : new HttpAnswer("403 Forbidden", $"{principal} needs the permission to describe the cluster: tansu acl create {principal} --operation describe --cluster\n");
+            : new HttpAnswer("403 Forbidden", $"{principal} needs an ACL for Describe on the cluster: tansu acl create {principal} --operation describe --cluster\n");
     }
 
     private static HttpAnswer Unauthorized(string body) => new("401 Unauthorized", body)

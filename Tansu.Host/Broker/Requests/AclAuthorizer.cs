@@ -18,14 +18,14 @@ internal sealed record AclSettings
     /// <summary>Whether clients log in at one of the broker's listeners.</summary>
     public bool HasLogin { get; init; }
 
-    /// <summary>Whether the broker asks clients for certificates.</summary>
-    public bool HasClientCertificates { get; init; }
+    /// <summary>Whether no client gets in without a certificate.</summary>
+    public bool RequiresCertificates { get; init; }
 
     /// <summary>Whether the operator wants a closed cluster to be open again (<c>--open-cluster</c>).</summary>
     public bool OpensCluster { get; init; }
 
     /// <summary>Whether these settings keep out clients that do not authenticate.</summary>
-    public bool ClosesCluster => HasLogin || HasClientCertificates || (!IsOpenWithoutAcls && !SuperUsers.Contains("User:ANONYMOUS"));
+    public bool ClosesCluster => HasLogin || RequiresCertificates || (!IsOpenWithoutAcls && !SuperUsers.Contains("User:ANONYMOUS"));
 
     /// <summary>
     /// The most memory for remembered verdicts. Beyond that the broker forgets all, since clients choose the names.

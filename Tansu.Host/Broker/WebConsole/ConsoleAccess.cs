@@ -104,7 +104,7 @@ internal sealed class ConsoleAccess(Broker broker, BrokerOptions options)
         var user = visitor.RequireUser();
         if (!broker.Authorizer.Allows(new RequestContext(user, 0, 0, null), operation, ResourceType.Cluster, null))
         {
-            throw new ConsoleException(ConsoleException.Forbidden, $"{user.Principal} needs the permission {operation} for the cluster");
+            throw new ConsoleException(ConsoleException.Forbidden, $"{user.Principal} needs an ACL for {operation} on the cluster");
         }
     }
 

@@ -70,7 +70,7 @@ internal sealed class ClientCertificates : IDisposable
         var flags = chain?.ChainStatus.Aggregate(X509ChainStatusFlags.NoError, (all, one) => all | one.Status) ?? X509ChainStatusFlags.NoError;
         if (flags.HasFlag(X509ChainStatusFlags.UntrustedRoot) || flags.HasFlag(X509ChainStatusFlags.PartialChain))
         {
-            return $"the client's certificate ({subject}) is from an authority that --tls-client-ca does not name: {DistinguishedName.Printable(certificate.IssuerName)}";
+            return $"the client's certificate ({subject}) is from a CA that --tls-client-ca does not name: {DistinguishedName.Printable(certificate.IssuerName)}";
         }
 
         if (flags.HasFlag(X509ChainStatusFlags.NotTimeValid))

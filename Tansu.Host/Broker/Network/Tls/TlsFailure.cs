@@ -59,7 +59,7 @@ internal static partial class TlsFailure
     {
         null => "the client ended the TLS handshake without a reason",
         { Expired: { } expired } => $"the client ended the TLS handshake, and the broker's certificate has expired: {expired}",
-        _ => "the client ended the TLS handshake without a reason; does it trust the authority of the broker's certificate, "
+        _ => "the client ended the TLS handshake without a reason; does it trust the CA of the broker's certificate, "
             + "and is the certificate for the address that it connects to?",
     };
 
@@ -81,9 +81,9 @@ internal static partial class TlsFailure
     private static string? Cause(int code, ServerCertificate? certificate) => (code - FirstAlertError) switch
     {
         >= 42 and <= 49 when certificate?.Expired is { } expired => $"the client refuses the broker's certificate, which has expired: {expired}",
-        42 or 43 or 44 or 46 => "the client refuses the broker's certificate; does it trust the authority, and is the certificate for the address that it connects to?",
-        CertificateExpired => "the client says that the broker's certificate, or one of its authorities, has expired",
-        48 => "the client does not know the authority of the broker's certificate (ssl.truststore.location or ssl.ca.location)",
+        42 or 43 or 44 or 46 => "the client refuses the broker's certificate; does it trust the CA, and is the certificate for the address that it connects to?",
+        CertificateExpired => "the client says that the broker's certificate, or one of its CAs, has expired",
+        48 => "the client does not know the CA of the broker's certificate (ssl.truststore.location or ssl.ca.location)",
         70 => "the client and the broker have no version of TLS in common; the broker speaks 1.2 and 1.3",
         40 => "the client found no common ground in the TLS handshake",
         _ => code switch

@@ -23,7 +23,7 @@ export const access = ({ live }) => [
         User: user => user.name,
         Mechanisms: user => user.mechanisms.map(mechanism => mechanism.name).join(', '),
     }))),
-    card('Permissions', live(async () => table((await get('acls')).acls, 'No permissions. "tansu acl create" makes one.', {
+    card('ACLs', live(async () => table((await get('acls')).acls, 'No ACLs. "tansu acl create" makes one.', {
         User: acl => acl.principal,
         Operation: acl => [acl.permission === 'Deny' ? badge('may not', '.bad') : badge('may', '.good'), ' ', acl.operation],
         Resource: acl => `${acl.resourceType} ${acl.name}${acl.pattern === 'Prefixed' ? '…' : ''}`,

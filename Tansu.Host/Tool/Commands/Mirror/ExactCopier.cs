@@ -117,7 +117,7 @@ internal sealed class ExactCopier(MirrorSide source, MirrorSide target, CommandO
     private static KafkaError? ErrorOf(ErrorCode code, string? message) => KafkaError.Of(code, code switch
     {
         ErrorCode.InvalidRequiredAcks => "the broker cannot keep offsets: upgrade Tansu there, or accept new offsets with --renumber",
-        ErrorCode.ClusterAuthorizationFailed => "keeping offsets needs the permission to alter the cluster",
+        ErrorCode.ClusterAuthorizationFailed => "keeping offsets needs an ACL for Alter on the cluster",
         ErrorCode.OffsetOutOfRange => "another client writes to the partition",
         _ => message,
     });

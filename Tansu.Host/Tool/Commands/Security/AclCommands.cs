@@ -86,7 +86,7 @@ internal sealed class AclCommands(KafkaClient client, CommandOutput output)
         var deleted = await _admin.DeleteAclsAsync(filters, cancellationToken);
         if (deleted.Length == 0)
         {
-            output.Line("no permission fits");
+            output.Line("no ACL fits");
         }
 
         Write(deleted, "deleted");

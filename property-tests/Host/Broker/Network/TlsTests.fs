@@ -446,7 +446,7 @@ let private failures =
                 [
                     "an authority that the client does not know",
                     (fun () -> issue stranger "CN=broker" [ "localhost" ] valid),
-                    "does not know the authority"
+                    "does not know the CA"
                     "an expired certificate", (fun () -> issue root "CN=broker" [ "localhost" ] expired), "has expired"
                 ] do
                 testCaseTask $"{name} is named in the log ({protocol})"

@@ -252,12 +252,8 @@ let private tls =
                     authority, "other.example", 5.0, "", "is for other.example, not for localhost"
                     authority, "other.example", 5.0, "ssl.endpoint.identification.algorithm=", ""
                     authority, "localhost", -1.0, "", "CN=localhost expired on "
-                    stranger, "localhost", 5.0, "", "unknown authority, CN=Stranger"
-                    stranger,
-                    "localhost",
-                    5.0,
-                    "ssl.endpoint.identification.algorithm=",
-                    "unknown authority, CN=Stranger"
+                    stranger, "localhost", 5.0, "", "unknown CA, CN=Stranger"
+                    stranger, "localhost", 5.0, "ssl.endpoint.identification.algorithm=", "unknown CA, CN=Stranger"
                 ] do
                 use own = certificate issuer name -5.0 toDays
                 use broker = encrypted own null respond

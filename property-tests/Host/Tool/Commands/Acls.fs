@@ -79,7 +79,7 @@ let private managing =
                 "deleted"
 
             let! output = succeed "acl delete anna --topic orders"
-            Expect.equal output "no permission fits\n" "nothing left"
+            Expect.equal output "no ACL fits\n" "nothing left"
             let! _ = succeed "acl delete anna"
             let! output = succeed "acl list"
             Expect.equal (cells output) [ heads; denial ] "the denial is left"

@@ -180,7 +180,7 @@ let private guarded =
 
             Expect.equal
                 denied
-                "tansu: a dump needs the permission to alter the cluster (CLUSTER_AUTHORIZATION_FAILED)\n"
+                "tansu: a dump needs an ACL for Alter on the cluster (CLUSTER_AUTHORIZATION_FAILED)\n"
                 "denied"
 
             let! stranger = runIn [] [ "dump"; "-b"; broker.Bootstrap ]

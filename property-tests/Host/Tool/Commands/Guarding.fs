@@ -59,7 +59,7 @@ let private staysClosed =
                     [], 1, "WRN.*This cluster is closed"
                     [ "ALLOW_EVERYONE_IF_NO_ACL_FOUND", "true" ], 1, "WRN.*This cluster is closed"
                     [ "SUPER_USERS", "User:ANONYMOUS" ], 0, "WRN.*This cluster is closed"
-                    [], 1, "User:ANONYMOUS.* from .*127.0.0.1.* lacks the permission .*Describe"
+                    [], 1, "User:ANONYMOUS.* from .*127.0.0.1.* has no ACL for .*Describe"
                     [ "OPEN_CLUSTER", "true" ], 0, "WRN.*--open-cluster has opened"
                     [], 0, "^(?![^§]*WRN)"
                     closed @ [ "ADMIN_USER", "other" ], 1, "WRN.*other.* was not created"
@@ -117,8 +117,17 @@ let private audit =
                     ] do
                     do! asUser "root" first line
 
+                let produce =
+                    words $"perf produce payroll --records 3 -b sasl+tcp://{first.Bootstrap}"
+
+                let! produced =
+                    run scratch.Path [ "BOOTSTRAP_USER", "root"; "BOOTSTRAP_PASSWORD", "secret" ] produce
+
+                Expect.equal produced.exitCode 0 produced.error
+
                 for line in
                     [
+                        "topic delete-records payroll --all --execute"
                         "topic delete-records payroll --all --execute"
                         "group delete-offsets g --topic payroll"
                         "group delete h"
@@ -137,12 +146,14 @@ let private audit =
 
                 first.Terminate() |> ignore
                 Expect.stringContains first.Log "Audit: User:olga from 127.0.0.1: delete topic payroll" "the log"
-                let refusals = Regex.Count(first.Log, "lacks the permission")
+                let refusals = Regex.Count(first.Log, "has no ACL for")
                 Expect.isTrue (refusals > 0 && refusals < 100) $"{refusals} lines for 500 refusals"
 
                 use second = launch scratch closed
-                let! ofOlga = expectAs "root" second 0 "audit user:olga delete --count 4 --json"
-                let changes = List.ofSeq ((at "changes" (json ofOlga.Output)).EnumerateArray())
+                let! ofOlga = expectAs "root" second 0 "audit user:olga delete --count 5 --json"
+                let found = List.ofSeq ((at "changes" (json ofOlga.Output)).EnumerateArray())
+                Expect.equal (text "action" found.Head) "create ACL" "deleting no records is no change"
+                let changes = found.Tail
 
                 Expect.equal
                     [
@@ -154,7 +165,7 @@ let private audit =
                     [
                         for action, subject, details in
                             [
-                                "delete records", "payroll", "partition 0 before 0"
+                                "delete records", "payroll", "partition 0 before 3"
                                 "delete offsets", "g", "payroll-0"
                                 "delete group", "h", ""
                                 "delete topic", "payroll", ""
