@@ -61,7 +61,7 @@ let private administration = [
     "group delete-offsets g --topic t:0"
     "group delete g"
     "topic delete t u"
-    "audit nothing --count 5"
+    "audit --count 5"
 ]
 
 let private words (line: string) = line.Split ' ' |> List.ofArray

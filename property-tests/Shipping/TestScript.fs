@@ -76,8 +76,7 @@ let tests =
 
         testCaseTask "counts the tests that a quick run leaves out, and starts no server for them" (fun () ->
             task {
-                let! ended =
-                    runner [ "--quick"; "is stripped"; "stored data.postgres" ]
+                let! ended = runner [ "--quick"; "is stripped"; "stored data.postgres" ]
 
                 Expect.equal ended.exitCode 0 ended.output
 

@@ -295,8 +295,7 @@ type Scene(setting: Setting, brokers: Brokers, random: Random) =
             ]
 
         [
-            for each in (Seq.exactlyOne committed).Partitions ->
-                ends[each.TopicPartition] - max 0L each.Offset.Value
+            for each in (Seq.exactlyOne committed).Partitions -> ends[each.TopicPartition] - max 0L each.Offset.Value
         ]
 
     /// Returns the number of the broker that coordinates the group.

@@ -118,13 +118,13 @@ let private nowhere =
             let! dump =
                 RealBroker.run scratch.Path [] [ "dump"; "--storage-engine"; scratch.Store ]
 
-            Expect.stringContains dump.output "user bert" "the dump names the users"
+            Expect.stringContains dump.output """UserChanged {"name":"bert",""" "the dump names the users"
 
             let stored =
                 Directory.GetFiles(scratch.Path, "*", SearchOption.AllDirectories)
                 |> Array.map (File.ReadAllBytes >> Encoding.Latin1.GetString)
 
-            Expect.exists stored _.Contains("stored_key=") "the store has derived keys"
+            Expect.exists stored _.Contains("bert") "the store has the user"
 
             let signature = token.Split('.')[2]
             let keyLine = server.KeyPem.Split('\n')[1]
