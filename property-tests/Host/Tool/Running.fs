@@ -63,6 +63,15 @@ let fail bootstrap arguments =
         return ran.Error
     }
 
+/// Runs a command line as a user with a password, and checks its exit code.
+let expectAs (bootstrap: string) (password: string) (exitCode: int) (user: string) (line: string) =
+    task {
+        let arguments = List.ofArray (line.Split ' ') @ [ "-b"; $"sasl+tcp://{bootstrap}" ]
+        let! ran = runIn [ "BOOTSTRAP_USER", user; "BOOTSTRAP_PASSWORD", password ] arguments
+        Expect.equal ran.ExitCode exitCode ran.Error
+        return ran
+    }
+
 /// Parses JSON output.
 let json (text: string) = (JsonDocument.Parse text).RootElement
 

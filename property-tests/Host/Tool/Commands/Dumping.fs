@@ -152,13 +152,7 @@ let private guarded =
 
             let expect exitCode user (line: string) =
                 task {
-                    let arguments =
-                        List.ofArray (line.Split ' ') @ [ "-b"; $"sasl+tcp://{broker.Bootstrap}" ]
-
-                    let! ran =
-                        runIn [ "BOOTSTRAP_USER", user; "BOOTSTRAP_PASSWORD", "pass-word" ] arguments
-
-                    Expect.equal ran.ExitCode exitCode ran.Error
+                    let! ran = expectAs broker.Bootstrap "pass-word" exitCode user line
                     return ran.Output + ran.Error
                 }
 

@@ -23,17 +23,7 @@ let tests =
                     [ "ADMIN_USER", "root"; "ADMIN_PASSWORD", "pass-word" ]
                 )
 
-            let expect exitCode user (line: string) =
-                task {
-                    let arguments =
-                        List.ofArray (line.Split ' ') @ [ "-b"; $"sasl+tcp://{broker.Bootstrap}" ]
-
-                    let! ran =
-                        runIn [ "BOOTSTRAP_USER", user; "BOOTSTRAP_PASSWORD", "pass-word" ] arguments
-
-                    Expect.equal ran.ExitCode exitCode ran.Error
-                    return ran
-                }
+            let expect = expectAs broker.Bootstrap "pass-word"
 
             let filesWith (text: string) =
                 shell "sh" [ "-c"; $"grep -rl {text} '{System.Uri(scratch.Store).LocalPath}' || true" ] ""

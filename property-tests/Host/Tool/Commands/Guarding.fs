@@ -6,6 +6,7 @@ open System.IO
 open System.Text.RegularExpressions
 open System.Threading.Tasks
 open Expecto
+open Tansu.PropertyTests
 open Tansu.PropertyTests.CommandLine.Running
 open Tansu.PropertyTests.EndToEnd.RealBroker
 
@@ -21,19 +22,8 @@ let private closed = [
     "ADMIN_PASSWORD", "secret"
 ]
 
-/// Runs a command as a user with the password `secret`, and checks its exit code.
-let private expectAs (user: string) (broker: RealBroker) (exitCode: int) (line: string) =
-    task {
-        let login = [
-            "BOOTSTRAP_SERVER", $"sasl+tcp://{broker.Bootstrap}"
-            "BOOTSTRAP_USER", user
-            "BOOTSTRAP_PASSWORD", "secret"
-        ]
-
-        let! ran = runIn login (words line)
-        Expect.equal ran.ExitCode exitCode $"{line}: {ran.Error}"
-        return ran
-    }
+let private expectAs user (broker: RealBroker) exitCode line =
+    Running.expectAs broker.Bootstrap "secret" exitCode user line
 
 let private asUser user broker line : Task = expectAs user broker 0 line
 
@@ -95,6 +85,24 @@ let private firstAcl =
             rescuer.Terminate() |> ignore
             let! exitCode, log = visit scratch []
             Expect.equal exitCode 0 log
+        })
+
+let private atTerminal =
+    testCaseTask "at a terminal the first ACL is created only after a yes" (fun () ->
+        task {
+            use scratch = new Scratch()
+            use broker = launch scratch []
+            let program = String.Join(' ', tansu |> List.map (fun word -> $"'{word}'"))
+
+            let command =
+                $"{program} acl create anna --producer --topic t -b {broker.Bootstrap}"
+
+            for answer, exitCode, said in [ "n", 1, "no ACL was created"; "y", 0, "created" ] do
+                // `script` gives the program a terminal.
+                let script = [ "sh"; "-c"; $"echo {answer} | script -qec \"$0\" /dev/null" ]
+                let! ran = runBy script scratch.Path [] [ command ]
+                Expect.isMatch ran.output $@"(?s)first ACL.*\[y/N\].*{said}" "the question"
+                Expect.equal ran.exitCode exitCode ran.output
         })
 
 let private audit =
@@ -182,4 +190,5 @@ let private audit =
                     "the first user"
             })
 
-let tests = testList "guarding" [ staysClosed; firstAcl; audit ]
+let tests =
+    testList "guarding" [ staysClosed; firstAcl; Layer.slow atTerminal; audit ]
