@@ -33,7 +33,7 @@ module FormatLevel =
             LevelNumber = 2
             FirstVersion = "0.2.0"
             Brings = [|
-                "the audit trail of `tansu audit`"
+                "the audit trail"
                 "a stored mark that the cluster is closed, also if only client certificates or super users close it"
                 "a checksum for each entry, which PostgreSQL lacks at level 1"
                 "events of their own for ACLs, users, quotas, listeners, broker configs and replication factors"

@@ -50,7 +50,7 @@ internal class BrokerAccess(Broker broker)
         {
             Broker.Log.Information(
                 "{Principal} from {Address} has no ACL for {Operation} on {ResourceType} {Name}",
-                context.Connection.Principal, context.Connection.Address, operation, type, name ?? AclModule.ClusterName);
+                context.Connection.Principal, context.Connection.Address, operation.ToString(), type.ToString(), name ?? AclModule.ClusterName);
         }
 
         return type switch
