@@ -47,8 +47,7 @@ internal sealed class LogGuard : IDisposable
             : null;
 
     /// <summary>Finds the sign that an empty catalog has had entries: an entry in the log of a shard.</summary>
-    public static string? FindEntries(IEnumerable<long> endsOfShards) =>
-        endsOfShards.Any(static end => end > 0) ? "shards have entries" : null;
+    public static string? FindEntries(bool hasShardEntries) => hasShardEntries ? "shards have entries" : null;
 
     /// <summary>Checks a log that has just been opened, before anything is written to it.</summary>
     /// <param name="replica">The log's replica.</param>
@@ -79,7 +78,7 @@ internal sealed class LogGuard : IDisposable
                 await CatchUpAsync();
                 if (!await ReachesAsync(await _marks.ReadEndAsync(_name, cancellationToken)) && _log.End() == 0)
                 {
-                    throw StoreMarks.Lost($"log {_name} is missing or empty, but {sign}", 0);
+                    throw StoreMarks.Emptied(_name, sign);
                 }
             },
             cancellationToken);

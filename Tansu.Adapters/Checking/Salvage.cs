@@ -96,9 +96,11 @@ internal sealed record Salvage(byte[] Before, OffsetSpan? Lost, byte[] After)
         var next = lost.First;
         void FillUpTo(long end)
         {
-            for (; next < end; next = Math.Min(end, next + CopiedBatches.MaxFillerOffsets))
+            while (next < end)
             {
-                filled.AddRange(CopiedBatches.Filler(next, Math.Min(end, next + CopiedBatches.MaxFillerOffsets) - 1));
+                var fillerEnd = Math.Min(end, next + CopiedBatches.MaxFillerOffsets);
+                filled.AddRange(CopiedBatches.Filler(next, fillerEnd - 1));
+                next = fillerEnd;
             }
         }
 

@@ -128,7 +128,7 @@ public sealed class StoreChecker(Func<StoreOptions, Task<IStore>> openAsync, Sto
                 var known = (await opened.OpenCatalogAsync(cancellationToken)).Current;
                 _catalog = known.State;
                 await RequireNoGapAsync(opened, name, known.EntryNumber, cancellationToken);
-                RequireWhole(name, known.EntryNumber, mark, LogGuard.FindEntries([_hasShardEntries ? 1 : 0]));
+                RequireWhole(name, known.EntryNumber, mark, LogGuard.FindEntries(_hasShardEntries));
             }
             else
             {
@@ -187,7 +187,7 @@ public sealed class StoreChecker(Func<StoreOptions, Task<IStore>> openAsync, Sto
 
         if (mark is null && end == 0 && signOfUse is not null)
         {
-            throw StoreMarks.Lost($"log {name} is missing or empty, but {signOfUse}", 0);
+            throw StoreMarks.Emptied(name, signOfUse);
         }
     }
 

@@ -71,7 +71,7 @@ internal static class ClusterOpener
         var opened = await catalog;
         known = opened;
         await comparing;
-        var signOfUse = LogGuard.FindEntries(shards.Select(static shard => shard.Replica.Current.EntryNumber));
+        var signOfUse = LogGuard.FindEntries(shards.Any(static shard => shard.Replica.Current.EntryNumber > 0));
         await (guard?.ProveAtStartAsync(opened, () => Task.FromResult(signOfUse), cancellationToken)
             ?? Task.CompletedTask);
         var registry = new NodeRegistry(

@@ -24,11 +24,13 @@ internal sealed class StoreMarks(IBlobStore objects, Action<string>? onDamage)
         Open(stored) is { Length: sizeof(long) } content ? BinaryPrimitives.ReadInt64LittleEndian(content) : null;
 
     /// <summary>Makes the refusal of a log that ends before its mark.</summary>
-    public static StoreRefusedException EndsEarly(string logName, long end, long mark) => Lost(
-        end == 0
-            ? $"log {logName} is missing or empty, but it had reached entry {mark}"
-            : $"log {logName} ends with entry {end}, but it had reached entry {mark}",
-        end);
+    public static StoreRefusedException EndsEarly(string logName, long end, long mark) => end == 0
+        ? Emptied(logName, $"it had reached entry {mark}")
+        : Lost($"log {logName} ends with entry {end}, but it had reached entry {mark}", end);
+
+    /// <summary>Makes the refusal of a log without entries, although a sign shows that it has had some.</summary>
+    public static StoreRefusedException Emptied(string logName, string signOfUse) =>
+        Lost($"log {logName} is missing or empty, but {signOfUse}", 0);
 
     /// <summary>Makes the refusal of a log that has lost all entries after <paramref name="end"/>.</summary>
     public static StoreRefusedException Lost(string finding, long end) =>
