@@ -32,7 +32,7 @@ public sealed class Cluster : IAsyncDisposable
 
     private readonly ClusterOptions _options;
     private readonly CatalogReplica _catalog;
-    private readonly ClusterShard[] _shards;
+    private readonly ShardSet _shards;
     private readonly CatalogSettings _catalogSettings;
     private readonly Housekeeping _housekeeping;
     private readonly IDisposable? _signals;
@@ -47,7 +47,7 @@ public sealed class Cluster : IAsyncDisposable
         ClusterOptions options,
         CatalogReplica catalog,
         CatalogSettings catalogSettings,
-        ClusterShard[] shards,
+        ShardSet shards,
         PartitionWaiters waiters,
         NodeRegistry registry,
         IStore store,
@@ -59,9 +59,7 @@ public sealed class Cluster : IAsyncDisposable
         _catalog = catalog;
         _catalogSettings = catalogSettings;
         _shards = shards;
-        Completion = Task.WhenAny(
-            [catalog.Completion, .. shards.Select(static shard => shard.Replica.Completion), .. shards.Select(static shard => shard.Groups.Completion)])
-            .Unwrap();
+        Completion = Task.WhenAny(catalog.Completion, shards.Completion).Unwrap();
         ClusterId = identity.ClusterId;
         InternalTopics = new InternalTopics(identity.ShardCount);
         Waiters = waiters;
@@ -73,12 +71,14 @@ public sealed class Cluster : IAsyncDisposable
         ProducerIds = new ProducerIdSource(catalog, options);
         _housekeeping = new Housekeeping(this, options);
         Transactions = new TransactionCoordinator(
-            Array.ConvertAll(shards, static shard => shard.Replica),
+            shards,
             ProducerIds.NextAsync,
             new TransactionCoordinatorOptions
             {
                 IsShared = store.Limits.IsShared,
                 IsLeaderOf = shard => Nodes.LeaderOf(shard).Id == self.Id,
+                FirstShards = identity.ShardCount,
+                LearnShardsAsync = CatchUpCatalogAsync,
                 StoreTimeout = options.StoreTimeout,
                 TimeProvider = options.TimeProvider,
                 OnNotice = options.OnNotice,
@@ -86,7 +86,7 @@ public sealed class Cluster : IAsyncDisposable
         MaxCatalogAge = store.Limits.MaxCatalogAge;
         NodeLeaseTime = ClusterOpener.LeaseOf(options, store);
         _catalogNews = store.Limits.IsShared
-            ? new CatalogNews(() => catalog.Age, catalog.CatchUpAsync, options.StoreTimeout)
+            ? new CatalogNews(() => catalog.Age, CatchUpCatalogAsync, options.StoreTimeout)
             : null;
         _nodeLease = store.Limits.IsShared ? new NodeLease(this, registry, options) : null;
         _roomProbe = new RoomProbe(store.Blobs, ClusterShard.LogName(0), replicaOptions);
@@ -141,8 +141,8 @@ public sealed class Cluster : IAsyncDisposable
     /// <summary>Erases deleted records on an operator's request.</summary>
     public Erasures Erasures => _housekeeping.Erasures;
 
-    /// <summary>The newest committed state of the catalog.</summary>
-    public CatalogState Catalog => _catalog.Current.State;
+    /// <summary>The newest committed state of the catalog whose shards this broker has opened.</summary>
+    public CatalogState Catalog => _shards.Catalog!;
 
     /// <summary>The memory of all logs' states, and its limit.</summary>
     public StateBudget StateBudget { get; }
@@ -156,12 +156,22 @@ public sealed class Cluster : IAsyncDisposable
     public IEnumerable<LogStatus> Logs =>
     [
         new LogStatus(CatalogName, _catalog.Current.EntryNumber, _catalog.Age, _catalog.Measures),
-        .. _shards.Select(static shard => new LogStatus(
+        .. Shards.Select(static shard => new LogStatus(
             ClusterShard.LogName(shard.Index), shard.Replica.Current.EntryNumber, shard.Replica.Age, shard.Replica.Measures)),
     ];
 
-    /// <summary>All shards, by number.</summary>
-    public IReadOnlyList<ClusterShard> Shards => _shards;
+    /// <summary>All shards, by number. The list never changes, but a later call may have added shards too.</summary>
+    public IReadOnlyList<ClusterShard> Shards => _shards.All;
+
+    /// <summary>The shards that this node leads.</summary>
+    public IReadOnlyList<ClusterShard> LedShards
+    {
+        get
+        {
+            var nodes = Nodes;
+            return Array.FindAll(_shards.All, shard => nodes.LeaderOf(shard.Index).Id == Self.Id);
+        }
+    }
 
     /// <summary>Time after which an idle producer is forgotten, in milliseconds.</summary>
     public long ProducerIdExpirationMs => _options.ProducerIdExpirationMs;
@@ -183,20 +193,29 @@ public sealed class Cluster : IAsyncDisposable
         ClusterOpener.OpenAsync(store, options, cancellationToken);
 
     /// <summary>The shard of a partition.</summary>
-    public ClusterShard ShardOf(Topic topic, int partition) => _shards[Tansu.Domain.Catalog.shardOf(_catalogSettings, topic, partition)];
+    public ClusterShard ShardOf(Topic topic, int partition) => _shards.All[Tansu.Domain.Catalog.shardOf(_catalogSettings, topic, partition)];
 
-    /// <summary>The shard of a group or a transactional id.</summary>
-    public ClusterShard ShardOf(string key) => _shards[Placement.shardOfKey(_shards.Length, key)];
+    /// <summary>The shard of a group or a transactional id: one of those that the cluster was created with.</summary>
+    public ClusterShard ShardOf(string key) => _shards.All[Placement.shardOfKey(_catalogSettings.ShardCount, key)];
 
     /// <summary>
     /// Submits a command to the catalog, as <see cref="Replica{TState,TCommand,TEvent,TReply}.SubmitAsync"/> does.
     /// </summary>
-    public Task<CatalogReply> SubmitAsync(CatalogCommand command, TimeSpan timeout) => _catalog.SubmitAsync(command, Payload.None, timeout);
+    public async Task<CatalogReply> SubmitAsync(CatalogCommand command, TimeSpan timeout)
+    {
+        var reply = await _catalog.SubmitAsync(command, Payload.None, timeout);
+        await _shards.KeepUpAsync(timeout);
+        return reply;
+    }
 
     /// <summary>
     /// Reads other brokers' entries in the catalog. Call it once before telling a client that a topic does not exist.
     /// </summary>
-    public Task CatchUpCatalogAsync(TimeSpan timeout) => _catalog.CatchUpAsync(timeout);
+    public async Task CatchUpCatalogAsync(TimeSpan timeout)
+    {
+        await _catalog.CatchUpAsync(timeout);
+        await _shards.KeepUpAsync(timeout);
+    }
 
     /// <summary>Catches up with a log, and returns it as it is stored; null if no log has this name.</summary>
     /// <exception cref="TimeoutException">The store did not answer in time.</exception>
@@ -208,7 +227,7 @@ public sealed class Cluster : IAsyncDisposable
             return _catalog.Stored;
         }
 
-        if (Array.Find(_shards, shard => ClusterShard.LogName(shard.Index) == name) is not { } found)
+        if (Array.Find(_shards.All, shard => ClusterShard.LogName(shard.Index) == name) is not { } found)
         {
             return null;
         }
@@ -223,10 +242,18 @@ public sealed class Cluster : IAsyncDisposable
     /// </summary>
     public Task CatalogNotOlderThanAsync(TimeSpan maxAge) => _catalogNews?.NotOlderThanAsync(maxAge) ?? Task.CompletedTask;
 
-    /// <summary>Reads other brokers' entries in every log, which also shows that the store answers.</summary>
+    /// <summary>Reads other brokers' entries in every log.</summary>
     /// <exception cref="TimeoutException">The store did not answer in time.</exception>
-    public Task CatchUpAsync(TimeSpan timeout) =>
-        Task.WhenAll([_catalog.CatchUpAsync(timeout), .. _shards.Select(shard => shard.Replica.CatchUpAsync(timeout))]);
+    public async Task CatchUpAsync(TimeSpan timeout)
+    {
+        await CatchUpCatalogAsync(timeout);
+        await Task.WhenAll(_shards.Select(shard => shard.CatchUpAsync(timeout)));
+    }
+
+    /// <summary>Reads the ends of the catalog and of the shards that this node leads, so the store must answer.</summary>
+    /// <exception cref="TimeoutException">The store did not answer in time.</exception>
+    public Task CatchUpLedAsync(TimeSpan timeout) =>
+        Task.WhenAll([CatchUpCatalogAsync(timeout), .. LedShards.Select(shard => shard.Replica.CatchUpAsync(timeout))]);
 
     /// <summary>
     /// Finds out why the store takes no writes; null if it does. If the last write has failed, this writes an object
@@ -266,14 +293,15 @@ public sealed class Cluster : IAsyncDisposable
     public async Task StopAsync(TimeSpan grace)
     {
         _signals?.Dispose();
+        await _shards.StopAsync();
         await _housekeeping.StopAsync();
         Transactions.Stop();
-        foreach (var shard in _shards)
+        foreach (var shard in Shards)
         {
             shard.Groups.Stop();
         }
 
-        await Task.WhenAll([StopCatalogAsync(grace), .. _shards.Select(shard => shard.Replica.StopAsync(grace))]);
+        await Task.WhenAll([StopCatalogAsync(grace), .. Shards.Select(shard => shard.Replica.StopAsync(grace))]);
         if (grace > TimeSpan.Zero)
         {
             // A store behind a network may not answer, and must not delay the stop for long.
@@ -294,7 +322,7 @@ public sealed class Cluster : IAsyncDisposable
 
         ProducerIds.Dispose();
         CatalogGuard?.Dispose();
-        foreach (var shard in _shards)
+        foreach (var shard in Shards)
         {
             shard.Guard?.Dispose();
             await shard.Replica.DisposeAsync();
@@ -303,11 +331,15 @@ public sealed class Cluster : IAsyncDisposable
 
         await Transactions.DisposeAsync();
         await _catalog.DisposeAsync();
+        _shards.Dispose();
     }
+
+    /// <inheritdoc cref="ShardSet.ForEach"/>
+    internal void ForEachShard(Action<ClusterShard> onOpened) => _shards.ForEach(onOpened);
 
     /// <summary>Moves the marks of all logs to their ends, as far as the store allows now.</summary>
     internal Task MarkLogsAsync() =>
-        Task.WhenAll(_shards.Select(static shard => shard.Guard).Append(CatalogGuard).Select(
+        Task.WhenAll(Shards.Select(static shard => shard.Guard).Append(CatalogGuard).Select(
             static guard => guard?.MarkAsync() ?? Task.CompletedTask));
 
     /// <summary>Runs one pass of the housekeeping, which otherwise runs in the background.</summary>
@@ -319,7 +351,7 @@ public sealed class Cluster : IAsyncDisposable
     /// </summary>
     internal async Task SkipTimeAsync(TimeSpan time)
     {
-        await Task.WhenAll(_shards.Select(shard => shard.Groups.SkipTimeAsync(time)));
+        await Task.WhenAll(Shards.Select(shard => shard.Groups.SkipTimeAsync(time)));
         await Transactions.SkipTimeAsync(time);
         await HousekeepAsync();
     }
@@ -345,7 +377,7 @@ public sealed class Cluster : IAsyncDisposable
             _nodeLease?.Wake();
         }
 
-        foreach (var shard in _shards)
+        foreach (var shard in Shards)
         {
             if (ClusterShard.LogName(shard.Index) == logName)
             {
@@ -363,7 +395,7 @@ public sealed class Cluster : IAsyncDisposable
         TopicId[] removed = [.. topics.Select(static topic => topic.Id)];
 
         // Each command is awaited by itself, so that the simulation's brokers stay on their thread.
-        await Task.WhenAll(_shards.SelectMany(
+        await Task.WhenAll(Shards.SelectMany(
             _ => removed.Chunk(TopicsRemovedAtOnce),
             async (shard, ids) => await shard.Replica.SubmitAsync(ShardCommand.NewRemoveTopics(ids), Payload.None, timeout)));
         await Task.WhenAll(removed.Select(async id => await SubmitAsync(CatalogCommand.NewConfirmTopicRemoved(id), timeout)));

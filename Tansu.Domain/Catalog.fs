@@ -9,6 +9,14 @@ module Catalog =
     [<Literal>]
     let MaxReplicationFactor = 32
 
+    /// The most shards of a cluster. Every broker holds the state of each.
+    [<Literal>]
+    let MaxShardCount = 1024
+
+    /// The name of the number of shards among the cluster's features (KIP-584).
+    [<Literal>]
+    let ShardCountFeature = "tansu.shard.count"
+
     /// The state before the first entry, in a new cluster.
     let initial = {
         TopicsByName = ImmutableDictionary<string, Topic>.Empty
@@ -18,6 +26,8 @@ module Catalog =
         NextProducerId = 0L
         Nodes = Map.empty
         NextFirstShard = 0
+        AddedShards = 0
+        DataStore = ValueNone
         DefaultConfigs = Map.empty
         GroupConfigs = Map.empty
         BrokerConfigs = Map.empty
@@ -53,13 +63,35 @@ module Catalog =
             for KeyValue(nodeId, configs) in state.BrokerConfigs -> OwnerConfigsChanged(OneBroker nodeId, configs)
             for KeyValue(groupId, configs) in state.GroupConfigs -> OwnerConfigsChanged(OneGroup groupId, configs)
             for KeyValue(nodeId, listeners) in state.Listeners -> ListenersChanged(nodeId, listeners)
+
+            if state.AddedShards > 0 then
+                yield ShardsAdded state.AddedShards
+
+                for topic in state.TopicsById.Values |> Seq.sortBy _.Name do
+                    for spread in topic.Spreads -> PartitionsSpread(topic.Id, spread)
+
+            for dataStore in ValueOption.toList state.DataStore -> DataStoreAttached dataStore
             yield! Seq.map SecurityChanged (Security.events state.Security)
             yield! Seq.map ChangeRecorded (Seq.concat state.Trail.Values)
         }
 
-    /// The shard of a partition.
+    /// The number of shards, added ones included.
+    let shardCount (settings: CatalogSettings) (state: CatalogState) = settings.ShardCount + state.AddedShards
+
+    /// The shard of a partition, which never changes.
     let shardOf (settings: CatalogSettings) (topic: Topic) (partition: int) =
-        (topic.FirstShard + partition) % settings.ShardCount
+        let mutable shard = (topic.FirstShard + partition) % settings.ShardCount
+
+        for spread in topic.Spreads do
+            if partition >= spread.FromPartition then
+                shard <- (spread.FromShard + partition - spread.FromPartition) % spread.OverShards
+
+        shard
+
+    let private withSpread (spread: ShardSpread) (topic: Topic) = {
+        topic with
+            Spreads = Array.append topic.Spreads [| spread |]
+    }
 
     let private withTopic (topic: Topic) (state: CatalogState) = {
         state with
@@ -73,7 +105,8 @@ module Catalog =
             TopicsByName = state.TopicsByName.Remove topic.Name
             TopicsById = state.TopicsById.Remove topic.Id
             NamesByCollisionKey = state.NamesByCollisionKey.Remove(TopicName.collisionKey topic.Name)
-            TopicsBeingRemoved = state.TopicsBeingRemoved.SetItem(topic.Id, topic)
+            // Every shard drops the topic, so its spreads are not needed.
+            TopicsBeingRemoved = state.TopicsBeingRemoved.SetItem(topic.Id, { topic with Spreads = [||] })
     }
 
     let private changeTopic topicId change (state: CatalogState) =
@@ -92,7 +125,7 @@ module Catalog =
         match event with
         | TopicCreated topic -> {
             withTopic topic state with
-                NextFirstShard = (topic.FirstShard + topic.PartitionCount) % settings.ShardCount
+                NextFirstShard = (topic.FirstShard + topic.PartitionCount) % shardCount settings state
           }
         | TopicDeleted topicId ->
             match state.TopicsById.TryGetValue topicId with
@@ -123,6 +156,13 @@ module Catalog =
         | ListenersChanged(nodeId, listeners) -> { state with Listeners = withConfigs nodeId listeners state.Listeners }
         | SecurityChanged event -> { state with Security = Security.evolve state.Security event }
         | ClusterLevelRaised level -> { state with Level = level }
+        | ShardsAdded count -> {
+            state with
+                AddedShards = state.AddedShards + count
+                NextFirstShard = shardCount settings state
+          }
+        | PartitionsSpread(topicId, spread) -> changeTopic topicId (withSpread spread) state
+        | DataStoreAttached dataStore -> { state with DataStore = ValueSome dataStore }
         | ChangeRecorded record -> { state with Trail = Audit.add record state.Trail }
 
     /// Restores a topic from a snapshot that was taken while shards were still dropping it.
@@ -144,6 +184,25 @@ module Catalog =
     let private invalidReplicationFactor factor =
         InvalidReplicationFactor
             $"Unable to replicate the partition {factor} time(s): the replication factor must be from 1 to {MaxReplicationFactor}."
+
+    /// Accepts an event that leads to this topic. If shards were added since the topic last got partitions, the new
+    /// partitions begin on the shard that `firstShard` finds from the number of shards before.
+    let private growing settings (state: CatalogState) fromPartition (firstShard: int -> int) event (topic: Topic) =
+        let before =
+            match Array.tryLast topic.Spreads with
+            | Some last -> last.OverShards
+            | None -> settings.ShardCount
+
+        if before = shardCount settings state then
+            [ event ], TopicChanged topic
+        else
+            let spread = {
+                FromPartition = fromPartition
+                FromShard = firstShard before
+                OverShards = shardCount settings state
+            }
+
+            [ event; PartitionsSpread(topic.Id, spread) ], TopicChanged(withSpread spread topic)
 
     let private judgeNewTopic settings nowMs (state: CatalogState) (topic: NewTopic) =
         match TopicName.validate topic.Name with
@@ -169,9 +228,10 @@ module Catalog =
                     ReplicationFactor = topic.ReplicationFactor
                     Configs = configs
                     CreatedAtMs = nowMs
+                    Spreads = [||]
                 }
 
-                [ TopicCreated created ], TopicChanged created
+                growing settings state 0 (fun _ -> created.FirstShard) (TopicCreated created) created
 
     let private judgeDeletion (state: CatalogState) (reference: TopicReference) =
         let found, topic, refusal =
@@ -200,7 +260,12 @@ module Catalog =
         | true, _ when request.Count > settings.MaxPartitionsPerTopic ->
             refuse (InvalidPartitions $"Number of partitions must be at most {settings.MaxPartitionsPerTopic}.")
         | true, topic ->
-            [ PartitionsAdded(topic.Id, request.Count) ], TopicChanged { topic with PartitionCount = request.Count }
+            // Begin on a shard that the topic does not use yet, and not on the same one for all topics.
+            let firstShard before =
+                before + Placement.shardOfKey (shardCount settings state - before) topic.Name
+
+            { topic with PartitionCount = request.Count }
+            |> growing settings state topic.PartitionCount firstShard (PartitionsAdded(topic.Id, request.Count))
         | _ -> refuse UnknownTopic
 
     let private judgeReplicationFactor (state: CatalogState) (request: ReplicationFactorChange) =
@@ -320,6 +385,24 @@ module Catalog =
         | ValueSome refusal -> Error refusal
         | ValueNone when level = state.Level -> Ok [||]
         | ValueNone -> Ok [| ClusterLevelRaised level |]
+
+    let private raiseShardCount settings (state: CatalogState) (wanted: int) =
+        let present = shardCount settings state
+
+        match FormatLevel.require 2 "Adding shards" state.Level with
+        | _ when wanted = present -> Ok [||]
+        | ValueSome refusal -> Error refusal
+        | ValueNone when wanted < present ->
+            Error(InvalidUpdateVersion $"The cluster has {present} shards, and none can be removed.")
+        | ValueNone when wanted > MaxShardCount ->
+            Error(InvalidUpdateVersion $"The cluster has {present} shards, and can have at most {MaxShardCount}.")
+        | ValueNone -> Ok [| ShardsAdded(wanted - present) |]
+
+    let private attachDataStore (state: CatalogState) (dataStore: DataStore) =
+        match FormatLevel.require 2 "A data store" state.Level with
+        | ValueSome refusal -> Error refusal
+        | ValueNone when state.DataStore.IsSome -> Ok [||]
+        | ValueNone -> Ok [| DataStoreAttached dataStore |]
 
     /// Judges the items of a request in order, each on the state that the ones before it left.
     let private judgeEach
@@ -452,6 +535,8 @@ module Catalog =
           }
         | SetListeners(nodeId, listeners) -> { Events = [| ListenersChanged(nodeId, listeners) |]; Reply = CatalogDone }
         | RaiseClusterLevel(level, validateOnly) -> raiseLevel state level |> judged validateOnly
+        | RaiseShardCount(count, validateOnly) -> raiseShardCount settings state count |> judged validateOnly
+        | AttachDataStore dataStore -> attachDataStore state dataStore |> judged false
         | AllocateProducerIds count -> {
             Events = [| ProducerIdsAllocated(state.NextProducerId, count) |]
             Reply = ProducerIdBlock(state.NextProducerId, count)

@@ -122,6 +122,11 @@ let describe (before: CatalogState) (event: CatalogEvent) : AuditedChange list =
     | ClusterLevelRaised level -> [
         change AuditArea.Security "raise format level" "cluster" $"{level} (was {before.Level})"
       ]
+    | ShardsAdded count -> [ change AuditArea.Security "add shards" "cluster" $"{count} more" ]
+    | DataStoreAttached dataStore -> [
+        change AuditArea.Security "attach data store" "cluster" dataStore.DataStorePlace
+      ]
+    | PartitionsSpread _
     | TopicRemovalConfirmed _
     | ProducerIdsAllocated _
     | NodeRegistered _

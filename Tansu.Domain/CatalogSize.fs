@@ -13,7 +13,8 @@ let private ofConfigs (configs: Map<string, string>) =
 
 let private ofTopic (topic: Topic) =
     3L * HeapBytes.MapEntry
-    + 72L
+    + 80L
+    + 40L * int64 topic.Spreads.Length
     + 2L * HeapBytes.ofText topic.Name
     + ofConfigs topic.Configs
     + int64 topic.PartitionCount * ofPartition topic
@@ -88,6 +89,7 @@ let growth (event: CatalogEvent) (before: CatalogState) (after: CatalogState) =
     | TopicCreated { Id = topicId }
     | TopicDeleted topicId
     | PartitionsAdded(topicId, _)
+    | PartitionsSpread(topicId, _)
     | ReplicationFactorChanged(topicId, _)
     | TopicConfigsChanged(topicId, _) ->
         HeapBytes.ofFound ofTopic (after.TopicsById.TryGetValue topicId)
@@ -97,6 +99,8 @@ let growth (event: CatalogEvent) (before: CatalogState) (after: CatalogState) =
     | ListenersChanged _
     | ChangeRecorded _
     | ClusterLevelRaised _
+    | ShardsAdded _
+    | DataStoreAttached _
     | TopicRemovalConfirmed _
     | ProducerIdsAllocated _
     | NodeRegistered _
@@ -118,6 +122,8 @@ let rec precedence (command: CatalogCommand) =
     | RecordChanges _
     | SetListeners _
     | RaiseClusterLevel _
+    | RaiseShardCount _
+    | AttachDataStore _
     | AllocateProducerIds _
     | RegisterNode _
     | DeregisterNode _ -> Precedence.Upkeep

@@ -3,6 +3,24 @@ namespace Tansu.Domain
 
 open System.Collections.Immutable
 
+/// The shards of a topic's partitions that were created after shards were added.
+type ShardSpread = {
+    /// The first of these partitions. The spread holds up to the topic's next one.
+    FromPartition: int
+    /// The shard of that partition. The following partitions take the following shards in turn.
+    FromShard: int
+    /// The number of shards that the cluster had then.
+    OverShards: int
+}
+
+/// The second store of a cluster, which holds its objects (`--data-store`).
+type DataStore = {
+    /// A random id, which the data store holds too. Its URL may change.
+    DataStoreId: System.Guid
+    /// The kind and place of the data store when the cluster gained it, without secrets.
+    DataStorePlace: string
+}
+
 /// A topic. `Configs` holds only what was set on the topic itself.
 type Topic = {
     /// The topic's id, which never changes.
@@ -11,7 +29,7 @@ type Topic = {
     Name: string
     /// The number of partitions.
     PartitionCount: int
-    /// The shard of partition 0; partition n is on shard `(FirstShard + n) mod K`.
+    /// The shard of partition 0; partition n is on shard `(FirstShard + n) mod K`, unless a spread has it.
     FirstShard: int
     /// The number of replicas that clients are told of. The store keeps the records durable, whatever this says.
     ReplicationFactor: int
@@ -19,6 +37,8 @@ type Topic = {
     Configs: Map<string, string>
     /// The time of creation, in milliseconds since 1970.
     CreatedAtMs: int64
+    /// The shards of later partitions, in the order of the partitions. Empty in a cluster without added shards.
+    Spreads: ShardSpread[]
 } with
 
     /// Whether the topic has a partition of this number.
@@ -51,7 +71,7 @@ module Lease =
 
 /// The catalog's settings: the same on every broker of a cluster.
 type CatalogSettings = {
-    /// K, the number of shards partitions are spread over.
+    /// K, the number of shards that the cluster was created with. Groups and transactional ids stay on these.
     ShardCount: int
     /// The most partitions one topic may have.
     MaxPartitionsPerTopic: int
@@ -83,6 +103,10 @@ type CatalogState = {
     Nodes: Map<int, Node>
     /// The shard of the next new topic's partition 0.
     NextFirstShard: int
+    /// The number of shards beyond those that the cluster was created with.
+    AddedShards: int
+    /// The store of the cluster's objects, if they are not in the store of the logs.
+    DataStore: DataStore voption
     /// Defaults of topics that were set for the whole cluster, by the topics' names of the configurations.
     DefaultConfigs: Map<string, string>
     /// Configurations of groups, by group id. Groups without any are left out.
@@ -191,6 +215,10 @@ type CatalogCommand =
     | SetListeners of nodeId: int * listeners: Map<string, struct (string * int)>
     /// Raise the cluster's format level.
     | RaiseClusterLevel of level: int * validateOnly: bool
+    /// Add shards, so that the cluster has this many. Asking for the present number is no error.
+    | RaiseShardCount of shardCount: int * validateOnly: bool
+    /// Give the cluster a data store, unless it has one. The caller finds the outcome in the state.
+    | AttachDataStore of dataStore: DataStore
     /// Decide a command, and record its changes with their author in the same entry.
     | Audited of actor: Actor * command: CatalogCommand
     /// Record changes that were made in a shard.
@@ -233,6 +261,12 @@ type CatalogEvent =
     | SecurityChanged of event: SecurityEvent
     /// The cluster has a higher format level. Brokers that do not know the level cannot read past this event.
     | ClusterLevelRaised of level: int
+    /// The cluster has this many more shards.
+    | ShardsAdded of count: int
+    /// New partitions of a topic are on shards that include added ones. The same entry creates the partitions.
+    | PartitionsSpread of topicId: TopicId * spread: ShardSpread
+    /// The cluster keeps its objects in a data store from now on.
+    | DataStoreAttached of dataStore: DataStore
     /// The audit trail has a new record.
     | ChangeRecorded of record: AuditRecord
 

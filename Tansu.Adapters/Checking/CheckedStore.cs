@@ -44,7 +44,8 @@ internal sealed class CheckedStore(IStore store, StorePatience patience) : IAsyn
     {
         // Settings affect only the decisions about producers, groups and transactions, and none are made here.
         var settings = new ShardSettings(long.MaxValue, GroupSettings.Default, TransactionSettings.Default);
-        var decider = new ShardDecider(settings, (await ReadIdentityAsync(cancellationToken)).FormatLevel);
+        var identity = await ReadIdentityAsync(cancellationToken);
+        var decider = new ShardDecider(settings, ClusterIdentity.FirstLevel(identity, ClusterShard.IndexOf(name)));
         var replica = await OpenAsync(name, decider, new ShardCodec(), cancellationToken);
         var log = await OpenLogAsync(name, cancellationToken);
         return (replica, new RecordsReader(0, log, store.Blobs, new RecordCache(0), 0));

@@ -83,7 +83,26 @@ public sealed class StoreChecker(Func<StoreOptions, Task<IStore>> openAsync, Sto
         await patience.DoAsync(
             () => ClusterGuard.CompareAsync(store, Note, isReadOnly: true, cancellationToken), cancellationToken);
         _shardCount = (await opened.ReadIdentityAsync(cancellationToken)).ShardCount;
+        _shardCount += await FindAddedShardsAsync(cancellationToken);
         return findings;
+    }
+
+    private async Task<int> FindAddedShardsAsync(CancellationToken cancellationToken)
+    {
+        for (var opening = 0; opening < Openings; opening++)
+        {
+            try
+            {
+                await using var opened = await OpenAsync(static _ => { }, cancellationToken);
+                return (await opened.OpenCatalogAsync(cancellationToken)).Current.State.AddedShards;
+            }
+            catch (StoreRefusedException)
+            {
+                // The check of the catalog reports this.
+            }
+        }
+
+        return 0;
     }
 
     private async Task<List<Finding>> CheckLogAsync(string name, CancellationToken cancellationToken)

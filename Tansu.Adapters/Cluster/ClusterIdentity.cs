@@ -33,13 +33,12 @@ internal static class ClusterIdentity
             options.OnNotice?.Invoke($"the store belongs to cluster {identity.ClusterId}: --cluster-id {options.ClusterId} is ignored");
         }
 
-        if (options.ShardCount != identity.ShardCount)
-        {
-            options.OnNotice?.Invoke($"the cluster was created with {identity.ShardCount} shard(s): --shards {options.ShardCount} is ignored");
-        }
-
         return identity;
     }
+
+    /// <summary>The format level at which a shard's log begins. Shards are added only from level 2 on.</summary>
+    public static int FirstLevel(ClusterObject identity, int shard) =>
+        Math.Max((int)identity.FormatLevel, shard < identity.ShardCount ? FormatLevel.Lowest : 2);
 
     private static byte[] Encode(ClusterObject identity)
     {

@@ -46,32 +46,38 @@ internal static class ClusterOpener
             // All shards may decode a snapshot at the same time.
             OnSnapshot = bytes => options.OnSnapshot?.Invoke(bytes * identity.ShardCount),
         };
+        var waiters = new PartitionWaiters();
+        var cache = new RecordCache(options.CacheBytes);
+        CatalogReplica? known = null;
+        var shards = new ShardSet(settings, options, (index, count, token) => OpenShardAsync(
+            store,
+            index,
+            count,
+            options with { ShardCount = identity.ShardCount, NewClusterLevel = ClusterIdentity.FirstLevel(identity, index) },
+            replicaOptions,
+            cache,
+            waiters,
+            store.Limits.Forgets ? static _ => KeepsNothing : topicId => CleanupOf(topicId, known?.Current.State),
+            topicId => NameOf(topicId, known?.Current.State),
+            token));
         var catalog = CatalogReplica.OpenAsync(
             await OpenLogAsync(store, Cluster.CatalogName, options, cancellationToken),
             store.Blobs,
             new CatalogDecider(settings, identity.FormatLevel),
             new CatalogCodec(settings),
-            new NoObserver<CatalogEvent>(),
+            shards,
             replicaOptions,
             cancellationToken).AsTask();
-        var waiters = new PartitionWaiters();
-        var cache = new RecordCache(options.CacheBytes);
-        CatalogReplica? known = null;
-        var shards = await Task.WhenAll(Enumerable.Range(0, identity.ShardCount)
-            .Select(index => OpenShardAsync(
-                store,
-                index,
-                options with { ShardCount = identity.ShardCount, NewClusterLevel = identity.FormatLevel },
-                replicaOptions,
-                cache,
-                waiters,
-                store.Limits.Forgets ? static _ => KeepsNothing : topicId => CleanupOf(topicId, known?.Current.State),
-                topicId => NameOf(topicId, known?.Current.State),
-                cancellationToken)));
+        await shards.StartAsync(catalog, cancellationToken);
         var opened = await catalog;
         known = opened;
+        if (options.ShardCount != identity.ShardCount && options.ShardCount != shards.Count)
+        {
+            options.OnNotice?.Invoke($"the cluster has {shards.Count} shard(s): --shards {options.ShardCount} is ignored");
+        }
+
         await comparing;
-        var signOfUse = LogGuard.FindEntries(shards.Any(static shard => shard.Replica.Current.EntryNumber > 0));
+        var signOfUse = LogGuard.FindEntries(shards.Any(static shard => shard.Current.EntryNumber > 0));
         await (guard?.ProveAtStartAsync(opened, () => Task.FromResult(signOfUse), cancellationToken)
             ?? Task.CompletedTask);
         var registry = new NodeRegistry(
@@ -82,6 +88,7 @@ internal static class ClusterOpener
             identity.ShardCount,
             options.TimeProvider,
             store.Limits.IsReadingFree);
+        shards.ForEach(shard => registry.ShardCount = shard.Index + 1);
         registry.Learn(opened.Current.State.Nodes, opened.Current.TimeMs);
         var self = await RegisterFirstAsync(opened, registry, options, store.Description);
         registry.Learn(opened.Current.State.Nodes, opened.Current.TimeMs);
@@ -165,6 +172,7 @@ internal static class ClusterOpener
     private static async Task<ClusterShard> OpenShardAsync(
         IStore store,
         int index,
+        int shardCount,
         ClusterOptions options,
         ReplicaOptions replicaOptions,
         RecordCache cache,
@@ -187,9 +195,19 @@ internal static class ClusterOpener
             cancellationToken);
         if (guard is not null)
         {
-            await guard.ProveAtStartAsync(
-                replica, () => LogGuard.FindObjectAsync(store, log.Name, cancellationToken), cancellationToken);
-            await guard.MarkIfNewAsync().WaitAsync(cancellationToken);
+            try
+            {
+                await guard.ProveAtStartAsync(
+                    replica, () => LogGuard.FindObjectAsync(store, log.Name, cancellationToken), cancellationToken);
+                await guard.MarkIfNewAsync().WaitAsync(cancellationToken);
+            }
+            catch
+            {
+                // A running broker tries again to open an added shard.
+                await replica.DisposeAsync();
+                throw;
+            }
+
             observer.Guard = guard;
         }
 
@@ -210,7 +228,7 @@ internal static class ClusterOpener
             ClaimLease = ClaimLease(options.PassInterval),
             UrgentClaimLease = store.Limits.IsShared ? ClaimLease(TimeSpan.Zero) : TimeSpan.Zero,
             IsUrgent = () => replicaOptions.StateBudget.IsIndexLarge,
-            MostRest = Housekeeping.LeastPause(options) / options.ShardCount,
+            MostRest = Housekeeping.LeastPause(options) / shardCount,
             StoreTimeout = options.StoreTimeout,
             TimeProvider = options.TimeProvider,
             OnNotice = options.OnNotice,

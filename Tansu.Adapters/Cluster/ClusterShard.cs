@@ -1,3 +1,4 @@
+using System.Globalization;
 using Tansu.Adapters.Checking;
 using Tansu.Adapters.Compaction;
 using Tansu.Adapters.Groups;
@@ -25,6 +26,10 @@ public sealed record ClusterShard(
     /// <summary>The name of a shard's log.</summary>
     /// <param name="index">The shard's number.</param>
     public static string LogName(int index) => $"shard-{index}";
+
+    /// <summary>The number of the shard whose log has this name.</summary>
+    /// <param name="logName">A result of <see cref="LogName"/>.</param>
+    internal static int IndexOf(string logName) => int.Parse(logName.AsSpan("shard-".Length), CultureInfo.InvariantCulture);
 
     /// <summary>The records of <c>__consumer_offsets</c> about the shard's groups.</summary>
     public required GroupRecords GroupRecords { get; init; }

@@ -38,11 +38,11 @@ internal sealed class Housekeeping : IAsyncDisposable
         _wakeSignal = new WakeSignal(options.TimeProvider);
         _stopping.Token.Register(_wakeSignal.Wake);
         var urgent = new UrgentCompaction(cluster, options, _stopping.Token);
-        foreach (var shard in cluster.Shards)
+        cluster.ForEachShard(shard =>
         {
             shard.Compactor.BetweenPartitions = urgent.ShortenAsync;
             shard.Compactor.OnBacklog = _wakeSignal.Wake;
-        }
+        });
 
         Erasures = new Erasures(cluster, options, _turn, _stopping.Token);
         _loop = RunAsync();
@@ -171,18 +171,8 @@ internal sealed class Housekeeping : IAsyncDisposable
         }
     }
 
+    /// <summary>Does the work of a shard if this node leads it. Other shards cost this broker no request.</summary>
     private async Task DoAsync(ClusterShard shard)
-    {
-        var failure = await TryAsync(() => shard.Replica.SubmitAsync(ShardCommand.ForgetExpired, Payload.None, _options.StoreTimeout));
-        failure ??= await TryAsync(() => UnreadOffsets.ExpireAsync(shard, _cluster.Catalog, _options));
-        await CompactAsync(shard);
-        failure?.Throw();
-    }
-
-    /// <summary>
-    /// Runs one pass over a shard if this node is its leader. Brokers behind one address agree by a claim in the log.
-    /// </summary>
-    private async Task CompactAsync(ClusterShard shard)
     {
         if (_cluster.Nodes.LeaderOf(shard.Index).Id != _cluster.Self.Id)
         {
@@ -191,6 +181,17 @@ internal sealed class Housekeeping : IAsyncDisposable
             return;
         }
 
+        var failure = await TryAsync(() => shard.Replica.SubmitAsync(ShardCommand.ForgetExpired, Payload.None, _options.StoreTimeout));
+        failure ??= await TryAsync(() => UnreadOffsets.ExpireAsync(shard, _cluster.Catalog, _options));
+        await CompactAsync(shard);
+        failure?.Throw();
+    }
+
+    /// <summary>
+    /// Runs one pass over a shard. Brokers behind one address agree by a claim in the log.
+    /// </summary>
+    private async Task CompactAsync(ClusterShard shard)
+    {
         var begun = _options.TimeProvider.GetTimestamp();
         var done = await shard.Compactor.PassAsync(_stopping.Token);
         if (done.Passes + done.PartitionsCut + done.ObjectsWritten + done.ObjectsDeleted > 0)

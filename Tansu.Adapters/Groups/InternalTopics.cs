@@ -97,5 +97,6 @@ public sealed class InternalTopics
             Tuple.Create("compression.type", name == ConsumerOffsetsName ? "producer" : "uncompressed"),
             Tuple.Create("segment.bytes", "104857600"),
         ]),
-        createdAtMs: 0);
+        createdAtMs: 0,
+        spreads: []);
 }

@@ -14,7 +14,8 @@ public sealed record LiveNodes(IReadOnlyList<Node> All, int[] Candidates, int Sh
     /// The node named to clients as leader of the shard's partitions and coordinator of its groups. Every broker
     /// accepts every request; one leader for each shard only avoids conflicts between brokers.
     /// </summary>
-    public Node LeaderOf(int shard) => Find(_leaders.Value[shard]);
+    /// <remarks>The shard may have been added since this moment.</remarks>
+    public Node LeaderOf(int shard) => Find((shard < ShardCount ? _leaders.Value : Placement.leaders(shard + 1, Candidates))[shard]);
 
     /// <summary>The node named to clients as controller.</summary>
     public Node Controller => Find(Placement.controller(Candidates));

@@ -40,6 +40,9 @@ public sealed class NodeRegistry(
     private long _renewedAt;
     private bool _isCut;
 
+    /// <summary>Number of shards of the cluster, which grows when an operator adds some.</summary>
+    public int ShardCount { get; set; } = shardCount;
+
     /// <summary>Time between two reads of the catalog.</summary>
     public TimeSpan LookInterval => isReadingFree || HasLiveOthers ? lease / 3 : lease;
 
@@ -162,7 +165,7 @@ public sealed class NodeRegistry(
                 .Select(static sighting => sighting.Node.Id)
                 .ToArray();
             return candidates.Length > 0
-                ? new LiveNodes([.. live.Select(static sighting => sighting.Node)], candidates, shardCount)
+                ? new LiveNodes([.. live.Select(static sighting => sighting.Node)], candidates, ShardCount)
                 : throw new InvalidOperationException($"no node is registered at {host}:{port}");
         }
     }

@@ -27,7 +27,7 @@ public sealed class TransactionCoordinator : IAsyncDisposable
     private readonly TransactionWatch _watch;
 
     /// <summary>Starts to coordinate transactions.</summary>
-    /// <param name="shards">The replicas of all shards, by number.</param>
+    /// <param name="shards">The replicas of all shards, by number. The list grows when shards are added.</param>
     /// <param name="nextProducerId">Returns an unused producer id.</param>
     /// <param name="options">Clock and time limits.</param>
     public TransactionCoordinator(
@@ -44,7 +44,7 @@ public sealed class TransactionCoordinator : IAsyncDisposable
     }
 
     /// <summary>Number of the shard that has a transactional id or a group.</summary>
-    public int ShardOf(string key) => Placement.shardOfKey(_shards.Count, key);
+    public int ShardOf(string key) => Placement.shardOfKey(_options.FirstShards ?? _shards.Count, key);
 
     /// <summary>The transactional id's newest committed state; null if it does not exist.</summary>
     public Transaction? Find(string transactionalId) =>
@@ -222,8 +222,15 @@ public sealed class TransactionCoordinator : IAsyncDisposable
         }
 
         var isCommit = transaction.State.IsPrepareCommit;
+        var others = TransactionModule.otherShards(ShardOf(transactionalId), transaction);
+        if (others.Any(shard => shard >= _shards.Count))
+        {
+            // Another broker has put partitions of added shards into the transaction.
+            await _options.LearnShardsAsync(timeout);
+        }
+
         var writing = new List<Task<ShardReply>>();
-        foreach (var shard in TransactionModule.otherShards(ShardOf(transactionalId), transaction))
+        foreach (var shard in others)
         {
             // Use the time of the decision, so that all brokers write the same marker.
             var batch = MarkerBatch.Of(transaction.ProducerId, transaction.ProducerEpoch, isCommit, transaction.LastUpdateMs);
@@ -284,7 +291,7 @@ public sealed class TransactionCoordinator : IAsyncDisposable
     {
         if (Find(transactionalId) is { } transaction)
         {
-            Array.ForEach(TransactionModule.otherShards(ShardOf(transactionalId), transaction), shard => _ = _shards[shard].LookAsync(timeout));
+            Array.ForEach(TransactionModule.otherShards(ShardOf(transactionalId), transaction), shard => _ = _shards.ElementAtOrDefault(shard)?.LookAsync(timeout));
         }
     }
 

@@ -19,6 +19,14 @@ public sealed record TransactionCoordinatorOptions
     /// <summary>Whether this broker leads a shard, and so acts first.</summary>
     public Func<int, bool> IsLeaderOf { get; init; } = static _ => true;
 
+    /// <summary>
+    /// The number of shards that the cluster was created with, which have all transactional ids; null for all shards.
+    /// </summary>
+    public int? FirstShards { get; init; }
+
+    /// <summary>Opens the shards that were added since this broker last read the catalog, within a time.</summary>
+    public Func<TimeSpan, Task> LearnShardsAsync { get; init; } = static _ => Task.CompletedTask;
+
     /// <summary>Whether other brokers may write to the logs. If not, their entries need not be looked for.</summary>
     public bool IsShared { get; init; } = true;
 

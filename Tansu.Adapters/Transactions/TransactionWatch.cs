@@ -23,12 +23,12 @@ internal sealed class TransactionWatch : IAsyncDisposable
     private readonly Lock _searching = new();
 
     /// <summary>For each shard, its transactions as last searched; null if one of them has to end.</summary>
-    private readonly ImmutableDictionary<string, Transaction>?[] _idle;
+    private readonly Dictionary<int, ImmutableDictionary<string, Transaction>?> _idle = [];
 
     /// <summary>
     /// For each shard, the state that was last searched for open transactions without a known coordinator.
     /// </summary>
-    private readonly Published<ShardState>?[] _learned;
+    private readonly Dictionary<int, Published<ShardState>> _learned = [];
 
     /// <summary>
     /// Transactions that are open or half ended. Their time counts from when this broker first saw them so, by its own
@@ -53,8 +53,6 @@ internal sealed class TransactionWatch : IAsyncDisposable
         _coordinator = coordinator;
         _shards = shards;
         _options = options;
-        _idle = new ImmutableDictionary<string, Transaction>?[shards.Count];
-        _learned = new Published<ShardState>?[shards.Count];
         _loop = RunAsync();
     }
 
@@ -178,7 +176,7 @@ internal sealed class TransactionWatch : IAsyncDisposable
         for (var shard = 0; shard < _shards.Count; shard++)
         {
             var current = _shards[shard].Current;
-            isUnchanged &= ReferenceEquals(current, _learned[shard]);
+            isUnchanged &= ReferenceEquals(current, _learned.GetValueOrDefault(shard));
             _learned[shard] = current;
         }
 
@@ -248,7 +246,7 @@ internal sealed class TransactionWatch : IAsyncDisposable
     private void Look(int shard, long now, Dictionary<string, Seen> seen)
     {
         var transactions = _shards[shard].Current.State.Transactions;
-        if (ReferenceEquals(transactions, _idle[shard]))
+        if (ReferenceEquals(transactions, _idle.GetValueOrDefault(shard)))
         {
             return;
         }

@@ -29,18 +29,20 @@ internal sealed partial class KafkaAdmin
         var response = await AskOnceAsync<ApiVersionsRequest, ApiVersionsResponse>(nodeId, request, cancellationToken);
         return new BrokerFeatures(
             Highest("metadata.version"),
-            Array.Find(response.FinalizedFeatures, static feature => feature.Name == BrokerFeatures.FormatLevelName)?.MaxVersionLevel ?? 0,
-            Highest(BrokerFeatures.FormatLevelName));
+            InForce(BrokerFeatures.FormatLevelName),
+            Highest(BrokerFeatures.FormatLevelName),
+            InForce(BrokerFeatures.ShardCountName));
 
+        int InForce(string name) => Array.Find(response.FinalizedFeatures, feature => feature.Name == name)?.MaxVersionLevel ?? 0;
         int Highest(string name) => Array.Find(response.SupportedFeatures, feature => feature.Name == name)?.MaxVersion ?? 0;
     }
 
-    /// <summary>Has a broker of Tansu raise the cluster's format level.</summary>
+    /// <summary>Has a broker raise the level of a feature of the cluster.</summary>
     /// <exception cref="KafkaClientException">The broker refuses, or does not answer.</exception>
-    public Task RaiseFormatLevelAsync(int nodeId, int level, bool validateOnly, CancellationToken cancellationToken) => client.RetryAsync(
+    public Task RaiseFeatureAsync(int nodeId, string feature, int level, bool validateOnly, CancellationToken cancellationToken) => client.RetryAsync(
         async token =>
         {
-            var update = new UpdateFeaturesRequest.FeatureUpdateKey { Feature = BrokerFeatures.FormatLevelName, MaxVersionLevel = (short)level };
+            var update = new UpdateFeaturesRequest.FeatureUpdateKey { Feature = feature, MaxVersionLevel = (short)level };
             var request = new UpdateFeaturesRequest { FeatureUpdates = [update], ValidateOnly = validateOnly };
             var connection = await client.NodeAsync(nodeId, token);
             var response = await connection.AskAsync<UpdateFeaturesRequest, UpdateFeaturesResponse>(request, connection.VersionOf<UpdateFeaturesRequest>(), token);

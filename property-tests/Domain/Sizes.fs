@@ -133,6 +133,7 @@ let tests =
                             ReplicationFactor = 1
                             Configs = Map.empty
                             CreatedAtMs = 0L
+                            Spreads = [||]
                         }
                 ]
 

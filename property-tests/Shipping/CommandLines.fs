@@ -46,6 +46,7 @@ let private administration = [
     "topic list t*"
     "cluster"
     "cluster upgrade --dry-run"
+    "cluster add-shards 1 --dry-run"
     "topic delete-records t --older-than 7d --execute"
     "topic alter t --partitions 5 --delete-config retention.ms"
     "topic describe t"

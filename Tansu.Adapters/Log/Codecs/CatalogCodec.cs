@@ -28,6 +28,9 @@ public sealed class CatalogCodec(CatalogSettings settings) : ILogCodec<CatalogSt
         BrokerConfigsChanged = 12,
         ListenersChanged = 13,
         ChangeRecorded = 14,
+        ShardsAdded = 90,
+        PartitionsSpread = 91,
+        DataStoreAttached = 92,
     }
 
     /// <inheritdoc/>
@@ -114,6 +117,25 @@ public sealed class CatalogCodec(CatalogSettings settings) : ILogCodec<CatalogSt
                     Details = record.Change.Details,
                 });
                 break;
+            case CatalogEvent.ShardsAdded added:
+                EventFrame.Write(writer, level, (sbyte)EventType.ShardsAdded, new ShardsAddedEvent { Count = added.count });
+                break;
+            case CatalogEvent.PartitionsSpread { spread: var spread } changed:
+                EventFrame.Write(writer, level, (sbyte)EventType.PartitionsSpread, new PartitionsSpreadEvent
+                {
+                    TopicId = changed.topicId.Value,
+                    FromPartition = spread.FromPartition,
+                    FromShard = spread.FromShard,
+                    ShardCount = spread.OverShards,
+                });
+                break;
+            case CatalogEvent.DataStoreAttached attached:
+                EventFrame.Write(writer, level, (sbyte)EventType.DataStoreAttached, new DataStoreAttachedEvent
+                {
+                    Id = attached.dataStore.DataStoreId,
+                    Description = attached.dataStore.DataStorePlace,
+                });
+                break;
             case CatalogEvent.SecurityChanged changed:
                 SecurityCodec.WriteEvent(writer, level, changed.@event);
                 break;
@@ -163,7 +185,8 @@ public sealed class CatalogCodec(CatalogSettings settings) : ILogCodec<CatalogSt
                     firstShard,
                     factor,
                     ToMap(created.Configs, static config => (config.Name, config.Value)),
-                    created.CreatedAtMs));
+                    created.CreatedAtMs,
+                    spreads: []));
             case EventType.TopicDeleted:
                 return CatalogEvent.NewTopicDeleted(TopicId.NewTopicId(EventFrame.Read<TopicDeletedEvent>(ref reader).TopicId));
             case EventType.TopicRemovalConfirmed:
@@ -196,6 +219,18 @@ public sealed class CatalogCodec(CatalogSettings settings) : ILogCodec<CatalogSt
                     recorded.TimeMs,
                     new Actor(recorded.Principal, recorded.Address),
                     new AuditedChange((AuditArea)recorded.Area, recorded.Action, recorded.Subject, recorded.Details)));
+            case EventType.ShardsAdded:
+                return EventFrame.Read<ShardsAddedEvent>(ref reader).Count is > 0 and var count
+                    ? CatalogEvent.NewShardsAdded(count)
+                    : throw new KafkaFormatException("it adds no shards");
+            case EventType.PartitionsSpread:
+                var spread = EventFrame.Read<PartitionsSpreadEvent>(ref reader);
+                return CatalogEvent.NewPartitionsSpread(
+                    TopicId.NewTopicId(spread.TopicId),
+                    new ShardSpread(spread.FromPartition, spread.FromShard, spread.ShardCount));
+            case EventType.DataStoreAttached:
+                var attached = EventFrame.Read<DataStoreAttachedEvent>(ref reader);
+                return CatalogEvent.NewDataStoreAttached(new DataStore(attached.Id, attached.Description));
             case EventType.FormatLevelRaised:
                 return CatalogEvent.NewClusterLevelRaised(LevelMark.Require(EventFrame.Read<FormatLevelRaisedEvent>(ref reader).Level, []));
             case EventType.ProducerIdsAllocated:
@@ -280,7 +315,8 @@ public sealed class CatalogCodec(CatalogSettings settings) : ILogCodec<CatalogSt
                 firstShard,
                 factor,
                 ToMap(topic.Configs, static config => (config.Name, config.Value)),
-                topic.CreatedAtMs);
+                topic.CreatedAtMs,
+                spreads: []);
             if (topic.BeingRemoved)
             {
                 state = Catalog.restoreTopicBeingRemoved(created, state);

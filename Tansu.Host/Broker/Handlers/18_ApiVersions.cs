@@ -25,6 +25,9 @@ internal sealed partial class ApiVersionsHandler(Func<(string ClusterId, int Nod
     /// <summary>Gets the cluster's format level.</summary>
     public Func<int> Level { get; init; } = static () => FormatLevel.Highest;
 
+    /// <summary>Gets the cluster's number of shards.</summary>
+    public Func<int> ShardCount { get; init; } = static () => 1;
+
     /// <summary>Sets the served APIs. The caller does so once, when all handlers exist.</summary>
     public void Describe(ApiTable apis)
     {
@@ -39,7 +42,7 @@ internal sealed partial class ApiVersionsHandler(Func<(string ClusterId, int Nod
         ArgumentNullException.ThrowIfNull(context);
         ArgumentNullException.ThrowIfNull(request);
         var error = Check(context.Version, request);
-        var level = Level();
+        var (level, shards) = (Level(), ShardCount());
         var response = error == ErrorCode.None
             ? new ApiVersionsResponse
             {
@@ -55,14 +58,14 @@ internal sealed partial class ApiVersionsHandler(Func<(string ClusterId, int Nod
                             MaxVersion = feature.HighestLevel,
                         }),
                 ],
-                FinalizedFeaturesEpoch = level - FormatLevel.Lowest,
+                FinalizedFeaturesEpoch = level - FormatLevel.Lowest + shards - 1,
                 FinalizedFeatures =
                 [
                     .. Features.All.Select(feature => new ApiVersionsResponse.FinalizedFeatureKey
                     {
                         Name = feature.Name,
-                        MinVersionLevel = feature.LevelAt(level),
-                        MaxVersionLevel = feature.LevelAt(level),
+                        MinVersionLevel = feature.LevelAt(level, shards),
+                        MaxVersionLevel = feature.LevelAt(level, shards),
                     }),
                 ],
             }

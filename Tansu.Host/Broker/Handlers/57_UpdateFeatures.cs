@@ -10,7 +10,8 @@ namespace Tansu.Host.Handlers;
 
 /// <summary>
 /// UpdateFeatures (API key 57, KIP-584). Version 1 brought kinds of changes (KIP-778), 2 one outcome for all
-/// (KIP-1022). Only the format level can change, and only upwards. Setting a feature to its current level succeeds.
+/// (KIP-1022). Only the format level and the number of shards can change, and only upwards. Setting a feature to its
+/// current level succeeds.
 /// </summary>
 internal sealed class UpdateFeaturesHandler(ClusterAccess access) : Handler<UpdateFeaturesRequest, UpdateFeaturesResponse>
 {
@@ -37,7 +38,7 @@ internal sealed class UpdateFeaturesHandler(ClusterAccess access) : Handler<Upda
 
     private async Task<AlteredResult> UpdateAsync(RequestContext context, Broker broker, UpdateFeaturesRequest request)
     {
-        var updates = request.FeatureUpdates.ToLookup(static update => update.Feature == FormatLevel.Feature);
+        var updates = request.FeatureUpdates.ToLookup(static update => update.Feature is FormatLevel.Feature or Catalog.ShardCountFeature);
         if (updates[false].FirstOrDefault(static update => update.MaxVersionLevel != Features.HighestOf(update.Feature)) is { } changed)
         {
             return new AlteredResult(
@@ -46,11 +47,22 @@ internal sealed class UpdateFeaturesHandler(ClusterAccess access) : Handler<Upda
                 + $"Its level is {Features.HighestOf(changed.Feature)}; it comes with the program and cannot be changed.");
         }
 
-        if (updates[true].LastOrDefault() is not { } format)
+        // Raise the level first: shards can be added only at level 2.
+        var result = new AlteredResult(ErrorCode.None, null);
+        if (updates[true].LastOrDefault(static update => update.Feature == FormatLevel.Feature) is { } format)
         {
-            return new AlteredResult(ErrorCode.None, null);
+            result = await UpgradeAsync(context, broker, request, format);
         }
 
+        return result.Error == ErrorCode.None
+            && updates[true].LastOrDefault(static update => update.Feature == Catalog.ShardCountFeature) is { } shards
+            ? await access.AlterAsync(context, CatalogCommand.NewRaiseShardCount(shards.MaxVersionLevel, request.ValidateOnly))
+            : result;
+    }
+
+    private async Task<AlteredResult> UpgradeAsync(
+        RequestContext context, Broker broker, UpdateFeaturesRequest request, UpdateFeaturesRequest.FeatureUpdateKey format)
+    {
         var result = await access.AlterAsync(context, CatalogCommand.NewRaiseClusterLevel(format.MaxVersionLevel, request.ValidateOnly));
         try
         {

@@ -9,7 +9,12 @@ namespace Tansu.Host.Handlers;
 internal sealed record Feature(string Name, short LowestLevel, short HighestLevel)
 {
     /// <summary>The level in force. Kafka's features come with the program, and are always at their highest.</summary>
-    public short LevelAt(int formatLevel) => Name == FormatLevel.Feature ? (short)formatLevel : HighestLevel;
+    public short LevelAt(int formatLevel, int shardCount) => Name switch
+    {
+        FormatLevel.Feature => (short)formatLevel,
+        Catalog.ShardCountFeature => (short)shardCount,
+        _ => HighestLevel,
+    };
 }
 
 /// <summary>The features that clients and consoles look for.</summary>
@@ -24,6 +29,7 @@ internal static class Features
         new("metadata.version", 7, 33),
         new("transaction.version", 0, 2),
         new(FormatLevel.Feature, FormatLevel.Lowest, FormatLevel.Highest),
+        new(Catalog.ShardCountFeature, 1, Catalog.MaxShardCount),
     ];
 
     /// <summary>The highest level of a feature; 0 if it is unknown.</summary>

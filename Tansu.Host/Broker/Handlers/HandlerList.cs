@@ -16,7 +16,11 @@ internal static class HandlerList
         var groups = new GroupAccess(broker);
         var transactions = new TransactionAccess(broker);
         var cluster = new ClusterAccess(broker);
-        var apiVersions = new ApiVersionsHandler(() => (broker.Cluster.ClusterId, broker.Cluster.Self.Id)) { Level = () => broker.Cluster.Catalog.Level };
+        var apiVersions = new ApiVersionsHandler(() => (broker.Cluster.ClusterId, broker.Cluster.Self.Id))
+        {
+            Level = () => broker.Cluster.Catalog.Level,
+            ShardCount = () => broker.Cluster.Shards.Count,
+        };
         var table = new ApiTable(
         [
             new ProduceHandler(records, transactions),

@@ -32,7 +32,7 @@ internal sealed class BrokerMetrics(string version, DateTimeOffset startedAt, IR
 
     /// <summary>
     /// Returns the reason why the broker is not ready, in a few words; null if it is. A ready broker has opened the
-    /// store, which answers and takes writes. It has read all logs to their ends, and is not stopping.
+    /// store, which answers and takes writes. It has read the logs that it leads, and is not stopping.
     /// </summary>
     public async Task<string?> ProblemAsync()
     {
@@ -48,7 +48,7 @@ internal sealed class BrokerMetrics(string version, DateTimeOffset startedAt, IR
 
         try
         {
-            await opened.Broker.Cluster.CatchUpAsync(ProbeTimeout);
+            await opened.Broker.Cluster.CatchUpLedAsync(ProbeTimeout);
         }
         catch (Exception failure) when (failure is TimeoutException or StoreRefusedException)
         {

@@ -19,12 +19,15 @@ internal static class ContentMetrics
     /// <summary>The most topics whose size is reported: the largest.</summary>
     public const int MaxTopicSizes = 2_000;
 
+    /// <summary>A shard that a group reads is read for the lag if this broker's state of it is older.</summary>
+    private static readonly TimeSpan MaxLagAge = TimeSpan.FromSeconds(10);
+
     /// <summary>Writes the metrics.</summary>
     public static void Write(PrometheusText text, Broker broker)
     {
         var cluster = broker.Cluster;
         var nodes = cluster.Nodes;
-        var led = cluster.Shards.Where(shard => nodes.LeaderOf(shard.Index).Id == cluster.Self.Id).ToArray();
+        var led = cluster.LedShards.ToArray();
         text.Gauge("tansu_brokers", "Brokers that are there, as far as this one knows.").Sample(nodes.All.Count);
         text.Gauge("tansu_topics", "Topics of the cluster.").Sample(cluster.Catalog.TopicsById.Count);
         text.Gauge("tansu_partitions", "Partitions with records, in the shards that this broker leads.")
@@ -64,6 +67,7 @@ internal static class ContentMetrics
     private static void WriteGroups(PrometheusText text, Broker broker, ClusterShard[] led)
     {
         var states = new SortedDictionary<string, int>(StringComparer.Ordinal);
+        var read = new HashSet<int>();
         var lags = new List<(string Group, string Topic, long Lag)>();
         var members = 0;
         foreach (var shard in led)
@@ -78,7 +82,7 @@ internal static class ContentMetrics
                 var state = Groups.StateOf(group);
                 states[state] = states.GetValueOrDefault(state) + 1;
                 members += group.Members.Count;
-                AddLags(broker, groupId, group, lags);
+                AddLags(broker, groupId, group, lags, read);
             }
         }
 
@@ -98,7 +102,8 @@ internal static class ContentMetrics
         text.Gauge("tansu_group_lags", "Pairs of group and topic with committed offsets, told or not.").Sample(lags.Count);
     }
 
-    private static void AddLags(Broker broker, string groupId, Group group, List<(string Group, string Topic, long Lag)> lags)
+    private static void AddLags(
+        Broker broker, string groupId, Group group, List<(string Group, string Topic, long Lag)> lags, HashSet<int> read)
     {
         foreach (var ofTopic in group.Offsets.GroupBy(static committed => committed.Key.TopicId))
         {
@@ -116,7 +121,14 @@ internal static class ContentMetrics
 
             foreach (var (key, committed) in ofTopic)
             {
-                var partition = broker.Cluster.ShardOf(topic, key.Partition).Partition(key);
+                var shard = broker.Cluster.ShardOf(topic, key.Partition);
+                if (read.Add(shard.Index))
+                {
+                    // Nothing else may read a shard that another node leads. The next request gets the result.
+                    _ = broker.CatchUpAsync(MaxLagAge, [shard]).AsTask();
+                }
+
+                var partition = shard.Partition(key);
                 lag += Math.Max(0, partition.HighWatermark - Math.Max(committed.Offset, partition.LogStartOffset));
             }
 

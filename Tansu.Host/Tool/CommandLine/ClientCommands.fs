@@ -167,6 +167,10 @@ module internal ClientCommands =
                 flag "--dry-run" "" "Only show what the upgrade would bring."
                 flag "--force" "" "Upgrade although older brokers still run. They end when they read the new level."
             ]
+        command "cluster add-shards" "Add shards to a Tansu cluster, for new topics and new partitions. Nothing moves." [
+            flag "" "count" "How many shards to add. Shards cannot be removed."
+            flag "--dry-run" "" "Only check that the shards can be added."
+        ]
         command "audit" "Show who has changed topics, configs, ACLs, users and quotas of a Tansu cluster, and when." [
             flag "" "word" "Only changes that contain this word, such as a topic or a user; may be given several times."
             flag "--count" "changes" "How many of the newest changes to show. [default: 100]"

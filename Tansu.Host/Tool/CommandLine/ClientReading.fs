@@ -481,6 +481,9 @@ module internal ClientReading =
         match command with
         | "cluster" -> ShowCluster
         | "cluster upgrade" -> UpgradeCluster(has "--dry-run" typed, has "--force" typed)
+        | "cluster add-shards" ->
+            let count = theOnly "number of shards" typed
+            AddShards(valued "the number of shards" (Value.wholeNumber 1 1023) count, has "--dry-run" typed)
         | "erase" -> EraseDeleted
         | "audit" -> ShowAudit(Array.ofList (all "" typed), number "--count" 1 Int32.MaxValue 100 typed)
         | "topic create" -> OnTopics(createTopics typed)

@@ -209,6 +209,8 @@ type ClientTask =
     | ShowCluster
     /// Raise the cluster's format level to the highest that its brokers have.
     | UpgradeCluster of dryRun: bool * force: bool
+    /// Give the cluster this many more shards.
+    | AddShards of count: int * dryRun: bool
     /// Show the newest administrative changes that contain all these words.
     | ShowAudit of words: string[] * count: int
     | OnTopics of TopicTask

@@ -14,7 +14,7 @@ module internal Help =
     // All commands by their jobs. The whole help has to fit 24 lines of 80 columns.
     let private jobs = [
         "broker", "run a broker; `tansu` alone does the same"
-        "cluster [upgrade]", "see brokers and versions; raise the format"
+        "cluster [upgrade|add-shards]", "see brokers and versions; upgrade, add shards"
         "cat produce|consume", "write and read records"
         "topic list|describe", "see topics, their sizes and offsets"
         "topic create|alter|delete", "manage topics, add partitions"

@@ -80,6 +80,7 @@ public static class ClusterCommand
             { IsEraseDeleted: true } => EraseCommand.RunAsync(client, output, cancellationToken),
             { IsShowCluster: true } => new ClusterOverview(client, output).RunAsync(cancellationToken),
             ClientTask.UpgradeCluster upgrade => new UpgradeCommand(client, output).RunAsync(upgrade, cancellationToken),
+            ClientTask.AddShards add => new UpgradeCommand(client, output).RunAsync(add, cancellationToken),
             ClientTask.ShowAudit audit => new AuditCommand(client, output).RunAsync(audit, cancellationToken),
             _ => throw new ArgumentOutOfRangeException(nameof(task)),
         };

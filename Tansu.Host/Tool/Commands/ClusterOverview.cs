@@ -24,8 +24,9 @@ internal sealed class ClusterOverview(KafkaClient client, CommandOutput output)
             bytes += brokers[^1].Bytes;
         }
 
+        int? shards = brokers.Select(static broker => broker.Features.ShardCount).DefaultIfEmpty().Max() is > 0 and var told ? told : null;
         output.Line($"cluster {metadata.ClusterId ?? "-"}, controller {metadata.ControllerId}, topics {metadata.Topics.Count}, "
-            + $"partitions {partitions.Length}, size {SizeOf(bytes) ?? "-"}");
+            + $"partitions {partitions.Length}, size {SizeOf(bytes) ?? "-"}{(shards is null ? "" : $", shards {shards}")}");
         var (level, highest) = UpgradeCommand.LevelsOf([.. brokers.Select(static broker => broker.Features)]);
         if (level > 0)
         {
@@ -47,6 +48,7 @@ internal sealed class ClusterOverview(KafkaClient client, CommandOutput output)
             json.WriteNumber("topics", metadata.Topics.Count);
             json.WriteNumber("partitions", partitions.Length);
             json.WriteNumberOrNull("bytes", bytes);
+            json.WriteNumberOrNull("shards", shards);
             json.WriteFormatLevel(level, highest);
             json.WriteObjects("brokers", brokers, broker =>
             {

@@ -5,7 +5,10 @@ using Tansu.Host.CommandLine;
 
 namespace Tansu.Host.Commands;
 
-/// <summary>Runs `tansu cluster upgrade`: raises the format level to the highest that a broker supports.</summary>
+/// <summary>
+/// Runs `tansu cluster upgrade`, which raises the format level to the highest that a broker supports, and
+/// `tansu cluster add-shards`.
+/// </summary>
 internal sealed class UpgradeCommand(KafkaClient client, CommandOutput output)
 {
     private readonly KafkaAdmin _admin = new(client);
@@ -44,7 +47,8 @@ internal sealed class UpgradeCommand(KafkaClient client, CommandOutput output)
         }
 
         // Ask also if the level is reached, so that an upgrade that was cut short is finished.
-        await _admin.RaiseFormatLevelAsync(brokers.First(broker => broker.Value.HighestFormatLevel == highest).Key, highest, task.dryRun, cancellationToken);
+        await _admin.RaiseFeatureAsync(
+            brokers.First(broker => broker.Value.HighestFormatLevel == highest).Key, BrokerFeatures.FormatLevelName, highest, task.dryRun, cancellationToken);
         var line = level == highest
             ? $"the format level is {level}, the highest that the brokers support"
             : $"{(task.dryRun ? "would raise" : "raised")} the format level from {level} to {highest}";
@@ -54,6 +58,29 @@ internal sealed class UpgradeCommand(KafkaClient client, CommandOutput output)
             json.WriteBoolean("executed", !task.dryRun);
             json.WriteNumber("previousFormatLevel", level);
             json.WriteFormatLevel(task.dryRun ? level : highest, highest);
+        });
+    }
+
+    /// <summary>Adds shards. The request names the new total, so that a repeated request adds no more.</summary>
+    /// <exception cref="KafkaClientException">The cluster has no shards, or has refused.</exception>
+    public async Task RunAsync(ClientTask.AddShards task, CancellationToken cancellationToken)
+    {
+        var brokers = await AskBrokersAsync(cancellationToken);
+        var (nodeId, features) = brokers.DefaultIfEmpty().MaxBy(static broker => broker.Value.ShardCount);
+        if (features.ShardCount == 0)
+        {
+            throw new KafkaClientException("no broker of this cluster can add shards: that needs Tansu 0.2.0 or later", isRetriable: false);
+        }
+
+        var total = features.ShardCount + task.count;
+        await _admin.RaiseFeatureAsync(nodeId, BrokerFeatures.ShardCountName, total, task.dryRun, cancellationToken);
+        output.Line($"{(task.dryRun ? "would raise" : "raised")} the number of shards from {features.ShardCount} to {total}; "
+            + "new topics and new partitions use the new shards");
+        output.Document(json =>
+        {
+            json.WriteBoolean("executed", !task.dryRun);
+            json.WriteNumber("previousShards", features.ShardCount);
+            json.WriteNumber("shards", task.dryRun ? features.ShardCount : total);
         });
     }
 

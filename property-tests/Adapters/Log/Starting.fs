@@ -208,6 +208,7 @@ let private catalogEvents: CatalogEvent list =
         ReplicationFactor = 3
         Configs = Map [ "retention.ms", "5" ]
         CreatedAtMs = 17L
+        Spreads = [||]
     }
 
     [

@@ -52,7 +52,7 @@ let Shards =
         (Kind.count 1 1024)
         (Default "1")
         "The number of shards of a new cluster. A shard is a log in the store that many partitions share. An existing \
-         cluster keeps its number."
+         cluster gets more with `tansu cluster add-shards`."
 
 let CommitInterval =
     flag

@@ -31,6 +31,9 @@ let private withObjects (shard: ShardState) =
 
     { shard with Objects = shard.Objects.SetItems(dict (List.countBy id names)) }
 
+/// Spreads are stored as events of their own.
+let private withoutSpreads (topic: Topic) = { topic with Spreads = [||] }
+
 let private withIndexes (catalog: CatalogState) =
     let topics = Array.ofSeq catalog.TopicsById.Values
 
@@ -41,7 +44,9 @@ let private withIndexes (catalog: CatalogState) =
             NamesByCollisionKey =
                 Collect.Dictionary [| for topic in topics -> TopicName.collisionKey topic.Name, topic.Name |]
             TopicsBeingRemoved =
-                Collect.Dictionary [| for topic in catalog.TopicsBeingRemoved.Values -> topic.Id, topic |]
+                Collect.Dictionary [|
+                    for topic in catalog.TopicsBeingRemoved.Values -> topic.Id, withoutSpreads topic
+                |]
             Trail = Seq.fold (fun trail record -> Audit.add record trail) Map.empty (Seq.concat catalog.Trail.Values)
             Nodes = Map [ for node in catalog.Nodes.Values -> node.Id, node ]
     }
@@ -51,9 +56,14 @@ let private catalogAt (level: int) (catalog: CatalogState) =
     if level > 1 then
         { catalog with Level = level }
     else
-        {
+        let topics = [| for topic in catalog.TopicsById.Values -> topic.Id, withoutSpreads topic |]
+
+        withIndexes {
             catalog with
                 Level = level
+                TopicsById = Collect.Dictionary topics
+                AddedShards = 0
+                DataStore = ValueNone
                 Trail = Map.empty
                 Security = { catalog.Security with IsClosed = ValueNone }
         }
@@ -72,6 +82,10 @@ let private mend (value: obj) : obj =
         }
     | :? QuotaEntity as entity when entity = ClientQuota.nobody -> box { entity with Ip = ValueSome DefaultName }
     | :? CatalogEvent as event when event.IsClusterLevelRaised -> ClusterLevelRaised FormatLevel.Highest
+    | :? CatalogEvent as event ->
+        match event with
+        | TopicCreated topic -> TopicCreated(withoutSpreads topic)
+        | _ -> value
     | :? ShardEvent as event when event.IsShardLevelRaised -> ShardLevelRaised FormatLevel.Highest
     | :? ChunksReplaced as replaced ->
         // A compactor writes only segments.
@@ -172,6 +186,9 @@ let private catalogEventsOfLevel2 = [
     34, "DecoySecretCreated"
     35, "QuotasChanged"
     36, "ClosedChanged"
+    90, "ShardsAdded"
+    91, "PartitionsSpread"
+    92, "DataStoreAttached"
 ]
 
 let private shardEventsOfLevel2 = [ 11, "ShardLevelRaised" ]

@@ -24,6 +24,7 @@ let tests =
         LargeMetadata.tests
         Quotas.tests
         Upgrades.tests
+        AddedShards.tests
         ClusterConfigs.tests
         Pipelining.tests
         SeveralNodes.tests

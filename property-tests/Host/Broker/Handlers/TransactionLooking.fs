@@ -347,7 +347,12 @@ let tests =
                         [
                             for feature in response.FinalizedFeatures -> feature.Name, feature.MaxVersionLevel
                         ]
-                        [ "metadata.version", 33s; "transaction.version", 2s; "tansu.format.level", 2s ]
+                        [
+                            "metadata.version", 33s
+                            "transaction.version", 2s
+                            "tansu.format.level", 2s
+                            "tansu.shard.count", 1s
+                        ]
                         "in force"
 
                     Expect.equal response.FinalizedFeaturesEpoch 1L "known"
@@ -362,6 +367,7 @@ let tests =
                             if version > 3 then
                                 "transaction.version", 0s, 2s
                             "tansu.format.level", 1s, 2s
+                            "tansu.shard.count", 1s, 1024s
                         ]
                         "level 0 is for version 4"
             })

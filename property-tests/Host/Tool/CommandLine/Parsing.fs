@@ -72,6 +72,7 @@ let private meanings: (string * ClientTask) list = [
     "cluster", ShowCluster
     "audit", ShowAudit([||], 100)
     "audit anna delete --count 5", ShowAudit([| "anna"; "delete" |], 5)
+    "cluster add-shards 3 --dry-run", AddShards(3, true)
     "cluster upgrade", UpgradeCluster(false, false)
     "cluster upgrade --dry-run --force", UpgradeCluster(true, true)
     "erase", EraseDeleted
@@ -382,7 +383,7 @@ let private common =
 let commands () =
     match parse [ "--help" ] with
     | Print text ->
-        Regex.Matches(text, @"^ {4}([a-z]+ )?([a-z|-]+)(?: \[[a-z]+\])? {2,}\S", RegexOptions.Multiline)
+        Regex.Matches(text, @"^ {4}([a-z]+ )?([a-z|-]+)(?: \[[a-z|-]+\])? {2,}\S", RegexOptions.Multiline)
         |> Seq.collect (fun found ->
             found.Groups[2].Value.Split '|'
             |> Array.map (fun name -> found.Groups[1].Value + name))

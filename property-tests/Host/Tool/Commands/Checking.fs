@@ -70,6 +70,27 @@ let private writeAndDamage (scratch: Scratch) =
         File.WriteAllBytes(file, Encoding.Latin1.GetBytes(Regex.Replace(text, "(?<=pay-[13]-)1", "9")))
     }
 
+let private addedShards =
+    testCaseTask "cluster add-shards adds logs, which the check reads too" (fun () ->
+        task {
+            use scratch = new Scratch()
+            use broker = startOn scratch
+
+            let! planned =
+                succeedJson broker.Bootstrap [ "cluster"; "add-shards"; "2"; "--dry-run" ]
+
+            Expect.equal (number "shards" planned) 1L "a dry run"
+            let! added = succeed broker.Bootstrap [ "cluster"; "add-shards"; "2" ]
+            Expect.stringContains added "from 1 to 3" "the result"
+            let! shown = succeedJson broker.Bootstrap [ "cluster" ]
+            Expect.equal (number "shards" shown) 3L "shown"
+            let! _ = shell "kcat" [ "-b"; broker.Bootstrap; "-P"; "-t"; "t" ] "new\n"
+            Expect.equal (fst (broker.Terminate())) 0 "the broker stops in order"
+            Directory.Delete($"{scratch.Path}/store/shard-1", true)
+            let! found = check scratch.Store null []
+            Expect.isMatch found.Output "(?m)^shard-1 " "the topic's shard is missed"
+        })
+
 let private whileDamaged (scratch: Scratch) =
     task {
         use broker = startOn scratch
@@ -106,7 +127,7 @@ let private whileDamaged (scratch: Scratch) =
             "the log"
     }
 
-let tests =
+let private repairing =
     testCaseTask "check finds damaged records, and after a confirmed repair consumers read the rest" (fun () ->
         task {
             use scratch = new Scratch()
@@ -132,3 +153,5 @@ let tests =
                 [ 0L, values[0]; 2L, values[2] ]
                 "the other records, up to the end"
         })
+
+let tests = TestList([ repairing; addedShards ], Normal)

@@ -1,0 +1,156 @@
+/// Shards that are added to a running cluster take new partitions, and nothing moves.
+module Tansu.PropertyTests.Handlers.AddedShards
+
+open System
+open Expecto
+open Tansu.Adapters
+open Tansu.Adapters.Stores
+open Tansu.Codec
+open Tansu.Codec.Messages
+open Tansu.Domain
+open Tansu.PropertyTests.Handlers.Desk
+open Tansu.PropertyTests.Handlers.TransactionRig
+
+let private raiseTo (desk: Desk) (count: int) (expected: ErrorCode) =
+    task {
+        let wanted =
+            UpdateFeaturesRequest.FeatureUpdateKey(Feature = "tansu.shard.count", MaxVersionLevel = int16 count)
+
+        let! response =
+            desk.Ask<_, UpdateFeaturesResponse>(UpdateFeaturesRequest(FeatureUpdates = [| wanted |]), 2)
+
+        Expect.equal response.ErrorCode expected $"{count} shards: {response.ErrorMessage}"
+    }
+
+let private shardsOf (desk: Desk) (name: string) =
+    let topic = desk.Broker.FindTopic(false, Guid.Empty, name)
+    List.init topic.PartitionCount (fun partition -> desk.Broker.Cluster.ShardOf(topic, partition).Index)
+
+let private keyShards (desk: Desk) =
+    List.init 50 (fun number -> $"key-{number}")
+    |> List.map (fun key -> desk.Broker.Cluster.ShardOf(key).Index, desk.Broker.Cluster.Transactions.ShardOf key)
+
+let private produceToAll (desk: Desk) (topic: string) (partitions: int) (offset: int64) =
+    task {
+        let! answers =
+            desk.Produce(topic, List.init partitions (fun partition -> partition, batch 1))
+
+        Expect.allEqual
+            [ for answer in answers -> answer.ErrorCode, answer.BaseOffset ]
+            (ErrorCode.None, offset)
+            $"topic {topic}"
+    }
+
+let private nothingMoves =
+    testCaseTask "partitions and keys keep their shards, also at a broker that learns late or starts anew" (fun () ->
+        task {
+            let space = MemorySpace()
+            let! one = openDesk space 9092 2
+            let! _ = one.Create("old", 3, [])
+            let! late = openDesk space 9093 2
+            let keys = keyShards one
+            do! produceToAll one "old" 3 0L
+            do! raiseTo one 5 ErrorCode.None
+            let! _ = one.Create("new", 6, [])
+            do! produceToAll one "new" 6 0L
+            do! produceToAll late "old" 3 1L
+            do! produceToAll late "new" 6 1L
+
+            let! _ =
+                late.Broker.Cluster.SubmitAsync(CreatePartitions([| { Topic = "old"; Count = 8 } |], false), patience)
+
+            let! started = openDesk space 9094 2
+            do! one.Broker.Cluster.CatchUpCatalogAsync patience
+            let grown = shardsOf late "old"
+            Expect.equal grown[..2] [ 0; 1; 0 ] "old partitions"
+            Expect.isGreaterThan grown[3] 1 "the first new partition is on a new shard"
+            Expect.equal (List.sort grown[3..]) [ 0..4 ] "new partitions take turns"
+
+            for desk in [ one; late; started ] do
+                Expect.equal (shardsOf desk "old") grown "the old topic"
+                Expect.equal (shardsOf desk "new") [ 2; 3; 4; 0; 1; 2 ] "the new topic"
+                Expect.equal (keyShards desk) keys "groups and transactional ids"
+
+            do! produceToAll started "old" 3 2L
+            do! produceToAll started "new" 6 2L
+
+            for desk in [ one; late; started ] do
+                do! close desk
+        })
+
+let private lateCoordinator =
+    brokersTest "a broker ends a transaction on shards of which it has not heard" 2 1 (fun desks ->
+        task {
+            let producer = Transactor("tx", false)
+            do! producer.Initialize desks[1]
+            do! raiseTo desks[0] 3 ErrorCode.None
+            let! _ = desks[0].Create("t", 2, [])
+            let! _ = producer.Produce(desks[0], "t", [ 0, "a"; 1, "b" ])
+            Expect.hasLength desks[1].Broker.Cluster.Shards 1 "the broker is behind"
+
+            // The coordinator is asked directly, since a request would read the catalog for its ACLs.
+            do! desks[1].Broker.Cluster.Transactions.CatchUpAsync("tx", patience)
+
+            let! _ =
+                desks[1]
+                    .Broker.Cluster.Transactions
+                    .EndAsync("tx", producer.Id, producer.Epoch, -1L, true, false, patience)
+
+            let! first = readCommitted desks[0] "t" 0
+            let! second = readCommitted desks[0] "t" 1
+            Expect.equal (first, second) ([ "a" ], [ "b" ]) "committed"
+        })
+
+let private refusals =
+    testCaseTask "adding needs level 2, stays within the limit, and can be repeated" (fun () ->
+        task {
+            let options =
+                ClusterOptions(AdvertisedHost = "localhost", AdvertisedPort = 9092, NewClusterLevel = 1)
+
+            use! desk = Desk.Open(options = options)
+            do! raiseTo desk 2 ErrorCode.UnsupportedVersion
+            let! _ = desk.Broker.Cluster.SubmitAsync(RaiseClusterLevel(2, false), patience)
+            do! raiseTo desk 3 ErrorCode.None
+            do! raiseTo desk 3 ErrorCode.None
+            do! raiseTo desk 2 ErrorCode.InvalidUpdateVersion
+            do! raiseTo desk 1025 ErrorCode.InvalidUpdateVersion
+
+            Expect.equal
+                [ for shard in desk.Broker.Cluster.Shards -> shard.Replica.Current.State.Level ]
+                [ 1; 2; 2 ]
+                "added shards begin at level 2"
+        })
+
+let private idleRequests =
+    testCaseTask "a pass and a probe of readiness read only the shards that the broker leads" (fun () ->
+        task {
+            let space = MemorySpace()
+            use! desk = openDesk space 9092 1
+            use! other = openDesk space 9093 1
+            do! raiseTo other 8 ErrorCode.None
+            let cluster = desk.Broker.Cluster
+            do! cluster.LookAtNodesAsync()
+            let led = cluster.LedShards |> Seq.map _.Index |> Set.ofSeq
+            Expect.equal led.Count 4 "half of the shards"
+
+            for shard in other.Broker.Cluster.Shards do
+                let! _ =
+                    shard.Replica.SubmitAsync(ClaimCompaction(1L, 1L), Log.Payload.None, patience)
+
+                ()
+
+            do! cluster.HousekeepAsync()
+            do! cluster.CatchUpLedAsync patience
+
+            Expect.equal
+                (set [
+                    for shard in cluster.Shards do
+                        if shard.Replica.Current.EntryNumber > 0L then
+                            shard.Index
+                ])
+                led
+                "the shards that were read"
+        })
+
+let tests =
+    testList "added shards" [ nothingMoves; lateCoordinator; refusals; idleRequests ]
