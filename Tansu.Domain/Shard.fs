@@ -3,183 +3,6 @@ namespace Tansu.Domain
 open System.Collections.Generic
 open System.Collections.Immutable
 
-/// The settings of a shard's rules, which are the same on every broker of a cluster.
-type ShardSettings = {
-    /// The time for which an idle producer's state is kept (`producer.id.expiration.ms`), in milliseconds.
-    ProducerIdExpirationMs: int64
-    /// The settings of consumer groups.
-    Groups: GroupSettings
-    /// The settings of transactions.
-    Transactions: TransactionSettings
-}
-
-/// A broker's claim to compact a shard. The claim saves other brokers the same work; two compactors at once do no harm.
-[<Struct>]
-type CompactorClaim = {
-    /// A number that identifies the broker.
-    Broker: int64
-    /// The time of the entry with the claim, in milliseconds since 1970.
-    AtMs: int64
-}
-
-/// The state of one shard, with the partitions that were placed on it.
-type ShardState = {
-    /// Partitions that were ever written to.
-    Partitions: PartitionTable
-    /// Deleted topics, with the time at which the shard dropped them. A late append must not bring them back.
-    RemovedTopics: ImmutableDictionary<TopicId, int64>
-    /// Groups, by group id. A group is here while it has members or committed offsets, and for some time afterwards.
-    Groups: ImmutableDictionary<string, Group>
-    /// Data objects named before this time (milliseconds since 1970) were deleted, unless anything referred to them
-    /// then.
-    ObjectsCollectedBeforeMs: int64
-    /// The number of chunks and pages in each object, by name. Chunks that pages list count too. Every object that is
-    /// needed is here.
-    Objects: ImmutableDictionary<string, int>
-    /// Unneeded objects that have not been deleted yet, by name, with the time when the last chunk or page left them
-    /// (milliseconds since 1970).
-    Garbage: ImmutableDictionary<string, int64>
-    /// Pages that no partition has any more, but whose chunks are still counted in `Objects`.
-    DeadPages: ImmutableList<IndexPage>
-    /// The broker that compacts the shard, with the time of its last claim.
-    Compactor: CompactorClaim voption
-    /// The transactional ids that this shard coordinates.
-    Transactions: ImmutableDictionary<string, Transaction>
-    /// The format level of the shard's log. A command whose events need a higher one is refused.
-    Level: int
-}
-
-/// DeleteRecords for one partition.
-[<Struct; NoComparison>]
-type RecordsToDelete = {
-    /// The partition.
-    Partition: TopicPartition
-    /// The new log start offset; -1 for the high watermark.
-    BeforeOffset: int64
-}
-
-/// A page that no partition has any more, with its content.
-[<NoComparison>]
-type PageToFree = {
-    /// The page.
-    Page: IndexPage
-    /// The number of the page's chunks in each object.
-    References: struct (string * int)[]
-}
-
-/// A compactor's proposal to replace chunks of a partition. The shard refuses it if the partition no longer has the
-/// chunks that the compactor read.
-[<NoComparison>]
-type ChunksToReplace = {
-    /// The chunks and pages that the partition gets.
-    New: ChunksReplaced
-    /// The pages that the compactor found in that range.
-    OldPages: IndexPage[]
-    /// The chunks that the compactor found in that range.
-    OldChunks: Chunk[]
-}
-
-/// Commands to a shard.
-type ShardCommand =
-    /// Append record batches; each one is judged by itself (Produce).
-    | AppendBatches of batches: BatchToAppend[]
-    /// Append records of another cluster at their own offsets, all or none (`tansu mirror`).
-    | AppendCopy of copy: CopyToAppend
-    /// Advance log start offsets (DeleteRecords).
-    | DeleteRecords of requests: RecordsToDelete[]
-    /// Drop all records of deleted topics.
-    | RemoveTopics of topicIds: TopicId[]
-    /// Forget idle producers and transactional ids, expired offsets, and marks of topics that were removed long ago.
-    | ForgetExpired
-    /// Forbid new references to data objects named before this time (milliseconds since 1970). Those without references
-    /// can then be deleted.
-    | CollectObjects of beforeMs: int64
-    /// Claim the compaction of the shard. Refused while another broker's claim is younger than `leaseMs`.
-    | ClaimCompaction of broker: int64 * leaseMs: int64
-    /// Replace chunks; each request is judged by itself. The new ones are in objects named at `namedAtMs` (milliseconds
-    /// since 1970) or later.
-    | ReplaceChunks of requests: ChunksToReplace[] * namedAtMs: int64
-    /// Stop counting the chunks of dead pages. The sender has read the pages.
-    | FreePages of pages: PageToFree[]
-    /// Forget unneeded objects that have been deleted.
-    | ForgetGarbage of objectNames: string[]
-    /// Send a command to a group.
-    | AskGroup of groupId: string * command: GroupCommand
-    /// Note recent signs of life from members of groups.
-    | MarkMembersSeen of members: struct (string * string[])[]
-    /// Send a command to a transactional id that this shard coordinates.
-    | AskTransaction of transactionalId: string * command: TransactionCommand
-    /// Add to a transaction that this shard coordinates, and append its batches to partitions of this shard (KIP-890).
-    | AppendInTransaction of transactionalId: string * addition: TransactionAddition * batches: BatchToAppend[]
-    /// Add a group of this shard to a transaction that this shard coordinates, and commit offsets of the group
-    /// (KIP-890).
-    | CommitInGroupAndTransaction of
-        transactionalId: string *
-        addition: TransactionAddition *
-        groupId: string *
-        commit: TransactionalCommit
-    /// End a transaction in the partitions and groups of this shard. Another shard coordinates it.
-    | WriteMarkers of markers: MarkersToWrite
-    /// Raise the shard's format level to that of the catalog.
-    | RaiseShardLevel of level: int
-
-/// Events of a shard.
-type ShardEvent =
-    /// A batch was accepted.
-    | BatchAppended of batch: BatchAppended
-    /// The records before an offset were deleted.
-    | LogStartOffsetAdvanced of partition: TopicPartition * logStartOffset: int64
-    /// All partitions of a deleted topic were dropped.
-    | TopicRemoved of topicId: TopicId
-    /// Idle producers were forgotten.
-    | ProducersExpired of partition: TopicPartition * producerIds: int64[]
-    /// The mark of a removed topic was dropped.
-    | RemovedTopicForgotten of topicId: TopicId
-    /// New references to data objects named before this time are forbidden. Those without references are deleted.
-    | ObjectsCollected of beforeMs: int64
-    /// A compactor has rewritten records.
-    | ChunksReplaced of replaced: ChunksReplaced
-    /// The chunks of a dead page are no longer counted.
-    | PageFreed of freed: PageToFree
-    /// Unneeded objects have been deleted.
-    | GarbageForgotten of objectNames: string[]
-    /// A broker has claimed the compaction of the shard, or renewed its claim.
-    | CompactionClaimed of broker: int64
-    /// A group has changed.
-    | GroupChanged of groupId: string * event: GroupEvent
-    /// A transaction has ended in a partition.
-    | MarkerAppended of marker: TransactionMarker
-    /// A transactional id has changed.
-    | TransactionChanged of transactionalId: string * event: TransactionEvent
-    /// The shard has a higher format level. Brokers that do not know the level cannot read past this event.
-    | ShardLevelRaised of level: int
-
-/// The result for one partition of DeleteRecords.
-[<Struct; NoComparison>]
-type DeleteRecordsReply =
-    /// The new log start offset.
-    | LogStartsAt of logStartOffset: int64
-    /// The log start offset did not change.
-    | DeleteRefused of refusal: Refusal
-
-/// A shard's reply. Results are in the order of the command.
-type ShardReply =
-    /// The reply to AppendBatches, and with one result to AppendCopy.
-    | BatchesJudged of replies: AppendReply[]
-    /// The reply to DeleteRecords.
-    | RecordsDeleted of replies: DeleteRecordsReply[]
-    /// The reply to AskGroup.
-    | GroupAnswered of reply: GroupReply
-    /// The reply to ClaimCompaction: whether the sender compacts the shard.
-    | ClaimJudged of isGranted: bool
-    /// The reply to ReplaceChunks: whether each replacement was made.
-    | ReplacementsJudged of areMade: bool[]
-    /// The reply to AskTransaction. Also to AppendInTransaction and CommitInGroupAndTransaction, if the transaction
-    /// refused the addition.
-    | TransactionAnswered of reply: TransactionReply
-    /// The reply to commands that have nothing to report.
-    | Done
-
 /// The rules of a shard.
 [<RequireQualifiedAccess>]
 module Shard =
@@ -265,54 +88,6 @@ module Shard =
             Partitions = state.Partitions.SetItem(key, change (partition key state))
     }
 
-    /// Changes the number of chunks and pages in an object. An object without any becomes garbage.
-    let private countReference (timeMs: int64) (state: ShardState) (name: string) (change: int) =
-        let before =
-            match state.Objects.TryGetValue name with
-            | true, count -> count
-            | _ -> 0
-
-        match before + change with
-        | 0 when before = 0 -> state
-        | 0 -> { state with Objects = state.Objects.Remove name; Garbage = state.Garbage.SetItem(name, timeMs) }
-        | count -> {
-            state with
-                Objects = state.Objects.SetItem(name, count)
-                Garbage =
-                    if before = 0 then
-                        state.Garbage.Remove name
-                    else
-                        state.Garbage
-          }
-
-    let private countChunks timeMs change (chunks: seq<Chunk>) state =
-        let mutable state = state
-
-        for chunk in chunks do
-            match chunk.Source with
-            | InlineEntry _ -> ()
-            | DataObject name
-            | Segment name -> state <- countReference timeMs state name change
-
-        state
-
-    let private countAll timeMs (references: struct (string * int)[]) state =
-        (state, references)
-        ||> Array.fold (fun state (struct (name, change)) -> countReference timeMs state name change)
-
-    /// Returns the equal string that the state already holds, if there is one: chunks in one object then share a single
-    /// string.
-    let private sharedName (name: string) (state: ShardState) =
-        match state.Objects.TryGetKey name with
-        | true, known -> known
-        | _ -> name
-
-    /// Like `sharedName`, for a name that may be null.
-    let private sharedNameOrNull (dataObject: string | null) (state: ShardState) : string | null =
-        match dataObject with
-        | null -> null
-        | name -> sharedName name state
-
     /// Stores a partition that has new chunks in an object or an entry. This path runs for every batch, so it avoids
     /// closures.
     let private withMoreChunks
@@ -328,32 +103,17 @@ module Shard =
         match dataObject, after.Chunks.Count - before.Chunks.Count with
         | null, _
         | _, 0 -> state
-        | name, more -> countReference context.TimeMs state name more
+        | name, more -> ShardObjects.countReference context.TimeMs state name more
 
     let private append context (batch: BatchAppended) state =
-        let batch = { batch with DataObject = sharedNameOrNull batch.DataObject state }
+        let batch = { batch with DataObject = ShardObjects.sharedNameOrNull batch.DataObject state }
         let before = partition batch.Partition state
         withMoreChunks context batch.Partition batch.DataObject before (Partition.append context batch before) state
 
     let private mark context (marker: TransactionMarker) state =
-        let marker = { marker with DataObject = sharedNameOrNull marker.DataObject state }
+        let marker = { marker with DataObject = ShardObjects.sharedNameOrNull marker.DataObject state }
         let before = partition marker.Partition state
         withMoreChunks context marker.Partition marker.DataObject before (Partition.mark context marker before) state
-
-    /// Stops counting chunks that a partition no longer has, and keeps its former pages as dead ones.
-    let private drop (context: EntryContext) (pages: seq<IndexPage>) (chunks: seq<Chunk>) (state: ShardState) =
-        { state with DeadPages = state.DeadPages.AddRange pages }
-        |> countChunks context.TimeMs -1 chunks
-
-    let private advanceLogStart context key logStartOffset (state: ShardState) =
-        let before = partition key state
-        let after = Partition.advanceLogStart logStartOffset before
-
-        drop
-            context
-            (before.Pages.GetRange(0, before.Pages.Count - after.Pages.Count))
-            (before.Chunks.GetRange(0, before.Chunks.Count - after.Chunks.Count))
-            { state with Partitions = state.Partitions.SetItem(key, after) }
 
     /// Applies `TopicRemoved` for several topics, with one walk over the state for all of them.
     let removeTopics (context: EntryContext) (topicIds: HashSet<TopicId>) (state: ShardState) =
@@ -373,61 +133,17 @@ module Shard =
         }
 
         (without, removed)
-        ||> Array.fold (fun state (KeyValue(_, partition)) -> drop context partition.Pages partition.Chunks state)
-
-    let private replaceChunks (context: EntryContext) (replaced: ChunksReplaced) (state: ShardState) =
-        let before = partition replaced.Partition state
-
-        let struct (pages, chunks) =
-            Partition.inRange replaced.FirstOffset replaced.LastOffset before
-
-        let replaced = {
-            replaced with
-                Chunks =
-                    replaced.Chunks
-                    |> Array.map (fun chunk ->
-                        match chunk.Source with
-                        | Segment name -> { chunk with Source = Segment(sharedName name state) }
-                        | InlineEntry _
-                        | DataObject _ -> chunk)
-        }
-
-        // Count new chunks before old ones, so that no object becomes garbage in between.
-        let counted =
-            state
-            |> countChunks context.TimeMs 1 replaced.Chunks
-            |> countAll
-                context.TimeMs
-                (replaced.Pages
-                 |> Array.map (fun (page: IndexPage) -> struct (page.ObjectName, 1)))
-            |> countAll
-                context.TimeMs
-                (replaced.PagedReferences
-                 |> Array.sortByDescending (fun struct (_, change) -> change))
-            |> countAll context.TimeMs [| for page in pages -> struct (page.ObjectName, -1) |]
-            |> countChunks context.TimeMs -1 chunks
-
-        {
-            counted with
-                Partitions = counted.Partitions.SetItem(replaced.Partition, Partition.replace replaced before)
-        }
-
-    let private freePage (context: EntryContext) (freed: PageToFree) (state: ShardState) =
-        { state with DeadPages = state.DeadPages.Remove freed.Page }
-        |> countAll
-            context.TimeMs
-            (freed.References
-             |> Array.map (fun struct (name, count) -> struct (name, -count)))
-        |> countAll context.TimeMs [| struct (freed.Page.ObjectName, -1) |]
+        ||> Array.fold (fun state (KeyValue(_, partition)) ->
+            ShardObjects.drop context partition.Pages partition.Chunks state)
 
     /// Applies one event.
     let evolve (state: ShardState) (event: ShardEvent) (context: EntryContext) =
         match event with
         | BatchAppended batch -> append context batch state
-        | LogStartOffsetAdvanced(key, logStartOffset) -> advanceLogStart context key logStartOffset state
+        | LogStartOffsetAdvanced(key, logStartOffset) -> ShardObjects.advanceLogStart context key logStartOffset state
         | TopicRemoved topicId -> removeTopics context (HashSet [| topicId |]) state
-        | ChunksReplaced replaced -> replaceChunks context replaced state
-        | PageFreed freed -> freePage context freed state
+        | ChunksReplaced replaced -> ShardObjects.replaceChunks context replaced state
+        | PageFreed freed -> ShardObjects.freePage context freed state
         | GarbageForgotten objectNames -> { state with Garbage = state.Garbage.RemoveRange objectNames }
         | CompactionClaimed broker -> { state with Compactor = ValueSome { Broker = broker; AtMs = context.TimeMs } }
         | ProducersExpired(key, producerIds) -> update key (Partition.forgetProducers producerIds) state
@@ -624,50 +340,6 @@ module Shard =
           }
         | _ -> { Events = [| CompactionClaimed broker |]; Reply = ClaimJudged true }
 
-    /// Whether the partition still has the pages and chunks that the compactor read.
-    let private isUnchanged (state: ShardState) (request: ChunksToReplace) =
-        match state.Partitions.TryGetValue request.New.Partition with
-        | true, partition ->
-            let struct (pages, chunks) =
-                Partition.inRange request.New.FirstOffset request.New.LastOffset partition
-
-            System.Linq.Enumerable.SequenceEqual(pages, request.OldPages)
-            && System.Linq.Enumerable.SequenceEqual(chunks, request.OldChunks)
-        | _ -> false
-
-    let private judgeReplacements (state: ShardState) (requests: ChunksToReplace[]) namedAtMs =
-        let here = { EntryNumber = 0L; TimeMs = 0L }
-
-        let isRepeating =
-            HashSet(requests |> Array.map _.New.Partition).Count < requests.Length
-
-        // If several requests name one partition, judge each on the state after the ones before. Refuse objects that
-        // may have been deleted meanwhile.
-        let judge (state: ShardState, events: ShardEvent list) request =
-            if namedAtMs >= state.ObjectsCollectedBeforeMs && isUnchanged state request then
-                let event = ChunksReplaced request.New
-                true, ((if isRepeating then evolve state event here else state), event :: events)
-            else
-                false, (state, events)
-
-        let replies, (_, events) = Array.mapFold judge (state, []) requests
-
-        { Events = events |> List.rev |> List.toArray; Reply = ReplacementsJudged replies }
-
-    let private freePages (state: ShardState) (pages: PageToFree[]) = {
-        Events =
-            pages
-            |> Array.filter (fun freed -> state.DeadPages.Contains freed.Page)
-            |> Array.distinctBy _.Page
-            |> Array.map PageFreed
-        Reply = Done
-    }
-
-    let private forgetGarbage (state: ShardState) objectNames =
-        match objectNames |> Array.filter state.Garbage.ContainsKey with
-        | [||] -> { Events = [||]; Reply = Done }
-        | objectNames -> { Events = [| GarbageForgotten objectNames |]; Reply = Done }
-
     /// The events that end a transaction in this shard. Partitions and groups that already know the end are left out.
     let private writeMarkers (state: ShardState) (context: DecideContext) (markers: MarkersToWrite) = [|
         for key in markers.Partitions do
@@ -806,9 +478,9 @@ module Shard =
         | CollectObjects beforeMs when beforeMs <= state.ObjectsCollectedBeforeMs -> { Events = [||]; Reply = Done }
         | CollectObjects beforeMs -> { Events = [| ObjectsCollected beforeMs |]; Reply = Done }
         | ClaimCompaction(broker, leaseMs) -> claim state context broker leaseMs
-        | ReplaceChunks(requests, namedAtMs) -> judgeReplacements state requests namedAtMs
-        | FreePages pages -> freePages state pages
-        | ForgetGarbage objectNames -> forgetGarbage state objectNames
+        | ReplaceChunks(requests, namedAtMs) -> ShardObjects.judgeReplacements state requests namedAtMs
+        | FreePages pages -> ShardObjects.freePages state pages
+        | ForgetGarbage objectNames -> ShardObjects.forgetGarbage state objectNames
         | AskGroup(groupId, command) -> askGroup settings state context groupId command
         | MarkMembersSeen members -> markMembersSeen state members
         | AskTransaction(transactionalId, command) -> askTransaction settings state context transactionalId command
