@@ -76,7 +76,7 @@ public sealed class Cluster : IAsyncDisposable
             new TransactionCoordinatorOptions
             {
                 IsShared = store.Limits.IsShared,
-                IsLeaderOf = shard => Nodes.LeaderOf(shard).Id == self.Id,
+                IsLeaderOf = shard => Nodes.HousekeeperOf(shard).Id == self.Id,
                 FirstShards = identity.ShardCount,
                 LearnShardsAsync = CatchUpCatalogAsync,
                 StoreTimeout = options.StoreTimeout,
@@ -169,7 +169,7 @@ public sealed class Cluster : IAsyncDisposable
         get
         {
             var nodes = Nodes;
-            return Array.FindAll(_shards.All, shard => nodes.LeaderOf(shard.Index).Id == Self.Id);
+            return Array.FindAll(_shards.All, shard => nodes.HousekeeperOf(shard.Index).Id == Self.Id);
         }
     }
 
@@ -280,10 +280,11 @@ public sealed class Cluster : IAsyncDisposable
     }
 
     /// <summary>
-    /// Tells other nodes that this one leaves, so that they send no more clients here. The broker still serves
-    /// requests. <see cref="StopAsync"/> does this too, but later.
+    /// Tells other nodes that this one leaves, also those that start later, so that they send no clients here. The
+    /// broker still serves requests. <see cref="StopAsync"/> does this too, but later, and only if others are live.
     /// </summary>
-    public Task LeaveAsync(TimeSpan timeout) => _nodeLease?.LeaveAsync(timeout) ?? Task.CompletedTask;
+    public Task LeaveAsync(TimeSpan timeout) =>
+        _nodeLease?.LeaveAsync(timeout, evenIfAlone: true) ?? Task.CompletedTask;
 
     /// <summary>Tells other nodes that this one leaves, finishes running commands, and stops.</summary>
     /// <param name="grace">
@@ -369,6 +370,12 @@ public sealed class Cluster : IAsyncDisposable
     /// </summary>
     internal Task LookAtNodesAsync() => _nodeLease?.LookAsync() ?? Task.CompletedTask;
 
+    /// <summary>Reads the catalog soon, and renews this node's lease if it was cut.</summary>
+    internal void WakeNodeLease() => _nodeLease?.Wake();
+
+    /// <summary>Takes over the brokers that this one is linked with now.</summary>
+    internal void LearnLinks(IEnumerable<(int NodeId, string? Rack)> brokers) => _registry.LearnLinks(brokers);
+
     /// <summary>Reads a log's new entry soon, because the store signals an append.</summary>
     private void OnAppended(string logName)
     {
@@ -406,7 +413,9 @@ public sealed class Cluster : IAsyncDisposable
         if (_nodeLease is not null)
         {
             // Half of the time is for leaving, the other half for running commands.
-            await (grace > TimeSpan.Zero ? _nodeLease.LeaveAsync(grace / 2) : _nodeLease.StopAsync());
+            await (grace > TimeSpan.Zero
+                ? _nodeLease.LeaveAsync(grace / 2, evenIfAlone: false)
+                : _nodeLease.StopAsync());
         }
 
         await _catalog.StopAsync(grace / 2);

@@ -28,8 +28,8 @@ module Placement =
         liveNodeIds
         |> Array.maxBy (fun nodeId -> struct (mix (hash + uint64 nodeId * 0x9E3779B97F4A7C15UL), nodeId))
 
-    /// The node for each shard that leads its partitions and coordinates its groups. Rendezvous hashing chooses it, but
-    /// no node gets more than its share. With few shards, chance alone would leave some nodes without work.
+    /// The node for each shard. Rendezvous hashing chooses it, but no node gets more than its share. With few shards,
+    /// chance alone would leave some nodes without work.
     let leaders (shardCount: int) (liveNodeIds: int[]) =
         let share = (shardCount + liveNodeIds.Length - 1) / liveNodeIds.Length
         let led = System.Collections.Generic.Dictionary<int, int>()
@@ -47,6 +47,51 @@ module Placement =
 
             led[nodeId] <- load nodeId + 1
             nodeId)
+
+    /// The leader of each partition of a topic, for brokers that hand their commands to one writer. All nodes lead
+    /// equally many partitions, or one less. A partition gets the node that rendezvous hashing ranks first, if that
+    /// node has room. So a node that comes or goes moves little more than its own share.
+    let partitionLeaders (topic: string) (partitionCount: int) (liveNodeIds: int[]) =
+        let hash = hashOf topic
+        let share = partitionCount / liveNodeIds.Length
+        let spare = ref (partitionCount % liveNodeIds.Length)
+        let loads = Array.zeroCreate<int> liveNodeIds.Length
+        let leaders = Array.create partitionCount -1
+
+        let hasRoom node =
+            loads[node] < share || (loads[node] = share && spare.Value > 0)
+
+        let best (partition: int) needsRoom =
+            let key = mix (hash + uint64 partition)
+            let mutable found = -1
+            let mutable highest = 0UL
+
+            for node in 0 .. liveNodeIds.Length - 1 do
+                let rank = mix (key + uint64 liveNodeIds[node] * 0x9E3779B97F4A7C15UL)
+
+                if (found < 0 || rank > highest) && (not needsRoom || hasRoom node) then
+                    found <- node
+                    highest <- rank
+
+            found
+
+        // All first choices come before any second choice, which would take the room of a later first one.
+        for needsRoom in [ false; true ] do
+            for partition in 0 .. partitionCount - 1 do
+                let node =
+                    if leaders[partition] < 0 then
+                        best partition needsRoom
+                    else
+                        -1
+
+                if node >= 0 && hasRoom node then
+                    if loads[node] = share then
+                        spare.Value <- spare.Value - 1
+
+                    loads[node] <- loads[node] + 1
+                    leaders[partition] <- liveNodeIds[node]
+
+        leaders
 
     /// The controller, which is the leader of the catalog.
     let controller (liveNodeIds: int[]) = leaderOfLog "catalog" liveNodeIds

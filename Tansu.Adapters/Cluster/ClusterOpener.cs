@@ -60,12 +60,13 @@ internal static class ClusterOpener
             store.Limits.Forgets ? static _ => KeepsNothing : topicId => CleanupOf(topicId, known?.Current.State),
             topicId => NameOf(topicId, known?.Current.State),
             token));
+        var cuts = new LeaseCuts(shards);
         var catalog = CatalogReplica.OpenAsync(
             await OpenLogAsync(store, Cluster.CatalogName, options, cancellationToken),
             store.Blobs,
             new CatalogDecider(settings, identity.FormatLevel),
             new CatalogCodec(settings),
-            shards,
+            cuts,
             replicaOptions,
             cancellationToken).AsTask();
         await shards.StartAsync(catalog, cancellationToken);
@@ -87,17 +88,22 @@ internal static class ClusterOpener
             isOnlyBroker: !store.Limits.IsShared,
             identity.ShardCount,
             options.TimeProvider,
-            store.Limits.IsReadingFree);
+            store.Limits.IsReadingFree)
+        {
+            Rack = options.Rack,
+        };
         shards.ForEach(shard => registry.ShardCount = shard.Index + 1);
         registry.Learn(opened.Current.State.Nodes, opened.Current.TimeMs);
         var self = await RegisterFirstAsync(opened, registry, options, store.Description);
         registry.Learn(opened.Current.State.Nodes, opened.Current.TimeMs);
         await (guard?.MarkIfNewAsync() ?? Task.CompletedTask).WaitAsync(cancellationToken);
-        return new Cluster(
+        var cluster = new Cluster(
             identity, options, opened, settings, shards, waiters, registry, store, cache, self, replicaOptions)
         {
             CatalogGuard = guard,
         };
+        cuts.OnCut = cluster.WakeNodeLease;
+        return cluster;
     }
 
     /// <summary>Time for which a node is live after a sign of life.</summary>

@@ -30,6 +30,9 @@ public sealed record ClusterOptions
     public IReadOnlyDictionary<string, (string Host, int Port)> FurtherListeners { get; init; } =
         new Dictionary<string, (string Host, int Port)>();
 
+    /// <summary>The zone of this broker (<c>--rack</c>); null if it has none.</summary>
+    public string? Rack { get; init; }
+
     /// <summary>
     /// Time for which a node counts as live after its last sign of life (<c>--node-lease-ms</c>); null for the store's
     /// default.

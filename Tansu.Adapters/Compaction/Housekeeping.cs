@@ -174,7 +174,7 @@ internal sealed class Housekeeping : IAsyncDisposable
     /// <summary>Does the work of a shard if this node leads it. Other shards cost this broker no request.</summary>
     private async Task DoAsync(ClusterShard shard)
     {
-        if (_cluster.Nodes.LeaderOf(shard.Index).Id != _cluster.Self.Id)
+        if (_cluster.Nodes.HousekeeperOf(shard.Index).Id != _cluster.Self.Id)
         {
             // Without this, each later commit would wake this broker for nothing.
             shard.Compactor.ForgetBacklog();

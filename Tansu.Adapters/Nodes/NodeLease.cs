@@ -40,7 +40,7 @@ internal sealed class NodeLease : IAsyncDisposable
         }
     }
 
-    /// <summary>Reads the catalog soon, because the store signals an append by another broker.</summary>
+    /// <summary>Reads the catalog soon, because the store signals an append, or because a lease was cut.</summary>
     public void Wake()
     {
         lock (_lock)
@@ -63,11 +63,11 @@ internal sealed class NodeLease : IAsyncDisposable
     }
 
     /// <summary>
-    /// Tells other nodes, if there are any, that this node has left, so that they need not wait for its lease to end.
+    /// Tells other nodes that this node has left, so that they need not wait for its lease to end.
     /// Another broker at the same address notices at its next read, and registers the node again. A second call does
     /// nothing.
     /// </summary>
-    public async Task LeaveAsync(TimeSpan timeout)
+    public async Task LeaveAsync(TimeSpan timeout, bool evenIfAlone)
     {
         await StopAsync();
         if (_hasLeft)
@@ -81,9 +81,11 @@ internal sealed class NodeLease : IAsyncDisposable
             // The last read can be a lease ago, and another node may have come since.
             await _cluster.CatchUpCatalogAsync(timeout / 2);
             _cluster.LearnNodes();
-            if (_registry.HasLiveOthers)
+            if (evenIfAlone || _registry.HasLiveOthers)
             {
-                await _cluster.SubmitAsync(CatalogCommand.NewDeregisterNode(_cluster.Self.Id), timeout / 2);
+                // The next broker would take the cut lease of a node that never answered for a sign of life.
+                await Task.WhenAll(_registry.Unconfirmed.Append(_cluster.Self.Id).Select(
+                    id => _cluster.SubmitAsync(CatalogCommand.NewDeregisterNode(id), timeout / 2)));
             }
         }
         catch (Exception failure) when (failure is TimeoutException or StoreUnavailableException or StoreRefusedException)

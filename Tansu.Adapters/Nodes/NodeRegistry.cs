@@ -34,14 +34,42 @@ public sealed class NodeRegistry(
     TimeProvider timeProvider,
     bool isReadingFree = false)
 {
+    /// <summary>The time that a node which has just come may take to get linked.</summary>
+    private static readonly TimeSpan LinkingTime = TimeSpan.FromSeconds(2);
+
     private readonly Lock _lock = new();
     private readonly Dictionary<int, Sighting> _sightings = [];
+
+    /// <summary>
+    /// The racks of linked nodes, by id. A node whose link has fallen silent stays here until it renews its lease. So a
+    /// machine that dies does not move the partitions of the others.
+    /// </summary>
+    private readonly Dictionary<int, string?> _racks = [];
+
+    private HashSet<int> _linked = [];
     private FSharpMap<int, Node>? _learned;
     private long _renewedAt;
     private bool _isCut;
 
     /// <summary>Number of shards of the cluster, which grows when an operator adds some.</summary>
     public int ShardCount { get; set; } = shardCount;
+
+    /// <summary>The rack of this broker; null if it has none.</summary>
+    public string? Rack { get; init; }
+
+    /// <summary>The ids of listed nodes that have given no sign of life since this broker started.</summary>
+    public int[] Unconfirmed
+    {
+        get
+        {
+            lock (_lock)
+            {
+                return [.. _sightings.Values
+                    .Where(sighting => IsLive(sighting) && !IsSelf(sighting.Node) && !IsConfirmed(sighting))
+                    .Select(static sighting => sighting.Node.Id)];
+            }
+        }
+    }
 
     /// <summary>Time between two reads of the catalog.</summary>
     public TimeSpan LookInterval => isReadingFree || HasLiveOthers ? lease / 3 : lease;
@@ -139,13 +167,35 @@ public sealed class NodeRegistry(
                 }
                 else if (node.LeaseUntilMs > known.Node.LeaseUntilMs)
                 {
-                    _sightings[id] = SignOfLife(node, writtenAtMs);
+                    var renewed = SignOfLife(node, writtenAtMs);
+                    _sightings[id] = IsLive(known) ? renewed with { LiveSince = known.LiveSince } : renewed;
+                    if (!_linked.Contains(id))
+                    {
+                        _racks.Remove(id);
+                    }
                 }
                 else if (node.LeaseUntilMs < known.Node.LeaseUntilMs)
                 {
                     _sightings[id] = known with { Node = node };
                     _isCut |= IsSelf(node);
                 }
+            }
+        }
+    }
+
+    /// <summary>
+    /// Takes over the brokers that this one is linked with now. A node has a rack if all its linked brokers have the
+    /// same.
+    /// </summary>
+    public void LearnLinks(IEnumerable<(int NodeId, string? Rack)> brokers)
+    {
+        lock (_lock)
+        {
+            var nodes = brokers.ToLookup(static broker => broker.NodeId, static broker => broker.Rack);
+            _linked = [.. nodes.Select(static node => node.Key)];
+            foreach (var node in nodes)
+            {
+                _racks[node.Key] = node.Distinct().Count() == 1 ? node.First() : null;
             }
         }
     }
@@ -160,15 +210,40 @@ public sealed class NodeRegistry(
                 .Where(sighting => IsSelf(sighting.Node) || IsLive(sighting))
                 .OrderBy(static sighting => sighting.Node.Id)
                 .ToArray();
-            var candidates = live
-                .Where(sighting => IsSelf(sighting.Node) || sighting.IsConfirmed)
-                .Select(static sighting => sighting.Node.Id)
-                .ToArray();
-            return candidates.Length > 0
-                ? new LiveNodes([.. live.Select(static sighting => sighting.Node)], candidates, ShardCount)
-                : throw new InvalidOperationException($"no node is registered at {host}:{port}");
+            var self = Array.Find(live, sighting => IsSelf(sighting.Node))?.Node.Id
+                ?? throw new InvalidOperationException($"no node is registered at {host}:{port}");
+            var others = Array.FindAll(live, sighting => sighting.Node.Id != self && IsConfirmed(sighting));
+            if (Array.Exists(others, IsLinked))
+            {
+                // Clients keep leaders for minutes, so a node that is about to be linked must not end the spreading.
+                others = Array.FindAll(
+                    others, other => IsLinked(other) || timeProvider.GetElapsedTime(other.LiveSince) >= LinkingTime);
+            }
+
+            int[] candidates = [.. others.Select(static other => other.Node.Id).Append(self).Order()];
+            return new LiveNodes([.. live.Select(static sighting => sighting.Node)], candidates, ShardCount)
+            {
+                IsSpread = others.Length > 0 && Array.TrueForAll(others, IsLinked),
+                Racks = RacksWith(self),
+            };
         }
     }
+
+    private Dictionary<int, string> RacksWith(int self)
+    {
+        var racks = _racks.Where(node => node.Key != self && node.Value is not null)
+            .ToDictionary(static node => node.Key, static node => node.Value!);
+        if (Rack is not null && (!_linked.Contains(self) || _racks.GetValueOrDefault(self) == Rack))
+        {
+            racks[self] = Rack;
+        }
+
+        return racks;
+    }
+
+    private bool IsLinked(Sighting sighting) => _racks.ContainsKey(sighting.Node.Id);
+
+    private bool IsConfirmed(Sighting sighting) => sighting.IsConfirmed || IsLinked(sighting);
 
     private bool IsSelf(Node node) => node.Host == host && node.Port == port;
 
@@ -209,5 +284,9 @@ public sealed class NodeRegistry(
     /// <param name="At">Timestamp of this broker's clock when it read of the node.</param>
     /// <param name="Patience">Time for which the node is live from then on.</param>
     /// <param name="IsConfirmed">Whether the node is known to have been alive then.</param>
-    private sealed record Sighting(Node Node, long At, TimeSpan Patience, bool IsConfirmed);
+    private sealed record Sighting(Node Node, long At, TimeSpan Patience, bool IsConfirmed)
+    {
+        /// <summary>Timestamp since which the node has been live without a break.</summary>
+        public long LiveSince { get; init; } = At;
+    }
 }

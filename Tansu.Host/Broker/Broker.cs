@@ -148,6 +148,7 @@ internal sealed class Broker(Cluster cluster, BrokerSettings settings, ILogger l
                 AdvertisedPort = listeners[0].Told.Port,
                 FurtherListeners = listeners.Skip(1).ToDictionary(
                     static listener => listener.Name, static listener => (listener.Told.Host, listener.Told.Port)),
+                Rack = options.Get(BrokerFlags.Rack),
                 CommitInterval = options.Get(BrokerFlags.CommitInterval),
                 NodeLease = options.Get(BrokerFlags.NodeLease),
                 Groups = settings.Groups,

@@ -136,6 +136,34 @@ let private placement =
             Expect.equal (Array.countBy id four |> Array.sort) [| for node in 1..4 -> node, 75 |] "shares"
             Expect.isLessThan moved.Length 110 "moved of 300, 75 of them to the new one"
 
+        Check.property
+            "nodes lead equally many partitions of a topic, or one less, in whatever order they are given"
+            (fun (partitions: byte) (nodes: Set<byte>) ->
+                let nodes = [| 300; yield! nodes |> Seq.map int |]
+                let leaders = Placement.partitionLeaders "t" (int partitions) nodes
+                Expect.equal (Placement.partitionLeaders "t" (int partitions) (Array.rev nodes)) leaders "order"
+
+                let loads = [ for node in nodes -> leaders |> Array.filter ((=) node) |> Array.length ]
+
+                Expect.equal (List.sum loads) (int partitions) "all have a leader"
+                Expect.isLessThanOrEqual (List.max loads - List.min loads) 1 "shares")
+
+        testCase "a fourth node takes a quarter of the partitions, and few others move"
+        <| fun () ->
+            for partitions, mostPercent in [ 1, 30; 12, 40; 120, 32 ] do
+                let moved =
+                    Seq.sum [
+                        for topic in 1..400 do
+                            let among nodes =
+                                Placement.partitionLeaders $"t{topic}" partitions nodes
+
+                            for before, after in Array.zip (among [| 1; 2; 3 |]) (among [| 1; 2; 3; 4 |]) ->
+                                if before = after then 0 else 1
+                    ]
+
+                let percent = moved * 100 / (400 * partitions)
+                Expect.isTrue (percent >= 20 && percent <= mostPercent) $"{percent} of 100 with {partitions}"
+
         testCase "groups spread over the shards"
         <| fun () ->
             let counts =

@@ -26,19 +26,23 @@ internal sealed class ClusterAccess(Broker broker) : CatalogAccess(broker)
     /// <inheritdoc cref="Cluster.Nodes"/>
     public LiveNodes Nodes => Broker.Cluster.Nodes;
 
-    /// <summary>The live nodes with the addresses that the client of a request is told.</summary>
+    /// <summary>The live nodes with the addresses and roles that the client of a request is told.</summary>
     public LiveNodes NodesFor(RequestContext context)
     {
         var nodes = Broker.Cluster.NodesBehind(context.Connection.Listener);
         Broker.LocalhostWarning.Check(context.Connection, nodes);
-        return nodes;
+        return ClientZone.Narrow(nodes, context, Settings);
     }
+
+    /// <summary>The live nodes with the roles that the client of a request is told.</summary>
+    public LiveNodes RolesFor(RequestContext context) => ClientZone.Narrow(Nodes, context, Settings);
 
     /// <summary>The node whose groups, transactions and partitions a request lists.</summary>
     public int ListedNodeId(RequestContext context) => context.Connection.ListedNodeId ?? Self.Id;
 
     /// <summary>The node to name as the coordinator of a group or a transactional id.</summary>
-    public Node CoordinatorOf(LiveNodes nodes, string key) => nodes.LeaderOf(Broker.Cluster.ShardOf(key).Index);
+    public Node CoordinatorOf(LiveNodes nodes, string key) =>
+        nodes.CoordinatorOf(Broker.Cluster.ShardOf(key).Index);
 
     /// <inheritdoc cref="Broker.Logins"/>
     public Authenticator Logins => Broker.Logins;

@@ -16,7 +16,7 @@ internal abstract class CoordinatorAccess(Broker broker) : BrokerAccess(broker)
     {
         var nodes = Broker.Cluster.Nodes;
         var listed = context.Connection.ListedNodeId ?? Broker.Cluster.Self.Id;
-        return [.. Broker.Cluster.Shards.Where(shard => nodes.LeaderOf(shard.Index).Id == listed)];
+        return [.. Broker.Cluster.Shards.Where(shard => nodes.CoordinatorOf(shard.Index).Id == listed)];
     }
 
     /// <summary>Learns what other brokers have done to these groups or transactional ids.</summary>

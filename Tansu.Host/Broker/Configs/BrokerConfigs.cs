@@ -76,7 +76,7 @@ internal static class BrokerConfigs
         yield return Row("auto.leader.rebalance.enable", ConfigType.Boolean, "true", "true", "The leader of a partition always is the preferred one.");
         yield return Row("broker.heartbeat.interval.ms", ConfigType.Int, Text(leaseMs / 3), "2000", "How often a broker gives a sign of life when there are others: a third of --node-lease-ms.");
         yield return Row("broker.id", ConfigType.Int, id, "-1", "The node's id, given by the catalog to its advertised address.");
-        yield return Row("broker.rack", ConfigType.String, null, null, "Brokers have no racks.");
+        yield return Row("broker.rack", ConfigType.String, settings.Get(BrokerFlags.Rack), null, "The zone of the broker (--rack).");
         yield return Row("broker.session.timeout.ms", ConfigType.Int, Text(leaseMs), "9000", "A broker that gives no sign of life for this long is no longer named to clients (--node-lease-ms).");
         yield return Row("controlled.shutdown.enable", ConfigType.Boolean, "true", "true", "A broker that is stopped says so to the others.");
         yield return Row("create.topic.policy.class.name", ConfigType.String, null, null, "There are no policies.");

@@ -14,7 +14,8 @@ namespace Tansu.Host.Handlers;
 /// endpoints, 17 directory ids, 18 the follower's high watermark. Fields for followers are ignored, since there are
 /// none.
 /// </summary>
-internal sealed class FetchHandler(RecordAccess broker) : Handler<FetchRequest, FetchResponse>
+internal sealed class FetchHandler(RecordAccess broker, ClusterAccess clusterAccess)
+    : Handler<FetchRequest, FetchResponse>
 {
     private const short FirstVersionWithTopicIds = 13;
 
@@ -43,6 +44,8 @@ internal sealed class FetchHandler(RecordAccess broker) : Handler<FetchRequest, 
     /// <summary>How often a long poll that holds memory looks whether other requests wait for it.</summary>
     private static readonly TimeSpan GiveWayAfter = TimeSpan.FromMilliseconds(250);
 
+    private readonly ReadReplicas _readReplicas = new(clusterAccess, broker);
+
     public override async ValueTask<FetchResponse?> HandleAsync(
         RequestContext context,
         FetchRequest request,
@@ -62,6 +65,10 @@ internal sealed class FetchHandler(RecordAccess broker) : Handler<FetchRequest, 
                 // Another broker may have created the topic.
                 await broker.CatchUpCatalogAsync();
                 reader.FindTopics();
+            }
+            else if (_readReplicas.Redirect(context, request.RackId, scope) is { } redirection)
+            {
+                return redirection;
             }
 
             if (reader.ShardsBehind() is { Count: > 0 } behind)

@@ -33,11 +33,12 @@ internal sealed class MetadataHandler(TopicAccess topicAccess, ClusterAccess clu
         {
             ClusterId = clusterAccess.ClusterId,
             ControllerId = nodes.Controller.Id,
-            Brokers = [.. nodes.All.Select(static node => new MetadataResponse.MetadataResponseBroker
+            Brokers = [.. nodes.All.Select(node => new MetadataResponse.MetadataResponseBroker
             {
                 NodeId = node.Id,
                 Host = node.Host,
                 Port = node.Port,
+                Rack = nodes.RackOf(node.Id),
             })],
             ClusterAuthorizedOperations = request.IncludeClusterAuthorizedOperations
                 ? topicAccess.AllowedOperations(context, ResourceType.Cluster, name: null)
@@ -47,7 +48,7 @@ internal sealed class MetadataHandler(TopicAccess topicAccess, ClusterAccess clu
         var named = wantsAll ? [] : await FindNamedAsync(context, request);
         var topics = wantsAll ? topicAccess.Topics(context, Operation.Describe) : named.Select(static one => one.Topic).OfType<Topic>();
         var shown = topics.Select(topic => Show(context, request, topic));
-        if (IsLarge(shown, context.Version))
+        if (IsLarge(shown, context.Version, PartitionLeaders.MostForZones(nodes)))
         {
             var written = _shared.Use(wantsAll ? shown : shown.Distinct(), nodes, context.Version);
             context.DisposeAfterReply(written);
@@ -64,10 +65,10 @@ internal sealed class MetadataHandler(TopicAccess topicAccess, ClusterAccess clu
         return response;
     }
 
-    private static bool IsLarge(IEnumerable<ShownTopic> topics, short version)
+    private static bool IsLarge(IEnumerable<ShownTopic> topics, short version, int zoneReplicas)
     {
         long bytes = 0;
-        return topics.Any(topic => (bytes += topic.BytesIn(version)) > MessageBudget.FreeBytes);
+        return topics.Any(topic => (bytes += topic.BytesIn(version, zoneReplicas)) > MessageBudget.FreeBytes);
     }
 
     /// <summary>Finds each named topic, or else its part of the response with the error.</summary>

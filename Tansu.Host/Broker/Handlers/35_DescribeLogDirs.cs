@@ -38,7 +38,7 @@ internal sealed class DescribeLogDirsHandler(ClusterAccess clusterAccess, TopicA
             ? broker.Cluster.Catalog.TopicsByName.Values.Select(static topic => ((Topic?)topic, Enumerable.Range(0, topic.PartitionCount)))
             : request.Topics.Select(topic => (broker.FindTopic(false, default, topic.Topic), topic.Partitions.AsEnumerable()));
         await clusterAccess.Messages.HoldResponseAsync(context, wanted.Select(static one => (1L + one.Partitions.Count()) * MessageBudget.ItemBytes), cancellationToken);
-        var leaders = new PartitionLeaders(topicAccess, clusterAccess.Nodes);
+        var leaders = new PartitionLeaders(topicAccess, clusterAccess.RolesFor(context));
         var topics = new List<DescribeLogDirsResponse.DescribeLogDirsTopic>();
         foreach (var (topic, partitions) in wanted)
         {

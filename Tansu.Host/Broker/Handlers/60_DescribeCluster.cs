@@ -28,11 +28,12 @@ internal sealed class DescribeClusterHandler(ClusterAccess broker) : Handler<Des
                 ClusterId = broker.ClusterId,
                 ControllerId = nodes.Controller.Id,
                 EndpointType = Brokers,
-                Brokers = [.. nodes.All.Select(static node => new DescribeClusterResponse.DescribeClusterBroker
+                Brokers = [.. nodes.All.Select(node => new DescribeClusterResponse.DescribeClusterBroker
                 {
                     BrokerId = node.Id,
                     Host = node.Host,
                     Port = node.Port,
+                    Rack = nodes.RackOf(node.Id),
                 })],
                 ClusterAuthorizedOperations = request.IncludeClusterAuthorizedOperations
                     ? broker.AllowedOperations(context, ResourceType.Cluster, name: null)

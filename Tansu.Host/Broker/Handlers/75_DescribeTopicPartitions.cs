@@ -49,7 +49,7 @@ internal sealed class DescribeTopicPartitionsHandler(TopicAccess topicAccess, Cl
 
     private DescribeTopicPartitionsResponse Describe(RequestContext context, DescribeTopicPartitionsRequest request, SortedSet<string> names)
     {
-        var leaders = new PartitionLeaders(topicAccess, clusterAccess.Nodes);
+        var leaders = new PartitionLeaders(topicAccess, clusterAccess.RolesFor(context));
         var left = Math.Clamp(request.ResponsePartitionLimit, 1, topicAccess.Settings.MaxDescribedPartitions);
         var topics = new List<DescribeTopicPartitionsResponse.DescribeTopicPartitionsResponseTopic>();
         foreach (var name in names)

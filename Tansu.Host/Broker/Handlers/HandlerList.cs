@@ -24,7 +24,7 @@ internal static class HandlerList
         var table = new ApiTable(
         [
             new ProduceHandler(records, transactions),
-            new FetchHandler(records),
+            new FetchHandler(records, cluster),
             new ListOffsetsHandler(topics),
             new MetadataHandler(topics, cluster),
             new OffsetCommitHandler(groups, topics),

@@ -5,38 +5,75 @@ using Tansu.Host.Access;
 namespace Tansu.Host.Handlers;
 
 /// <summary>
-/// The leader and replicas of each partition, for one response. Placement picks the leader for the partition's shard
-/// among the nodes that were live when the request came.
+/// The leader and replicas of each partition, for one response. Placement picks them among the nodes that were live
+/// when the request came.
 /// </summary>
 internal sealed class PartitionLeaders(TopicAccess broker, LiveNodes nodes)
 {
-    private readonly Dictionary<(int Shard, int ReplicationFactor), int[]> _replicas = [];
+    private readonly int[] _ids = [.. nodes.All.Select(static node => node.Id)];
+    private readonly LiveNodes[] _zones = [.. nodes.Zones.Select(nodes.InZone)];
+    private readonly Dictionary<(TopicId Topic, int PartitionCount, string? Zone), int[]> _leaders = [];
+    private readonly Dictionary<(int Leader, int ReplicationFactor), int[]> _replicas = [];
 
     /// <summary>The leader's id.</summary>
-    public int Of(Topic topic, int partition) => ReplicasOf(topic, partition)[0];
+    public int Of(Topic topic, int partition) =>
+        nodes.Candidates is [var only] ? only : LeadersIn(nodes, topic)[partition];
 
     /// <summary>
     /// The replicas, all in sync and the leader first. Their number is the topic's replication factor, since tools
-    /// compare it with what they asked for. The other replicas are the next nodes by id. If there are fewer nodes than
-    /// replicas, nodes are repeated: tools would wait for nodes that do not exist. The array is shared and must not be
-    /// changed.
+    /// compare it with what they asked for. But each zone has a replica, because Java's consumer fetches only from
+    /// listed replicas (KIP-392). The array is shared and must not be changed.
     /// </summary>
     public int[] ReplicasOf(Topic topic, int partition)
     {
-        var shard = broker.ShardOf(topic, partition).Index;
-        if (!_replicas.TryGetValue((shard, topic.ReplicationFactor), out var replicas))
+        var leader = Of(topic, partition);
+        if (_zones.Length > 0 && nodes.Zone is null)
         {
-            int[] ids = [.. nodes.All.Select(static node => node.Id)];
-            var leader = Array.IndexOf(ids, nodes.LeaderOf(shard).Id);
-            replicas = new int[topic.ReplicationFactor];
-            for (var index = 0; index < replicas.Length; index++)
-            {
-                replicas[index] = ids[(leader + index) % ids.Length];
-            }
+            var elsewhere = _zones.Where(zone => zone.Zone != nodes.RackOf(leader));
+            int[] ofZones = [leader, .. elsewhere.Select(zone => LeadersIn(zone, topic)[partition])];
+            return Fill(ofZones, topic.ReplicationFactor);
+        }
 
-            _replicas.Add((shard, topic.ReplicationFactor), replicas);
+        if (!_replicas.TryGetValue((leader, topic.ReplicationFactor), out var replicas))
+        {
+            replicas = Fill([leader], topic.ReplicationFactor);
+            _replicas.Add((leader, topic.ReplicationFactor), replicas);
         }
 
         return replicas;
     }
+
+    /// <summary>The most replicas that a partition has for the sake of zones.</summary>
+    public static int MostForZones(LiveNodes nodes) => nodes.Zone is null ? nodes.Zones.Count() + 1 : 1;
+
+    /// <summary>
+    /// Adds the next nodes by id up to the replication factor. If there are too few, nodes are repeated: tools would
+    /// wait for nodes that do not exist.
+    /// </summary>
+    private int[] Fill(int[] first, int replicationFactor)
+    {
+        if (first.Length >= replicationFactor)
+        {
+            return first;
+        }
+
+        var leader = Array.IndexOf(_ids, first[0]);
+        int[] distinct = [.. first.Union(_ids[leader..]).Union(_ids)];
+        return [.. Enumerable.Range(0, replicationFactor).Select(index => distinct[index % distinct.Length])];
+    }
+
+    private int[] LeadersIn(LiveNodes among, Topic topic)
+    {
+        var key = (topic.Id, topic.PartitionCount, among.Zone);
+        if (!_leaders.TryGetValue(key, out var leaders))
+        {
+            leaders = Place(among, topic);
+            _leaders.Add(key, leaders);
+        }
+
+        return leaders;
+    }
+
+    private int[] Place(LiveNodes among, Topic topic) =>
+        among.LeadersOf(topic, partition => broker.ShardOf(topic, partition).Index);
 }

@@ -51,7 +51,7 @@ internal sealed class SharedMetadata(TopicAccess broker)
     internal sealed class WrittenTopics(TopicAccess broker, ShownTopic[] topics, LiveNodes nodes, short version) : IDisposable
     {
         private readonly Lock _lock = new();
-        private readonly long _mostBytes = topics.Sum(topic => topic.BytesIn(version));
+        private readonly long _mostBytes = MostBytes(topics, version, PartitionLeaders.MostForZones(nodes));
         private ReadOnlySequence<byte>? _bytes;
         private HeldMemory? _memory;
         private int _users;
@@ -64,10 +64,7 @@ internal sealed class SharedMetadata(TopicAccess broker)
 
         /// <summary>Whether a request would get the same bytes. They have the ids of nodes, but no addresses.</summary>
         public bool Shows(IEnumerable<ShownTopic> wanted, LiveNodes live, short wantedVersion) =>
-            version == wantedVersion
-            && nodes.Candidates.SequenceEqual(live.Candidates)
-            && nodes.All.Select(static node => node.Id).SequenceEqual(live.All.Select(static node => node.Id))
-            && topics.SequenceEqual(wanted);
+            version == wantedVersion && nodes.PlacesLike(live) && topics.SequenceEqual(wanted);
 
         /// <summary>Counts a reply that uses the bytes.</summary>
         public void AddUser()
@@ -92,6 +89,9 @@ internal sealed class SharedMetadata(TopicAccess broker)
                 }
             }
         }
+
+        private static long MostBytes(ShownTopic[] topics, short version, int zoneReplicas) =>
+            topics.Sum(topic => topic.BytesIn(version, zoneReplicas));
 
         private async Task<ReadOnlySequence<byte>> HoldAndWriteAsync()
         {

@@ -18,10 +18,13 @@ internal readonly record struct ShownTopic(Topic Topic, int Operations)
     private const int ReplicaBytes = 2 * sizeof(int);
 
     /// <summary>The most bytes that the topic has in a reply.</summary>
-    public long BytesIn(short version)
+    /// <param name="version">The version of the reply.</param>
+    /// <param name="zoneReplicas">See <see cref="PartitionLeaders.MostForZones"/>.</param>
+    public long BytesIn(short version, int zoneReplicas)
     {
         long partitionBytes = version >= MetadataResponse.FirstFlexibleVersion ? FlexiblePartitionBytes : PartitionBytes;
-        return TopicBytes + Topic.Name.Length + (Topic.PartitionCount * (partitionBytes + (ReplicaBytes * Topic.ReplicationFactor)));
+        var replicas = Math.Max(Topic.ReplicationFactor, zoneReplicas);
+        return TopicBytes + Topic.Name.Length + (Topic.PartitionCount * (partitionBytes + (ReplicaBytes * replicas)));
     }
 
     /// <summary>Makes the topic's part of the response.</summary>

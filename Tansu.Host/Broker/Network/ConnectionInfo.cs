@@ -31,6 +31,9 @@ public sealed record ConnectionInfo(long Id, string RemoteAddress, string Listen
     /// </summary>
     public int? ListedNodeId { get; set; }
 
+    /// <summary>The timestamp of the last look for replicas in the client's rack; null before the first.</summary>
+    public long? RedirectedAt { get; set; }
+
     /// <summary>Whether the client must log in before other requests, because its listener asks for it.</summary>
     public bool RequiresLogin
     {

@@ -207,4 +207,49 @@ let private registering =
             Expect.isFalse registry.IsRegistrationDue "silence"
     ]
 
-let tests = testList "node registries" [ liveness; starting; registering ]
+let private link (registry: NodeRegistry) (brokers: (int * string) list) =
+    registry.LearnLinks [ for id, rack in brokers -> struct (id, rack) ]
+
+let private linking =
+    testList "leaders are spread" [
+        testCase "only while all other nodes are linked, but a new one has two seconds for that"
+        <| fun () ->
+            let time, registry = withAnother ()
+            Expect.isFalse (registry.Live().IsSpread) "not linked"
+            link registry [ 2, null ]
+            Expect.isTrue (registry.Live().IsSpread) "linked"
+            learn registry [ 1, 1000L; 2, 1000L; 3, 1000L ]
+            Expect.equal (registry.Live().IsSpread, candidates registry) (true, [ 1; 2 ]) "a third has just come"
+            time.Advance(seconds 2.0)
+            learn registry [ 1, 1000L; 2, 1000L; 3, 1001L ]
+            Expect.equal (registry.Live().IsSpread, candidates registry) (false, [ 1; 2; 3 ]) "it has no link"
+
+        testCase "also while a node is silent, until its renewal shows that only the link is cut"
+        <| fun () ->
+            let _, registry = withAnother ()
+            link registry [ 2, "b" ]
+            link registry []
+            Expect.equal (registry.Live().IsSpread, registry.Live().RackOf 2) (true, "b") "silent"
+            learn registry [ 1, 1000L; 2, 1001L ]
+            Expect.isFalse (registry.Live().IsSpread) "renewed"
+
+        testCase "over a node that was alone as soon as it is linked"
+        <| fun () ->
+            let registry = registry (ManualTime())
+            learn registry [ 2, Lease.WithoutEnd ]
+            learn registry [ 1, 5L; 2, 5L ]
+            link registry [ 2, null ]
+            Expect.equal (candidates registry) [ 1; 2 ] "without its renewal"
+
+        testCase "by zone only over nodes whose brokers are all in one zone"
+        <| fun () ->
+            let registry = NodeRegistry("self", 9092, lease, false, 1, ManualTime(), Rack = "a")
+            learn registry []
+            learn registry [ 1, 5L; 2, 5L; 3, 5L ]
+            link registry [ 1, "a"; 2, "b"; 2, "c"; 3, "c"; 3, "c" ]
+            Expect.equal (List.ofSeq (registry.Live().Zones)) [ "a"; "c" ] "zones"
+            link registry [ 1, "b"; 2, "b"; 3, "c" ]
+            Expect.equal (List.ofSeq (registry.Live().Zones)) [ "b"; "c" ] "with a sibling in another zone"
+    ]
+
+let tests = testList "node registries" [ liveness; starting; registering; linking ]

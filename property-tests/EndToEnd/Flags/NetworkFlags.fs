@@ -27,6 +27,9 @@ let rows = [
         let told = Array.exactlyOne (broker.Connect().Metadata().Brokers)
         Expect.equal (told.Host, told.Port) ("told.invalid", 1234) "the address"
 
+    brokerRow "--rack" "eu-1a" [] "is told to clients"
+    <| fun broker -> Expect.equal (broker.Connect().Metadata().Brokers[0].Rack) "eu-1a" "the rack"
+
     row "--metrics-listener-url" "is where health is served"
     <| fun given ->
         let port = Machine.freePort ()

@@ -64,7 +64,7 @@ type BrokerFlag internal (group: string, name: string, placeholder: string, defa
     member _.Name = name
 
     /// The environment variable, such as `CLUSTER_ID`.
-    member val Variable = name.Substring(2).Replace('-', '_').ToUpperInvariant()
+    member val Variable = name.Substring(2).Replace('-', '_').ToUpperInvariant() with get, set
 
     /// The word that stands for the value in the help.
     member _.Placeholder = placeholder

@@ -73,6 +73,47 @@ let NodeLease =
         "A broker that writes no heartbeat to the store for this long is removed from the metadata that clients get. \
          Set the same value on all brokers. Kafka: broker.session.timeout.ms."
 
+/// The variable in which Fly.io names a machine's region. The region is the default of `--rack`.
+[<Literal>]
+let RegionVariable = "FLY_REGION"
+
+let Rack =
+    let rack =
+        flag
+            store
+            "--rack"
+            (Kind.make "zone" Value.clusterId)
+            (Unset "the value of FLY_REGION, or no zone")
+            "The zone of this broker. Clients that say their zone are sent to brokers in it. Kafka: broker.rack."
+
+    rack.Variable <- "BROKER_RACK"
+    rack |> explained "See [zones](zones.md)."
+
+let private subnets (text: string) =
+    let read = [|
+        for item in text.Split ',' do
+            match item.Trim().Split '=' with
+            | [| zone; ranges |] when (Value.clusterId zone).IsOk ->
+                for range in ranges.Split '+' ->
+                    Listeners.tryRange range |> Option.map (fun subnet -> struct (zone, subnet))
+            | _ -> yield None
+    |]
+
+    if Array.forall Option.isSome read then
+        Ok(Array.choose id read)
+    else
+        Error "zones with their subnets, such as a=10.0.0.0/20+10.1.0.0/20,b=10.0.16.0/20"
+
+let RackCidrs =
+    flag
+        store
+        "--rack-cidrs"
+        (Kind.make "zone=cidr,..." subnets)
+        (Described([||], "not set"))
+        "The subnets of each zone, such as a=10.0.0.0/20+10.1.0.0/20,b=10.0.16.0/20. They give a zone to clients that \
+         do not say one. Set the same value on all brokers."
+    |> explained "See [zones](zones.md)."
+
 let private listeners = "Listeners"
 
 let ListenerUrl =

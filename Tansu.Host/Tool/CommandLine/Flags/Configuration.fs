@@ -26,6 +26,7 @@ module internal Configuration =
         // Lists of listeners contain '=', as connection strings with a password do.
         let isList =
             (flag.Name = BrokerFlags.ListenerUrl.Name
+             || flag.Name = BrokerFlags.RackCidrs.Name
              || flag.Name = BrokerFlags.AdvertisedListenerUrl.Name)
             && not (text.Contains '@')
 
@@ -129,7 +130,12 @@ module internal Configuration =
 
     /// Returns the options, or one line with the flag or variable, its value, and the allowed values.
     let broker (sources: Sources) : Result<BrokerOptions, string> =
-        readAll sources Map.empty BrokerFlags.All
+        let variable name =
+            match sources.Variable name with
+            | None when name = BrokerFlags.Rack.Variable -> sources.Variable BrokerFlags.RegionVariable
+            | value -> value
+
+        readAll { sources with Variable = variable } Map.empty BrokerFlags.All
         |> Result.bind (fun given ->
             let password = sources.Variable BrokerFlags.AdminPasswordVariable |> Option.toObj
             let options = { BrokerOptions.Defaults with Given = given; AdminPassword = password }

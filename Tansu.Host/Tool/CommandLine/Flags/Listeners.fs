@@ -78,7 +78,7 @@ module internal Listeners =
             | _, Error allowed -> Error $"{allowed}{place}{hint scheme rest}"
 
     /// Reads an address or a range. Short forms are refused, since .NET takes `10/8` for `0.0.0.10/8`.
-    let private tryRange (text: string) =
+    let tryRange (text: string) =
         let isWhole =
             Regex.IsMatch(text, @"^((0|[1-9][0-9]*)(\.(0|[1-9][0-9]*)){3}|[0-9A-Fa-f]*:[0-9A-Fa-f:]+)(/|\z)")
 

@@ -673,4 +673,45 @@ let private leaving =
             })
     ]
 
-let tests = testList "several nodes" [ alone; together; changes; leaving ]
+let private joining =
+    testCaseTask "a broker that was alone answers a new one as soon as it reads the catalog for a client" (fun () ->
+        task {
+            let space, time = MemorySpace(), ManualTime()
+            let! one = join space time 9001
+            let! _ = one.Create("t", shards, [])
+            let! other = join space time 9002
+            time.Advance(TimeSpan.FromSeconds 1.1)
+            let! ofOne = leaders one
+
+            let isAnswered () =
+                let nodes = one.Broker.Cluster.Catalog.Nodes
+                nodes[1].LeaseUntilMs > nodes[2].LeaseUntilMs
+
+            let! _ = (timeUntil TimeProvider.System isAnswered).WaitAsync patience
+            let! ofOther = leaders other
+            Expect.equal ofOther ofOne "the same leaders"
+        })
+
+let private moving =
+    testList "a lone broker that comes back at other addresses" [
+        for isFirstKilled in [ false; true ] do
+            testCaseTask $"names no former one, after a first kill: {isFirstKilled}" (fun () ->
+                task {
+                    let space, time = MemorySpace(), ManualTime()
+
+                    for port in 9001..9005 do
+                        let! desk = join space time port
+                        let nodes = desk.Broker.Cluster.Nodes
+                        Expect.equal nodes.Candidates [| desk.Broker.Cluster.Self.Id |] $"named by {port}"
+                        Expect.hasLength nodes.All (if isFirstKilled && port = 9002 then 2 else 1) $"listed by {port}"
+
+                        if isFirstKilled && port = 9001 then
+                            do! kill desk
+                        else
+                            do! drive time (desk.Broker.Cluster.LeaveAsync patience)
+                            do! stop time desk
+                })
+    ]
+
+let tests =
+    testList "several nodes" [ alone; together; changes; leaving; joining; moving ]

@@ -28,6 +28,7 @@ let tests =
         ClusterConfigs.tests
         Pipelining.tests
         SeveralNodes.tests
+        Zones.tests
         SeveralListeners.tests
         TwoRegions.tests
         Measuring.tests

@@ -196,6 +196,26 @@ let private everySetting =
             Expect.equal cluster.CacheBytes memory.CacheBytes "cache"
             Expect.equal cluster.CompactionMemoryBytes memory.CompactionBytes "compaction"
 
+        testCase "the rack comes from its flag, from BROKER_RACK, or from Fly's region"
+        <| fun () ->
+            let rack flags variables =
+                (options flags variables null).Get BrokerFlags.Rack
+
+            let both = [ "BROKER_RACK", "b"; "FLY_REGION", "ams" ]
+            Expect.equal [ rack [ "--rack=a" ] both; rack [] both; rack [] both.Tail ] [ "a"; "b"; "ams" ] "racks"
+            Expect.isNull (rack [] []) "by default"
+
+        testCase "a zone has one subnet or several"
+        <| fun () ->
+            let read = options [ "--rack-cidrs"; "a=10.0.0.0/20+fd00::/8, b=10.1.0.7" ] [] null
+
+            Expect.equal
+                [
+                    for struct (zone, subnet) in read.Get BrokerFlags.RackCidrs -> $"{zone} {subnet}"
+                ]
+                [ "a 10.0.0.0/20"; "a fd00::/8"; "b 10.1.0.7/32" ]
+                "subnets"
+
         testCase "no flag is declared twice"
         <| fun () ->
             let names = BrokerFlags.All |> List.map _.Name
@@ -255,6 +275,8 @@ let private badValues = [
     "--web-console", "WEB_CONSOLE", [ "off" ], "true or false"
     "--tls-client-auth", "TLS_CLIENT_AUTH", [ "yes"; "optional" ], "none, wanted or required"
     "--storage-engine", "STORAGE_ENGINE", [ "file:"; "file://"; "ftp://x"; "tansu-data" ], "memory://"
+    "--rack", "BROKER_RACK", [ "a b"; "a,b" ], "letters"
+    "--rack-cidrs", "RACK_CIDRS", [ "10.0.0.0/8"; "a=10/8"; "a=10.0.0.0/8,"; "=10.0.0.0/8" ], "zones with their subnets"
     "--shards", "SHARDS", [ "0"; "-1"; "1.5"; "x"; "99999999999" ], "from 1 to"
     "--commit-interval", "COMMIT_INTERVAL", [ "-1"; "60001"; "2m" ], "from 0 to 60000"
     "--node-lease-ms", "NODE_LEASE_MS", [ "999"; "3600001"; "2h" ], "from 1000 to"

@@ -1,0 +1,37 @@
+using Tansu.Adapters.Log;
+using Tansu.Domain;
+
+namespace Tansu.Adapters.Nodes;
+
+/// <summary>
+/// Notices a cut lease in the catalog, whatever has caused the read. A broker that was alone then answers a new one at
+/// once, and both name the same leaders.
+/// </summary>
+/// <param name="next">The catalog's other observer, which is told everything.</param>
+internal sealed class LeaseCuts(ICommitObserver<CatalogEvent> next) : ICommitObserver<CatalogEvent>
+{
+    /// <summary>Called after a cut. Must not block.</summary>
+    public Action? OnCut { get; set; }
+
+    public void OnAppending(
+        long entryNumber, IReadOnlyList<CatalogEvent> events, IReadOnlyList<WrittenPayload> written) =>
+        next.OnAppending(entryNumber, events, written);
+
+    public void OnCommitted(long entryNumber, IReadOnlyList<CatalogEvent> events, bool isOwn) =>
+        next.OnCommitted(entryNumber, events, isOwn);
+
+    public void OnPublished(IReadOnlyList<CatalogEvent> events)
+    {
+        next.OnPublished(events);
+        if (events.Any(static one => one is CatalogEvent.NodeLeaseCut))
+        {
+            OnCut?.Invoke();
+        }
+    }
+
+    public void OnSkipped()
+    {
+        next.OnSkipped();
+        OnCut?.Invoke();
+    }
+}

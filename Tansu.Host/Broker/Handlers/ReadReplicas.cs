@@ -1,0 +1,73 @@
+using Tansu.Codec;
+using Tansu.Codec.Messages;
+using Tansu.Domain;
+using Tansu.Host.Access;
+using Tansu.Host.CommandLine;
+using Tansu.Host.Fetching;
+using Tansu.Host.Requests;
+
+namespace Tansu.Host.Handlers;
+
+/// <summary>Sends a consumer that has a <c>client.rack</c> to the replicas in its rack (KIP-392).</summary>
+internal sealed class ReadReplicas(ClusterAccess clusterAccess, TopicAccess topicAccess)
+{
+    /// <summary>
+    /// The least time between two looks for replicas on one connection. A consumer that does not follow the advice gets
+    /// its records in between.
+    /// </summary>
+    private static readonly TimeSpan Pause = TimeSpan.FromSeconds(1);
+
+    /// <summary>Returns a response that names replicas and has no records; null if this broker is to answer.</summary>
+    /// <param name="context">The request's context.</param>
+    /// <param name="rack">The consumer's rack; empty if it has none.</param>
+    /// <param name="scope">The partitions, which all exist.</param>
+    public FetchResponse? Redirect(RequestContext context, string rack, FetchScope scope)
+    {
+        var connection = context.Connection;
+        if (rack.Length == 0
+            || rack == topicAccess.Settings.Get(BrokerFlags.Rack)
+            || (connection.RedirectedAt is { } last && connection.TimeProvider.GetElapsedTime(last) < Pause))
+        {
+            return null;
+        }
+
+        connection.RedirectedAt = connection.TimeProvider.GetTimestamp();
+        var nodes = clusterAccess.RolesFor(context);
+        if (nodes.Zone is not null || nodes.RackOf(clusterAccess.Self.Id) == rack || !nodes.Zones.Contains(rack))
+        {
+            return null;
+        }
+
+        // Java's consumer resets an offset only after an error from the leader, so errors come before any advice.
+        var states = scope.Partitions.ConvertAll(StateOf);
+        if (scope.Partitions.Zip(states).Any(static one =>
+            one.First.FetchOffset < one.Second.LogStartOffset || one.First.FetchOffset > one.Second.HighWatermark))
+        {
+            return null;
+        }
+
+        var leaders = new PartitionLeaders(topicAccess, nodes);
+        var answer = new FetchAnswer(scope);
+        foreach (var (partition, state) in scope.Partitions.Zip(states))
+        {
+            // A session leaves out partitions whose offsets the consumer knows.
+            partition.SentHighWatermark = -1;
+            answer.Add(partition, new FetchResponse.PartitionData
+            {
+                PartitionIndex = partition.Key.Partition,
+                HighWatermark = state.HighWatermark,
+                LastStableOffset = PartitionModule.lastStableOffset(state),
+                LogStartOffset = state.LogStartOffset,
+                PreferredReadReplica =
+                    leaders.ReplicasOf(partition.Topic!, partition.Key.Partition).First(id => nodes.RackOf(id) == rack),
+                Records = RecordBytes.Empty,
+            });
+        }
+
+        return answer.Build();
+    }
+
+    private Partition StateOf(FetchPartition partition) => topicAccess
+        .ShardOf(partition.Topic!, partition.Key.Partition)
+        .Partition(new TopicPartition(partition.Topic!.Id, partition.Key.Partition));
+}
