@@ -31,6 +31,12 @@ type Refusal =
     | InvalidProducerEpoch
     /// No group has this name.
     | GroupIdNotFound
+    /// The group is of another kind than the request is for.
+    | WrongGroupType of reason: string
+    /// The member's epoch is not the one that the group has for it. The member has to join again with epoch 0.
+    | FencedMemberEpoch of reason: string
+    /// The member's epoch is too old for the offsets. The member asks again after its next heartbeat.
+    | StaleMemberEpoch
     /// The group does not have this member, or no longer.
     | UnknownMemberId
     /// Another member has taken over the instance id (KIP-345).

@@ -306,13 +306,14 @@ module Shard =
         { Events = events; Reply = Done }
 
     let private askGroup (settings: ShardSettings) (state: ShardState) (context: DecideContext) groupId command =
-        let decision =
-            GroupRules.decide
-                settings.Groups
-                context.NowMs
-                state.RemovedTopics.ContainsKey
-                (group groupId state)
-                command
+        let known: GroupContext = {
+            Settings = settings.Groups
+            NowMs = context.NowMs
+            Level = state.Level
+            IsDeleted = state.RemovedTopics.ContainsKey
+        }
+
+        let decision = GroupRules.decide known (group groupId state) command
 
         {
             Events = decision.Events |> Array.map (fun event -> GroupChanged(groupId, event))

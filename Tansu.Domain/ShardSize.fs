@@ -102,19 +102,16 @@ let private isKnown (state: ShardState) (batch: BatchToAppend) =
 /// The precedence of a command when memory is short.
 let precedence (state: ShardState) (command: ShardCommand) =
     match command with
-    | AskGroup(_, (EndJoin _ | EndSync _ | Leave _ | ExpireMembers _ | ExpireOffsets _))
+    | AskGroup(groupId, asked) -> GroupSize.precedence (state.Groups.ContainsKey groupId) asked
     | AskTransaction(_, (EndTransaction _ | FenceTransaction _ | CompleteTransaction _)) -> Precedence.Upkeep
-    | AskGroup(groupId, _) when not (state.Groups.ContainsKey groupId) -> Precedence.NewWork
     | AskTransaction(id, _) when not (state.Transactions.ContainsKey id) -> Precedence.NewWork
     | AppendBatches batches
     | AppendInTransaction(_, _, batches) when not (Array.forall (isKnown state) batches) -> Precedence.NewClients
-    | AskGroup(_, (Sync _ | CommitInTransaction _))
     | AskTransaction _
     | AppendBatches _
     | AppendCopy _
     | AppendInTransaction _
     | CommitInGroupAndTransaction _ -> Precedence.RunningWork
-    | AskGroup _ -> Precedence.NewClients
     | DeleteRecords _
     | RemoveTopics _
     | ForgetExpired

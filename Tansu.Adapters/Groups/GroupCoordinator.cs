@@ -9,7 +9,7 @@ namespace Tansu.Adapters.Groups;
 using ShardReplica = Replica<ShardState, ShardCommand, ShardEvent, ShardReply>;
 
 /// <summary>
-/// Coordinates the consumer groups of one shard at this broker. Every broker has a coordinator for every shard, and
+/// Coordinates the groups of one shard at this broker. Every broker has a coordinator for every shard, and
 /// none is in charge, since groups are part of the shard's state. A coordinator holds requests until the state answers
 /// them, receives heartbeats, and submits commands when a time limit has passed.
 /// </summary>
@@ -23,7 +23,7 @@ public sealed class GroupCoordinator : IAsyncDisposable
 
     private readonly ShardReplica _replica;
     private readonly GroupCoordinatorOptions _options;
-    private readonly GroupClocks _clocks;
+    private readonly GroupTimer _timer;
     private readonly ChangeWaiters<string> _waiters = new();
     private readonly WakeSignal _wakeSignal;
 
@@ -43,7 +43,7 @@ public sealed class GroupCoordinator : IAsyncDisposable
         ArgumentNullException.ThrowIfNull(options);
         _replica = replica;
         _options = options;
-        _clocks = new GroupClocks(options);
+        _timer = new GroupTimer(options);
         _wakeSignal = new WakeSignal(options.TimeProvider);
         _nonce = options.Random.NextInt64();
         _loop = RunAsync();
@@ -163,19 +163,7 @@ public sealed class GroupCoordinator : IAsyncDisposable
     /// <exception cref="TimeoutException">The store did not answer, so that a refusal might be wrong.</exception>
     public async Task<Refusal?> HeartbeatAsync(string groupId, string memberId, string? instanceId, int generation, TimeSpan timeout)
     {
-        Hear(groupId, memberId);
-        try
-        {
-            await _replica.CatchUpAsync(_options.HeartbeatMaxAge, timeout);
-        }
-        catch (TimeoutException)
-        {
-            // An outage of the store is no reason to rebalance. So the member hears that all is well, unless the known
-            // state says otherwise.
-        }
-
-        // Note the heartbeat again: this broker may have learned of the member only by that read.
-        Hear(groupId, memberId);
+        await HearAsync(groupId, memberId, timeout);
         var refusal = GroupModule.heartbeat(memberId, instanceId, generation, Known(groupId));
         if (refusal.IsSome && !refusal.Value.IsRebalanceInProgress)
         {
@@ -185,6 +173,29 @@ public sealed class GroupCoordinator : IAsyncDisposable
         }
 
         return refusal.IsSome ? refusal.Value : null;
+    }
+
+    /// <summary>Receives a heartbeat of a protocol in which the broker assigns.</summary>
+    /// <param name="groupId">The group.</param>
+    /// <param name="memberId">The member.</param>
+    /// <param name="judge">Answers from the group's state, or makes the command. Refusals need the command.</param>
+    /// <param name="timeout">The longest time to wait for the store.</param>
+    /// <exception cref="TimeoutException">The outcome was not known in time.</exception>
+    public async Task<GroupReply> HeartbeatAsync(
+        string groupId, string memberId, Func<Group, GroupHeartbeat> judge, TimeSpan timeout)
+    {
+        ArgumentNullException.ThrowIfNull(judge);
+        await HearAsync(groupId, memberId, timeout);
+        var judged = judge(Known(groupId));
+        if (judged is GroupHeartbeat.Answered answered)
+        {
+            return answered.reply;
+        }
+
+        var isMember = Known(groupId).Members.ContainsKey(memberId);
+        var reply = await AskAsync(groupId, ((GroupHeartbeat.Submits)judged).command, timeout);
+        Hear(groupId, memberId, isInLog: !isMember);
+        return reply;
     }
 
     /// <summary>Reads the entries of other brokers.</summary>
@@ -237,7 +248,7 @@ public sealed class GroupCoordinator : IAsyncDisposable
         var isNews = false;
         foreach (var (groupId, isOwnMark) in changed)
         {
-            isNews |= _clocks.Learn(groupId, Find(groupId), isOwnMark);
+            isNews |= _timer.Learn(groupId, Find(groupId), isOwnMark);
             _waiters.Wake(groupId);
         }
 
@@ -250,7 +261,7 @@ public sealed class GroupCoordinator : IAsyncDisposable
     /// <summary>Updates all groups, after the state was replaced by a snapshot.</summary>
     internal void OnSkipped()
     {
-        _clocks.LearnAll(() => _replica.Current.State.Groups);
+        _timer.LearnAll(() => _replica.Current.State.Groups);
         _waiters.WakeAll();
         _wakeSignal.Wake();
     }
@@ -258,31 +269,42 @@ public sealed class GroupCoordinator : IAsyncDisposable
     /// <summary>Ends the sessions and phases that would have ended during this time without any request.</summary>
     internal async Task SkipTimeAsync(TimeSpan time)
     {
-        _clocks.Skip(time);
+        _timer.Skip(time);
         await ActAsync();
         _wakeSignal.Wake();
     }
 
-    private void Hear(string groupId, string memberId)
+    private void Hear(string groupId, string memberId, bool isInLog = false, int holds = 0)
     {
-        if (_clocks.Hear(groupId, memberId))
+        if (_timer.Hear(groupId, memberId, isInLog, holds))
         {
             _wakeSignal.Wake();
         }
     }
 
-    /// <summary>
-    /// Holds a request. Wakes the loop, which may have planned before the group was local to this broker.
-    /// </summary>
-    private IDisposable Hold(string groupId, string memberId, bool isInLog)
+    /// <summary>Notes a heartbeat, and reads new entries if the last read was too long ago.</summary>
+    private async Task HearAsync(string groupId, string memberId, TimeSpan timeout)
     {
-        var hold = _clocks.Hold(groupId, memberId, isInLog, out var isNews);
-        if (isNews)
+        Hear(groupId, memberId);
+        try
         {
-            _wakeSignal.Wake();
+            await _replica.CatchUpAsync(_options.HeartbeatMaxAge, timeout);
+        }
+        catch (TimeoutException)
+        {
+            // An outage of the store is no reason to rebalance. So the member hears that all is well, unless the known
+            // state says otherwise.
         }
 
-        return hold;
+        // Note the heartbeat again: this broker may have learned of the member only by that read.
+        Hear(groupId, memberId);
+    }
+
+    /// <summary>Counts a member as alive while its request waits, until the result is disposed.</summary>
+    private Held Hold(string groupId, string memberId, bool isInLog)
+    {
+        Hear(groupId, memberId, isInLog, holds: 1);
+        return new Held(this, groupId, memberId);
     }
 
     private Group Known(string groupId) => Find(groupId) ?? GroupModule.initial;
@@ -316,7 +338,7 @@ public sealed class GroupCoordinator : IAsyncDisposable
     {
         // Return to the caller, who opens the shard, before the first plan.
         await Task.Yield();
-        _clocks.LearnAll(() => _replica.Current.State.Groups);
+        _timer.LearnAll(() => _replica.Current.State.Groups);
         var clock = _options.TimeProvider;
         string? told = null;
         while (!_isStopping)
@@ -330,7 +352,8 @@ public sealed class GroupCoordinator : IAsyncDisposable
                 await _wakeSignal.WaitAsync(nextIn);
                 if (nextIn != Timeout.InfiniteTimeSpan && clock.GetElapsedTime(planned) > nextIn + _options.Oversleep)
                 {
-                    _clocks.Restart();
+                    // This broker was suspended and received no heartbeats.
+                    _timer.GiveTime(TimeSpan.MaxValue, isOnce: false);
                 }
             }
             catch (Exception failure) when (failure is TimeoutException or StoreUnavailableException)
@@ -342,7 +365,8 @@ public sealed class GroupCoordinator : IAsyncDisposable
                     _options.OnNotice?.Invoke($"consumer groups: {failure.Message} Members who are silent get some more time.");
                 }
 
-                _clocks.AwaitNews(isOnce: false);
+                // Other brokers commit the signs of life that they received as soon as the store is back.
+                _timer.GiveTime(_options.ForeignDelay, isOnce: false);
                 if (failure is StoreUnavailableException)
                 {
                     // A full store refuses at once, and the same actions stay due. Pause, or the loop would spin.
@@ -355,7 +379,7 @@ public sealed class GroupCoordinator : IAsyncDisposable
     /// <summary>Submits the commands that are due. Returns the time until the next one.</summary>
     private async Task<TimeSpan> ActAsync()
     {
-        if (_options.IsShared && _clocks.Plan(_replica.Current.State.Groups, isTrial: true).Expiries.Count > 0)
+        if (_options.IsShared && _timer.Plan(isTrial: true).Plans.Exists(static one => one.Plan.Silent.Length > 0))
         {
             // Members that are silent here may have sent signs of life to other brokers.
             var asked = _options.TimeProvider.GetTimestamp();
@@ -363,26 +387,26 @@ public sealed class GroupCoordinator : IAsyncDisposable
             RestartIfSlow(asked);
         }
 
-        var plan = _clocks.Plan(_replica.Current.State.Groups, isTrial: false);
+        var (plans, nextIn) = _timer.Plan(isTrial: false);
         var tasks = new List<Task>();
-        foreach (var (groupId, command) in plan.PhaseEnds)
+        foreach (var (groupId, plan) in plans)
         {
-            tasks.Add(AskAsync(groupId, command, _options.StoreTimeout));
+            tasks.AddRange(plan.Due.Select(command => AskAsync(groupId, command, _options.StoreTimeout)));
+            if (plan.Silent.Length > 0)
+            {
+                tasks.Add(AskAsync(groupId, GroupCommand.NewExpireMembers(plan.Silent), _options.StoreTimeout));
+            }
         }
 
-        foreach (var (groupId, command) in plan.Expiries)
+        if (plans.Exists(static one => one.Plan.IsMarkDue))
         {
-            tasks.Add(AskAsync(groupId, command, _options.StoreTimeout));
-        }
-
-        if (plan.Marks.Count > 0)
-        {
-            tasks.Add(MarkAsync([.. plan.Marks]));
+            var heard = plans.Where(static one => one.Plan.Heard.Length > 0);
+            tasks.Add(MarkAsync([.. heard.Select(static one => (one.GroupId, one.Plan.Heard))]));
         }
 
         if (tasks.Count == 0)
         {
-            return plan.NextIn;
+            return nextIn;
         }
 
         // Await one after the other: Task.WhenAll would continue on the thread pool. Except for an entry that is too
@@ -412,10 +436,15 @@ public sealed class GroupCoordinator : IAsyncDisposable
     {
         if (_options.TimeProvider.GetElapsedTime(begun) > _options.Oversleep)
         {
-            _clocks.AwaitNews(isOnce: true);
+            _timer.GiveTime(_options.ForeignDelay, isOnce: true);
         }
     }
 
     private async Task MarkAsync((string GroupId, string[] MemberIds)[] marks) =>
         await _replica.SubmitAsync(ShardCommand.NewMarkMembersSeen(marks), Payload.None, _options.StoreTimeout);
+
+    private readonly struct Held(GroupCoordinator owner, string groupId, string memberId) : IDisposable
+    {
+        public void Dispose() => owner.Hear(groupId, memberId, holds: -1);
+    }
 }

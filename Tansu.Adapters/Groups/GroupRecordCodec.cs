@@ -52,8 +52,8 @@ internal static class GroupRecordCodec
         writer.WriteInt16(GroupValueVersion);
         writer.WriteString(group.ProtocolType ?? "", compact: false);
         writer.WriteInt32(group.Generation);
-        writer.WriteNullableString(group.ProtocolName, compact: false);
-        writer.WriteNullableString(group.Leader, compact: false);
+        writer.WriteNullableString(group.Classic.ProtocolName, compact: false);
+        writer.WriteNullableString(group.Classic.Leader, compact: false);
         writer.WriteInt64(sinceMs);
         writer.WriteCount(group.Members.Count, compact: false);
         foreach (var (memberId, member) in group.Members)
@@ -64,7 +64,7 @@ internal static class GroupRecordCodec
             writer.WriteString(member.ClientHost, compact: false);
             writer.WriteInt32(member.RebalanceTimeoutMs);
             writer.WriteInt32(member.SessionTimeoutMs);
-            writer.WriteBytes(Array.Find(member.Protocols, protocol => protocol.Name == group.ProtocolName)?.Metadata ?? [], compact: false);
+            writer.WriteBytes(Array.Find(member.Protocols, protocol => protocol.Name == group.Classic.ProtocolName)?.Metadata ?? [], compact: false);
             writer.WriteBytes(member.Assignment, compact: false);
         }
 

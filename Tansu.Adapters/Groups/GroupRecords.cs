@@ -220,7 +220,7 @@ public sealed class GroupRecords(GroupDeletions deletions, int shard, int shardC
             {
                 _groups.Add(groupId, known = new KnownGroup(group));
                 CompareOffsets(groupId, known, GroupModule.initial, changes);
-                CompareGroup(groupId, known, isFirst && group.Phase.IsEmpty ? group.EmptySinceMs : published.TimeMs, changes);
+                CompareGroup(groupId, known, isFirst && group.Classic.Phase.IsEmpty ? group.EmptySinceMs : published.TimeMs, changes);
             }
             else if (!ReferenceEquals(known.Group, group))
             {
@@ -297,20 +297,22 @@ public sealed class GroupRecords(GroupDeletions deletions, int shard, int shardC
     private void CompareGroup(string groupId, KnownGroup known, long timeMs, List<Change> changes)
     {
         var group = known.Group;
-        if (group.ProtocolType is null)
+        if (group.ProtocolType is null || !GroupModule.isClassic(group))
         {
-            // The group may have been deleted, and still be in the state for its transactional producers.
+            // The group may have been deleted, and still be in the state for its transactional producers. Only classic
+            // groups have such a record.
+            known.ToldPhase = -1;
             RecordsOf(groupId).Remove(known.Change);
             known.Change = null;
             return;
         }
 
-        if (group.PhaseEntry == known.ToldPhase || !(group.Phase.IsStable || group.Phase.IsEmpty))
+        if (group.Classic.PhaseEntry == known.ToldPhase || !(group.Classic.Phase.IsStable || group.Classic.Phase.IsEmpty))
         {
             return;
         }
 
-        known.ToldPhase = group.PhaseEntry;
+        known.ToldPhase = group.Classic.PhaseEntry;
         RecordsOf(groupId).Remove(known.Change);
         known.Change = new Change(groupId, null, timeMs, GroupRecordCodec.GroupValue(group, timeMs));
         changes.Add(known.Change);

@@ -70,9 +70,6 @@ internal sealed class Broker(Cluster cluster, BrokerSettings settings, ILogger l
     /// <summary>Logs clients in.</summary>
     public Authenticator Logins { get; } = new(settings.Login, cluster, log, timeProvider);
 
-    /// <summary>Members of groups that have left over this broker.</summary>
-    public DepartedMembers DepartedMembers { get; } = new(timeProvider);
-
     /// <summary>The memory budget for records that are being read or sent, over all connections.</summary>
     public ByteBudget FetchBudget { get; } = new(settings.FetchMemoryBytes);
 

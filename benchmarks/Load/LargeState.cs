@@ -174,14 +174,11 @@ internal sealed class LargeState
         var offsets = Enumerable.Range(group * share, share)
             .Select(static partition => KeyValuePair.Create(Key(partition), new CommittedOffset(RecordsInChunk, -1, "", TimeMs)));
         return new Group(
+            GroupKind.NewClassic(new ClassicGroup(GroupPhase.Stable, 1, 1, "range", memberId)),
             "consumer",
-            GroupPhase.Stable,
-            1,
-            1,
             Generation,
-            "range",
-            memberId,
             new FSharpMap<string, GroupMember>([Tuple.Create(memberId, member)]),
+            [],
             ImmutableDictionary.CreateRange(offsets),
             0,
             GroupModule.initial.Transactions);

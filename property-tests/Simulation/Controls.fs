@@ -205,7 +205,7 @@ module Controls =
                         not (group.Members.ContainsKey commit.MemberId)
                         || group.Generation <> commit.Generation
                         ->
-                        let leader = group.Leader |> Option.ofObj |> Option.defaultValue ""
+                        let leader = group.Classic.Leader |> Option.ofObj |> Option.defaultValue ""
 
                         AskGroup(
                             groupId,

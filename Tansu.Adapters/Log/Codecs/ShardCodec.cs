@@ -122,10 +122,8 @@ public sealed class ShardCodec : ILogCodec<ShardState, ShardEvent>
                 return ShardEvent.NewCompactionClaimed(EventFrame.Read<CompactionClaimedEvent>(ref reader).Broker);
             case EventType.FormatLevelRaised:
                 return ShardEvent.NewShardLevelRaised(LevelMark.Require(EventFrame.Read<FormatLevelRaisedEvent>(ref reader).Level, []));
-            case >= (EventType)TransactionCodec.FirstType:
-                return TransactionCodec.ReadEvent(type, ref reader);
             default:
-                return GroupCodec.ReadEvent(type, ref reader);
+                return GroupCodec.Has(type) ? GroupCodec.ReadEvent(type, ref reader) : TransactionCodec.ReadEvent(type, ref reader);
         }
     }
 

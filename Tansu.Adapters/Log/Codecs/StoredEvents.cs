@@ -48,7 +48,7 @@ internal static class StoredEvents
             ShardCodec.EventType.GarbageForgotten => Read<GarbageForgottenEvent>(ref reader),
             ShardCodec.EventType.CompactionClaimed => Read<CompactionClaimedEvent>(ref reader),
             ShardCodec.EventType.FormatLevelRaised => Read<FormatLevelRaisedEvent>(ref reader),
-            _ => type >= TransactionCodec.FirstType ? ReadTransaction(type, ref reader) : ReadGroup(type, ref reader),
+            _ => GroupCodec.Has(type) ? ReadGroup(type, ref reader) : ReadTransaction(type, ref reader),
         };
     }
 
@@ -74,6 +74,9 @@ internal static class StoredEvents
         GroupCodec.EventType.OffsetsCommitted => Read<OffsetsCommittedEvent>(ref reader),
         GroupCodec.EventType.OffsetsDeleted => Read<OffsetsDeletedEvent>(ref reader),
         GroupCodec.EventType.GroupDeleted => Read<GroupDeletedEvent>(ref reader),
+        GroupCodec.EventType.MemberAdmitted => Read<GroupMemberAdmittedEvent>(ref reader),
+        GroupCodec.EventType.EpochRaised => Read<GroupEpochRaisedEvent>(ref reader),
+        GroupCodec.EventType.MembersDeparted => Read<GroupMembersDepartedEvent>(ref reader),
         _ => throw new KafkaFormatException($"its event of type {type} is not known"),
     };
 

@@ -948,6 +948,18 @@ public sealed class ShardSnapshot : IStoredMessage<ShardSnapshot>
         /// <remarks>In versions 2 to 5.</remarks>
         public string? Leader { get; set; }
 
+        /// <summary>0 classic, 1 consumer, 2 share, 3 streams.</summary>
+        /// <remarks>Only in version 5.</remarks>
+        public sbyte Kind { get; set; }
+
+        /// <summary>The version and the message of a kind other than classic, such as ConsumerGroupSnapshot.</summary>
+        /// <remarks>Only in version 5.</remarks>
+        public ReadOnlyMemory<byte> KindState { get; set; }
+
+        /// <summary>Members that have left while their ids were still new.</summary>
+        /// <remarks>Only in version 5.</remarks>
+        public string[] Departed { get; set; } = [];
+
         /// <summary>The time at which the last member left, in milliseconds since 1970.</summary>
         /// <remarks>In versions 2 to 5.</remarks>
         public long EmptySinceMs { get; set; }
@@ -975,6 +987,34 @@ public sealed class ShardSnapshot : IStoredMessage<ShardSnapshot>
             message.Generation = reader.ReadInt32();
             message.ProtocolName = reader.ReadNullableString(true);
             message.Leader = reader.ReadNullableString(true);
+            if (version >= 5)
+            {
+                message.Kind = reader.ReadInt8();
+            }
+            if (version >= 5)
+            {
+                message.KindState = reader.ReadBytes(true);
+            }
+            if (version >= 5)
+            {
+                {
+                    var count = reader.ReadArrayCount(true, 1);
+                    if (count > 0)
+                    {
+                        var elements = new string[count];
+                        for (var i = 0; i < elements.Length; i++)
+                        {
+                            elements[i] = reader.ReadString(true);
+                        }
+
+                        message.Departed = elements;
+                    }
+                    else
+                    {
+                        message.Departed = [];
+                    }
+                }
+            }
             message.EmptySinceMs = reader.ReadInt64();
             {
                 var count = reader.ReadArrayCount(true, 40);
@@ -1044,6 +1084,22 @@ public sealed class ShardSnapshot : IStoredMessage<ShardSnapshot>
             writer.WriteInt32(Generation);
             writer.WriteNullableString(ProtocolName, true);
             writer.WriteNullableString(Leader, true);
+            if (version >= 5)
+            {
+                writer.WriteInt8(Kind);
+            }
+            if (version >= 5)
+            {
+                writer.WriteBytes(KindState, true);
+            }
+            if (version >= 5)
+            {
+                writer.WriteCount(Departed.Length, true);
+                foreach (var element in Departed)
+                {
+                    writer.WriteString(element, true);
+                }
+            }
             writer.WriteInt64(EmptySinceMs);
             writer.WriteCount(Members.Length, true);
             foreach (var element in Members)

@@ -27,7 +27,4 @@ internal sealed class GroupAccess(Broker broker) : CoordinatorAccess(broker)
         Check(context, Operation.DescribeConfigs, ResourceType.Group, groupId) is var error and not ErrorCode.None
             ? (null, error)
             : (DescribedConfig.OfGroup(Broker.Cluster.Catalog, groupId), ErrorCode.None);
-
-    /// <inheritdoc cref="Broker.DepartedMembers"/>
-    public DepartedMembers DepartedMembers => Broker.DepartedMembers;
 }

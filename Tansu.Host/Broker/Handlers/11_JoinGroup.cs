@@ -35,11 +35,6 @@ internal sealed class JoinGroupHandler(GroupAccess broker) : Handler<JoinGroupRe
             return Refuse(context, ErrorCode.InvalidGroupId, request.MemberId);
         }
 
-        if (broker.DepartedMembers.Contains(request.MemberId))
-        {
-            return Refuse(context, ErrorCode.UnknownMemberId, request.MemberId);
-        }
-
         JoinGroupResponse? response = null;
         var error = await context.GuardWaitAsync(
             async token =>
@@ -91,7 +86,7 @@ internal sealed class JoinGroupHandler(GroupAccess broker) : Handler<JoinGroupRe
         var now = DateTimeOffset.FromUnixTimeMilliseconds(nowMs);
         return new GroupJoin(
             request.MemberId,
-            GroupRules.memberId(request.GroupInstanceId ?? clientId, Guid.CreateVersion7(now)),
+            MemberIds.create(request.GroupInstanceId ?? clientId, Guid.CreateVersion7(now)),
             request.GroupInstanceId,
             clientId,
             Groups.HostOf(context),

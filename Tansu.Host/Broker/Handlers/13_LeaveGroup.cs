@@ -39,14 +39,6 @@ internal sealed class LeaveGroupHandler(GroupAccess broker) : Handler<LeaveGroup
             return new LeaveGroupResponse { ErrorCode = error };
         }
 
-        for (var index = 0; index < leaving.Length; index++)
-        {
-            if (leaving[index].MemberId.Length > 0 && left.refusals[index].IsNone)
-            {
-                broker.DepartedMembers.Add(leaving[index].MemberId);
-            }
-        }
-
         if (!isMany)
         {
             return new LeaveGroupResponse { ErrorCode = Groups.ErrorOf(left.refusals[0]) };

@@ -38,8 +38,8 @@ internal sealed class DescribeGroupsHandler(GroupAccess broker) : Handler<Descri
 
         // The metadata depends on the protocol, which is open during a rebalance. The assignments stay until the next
         // generation.
-        MemberMetadata = group.Phase.IsStable
-            ? Array.Find(member.Protocols, protocol => protocol.Name == group.ProtocolName)?.Metadata ?? []
+        MemberMetadata = group.Classic.Phase.IsStable
+            ? Array.Find(member.Protocols, protocol => protocol.Name == group.Classic.ProtocolName)?.Metadata ?? []
             : [],
         MemberAssignment = member.Assignment,
     };
@@ -52,7 +52,8 @@ internal sealed class DescribeGroupsHandler(GroupAccess broker) : Handler<Descri
             return new DescribeGroupsResponse.DescribedGroup { GroupId = groupId, ErrorCode = shard is null ? denied : error };
         }
 
-        if (shard.Groups.Find(groupId) is not { } group)
+        var group = shard.Groups.Find(groupId);
+        if (group is null || !GroupModule.isClassic(group))
         {
             return context.Version < FirstVersionWithGroupIdNotFound
                 ? new DescribeGroupsResponse.DescribedGroup
@@ -66,16 +67,16 @@ internal sealed class DescribeGroupsHandler(GroupAccess broker) : Handler<Descri
                     GroupId = groupId,
                     GroupState = "Dead",
                     ErrorCode = ErrorCode.GroupIdNotFound,
-                    ErrorMessage = $"Group {groupId} not found.",
+                    ErrorMessage = group is null ? $"Group {groupId} not found." : $"Group {groupId} is not a classic group.",
                 };
         }
 
         return new DescribeGroupsResponse.DescribedGroup
         {
             GroupId = groupId,
-            GroupState = Groups.StateOf(group),
+            GroupState = GroupKinds.stateName(group),
             ProtocolType = group.ProtocolType ?? "",
-            ProtocolData = group.Phase.IsStable ? group.ProtocolName ?? "" : "",
+            ProtocolData = group.Classic.Phase.IsStable ? group.Classic.ProtocolName ?? "" : "",
             Members = [.. group.Members.Values.Select(member => Describe(group, member))],
             AuthorizedOperations = OperationsFor(context, request, groupId),
         };

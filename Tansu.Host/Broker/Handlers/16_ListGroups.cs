@@ -12,8 +12,6 @@ namespace Tansu.Host.Handlers;
 /// </summary>
 internal sealed class ListGroupsHandler(GroupAccess broker) : Handler<ListGroupsRequest, ListGroupsResponse>
 {
-    private const string Type = "classic";
-
     public override async ValueTask<ListGroupsResponse?> HandleAsync(
         RequestContext context,
         ListGroupsRequest request,
@@ -27,30 +25,29 @@ internal sealed class ListGroupsHandler(GroupAccess broker) : Handler<ListGroups
         }
 
         var groups = new List<ListGroupsResponse.ListedGroup>();
-        if (request.TypesFilter is { Length: > 0 } types && !types.Contains(Type, StringComparer.OrdinalIgnoreCase))
-        {
-            return new ListGroupsResponse();
-        }
-
         await broker.Messages.HoldResponseAsync(
             context,
             shards.SelectMany(shard => broker.GroupsOf(context, Operation.Describe, shard))
                 .Select(static group => MessageBudget.ItemBytes + MessageBudget.BytesOf(group.Key)),
             cancellationToken);
         var states = request.StatesFilter.ToHashSet(StringComparer.OrdinalIgnoreCase);
+        var types = request.TypesFilter.ToHashSet(StringComparer.OrdinalIgnoreCase);
         foreach (var shard in shards)
         {
             foreach (var (groupId, group) in broker.GroupsOf(context, Operation.Describe, shard))
             {
-                var state = Groups.StateOf(group);
-                if ((states.Count == 0 || states.Contains(state)) && !GroupModule.isForgotten(group))
+                var state = GroupKinds.stateName(group);
+                var type = GroupKinds.typeName(group);
+                if ((states.Count == 0 || states.Contains(state))
+                    && (types.Count == 0 || types.Contains(type))
+                    && !GroupModule.isForgotten(group))
                 {
                     groups.Add(new ListGroupsResponse.ListedGroup
                     {
                         GroupId = groupId,
                         ProtocolType = group.ProtocolType ?? "",
                         GroupState = state,
-                        GroupType = Type,
+                        GroupType = type,
                     });
                 }
             }

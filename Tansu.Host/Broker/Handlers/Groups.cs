@@ -17,13 +17,4 @@ internal static class Groups
         IPEndPoint.TryParse(context.Connection.RemoteAddress, out var endpoint)
             ? $"/{(endpoint.Address.IsIPv4MappedToIPv6 ? endpoint.Address.MapToIPv4() : endpoint.Address)}"
             : $"/{context.Connection.RemoteAddress}";
-
-    /// <summary>A group's state in Kafka's words.</summary>
-    public static string StateOf(Group group) => group.Phase.Tag switch
-    {
-        GroupPhase.Tags.PreparingRebalance => "PreparingRebalance",
-        GroupPhase.Tags.CompletingRebalance => "CompletingRebalance",
-        GroupPhase.Tags.Stable => "Stable",
-        _ => "Empty",
-    };
 }

@@ -79,7 +79,7 @@ internal static class ContentMetrics
                     continue;
                 }
 
-                var state = Groups.StateOf(group);
+                var state = GroupKinds.stateName(group);
                 states[state] = states.GetValueOrDefault(state) + 1;
                 members += group.Members.Count;
                 AddLags(broker, groupId, group, lags, read);

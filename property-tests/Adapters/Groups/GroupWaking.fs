@@ -1,10 +1,9 @@
-/// GroupClocks: when the loop that watches over groups wakes. News from members must not wait for a timer that is due
+/// GroupWatch and GroupTimer: when the loop that watches over groups wakes. News from members must not wait for a timer that is due
 /// later.
 module Tansu.PropertyTests.Replica.GroupWaking
 
 open System
 open System.Collections.Generic
-open System.Collections.Immutable
 open Expecto
 open Tansu.Adapters.Groups
 open Tansu.Domain
@@ -25,19 +24,28 @@ let private groupMember: GroupMember = {
     CommitBroker = 0L
 }
 
-let private group phase : Group = {
-    ProtocolType = "consumer"
-    Phase = phase
-    PhaseEntry = 5L
-    LastJoinEntry = 5L
-    Generation = 1
-    ProtocolName = "range"
-    Leader = "one"
-    Members = Map.ofList [ "one", groupMember ]
-    Offsets = ImmutableDictionary<TopicPartition, CommittedOffset>.Empty
-    EmptySinceMs = 0L
-    Transactions = ImmutableDictionary<int64, GroupTransaction>.Empty
+let private since (entry: int64) phase : Group = {
+    Group.initial with
+        Kind =
+            Classic { Phase = phase; PhaseEntry = entry; LastJoinEntry = entry; ProtocolName = "range"; Leader = "one" }
+        ProtocolType = "consumer"
+        Generation = 1
+        Members = Map.ofList [ "one", groupMember ]
 }
+
+let private group phase = since 5L phase
+
+/// Makes the next plan, and joins those of all groups.
+let private planOf (clocks: GroupTimer) =
+    let struct (listed, nextIn) = clocks.Plan false
+    let plans: GroupPlan[] = [| for struct (_, plan) in listed -> plan |]
+
+    {|
+        PhaseEnds = plans |> Array.collect _.Due
+        Expiries = plans |> Array.collect _.Silent
+        Marks = plans |> Array.filter _.IsMarkDue |> Array.collect _.Heard
+        NextIn = nextIn
+    |}
 
 let private only (group: Group) : IReadOnlyDictionary<string, Group> =
     dict [ "group", group ] |> Dictionary :> _
@@ -47,7 +55,7 @@ let private known phase isShared =
     let time = ManualTime()
 
     let clocks =
-        GroupClocks(
+        GroupTimer(
             GroupCoordinatorOptions(
                 TimeProvider = time,
                 IsShared = isShared,
@@ -57,7 +65,7 @@ let private known phase isShared =
 
     let groups = only (group phase)
     clocks.LearnAll(fun () -> groups)
-    time, clocks, (fun () -> clocks.Plan(groups, false))
+    time, clocks, (fun () -> planOf clocks)
 
 let private seconds (value: float) = TimeSpan.FromSeconds value
 
@@ -67,9 +75,7 @@ let tests =
         <| fun () ->
             let _, clocks, plan = known (PreparingRebalance true) true
             Expect.isEmpty (plan().PhaseEnds) "nobody here belongs to it yet"
-            let mutable isNews = false
-            use _ = clocks.Hold("group", "one", true, &isNews)
-            Expect.isTrue isNews "the loop is woken"
+            Expect.isTrue (clocks.Hear("group", "one", true, 1)) "the loop is woken"
             Expect.equal (plan().NextIn) (seconds 0.2) "the initial delay"
 
         testCase "the only broker there can be waits for nobody else"
@@ -94,25 +100,22 @@ let tests =
         <| fun () ->
             let time, clocks, _ = known Stable true
             time.Advance(TimeSpan.FromMinutes 10.0)
-
-            let begun: Group = { group (PreparingRebalance false) with PhaseEntry = 9L; LastJoinEntry = 9L }
-
-            let groups = only begun
-            Expect.isEmpty (clocks.Plan(groups, false).PhaseEnds) "it is seen, and not learned"
+            let begun = since 9L (PreparingRebalance false)
+            Expect.isEmpty (planOf clocks).PhaseEnds "it is seen, and not learned"
             Expect.isTrue (clocks.Learn("group", begun)) "the loop is woken"
-            Expect.isEmpty (clocks.Plan(groups, false).PhaseEnds) "its time begins"
+            Expect.isEmpty (planOf clocks).PhaseEnds "its time begins"
             time.Advance(TimeSpan.FromSeconds 70.0)
-            Expect.hasLength (clocks.Plan(groups, false).PhaseEnds) 1 "and ends"
+            Expect.hasLength (planOf clocks).PhaseEnds 1 "and ends"
 
         testCase "a slow store gives the silent time for others to tell of them, once until a sign of life"
         <| fun () ->
             let time, clocks, plan = known Stable true
             // The member expires after 11 s: its session of 6 s, and 5 s because another broker may hear it.
             time.Advance(seconds 10.5)
-            clocks.AwaitNews(isOnce = true)
+            clocks.GiveTime(seconds 5.0, isOnce = true)
             time.Advance(seconds 9.5)
             Expect.isEmpty (plan().Expiries) "five more, and five because it is not heard here"
-            clocks.AwaitNews(isOnce = true)
+            clocks.GiveTime(seconds 5.0, isOnce = true)
             time.Advance(seconds 0.5)
             Expect.hasLength (plan().Expiries) 1 "not again"
             time.Advance(seconds 5.0)
@@ -122,14 +125,14 @@ let tests =
             |> ignore
 
             time.Advance(seconds 10.5)
-            clocks.AwaitNews(isOnce = true)
+            clocks.GiveTime(seconds 5.0, isOnce = true)
             time.Advance(seconds 9.5)
             Expect.isEmpty (plan().Expiries) "again after a sign of life"
 
         testCase "a slow store takes no time from anybody"
         <| fun () ->
             let time, clocks, plan = known Stable true
-            clocks.AwaitNews(isOnce = false)
+            clocks.GiveTime(seconds 5.0, isOnce = false)
             time.Advance(seconds 10.9)
             Expect.isEmpty (plan().Expiries) "six and five"
     ]

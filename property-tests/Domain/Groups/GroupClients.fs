@@ -139,7 +139,7 @@ let commit (history: History) (memberId: string) (instanceId: string) (generatio
             group.Members.ContainsKey memberId
             && not isFenced
             && generation = group.Generation
-            && group.Phase <> CompletingRebalance
+            && group.Classic.Phase <> CompletingRebalance
 
     let after = asked history (CommitOffsets request)
     Expect.equal after.Reply.IsOffsetsJudged mayCommit "only current members commit, or anybody to an empty group"
@@ -150,17 +150,17 @@ let private randomMark (history: History) (mark: int64) =
 
 let private clock (history: History) =
     let group = history.Group
-    let mark = randomMark history group.PhaseEntry
+    let mark = randomMark history group.Classic.PhaseEntry
 
     let command =
         match history.Random.Next 3 with
-        | 0 -> EndJoin(mark, group.LastJoinEntry)
+        | 0 -> EndJoin(mark, group.Classic.LastJoinEntry)
         | 1 -> EndJoin(mark, -1L)
         | _ -> EndSync mark
 
     let after = asked history command
 
-    if mark <> group.PhaseEntry then
+    if mark <> group.Classic.PhaseEntry then
         expectOnly GroupDone after
 
 let private expire (history: History) =

@@ -113,11 +113,11 @@ let joins (join: GroupJoin) = ask (Join join)
 /// Ends the join phase because the initial rebalance delay has passed since the last join.
 let endDelay (world: World) =
     let group = groupOf world
-    ask (EndJoin(group.PhaseEntry, group.LastJoinEntry)) world
+    ask (EndJoin(group.Classic.PhaseEntry, group.Classic.LastJoinEntry)) world
 
 /// Ends the join phase because the rebalance timeout has passed.
 let endRebalance (world: World) =
-    ask (EndJoin((groupOf world).PhaseEntry, -1L)) world
+    ask (EndJoin((groupOf world).Classic.PhaseEntry, -1L)) world
 
 let bytes (text: string) = Encoding.ASCII.GetBytes text
 
@@ -126,7 +126,7 @@ let syncOf memberId (world: World) : GroupSync = {
     InstanceId = null
     Generation = (groupOf world).Generation
     ProtocolType = "consumer"
-    ProtocolName = (groupOf world).ProtocolName
+    ProtocolName = (groupOf world).Classic.ProtocolName
     Assignments = [||]
 }
 
@@ -136,8 +136,8 @@ let assigns (world: World) =
 
     ask
         (Sync {
-            syncOf group.Leader world with
-                InstanceId = group.Members[group.Leader].InstanceId
+            syncOf group.Classic.Leader world with
+                InstanceId = group.Members[group.Classic.Leader].InstanceId
                 Assignments = [| for memberId in group.Members.Keys -> struct (memberId, bytes memberId) |]
         })
         world
@@ -165,14 +165,14 @@ let expectOnly (reply: GroupReply) (world: World) =
     Expect.isEmpty world.Events "nothing is stored"
 
 let expectPhase (phase: GroupPhase) (world: World) =
-    Expect.equal (groupOf world).Phase phase "the phase"
+    Expect.equal (groupOf world).Classic.Phase phase "the phase"
 
 /// Checks the generation and the members.
 let expectMembers (generation: int) (expected: string list) (world: World) =
     Expect.equal (groupOf world).Generation generation "the generation"
     Expect.equal (memberIds world) expected "the members"
 
-let leader (world: World) = (groupOf world).Leader
+let leader (world: World) = (groupOf world).Classic.Leader
 
 /// Returns the answer of a join that did not have to wait.
 let joinedAtOnce (world: World) =

@@ -1,5 +1,5 @@
 /// JoinGroup of dynamic members: which members are accepted, their ids, and the protocol that the group selects.
-/// Tests GroupRules.fs.
+/// Tests ClassicRules.fs.
 module Tansu.PropertyTests.Domain.GroupJoins
 
 open System
@@ -89,7 +89,7 @@ let private memberIds =
             let memberId = handedOut startMs
 
             for age, isTaken in [ 0L, true; 300_000L, true; 300_001L, false; -300_000L, true; -300_001L, false ] do
-                Expect.equal (GroupRules.isHandedOut (startMs + age) memberId) isTaken $"at {age} ms"
+                Expect.equal (MemberIds.isHandedOut (startMs + age) memberId) isTaken $"at {age} ms"
 
         testCase "of another form was not handed out"
         <| fun () ->
@@ -108,9 +108,9 @@ let private memberIds =
                     $"client-{Guid.NewGuid()}"
                     "client-" + String('g', 36)
                 ] do
-                Expect.isFalse (GroupRules.isHandedOut startMs malformed) malformed
+                Expect.isFalse (MemberIds.isHandedOut startMs malformed) malformed
 
-            Expect.isTrue (GroupRules.isHandedOut startMs ("-" + uuid)) "the client id may be empty"
+            Expect.isTrue (MemberIds.isHandedOut startMs ("-" + uuid)) "the client id may be empty"
 
             // The limit of 255 characters must not split a surrogate pair.
             for name, kept in
@@ -119,12 +119,12 @@ let private memberIds =
                     String('x', 254) + "\U0001F600" + "x", 254
                     "short", 5
                 ] do
-                let memberId = GroupRules.memberId name (Guid.Parse uuid)
+                let memberId = MemberIds.create name (Guid.Parse uuid)
                 Expect.equal memberId $"{name.Substring(0, kept)}-{uuid}" "as much of the name"
-                Expect.isTrue (GroupRules.isHandedOut startMs memberId) "and it may come back"
+                Expect.isTrue (MemberIds.isHandedOut startMs memberId) "and it may come back"
 
             let long = String('x', 256) + "-" + uuid
-            Expect.isFalse (GroupRules.isHandedOut startMs long) "no broker has handed it out"
+            Expect.isFalse (MemberIds.isHandedOut startMs long) "no broker has handed it out"
     ]
 
 let private rejoins =
@@ -195,7 +195,7 @@ let private rejoins =
 let private protocols =
     testList "the protocol" [
         let chosen members =
-            (groupOf (completingWith members)).ProtocolName
+            (groupOf (completingWith members)).Classic.ProtocolName
 
         testCase "is the one most members prefer"
         <| fun () ->

@@ -65,7 +65,7 @@ let private comesToRest (seed: int) =
         let resting = living |> Array.map (behave history)
 
         if Group.isPreparing history.Group then
-            asked history (EndJoin(history.Group.PhaseEntry, -1L))
+            asked history (EndJoin(history.Group.Classic.PhaseEntry, -1L))
 
         Array.forall id resting
 
@@ -78,14 +78,14 @@ let private clocksEndEverything (seed: int) =
     let history = lived seed 40
 
     if Group.isPreparing history.Group then
-        asked history (EndJoin(history.Group.PhaseEntry, -1L))
+        asked history (EndJoin(history.Group.Classic.PhaseEntry, -1L))
 
     for client in history.Clients do
         Expect.isNone client.Parked "the rebalance timeout answers every join"
 
-    if history.Group.Phase.IsCompletingRebalance then
-        asked history (EndSync history.Group.PhaseEntry)
-        Expect.isFalse history.Group.Phase.IsCompletingRebalance "and the same time ends the wait for a leader"
+    if history.Group.Classic.Phase.IsCompletingRebalance then
+        asked history (EndSync history.Group.Classic.PhaseEntry)
+        Expect.isFalse history.Group.Classic.Phase.IsCompletingRebalance "and the same time ends the wait for a leader"
 
     asked
         history

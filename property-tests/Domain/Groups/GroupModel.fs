@@ -68,7 +68,7 @@ type History(seed: int, maxSize: int) =
         $"client-{Guid(ReadOnlySpan bytes, true)}"
 
 let private isSound (group: Group) (maxSize: int) =
-    Expect.equal group.Members.IsEmpty group.Phase.IsEmpty "a group is empty when it has no members"
+    Expect.equal group.Members.IsEmpty group.Classic.Phase.IsEmpty "a group is empty when it has no members"
 
     let instances = [
         for one in group.Members.Values do
@@ -78,17 +78,21 @@ let private isSound (group: Group) (maxSize: int) =
 
     Expect.equal (List.distinct instances) instances "an instance is one member"
 
-    match group.Phase with
+    match group.Classic.Phase with
     | CompletingRebalance
     | Stable ->
-        Expect.isTrue (group.Members.ContainsKey group.Leader) "the leader is a member"
+        Expect.isTrue (group.Members.ContainsKey group.Classic.Leader) "the leader is a member"
 
         for one in group.Members.Values do
-            Expect.exists one.Protocols (fun offered -> offered.Name = group.ProtocolName) "all offer the protocol"
+            Expect.exists
+                one.Protocols
+                (fun offered -> offered.Name = group.Classic.ProtocolName)
+                "all offer the protocol"
+
             Expect.isFalse one.HasJoined "nobody waits"
 
         Expect.isLessThanOrEqual (group.Members.Count - instances.Length) maxSize "dynamic members within the limit"
-    | Empty -> Expect.isNull group.Leader "nobody leads nobody"
+    | Empty -> Expect.isNull group.Classic.Leader "nobody leads nobody"
     | PreparingRebalance _ -> ()
 
 /// Removes the offsets that must have expired by now.

@@ -20,14 +20,14 @@ let private initial =
             let world = endDelay joined
             expectPhase CompletingRebalance world
             expectMembers 1 [ "m1"; "m2" ] world
-            Expect.equal (groupOf world).PhaseEntry world.Entry "the phase begins here"
+            Expect.equal (groupOf world).Classic.PhaseEntry world.Entry "the phase begins here"
 
         testCase "does not end when somebody has joined since"
         <| fun () ->
             let group = groupOf (nothing |> joins (newcomer "m1"))
 
             joined
-            |> ask (EndJoin(group.PhaseEntry, group.LastJoinEntry))
+            |> ask (EndJoin(group.Classic.PhaseEntry, group.Classic.LastJoinEntry))
             |> expectOnly GroupDone
 
         testCase "ends at the rebalance timeout however many join"
@@ -35,15 +35,17 @@ let private initial =
             let group = groupOf (nothing |> joins (newcomer "m1"))
 
             joined
-            |> ask (EndJoin(group.PhaseEntry, -1L))
+            |> ask (EndJoin(group.Classic.PhaseEntry, -1L))
             |> expectPhase CompletingRebalance
 
         testCase "does not end by another phase's clock"
         <| fun () ->
             let group = groupOf joined
 
-            for lastJoin in [ -1L; group.LastJoinEntry ] do
-                joined |> ask (EndJoin(group.PhaseEntry + 1L, lastJoin)) |> expectOnly GroupDone
+            for lastJoin in [ -1L; group.Classic.LastJoinEntry ] do
+                joined
+                |> ask (EndJoin(group.Classic.PhaseEntry + 1L, lastJoin))
+                |> expectOnly GroupDone
 
         testCase "goes on when one of several leaves"
         <| fun () ->
@@ -128,7 +130,7 @@ let private ends =
 
         testCase "does not end by a clock of the phase before"
         <| fun () ->
-            let before = (groupOf (completing [ "m1" ])).PhaseEntry
+            let before = (groupOf (completing [ "m1" ])).Classic.PhaseEntry
 
             stable [ "m1" ]
             |> joins (newcomer "m2")

@@ -112,7 +112,7 @@ let private silentLeader =
         testCase "is removed, and the others rejoin"
         <| fun () ->
             let world = completing [ "m1"; "m2" ]
-            let world = world |> ask (EndSync (groupOf world).PhaseEntry)
+            let world = world |> ask (EndSync (groupOf world).Classic.PhaseEntry)
             expectPhase (PreparingRebalance false) world
             let world = world |> joins (known "m2")
             expectMembers 2 [ "m2" ] world
@@ -121,12 +121,12 @@ let private silentLeader =
         testCase "leaves an empty group if it was alone"
         <| fun () ->
             let world = completing [ "m1" ]
-            world |> ask (EndSync (groupOf world).PhaseEntry) |> expectPhase Empty
+            world |> ask (EndSync (groupOf world).Classic.PhaseEntry) |> expectPhase Empty
 
         testCase "is not removed by a clock of another phase, nor once it has assigned"
         <| fun () ->
             let world = completing [ "m1" ]
-            let phase = (groupOf world).PhaseEntry
+            let phase = (groupOf world).Classic.PhaseEntry
             world |> ask (EndSync(phase - 1L)) |> expectOnly GroupDone
             world |> assigns |> ask (EndSync phase) |> expectOnly GroupDone
     ]

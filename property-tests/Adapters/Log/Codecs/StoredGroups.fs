@@ -159,12 +159,16 @@ let private groupTransaction (random: Random) : GroupTransaction = {
 
 let private randomGroup (random: Random) : Group = {
     ProtocolType = orNull random
-    Phase = phases[random.Next phases.Length]
-    PhaseEntry = large random
-    LastJoinEntry = large random
+    Kind =
+        Classic {
+            Phase = phases[random.Next phases.Length]
+            PhaseEntry = large random
+            LastJoinEntry = large random
+            ProtocolName = orNull random
+            Leader = orNull random
+        }
     Generation = number random
-    ProtocolName = orNull random
-    Leader = orNull random
+    Departed = several random text
     Members =
         several random (fun random -> {
             groupMember random with

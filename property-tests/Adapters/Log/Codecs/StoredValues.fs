@@ -68,6 +68,18 @@ let private catalogAt (level: int) (catalog: CatalogState) =
                 Security = { catalog.Security with IsClosed = ValueNone }
         }
 
+/// Leaves out the parts of groups that a level does not have.
+let private groupsAt (level: int) (shard: ShardState) =
+    let ofLevel1 (group: Group) = { group with Kind = Classic group.Classic; Departed = [||] }
+
+    if level > 1 then
+        shard
+    else
+        {
+            shard with
+                Groups = Collect.Dictionary [| for KeyValue(id, group) in shard.Groups -> id, ofLevel1 group |]
+        }
+
 /// Makes a random value keep the rules that the codecs rely on.
 let private mend (value: obj) : obj =
     match value with
@@ -91,19 +103,19 @@ let private mend (value: obj) : obj =
         // A compactor writes only segments.
         box { replaced with Chunks = replaced.Chunks |> Array.filter _.Source.IsSegment }
     | :? GroupEvent as event ->
-        match event with
-        | MemberJoined(protocolType, replaces, joined) ->
-            // `evolve` sets these fields.
-            let joined = {
-                joined with
-                    Assignment = [||]
-                    HasJoined = false
-                    SeenAtEntry = 0L
-                    CommitEntry = 0L
-                    CommitBroker = 0L
-            }
+        // `evolve` sets these fields.
+        let asStored (one: GroupMember) = {
+            one with
+                Assignment = [||]
+                HasJoined = false
+                SeenAtEntry = 0L
+                CommitEntry = 0L
+                CommitBroker = 0L
+        }
 
-            MemberJoined(protocolType, replaces, joined)
+        match event with
+        | MemberJoined(protocolType, replaces, joined) -> MemberJoined(protocolType, replaces, asStored joined)
+        | MemberAdmitted admitted -> MemberAdmitted(asStored admitted)
         | _ -> value
     | _ -> value
 
@@ -193,6 +205,8 @@ let private catalogEventsOfLevel2 = [
 
 let private shardEventsOfLevel2 = [ 11, "ShardLevelRaised" ]
 
+let private groupEventsOfLevel2 = [ 100, "MemberAdmitted"; 101, "EpochRaised"; 102, "MembersDeparted" ]
+
 let private shardEvents = [
     1, "BatchAppended"
     2, "LogStartOffsetAdvanced"
@@ -225,7 +239,12 @@ let private shardEvents = [
 ]
 
 let private storedPhase (phase: GroupPhase) =
-    let groups = Shard.initial.Groups.Add("group", { Group.initial with Phase = phase })
+    let groups =
+        Shard.initial.Groups.Add(
+            "group",
+            { Group.initial with Kind = Classic { ClassicGroup.Initial with Phase = phase } }
+        )
+
     (Seq.exactlyOne (GroupStateCodec.ToStored groups)).Phase
 
 let private storedState (state: TransactionState) =
@@ -275,7 +294,8 @@ let tests =
     testList "stored values" [
         for level in FormatLevel.Lowest .. FormatLevel.Highest do
             testCase $"a shard's snapshot keeps every field at level {level}"
-            <| fun () -> expectStatesKept shardCodec Shard.initial (fun state -> { state with Level = level })
+            <| fun () ->
+                expectStatesKept shardCodec Shard.initial (fun state -> groupsAt level { state with Level = level })
 
             testCase $"the catalog's snapshot keeps every field at level {level}"
             <| fun () -> expectStatesKept catalogCodec Catalog.initial (catalogAt level)
@@ -283,7 +303,7 @@ let tests =
         testCase "a shard's events keep their numbers and fields"
         <| fun () ->
             expectEventsKept shardCodec 1 shardEvents
-            expectEventsKept shardCodec 2 (shardEvents @ shardEventsOfLevel2)
+            expectEventsKept shardCodec 2 (shardEvents @ shardEventsOfLevel2 @ groupEventsOfLevel2)
 
         testCase "the catalog's events keep their numbers and fields"
         <| fun () ->

@@ -24,6 +24,9 @@ let private refusals = [
     Refusal.OutOfOrderSequence, 45
     Refusal.InvalidProducerEpoch, 47
     Refusal.GroupIdNotFound, 69
+    Refusal.WrongGroupType "", 69
+    Refusal.FencedMemberEpoch "", 110
+    Refusal.StaleMemberEpoch, 113
     Refusal.UnknownMemberId, 25
     Refusal.FencedInstanceId, 82
     Refusal.IllegalGeneration, 22

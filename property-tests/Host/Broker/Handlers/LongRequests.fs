@@ -75,7 +75,7 @@ let private protocols =
                     |> joins (newcomer "m2" |> offer "b")
                     |> endDelay
 
-                Expect.equal (groupOf world).ProtocolName "range" "the one that both offer"
+                Expect.equal (groupOf world).Classic.ProtocolName "range" "the one that both offer"
             }))
 
 let private long =

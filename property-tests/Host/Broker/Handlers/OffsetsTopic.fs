@@ -326,15 +326,15 @@ let private groups =
         let timeMs =
             DateTimeOffset(2030, 1, 1, 0, 0, 0, TimeSpan.Zero).ToUnixTimeMilliseconds()
 
-        let joining = {
-            Group.initial with
-                ProtocolType = "consumer"
+        let classic: ClassicGroup = {
+            ClassicGroup.Initial with
                 Phase = CompletingRebalance
                 PhaseEntry = 1L
-                Generation = 1
                 ProtocolName = "range"
                 Leader = "m"
         }
+
+        let joining = { Group.initial with Kind = Classic classic; ProtocolType = "consumer"; Generation = 1 }
 
         let mutable state = shard timeMs [ "g", joining ]
         let records = recordsOf (fun () -> state)
@@ -343,7 +343,11 @@ let private groups =
             all (records.Read(partitionOf "g", 0L, 100_000, fun _ -> "t")) |> List.map snd
 
         Expect.isEmpty (read ()) "not yet"
-        state <- shard (timeMs + 1L) [ "g", { joining with Phase = Stable; PhaseEntry = 2L } ]
+
+        state <-
+            shard (timeMs + 1L) [
+                "g", { joining with Kind = Classic { classic with Phase = Stable; PhaseEntry = 2L } }
+            ]
 
         Expect.equal
             (read ())

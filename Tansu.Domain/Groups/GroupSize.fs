@@ -30,12 +30,23 @@ let private ofMember (groupMember: GroupMember) =
 let private ofMembers (group: Group) = Seq.sumBy ofMember group.Members.Values
 
 let private ofNames (group: Group) =
-    HeapBytes.ofText group.ProtocolType + HeapBytes.ofText group.ProtocolName
+    HeapBytes.ofText group.ProtocolType
+    + HeapBytes.ofText group.Classic.ProtocolName
+
+let private ofDeparted (group: Group) =
+    group.Departed |> Array.sumBy (fun id -> 8L + HeapBytes.ofText id)
+
+/// The state that only the group's kind has.
+let private ofKind (group: Group) =
+    match group.Kind with
+    | Classic _ -> 0L
 
 /// The whole group with its entry in the shard.
 let whole (groupId: string) (group: Group) =
     HeapBytes.MapEntry
-    + 160L
+    + 216L
+    + ofKind group
+    + ofDeparted group
     + HeapBytes.ofText groupId
     + ofNames group
     + ofMembers group
@@ -58,12 +69,15 @@ let growth (event: GroupEvent) (before: Group) (after: Group) =
         changeOf (fun group -> HeapBytes.ofFound ofTransaction (group.Transactions.TryGetValue producerId))
 
     match event with
-    | RebalanceStarted _
+    | EpochRaised _
     | MembersSeen _ -> 0L
+    | RebalanceStarted _ -> changeOf ofKind
+    | MemberAdmitted admitted -> membersAt [ admitted.MemberId ]
+    | MembersDeparted _ -> changeOf ofDeparted
     | MemberJoined(_, replaces, joined) ->
         changeOf ofNames
         + membersAt (joined.MemberId :: Option.toList (Option.ofObj replaces))
-    | MembersRemoved memberIds -> membersAt memberIds
+    | MembersRemoved memberIds -> membersAt memberIds + changeOf ofKind
     | GenerationStarted _
     | MembersAssigned _ -> changeOf ofNames + changeOf ofMembers
     | OffsetsCommitted(_, _, offsets) -> offsetsAt (offsets |> Array.map _.Partition)
@@ -74,3 +88,16 @@ let growth (event: GroupEvent) (before: Group) (after: Group) =
         + offsetsAt (Group.transactionOf producerId before).Offsets.Keys
     | GroupProducersForgotten _
     | GroupDeleted -> changeOf (whole "")
+
+/// The precedence of a command when memory is short.
+let precedence (isKnown: bool) (command: GroupCommand) =
+    match command with
+    | EndJoin _
+    | EndSync _
+    | Leave _
+    | ExpireMembers _
+    | ExpireOffsets _ -> Precedence.Upkeep
+    | _ when not isKnown -> Precedence.NewWork
+    | Sync _
+    | CommitInTransaction _ -> Precedence.RunningWork
+    | _ -> Precedence.NewClients

@@ -16,13 +16,16 @@ internal static class GroupStateCodec
     {
         GroupId = groupId,
         ProtocolType = group.ProtocolType,
-        Phase = ToStored(group.Phase),
-        PhaseEntry = group.PhaseEntry,
-        LastJoinEntry = group.LastJoinEntry,
+        Phase = ToStored(group.Classic.Phase),
+        PhaseEntry = group.Classic.PhaseEntry,
+        LastJoinEntry = group.Classic.LastJoinEntry,
         Generation = group.Generation,
-        ProtocolName = group.ProtocolName,
-        Leader = group.Leader,
+        ProtocolName = group.Classic.ProtocolName,
+        Leader = group.Classic.Leader,
         EmptySinceMs = group.EmptySinceMs,
+        Kind = NumberOf(group.Kind),
+        KindState = StateOf(group.Kind),
+        Departed = group.Departed,
         Members = [.. group.Members.Values.Select(ToStored)],
         Offsets = ToStored(group.Offsets),
         Transactions = TransactionStateCodec.ToStored(group.Transactions),
@@ -31,18 +34,34 @@ internal static class GroupStateCodec
     public static Group FromStored(ShardSnapshot.Group stored)
     {
         return new Group(
+            KindOf(stored),
             stored.ProtocolType,
-            PhaseOf(stored.Phase),
-            stored.PhaseEntry,
-            stored.LastJoinEntry,
             stored.Generation,
-            stored.ProtocolName,
-            stored.Leader,
             new FSharpMap<string, GroupMember>(stored.Members.Select(static member => Tuple.Create(member.MemberId, FromStored(member)))),
+            stored.Departed,
             FromStored(stored.Offsets),
             stored.EmptySinceMs,
             TransactionStateCodec.FromStored(stored.Transactions));
     }
+
+    private static sbyte NumberOf(GroupKind kind) => kind.Tag switch
+    {
+        0 => 0,
+        _ => throw new InvalidOperationException($"no stored form for the kind of group {kind.Tag}"),
+    };
+
+    /// <summary>Encodes the state of a kind as its own message. The classic state has fields in the group.</summary>
+    private static byte[] StateOf(GroupKind kind) => kind switch
+    {
+        _ => [],
+    };
+
+    private static GroupKind KindOf(ShardSnapshot.Group stored) => stored.Kind switch
+    {
+        0 => GroupKind.NewClassic(new ClassicGroup(
+            PhaseOf(stored.Phase), stored.PhaseEntry, stored.LastJoinEntry, stored.ProtocolName, stored.Leader)),
+        _ => throw new KafkaFormatException($"a group is of unknown kind {stored.Kind}"),
+    };
 
     private static sbyte ToStored(GroupPhase phase) => phase.Tag switch
     {

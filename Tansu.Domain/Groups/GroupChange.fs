@@ -17,6 +17,17 @@ module internal GroupChange =
         Events = event :: change.Events
     }
 
+    /// Raises the group epoch, so that the next heartbeat makes a new assignment.
+    let raiseEpoch (change: GroupChange) =
+        add (EpochRaised(change.Group.Generation + 1)) change
+
+    /// Removes members of a group that is not classic.
+    let remove (memberIds: string[]) (change: GroupChange) =
+        if memberIds.Length = 0 then
+            change
+        else
+            change |> add (MembersRemoved memberIds) |> raiseEpoch
+
     /// Ends the decision with its events and a reply.
     let decided reply (change: GroupChange) : Decision<GroupEvent, GroupReply> = {
         Events = change.Events |> List.rev |> List.toArray

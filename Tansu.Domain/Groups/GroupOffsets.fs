@@ -7,26 +7,18 @@ open System.Collections.Immutable
 module GroupOffsets =
     /// The refusal of a commit; none if the client may commit.
     let private commitProblem (commit: GroupCommit) (group: Group) =
-        let claimsMembership =
-            commit.Generation >= 0
-            || commit.MemberId <> ""
-            || not (isNull commit.InstanceId)
+        let committer: Committer = {
+            MemberId = commit.MemberId
+            InstanceId = commit.InstanceId
+            Epoch = commit.Generation
+            IsTransactional = false
+            Offsets = commit.Offsets
+        }
 
-        if commit.Generation < 0 && group.Phase.IsEmpty then
-            ValueNone
-        elif not claimsMembership then
-            ValueSome UnknownMemberId
-        else
-            match Group.problem commit.MemberId commit.InstanceId group with
-            | ValueSome refusal -> ValueSome refusal
-            | ValueNone when commit.Generation <> group.Generation -> ValueSome IllegalGeneration
-            | ValueNone when group.Phase.IsCompletingRebalance -> ValueSome RebalanceInProgress
-            | ValueNone when
-                group.Members[commit.MemberId].CommitEntry <> commit.KnownCommitEntry
-                && group.Members[commit.MemberId].CommitBroker <> commit.Broker
-                ->
-                ValueSome CommitOvertaken
-            | ValueNone -> ValueNone
+        match GroupKinds.commitProblem committer group, group.Members.TryFind commit.MemberId with
+        | ValueNone, Some one when one.CommitEntry <> commit.KnownCommitEntry && one.CommitBroker <> commit.Broker ->
+            ValueSome CommitOvertaken
+        | problem, _ -> problem
 
     /// Judges the offsets of a commit one by one. `eventOf` makes the event with the accepted ones.
     let private accept
@@ -79,24 +71,18 @@ module GroupOffsets =
             let current = offsetIn pending.Offsets offset.Partition
             current <> offsetIn commit.Known offset.Partition && current <> offset.Offset)
 
-    /// The refusal of a commit in a transaction; none if the client may commit. Unlike OffsetCommit, TxnOffsetCommit
-    /// need not name a member, and may come while the leader assigns.
+    /// The refusal of a commit in a transaction; none if the client may commit.
     let private transactionalProblem (commit: TransactionalCommit) (group: Group) =
-        let claimsMembership =
-            commit.Generation >= 0
-            || commit.MemberId <> ""
-            || not (isNull commit.InstanceId)
+        let committer: Committer = {
+            MemberId = commit.MemberId
+            InstanceId = commit.InstanceId
+            Epoch = commit.Generation
+            IsTransactional = true
+            Offsets = commit.Offsets
+        }
 
         let known = Group.transactionOf commit.ProducerId group
-
-        let memberProblem =
-            if not claimsMembership || (commit.Generation < 0 && group.Phase.IsEmpty) then
-                ValueNone
-            else
-                match Group.problem commit.MemberId commit.InstanceId group with
-                | ValueSome refusal -> ValueSome refusal
-                | ValueNone when commit.Generation <> group.Generation -> ValueSome IllegalGeneration
-                | ValueNone -> ValueNone
+        let memberProblem = GroupKinds.commitProblem committer group
 
         if commit.ProducerEpoch < known.Epoch then
             ValueSome InvalidProducerEpoch
@@ -120,29 +106,17 @@ module GroupOffsets =
 
             accept settings isDeleted commit.Offsets pending group
 
-    /// The topics that members read; none if their metadata does not tell.
-    let private subscribedTopics (group: Group) =
-        let union (topics: Set<string> voption) (groupMember: GroupMember) =
-            match
-                topics,
-                groupMember.Protocols
-                |> Array.tryFind (fun protocol -> group.ProtocolName = protocol.Name)
-            with
-            | ValueSome topics, Some protocol ->
-                match ConsumerProtocol.subscribedTopics protocol.Metadata with
-                | ValueSome more -> ValueSome(Array.fold (fun topics topic -> Set.add topic topics) topics more)
-                | ValueNone -> ValueNone
-            | _ -> ValueNone
-
-        Seq.fold union (ValueSome Set.empty) group.Members.Values
-
     /// Judges an OffsetDelete.
     let delete (partitions: struct (TopicPartition * string)[]) (group: Group) =
-        if not group.Members.IsEmpty && not (group.ProtocolType = ConsumerProtocol.Type) then
+        if
+            Group.isClassic group
+            && not group.Members.IsEmpty
+            && not (group.ProtocolType = ConsumerProtocol.Type)
+        then
             GroupChange.refused (GroupRefused NonEmptyGroup)
         else
             let isSubscribed =
-                match subscribedTopics group with
+                match GroupKinds.subscribedTopics group with
                 | ValueSome topics -> fun topic -> Set.contains topic topics
                 | ValueNone -> fun _ -> true
 
@@ -174,7 +148,7 @@ module GroupOffsets =
         (partitions: seq<struct (TopicPartition * string)>)
         (group: Group)
         : struct (TopicPartition * string)[] =
-        let subscribed = lazy (subscribedTopics group)
+        let subscribed = lazy (GroupKinds.subscribedTopics group)
 
         let isExpired (struct (partition, topic)) =
             match group.Offsets.TryGetValue partition with
@@ -184,7 +158,13 @@ module GroupOffsets =
                 && not (Group.isUnstable partition group)
             | _ -> false
 
-        if group.Phase.IsStable && group.ProtocolType = ConsumerProtocol.Type then
+        let isKnown =
+            if Group.isClassic group then
+                group.Classic.Phase.IsStable && group.ProtocolType = ConsumerProtocol.Type
+            else
+                not group.Members.IsEmpty
+
+        if isKnown then
             partitions |> Seq.filter isExpired |> Seq.toArray
         else
             [||]
@@ -220,7 +200,11 @@ module GroupOffsets =
                         partition
             |]
 
-            if gone.Length = group.Offsets.Count && not hasProducers then
+            if
+                gone.Length = group.Offsets.Count
+                && not hasProducers
+                && not (GroupKinds.isLasting group)
+            then
                 [| GroupDeleted |]
             elif gone.Length > 0 then
                 [| OffsetsDeleted gone |]

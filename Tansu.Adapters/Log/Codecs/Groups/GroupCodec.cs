@@ -23,7 +23,13 @@ internal static class GroupCodec
         OffsetsCommitted = 22,
         OffsetsDeleted = 23,
         GroupDeleted = 24,
+        MemberAdmitted = 100,
+        EpochRaised = 101,
+        MembersDeparted = 102,
     }
+
+    /// <summary>Whether an event is about a group. Numbers above 127 are negative here.</summary>
+    public static bool Has(sbyte type) => type is < TransactionCodec.FirstType or >= (sbyte)EventType.MemberAdmitted;
 
     public static void WriteEvent(KafkaWriter writer, int level, string groupId, GroupEvent value)
     {
@@ -73,6 +79,15 @@ internal static class GroupCodec
                         Partition = partition.Partition,
                     }),
                 });
+                break;
+            case GroupEvent.MemberAdmitted admitted:
+                Write(writer, level, EventType.MemberAdmitted, ToStored(groupId, admitted.admitted));
+                break;
+            case GroupEvent.EpochRaised raised:
+                Write(writer, level, EventType.EpochRaised, new GroupEpochRaisedEvent { GroupId = groupId, Epoch = raised.epoch });
+                break;
+            case GroupEvent.MembersDeparted departed:
+                Write(writer, level, EventType.MembersDeparted, new GroupMembersDepartedEvent { GroupId = groupId, MemberIds = departed.memberIds });
                 break;
             default:
                 if (TransactionCodec.TryWriteGroupEvent(writer, level, groupId, value))
@@ -125,6 +140,14 @@ internal static class GroupCodec
                     static partition => ShardCodec.Key(partition.TopicId, partition.Partition))));
             case EventType.GroupDeleted:
                 return ShardEvent.NewGroupChanged(EventFrame.Read<GroupDeletedEvent>(ref reader).GroupId, GroupEvent.GroupDeleted);
+            case EventType.MemberAdmitted:
+                return FromStored(EventFrame.Read<GroupMemberAdmittedEvent>(ref reader));
+            case EventType.EpochRaised:
+                var raised = EventFrame.Read<GroupEpochRaisedEvent>(ref reader);
+                return ShardEvent.NewGroupChanged(raised.GroupId, GroupEvent.NewEpochRaised(raised.Epoch));
+            case EventType.MembersDeparted:
+                var departed = EventFrame.Read<GroupMembersDepartedEvent>(ref reader);
+                return ShardEvent.NewGroupChanged(departed.GroupId, GroupEvent.NewMembersDeparted(departed.MemberIds));
             default:
                 throw new KafkaFormatException($"it holds an event of unknown type {type}");
         }
@@ -167,6 +190,36 @@ internal static class GroupCodec
                 seenAtEntry: 0,
                 commitEntry: 0,
                 commitBroker: 0)));
+
+    private static GroupMemberAdmittedEvent ToStored(string groupId, GroupMember admitted) => new()
+    {
+        GroupId = groupId,
+        MemberId = admitted.MemberId,
+        InstanceId = admitted.InstanceId,
+        ClientId = admitted.ClientId,
+        ClientHost = admitted.ClientHost,
+        SessionTimeoutMs = admitted.SessionTimeoutMs,
+        RebalanceTimeoutMs = admitted.RebalanceTimeoutMs,
+        Protocols = Array.ConvertAll(
+            admitted.Protocols,
+            static protocol => new GroupMemberAdmittedEvent.Protocol { Name = protocol.Name, Metadata = protocol.Metadata }),
+    };
+
+    private static ShardEvent FromStored(GroupMemberAdmittedEvent stored) => ShardEvent.NewGroupChanged(
+        stored.GroupId,
+        GroupEvent.NewMemberAdmitted(new GroupMember(
+            stored.MemberId,
+            stored.InstanceId,
+            stored.ClientId,
+            stored.ClientHost,
+            stored.SessionTimeoutMs,
+            stored.RebalanceTimeoutMs,
+            Array.ConvertAll(stored.Protocols, static protocol => new GroupProtocol(protocol.Name, protocol.Metadata.ToArray())),
+            [],
+            hasJoined: false,
+            seenAtEntry: 0,
+            commitEntry: 0,
+            commitBroker: 0)));
 
     private static OffsetsCommittedEvent ToStored(string groupId, GroupEvent.OffsetsCommitted committed) => new()
     {

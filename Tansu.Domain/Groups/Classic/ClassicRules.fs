@@ -3,50 +3,9 @@ namespace Tansu.Domain
 open System
 open System.Collections.Generic
 
-/// Decides the commands of a classic group by Kafka's rules, but without timers. A broker submits a command when a
-/// timeout has passed. The command names the phase or the sign of life that it is about, and changes nothing if that is
-/// no longer the last one.
+/// Decides the commands of a classic group by Kafka's rules.
 [<RequireQualifiedAccess>]
-module GroupRules =
-    /// How long a client may take to join with a new member id (KIP-394), in milliseconds.
-    [<Literal>]
-    let MemberIdMs = 300_000L
-
-    /// The most characters of a client's name in a member id, since many entries contain ids.
-    [<Literal>]
-    let MaxNameInMemberId = 255
-
-    /// Makes a member id for a client with this name.
-    let memberId (name: string) (id: Guid) =
-        let length =
-            if name.Length <= MaxNameInMemberId then
-                name.Length
-            elif Char.IsHighSurrogate name[MaxNameInMemberId - 1] then
-                MaxNameInMemberId - 1
-            else
-                MaxNameInMemberId
-
-        $"{name.Substring(0, length)}-{id:D}"
-
-    /// Whether a broker may have made this member id a short while ago. An id ends with a UUID of version 7, whose
-    /// first 48 bits are the time. So each broker accepts the new ids of all others without a list of them.
-    let isHandedOut (nowMs: int64) (memberId: string) =
-        let start = memberId.Length - 36
-
-        start > 0
-        && start <= MaxNameInMemberId + 1
-        && memberId[start - 1] = '-'
-        && match Guid.TryParseExact(memberId.Substring start, "D") with
-           | true, id when id.Version = 7 ->
-               let bytes = id.ToByteArray(bigEndian = true)
-               let mutable timeMs = 0L
-
-               for index in 0..5 do
-                   timeMs <- timeMs * 256L + int64 bytes[index]
-
-               abs (nowMs - timeMs) <= MemberIdMs
-           | _ -> false
-
+module internal ClassicRules =
     /// Finds the names among these protocols that all members offer. A client may name thousands, so each name is
     /// looked up and not searched for.
     let private offeredByAll (group: Group) (protocols: GroupProtocol[]) =
@@ -99,8 +58,7 @@ module GroupRules =
                     groupMember.MemberId
         |]
 
-        let rest =
-            Array.fold (fun members id -> Map.remove id members) group.Members removed
+        let rest = GroupMember.without removed group.Members
 
         let candidates = rest |> Map.filter (fun _ groupMember -> groupMember.HasJoined)
 
@@ -113,7 +71,7 @@ module GroupRules =
                 GroupChange.add (MembersRemoved removed) change
         else
             let leader =
-                match group.Leader with
+                match group.Classic.Leader with
                 | null -> candidates.Values |> Seq.head |> _.MemberId
                 | leader when candidates.ContainsKey leader -> leader
                 | _ -> candidates.Values |> Seq.head |> _.MemberId
@@ -123,7 +81,7 @@ module GroupRules =
 
     /// Ends the time to join early if all members have joined.
     let private endJoinIfComplete (change: GroupChange) =
-        match change.Group.Phase with
+        match change.Group.Classic.Phase with
         | PreparingRebalance false when change.Group.Members |> Map.forall (fun _ groupMember -> groupMember.HasJoined) ->
             endJoin change
         // The last member left during the initial delay.
@@ -134,14 +92,14 @@ module GroupRules =
         | Stable -> change
 
     let private startRebalance (change: GroupChange) =
-        match change.Group.Phase with
+        match change.Group.Classic.Phase with
         | PreparingRebalance _ -> change
         | Empty -> GroupChange.add (RebalanceStarted true) change
         | CompletingRebalance
         | Stable -> GroupChange.add (RebalanceStarted false) change
 
     /// Removes members, so that the others have to join again.
-    let private remove (memberIds: string[]) (group: Group) =
+    let remove (memberIds: string[]) (group: Group) =
         if memberIds.Length = 0 then
             GroupChange.unchanged group
         else
@@ -150,19 +108,16 @@ module GroupRules =
             |> startRebalance
             |> endJoinIfComplete
 
-    let private newcomer (join: GroupJoin) memberId : GroupMember = {
-        MemberId = memberId
-        InstanceId = join.InstanceId
-        ClientId = join.ClientId
-        ClientHost = join.ClientHost
-        SessionTimeoutMs = join.SessionTimeoutMs
-        RebalanceTimeoutMs = join.RebalanceTimeoutMs
-        Protocols = join.Protocols
-        Assignment = [||]
-        HasJoined = false
-        SeenAtEntry = 0L
-        CommitEntry = 0L
-        CommitBroker = 0L
+    /// The member that a JoinGroup describes.
+    let newcomer (join: GroupJoin) memberId : GroupMember = {
+        GroupMember.create
+            memberId
+            join.InstanceId
+            join.ClientId
+            join.ClientHost
+            join.SessionTimeoutMs
+            join.RebalanceTimeoutMs with
+            Protocols = join.Protocols
     }
 
     /// Adds a member, so that the others have to join again.
@@ -183,9 +138,9 @@ module GroupRules =
                 (MemberJoined(join.ProtocolType, old.MemberId, newcomer join memberId))
                 (GroupChange.unchanged group)
 
-        match group.Phase with
-        | Stable when group.ProtocolName = selectProtocol replaced.Group ->
-            let answer = Group.describe join.CanSkipAssignment memberId replaced.Group
+        match group.Classic.Phase with
+        | Stable when group.Classic.ProtocolName = selectProtocol replaced.Group ->
+            let answer = ClassicState.describe join.CanSkipAssignment memberId replaced.Group
 
             // A leader without KIP-814 would assign partitions now, without knowing the members. So the reply names its
             // old member id as leader.
@@ -209,16 +164,16 @@ module GroupRules =
             && groupMember.SessionTimeoutMs = join.SessionTimeoutMs
             && groupMember.RebalanceTimeoutMs = join.RebalanceTimeoutMs
 
-        match group.Phase with
+        match group.Classic.Phase with
         // The client repeats its request, perhaps to another broker, because the first reply was lost.
         | PreparingRebalance _ when groupMember.HasJoined && isSame ->
             GroupChange.refused (JoinAwaits(memberId, group.Generation))
         | CompletingRebalance when groupMember.Protocols = join.Protocols ->
-            GroupChange.refused (JoinAccepted(Group.describe false memberId group))
+            GroupChange.refused (JoinAccepted(ClassicState.describe false memberId group))
         // With unchanged protocols, only a leader starts a rebalance by joining again: it has seen a change, such as
         // new partitions.
-        | Stable when groupMember.Protocols = join.Protocols && group.Leader <> memberId ->
-            GroupChange.refused (JoinAccepted(Group.describe false memberId group))
+        | Stable when groupMember.Protocols = join.Protocols && group.Classic.Leader <> memberId ->
+            GroupChange.refused (JoinAccepted(ClassicState.describe false memberId group))
         | PreparingRebalance _
         | CompletingRebalance
         | Stable
@@ -229,7 +184,7 @@ module GroupRules =
     /// ones need not wait until the sessions of dead ones expire. A member that rejoins too late may find the group
     /// full.
     let private hasRoom (settings: GroupSettings) (joining: GroupMember option) (group: Group) =
-        match group.Phase with
+        match group.Classic.Phase with
         | Empty -> true
         | PreparingRebalance _ ->
             let hasJoined =
@@ -246,20 +201,24 @@ module GroupRules =
         | CompletingRebalance
         | Stable -> joining.IsSome || group.Members.Count < settings.MaxSize
 
-    let private join (settings: GroupSettings) (nowMs: int64) (join: GroupJoin) (group: Group) =
+    /// Judges a JoinGroup.
+    let join (settings: GroupSettings) (nowMs: int64) (join: GroupJoin) (group: Group) =
         let refuse refusal =
             GroupChange.refused (JoinRefused(refusal, join.MemberId))
 
         let holder =
             match join.InstanceId with
             | null -> None
-            | instanceId -> Group.instance instanceId group
+            | instanceId -> GroupMember.withInstance instanceId group.Members
 
         let isMember = group.Members.ContainsKey join.MemberId
 
+        let isFresh =
+            MemberIds.isHandedOut nowMs join.MemberId
+            && not (Array.contains join.MemberId group.Departed)
+
         let isNew =
-            join.MemberId = ""
-            || (not isMember && isNull join.InstanceId && isHandedOut nowMs join.MemberId)
+            join.MemberId = "" || (not isMember && isNull join.InstanceId && isFresh)
 
         if
             join.SessionTimeoutMs < settings.MinSessionTimeoutMs
@@ -271,7 +230,7 @@ module GroupRules =
         elif not (supports join.ProtocolType join.Protocols group) then
             refuse InconsistentGroupProtocol
         elif not isNew then
-            match Group.problem join.MemberId join.InstanceId group with
+            match ClassicState.problem join.MemberId join.InstanceId group with
             | ValueSome refusal -> refuse refusal
             | ValueNone ->
                 let groupMember = group.Members[join.MemberId]
@@ -296,18 +255,20 @@ module GroupRules =
 
                 rebalanceWith join memberId null group
 
-    let private endJoinPhase phaseEntry lastJoinEntry (group: Group) =
+    /// Judges `EndJoin`.
+    let endJoinPhase phaseEntry lastJoinEntry (group: Group) =
         let isMeant =
-            group.PhaseEntry = phaseEntry
-            && (lastJoinEntry < 0L || group.LastJoinEntry = lastJoinEntry)
+            group.Classic.PhaseEntry = phaseEntry
+            && (lastJoinEntry < 0L || group.Classic.LastJoinEntry = lastJoinEntry)
 
         if isMeant && Group.isPreparing group then
             GroupChange.unchanged group |> endJoin |> GroupChange.decided GroupDone
         else
             GroupChange.refused GroupDone
 
-    let private sync (sync: GroupSync) (group: Group) =
-        match Group.syncProgress sync group with
+    /// Judges the leader's SyncGroup.
+    let sync (sync: GroupSync) (group: Group) =
+        match ClassicState.syncProgress sync group with
         | BringsAssignment ->
             let known =
                 sync.Assignments
@@ -320,81 +281,9 @@ module GroupRules =
         | IsAssigned _
         | SyncFailed _ -> GroupChange.refused SyncTaken
 
-    let private endSync phaseEntry (group: Group) =
-        match group.Phase, group.Leader with
-        | CompletingRebalance, NonNull leader when group.PhaseEntry = phaseEntry ->
+    /// Judges `EndSync`.
+    let endSync phaseEntry (group: Group) =
+        match group.Classic.Phase, group.Classic.Leader with
+        | CompletingRebalance, NonNull leader when group.Classic.PhaseEntry = phaseEntry ->
             remove [| leader |] group |> GroupChange.decided GroupDone
         | _ -> GroupChange.refused GroupDone
-
-    let private leave (members: LeavingMember[]) (group: Group) =
-        let gone = ResizeArray<string>()
-
-        let judge (leaving: LeavingMember) =
-            let found =
-                match leaving.InstanceId with
-                | null -> Ok leaving.MemberId
-                | instanceId when leaving.MemberId = "" ->
-                    match Group.instance instanceId group with
-                    | Some holder -> Ok holder.MemberId
-                    | None -> Error UnknownMemberId
-                | _ -> Ok leaving.MemberId
-
-            match found with
-            | Error refusal -> ValueSome refusal
-            | Ok memberId ->
-                let instanceId = if leaving.MemberId = "" then null else leaving.InstanceId
-
-                match Group.problem memberId instanceId group with
-                | ValueNone when gone.Contains memberId -> ValueSome UnknownMemberId
-                | ValueNone ->
-                    gone.Add memberId
-                    ValueNone
-                | refusal -> refusal
-
-        let refusals = Array.map judge members
-        remove (gone.ToArray()) group |> GroupChange.decided (MembersLeft refusals)
-
-    let private expireMembers (members: struct (string * int64)[]) (group: Group) =
-        let silent = [|
-            for struct (memberId, seenAtEntry) in members do
-                match Map.tryFind memberId group.Members with
-                | Some groupMember when groupMember.SeenAtEntry = seenAtEntry -> memberId
-                | Some _
-                | None -> ()
-        |]
-
-        remove silent group |> GroupChange.decided GroupDone
-
-    /// Decides one command. `group` is none if no group has that id; `isDeleted` tells deleted topics.
-    let decide
-        (settings: GroupSettings)
-        (nowMs: int64)
-        (isDeleted: TopicId -> bool)
-        (group: Group voption)
-        (command: GroupCommand)
-        =
-        let known = ValueOption.defaultValue Group.initial group
-        let isThere = group.IsSome && not (Group.isForgotten known)
-
-        match command with
-        | Join request -> join settings nowMs request known
-        | EndJoin(phaseEntry, lastJoinEntry) -> endJoinPhase phaseEntry lastJoinEntry known
-        | Sync request -> sync request known
-        | EndSync phaseEntry -> endSync phaseEntry known
-        | Leave members -> leave members known
-        | ExpireMembers members -> expireMembers members known
-        | CommitOffsets commit when not isThere && commit.Generation >= 0 ->
-            GroupChange.refused (GroupRefused GroupIdNotFound)
-        | CommitInTransaction commit when not isThere && commit.Generation >= 0 ->
-            GroupChange.refused (GroupRefused IllegalGeneration)
-        | CommitInTransaction commit -> GroupOffsets.commitInTransaction settings isDeleted commit known
-        | CommitOffsets commit -> GroupOffsets.commit settings isDeleted commit known
-        | ExpireOffsets partitions -> GroupOffsets.expireUnread settings nowMs partitions known
-        | DeleteOffsets _
-        | DeleteGroup when not isThere -> GroupChange.refused (GroupRefused GroupIdNotFound)
-        | DeleteOffsets partitions -> GroupOffsets.delete partitions known
-        | DeleteGroup when not known.Members.IsEmpty -> GroupChange.refused (GroupRefused NonEmptyGroup)
-        | DeleteGroup ->
-            GroupChange.unchanged known
-            |> GroupChange.add GroupDeleted
-            |> GroupChange.decided GroupDone

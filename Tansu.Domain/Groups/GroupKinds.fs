@@ -1,0 +1,51 @@
+namespace Tansu.Domain
+
+open System.Collections.Generic
+
+/// The questions that shared rules ask of a group's kind. A protocol plugs in with one line in each of them.
+[<RequireQualifiedAccess>]
+module GroupKinds =
+    /// The type in Kafka's words, as ListGroups names it.
+    let typeName (group: Group) =
+        match group.Kind with
+        | Classic _ -> "classic"
+
+    /// The state in Kafka's words.
+    let stateName (group: Group) =
+        match group.Kind with
+        | Classic classic -> ClassicState.stateName classic
+
+    /// The commands that become due unless the group changes. Sessions are not among them: see `GroupWatch`.
+    let timeouts (initialDelayMs: int) (group: Group) : GroupTimeout[] =
+        match group.Kind with
+        | Classic classic -> ClassicState.timeouts initialDelayMs classic group
+
+    /// The kind's state after members have gone.
+    let internal withoutMembers (memberIds: string[]) (group: Group) : GroupKind =
+        match group.Kind with
+        | Classic _ -> group.Kind
+
+    /// The kind's state after topics were deleted. The same object must come back if nothing changes.
+    let internal withoutTopics (topicIds: HashSet<TopicId>) (group: Group) : GroupKind =
+        match group.Kind with
+        | Classic _ -> group.Kind
+
+    /// The topics whose offsets members need; none if that is not known.
+    let internal subscribedTopics (group: Group) : Set<string> voption =
+        match group.Kind with
+        | Classic _ -> ClassicState.subscribedTopics group
+
+    /// The refusal of a commit of offsets; none if the client may commit.
+    let internal commitProblem (committer: Committer) (group: Group) : Refusal voption =
+        match group.Kind with
+        | Classic classic -> ClassicState.commitProblem committer classic group
+
+    /// Whether JoinGroup may use the group as a classic one.
+    let internal yieldsToClassic (group: Group) =
+        match group.Kind with
+        | Classic _ -> true
+
+    /// Whether the group stays when it has neither members nor committed offsets.
+    let internal isLasting (group: Group) =
+        match group.Kind with
+        | Classic _ -> false

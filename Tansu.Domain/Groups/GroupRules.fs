@@ -1,0 +1,87 @@
+namespace Tansu.Domain
+
+/// Hands a group's commands to the rules of its kind, and decides those that all kinds share. No rule has a timer:
+/// `GroupWatch` says when a broker has to submit a command.
+[<RequireQualifiedAccess>]
+module GroupRules =
+    let private remove (memberIds: string[]) (group: Group) =
+        if Group.isClassic group then
+            ClassicRules.remove memberIds group
+        else
+            GroupChange.unchanged group |> GroupChange.remove memberIds
+
+    let private leave (context: GroupContext) (members: LeavingMember[]) (group: Group) =
+        let gone = ResizeArray<string>()
+
+        let judge (leaving: LeavingMember) =
+            let found =
+                match leaving.InstanceId with
+                | null -> Ok leaving.MemberId
+                | instanceId when leaving.MemberId = "" ->
+                    match GroupMember.withInstance instanceId group.Members with
+                    | Some holder -> Ok holder.MemberId
+                    | None -> Error UnknownMemberId
+                | _ -> Ok leaving.MemberId
+
+            match found with
+            | Error refusal -> ValueSome refusal
+            | Ok memberId ->
+                let instanceId = if leaving.MemberId = "" then null else leaving.InstanceId
+
+                match ClassicState.problem memberId instanceId group with
+                | ValueNone when gone.Contains memberId -> ValueSome UnknownMemberId
+                | ValueNone ->
+                    gone.Add memberId
+                    ValueNone
+                | refusal -> refusal
+
+        let refusals = Array.map judge members
+        let removed = remove (gone.ToArray()) group
+
+        // Level 1 has no event for this. There a member that has left may join again with its id, as a new one.
+        match gone.ToArray() |> Array.filter (MemberIds.isHandedOut context.NowMs) with
+        | departed when departed.Length > 0 && context.Level >= 2 -> GroupChange.add (MembersDeparted departed) removed
+        | _ -> removed
+        |> GroupChange.decided (MembersLeft refusals)
+
+    let private expireMembers (members: struct (string * int64)[]) (group: Group) =
+        let silent = [|
+            for struct (memberId, seenAtEntry) in members do
+                match Map.tryFind memberId group.Members with
+                | Some groupMember when groupMember.SeenAtEntry = seenAtEntry -> memberId
+                | Some _
+                | None -> ()
+        |]
+
+        remove silent group |> GroupChange.decided GroupDone
+
+    /// Decides one command. `group` is none if no group has that id.
+    let decide (context: GroupContext) (group: Group voption) (command: GroupCommand) =
+        let settings = context.Settings
+        let known = ValueOption.defaultValue Group.initial group
+        let isThere = group.IsSome && not (Group.isForgotten known)
+
+        match command with
+        | Join request when not (GroupKinds.yieldsToClassic known) ->
+            GroupChange.refused (JoinRefused(InconsistentGroupProtocol, request.MemberId))
+        | Join request -> ClassicRules.join settings context.NowMs request known
+        | EndJoin(phaseEntry, lastJoinEntry) -> ClassicRules.endJoinPhase phaseEntry lastJoinEntry known
+        | Sync request -> ClassicRules.sync request known
+        | EndSync phaseEntry -> ClassicRules.endSync phaseEntry known
+        | Leave members -> leave context members known
+        | ExpireMembers members -> expireMembers members known
+        | CommitOffsets commit when not isThere && commit.Generation >= 0 ->
+            GroupChange.refused (GroupRefused GroupIdNotFound)
+        | CommitInTransaction commit when not isThere && commit.Generation >= 0 ->
+            GroupChange.refused (GroupRefused IllegalGeneration)
+        | CommitInTransaction commit -> GroupOffsets.commitInTransaction settings context.IsDeleted commit known
+        | CommitOffsets commit -> GroupOffsets.commit settings context.IsDeleted commit known
+        | ExpireOffsets partitions -> GroupOffsets.expireUnread settings context.NowMs partitions known
+        | DeleteOffsets _
+        | DeleteGroup when not isThere -> GroupChange.refused (GroupRefused GroupIdNotFound)
+        | DeleteOffsets partitions -> GroupOffsets.delete partitions known
+        | DeleteGroup when not known.Members.IsEmpty -> GroupChange.refused (GroupRefused NonEmptyGroup)
+        | DeleteGroup ->
+            GroupChange.unchanged known
+            |> GroupChange.add GroupDeleted
+            |> GroupChange.decided GroupDone

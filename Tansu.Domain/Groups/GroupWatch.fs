@@ -1,0 +1,272 @@
+namespace Tansu.Domain
+
+open System
+open System.Collections.Generic
+
+// All times here are those of one broker's monotonic clock. Clocks of other brokers are never used.
+
+/// The settings of a broker's watch over groups.
+[<RequireQualifiedAccess>]
+type WatchSettings = {
+    /// Whether members of one group may be connected to several brokers. If not, signs of life are never committed.
+    IsShared: bool
+    /// Additional time before a broker acts on a group without local members.
+    ForeignDelay: TimeSpan
+    /// `group.initial.rebalance.delay.ms`.
+    InitialDelayMs: int
+}
+
+/// The signs of life of a member.
+[<RequireQualifiedAccess>]
+type internal WatchedMember = {
+    SeenAtEntry: int64
+    Session: TimeSpan
+    /// When this broker last learned of a sign of life in the log, or gave the member more time.
+    LearnedAt: TimeSpan
+    /// When this broker last learned of a sign of life in the log, which other brokers see as well.
+    ToldAt: TimeSpan
+    /// When the member last sent a request to this broker.
+    HeardAt: TimeSpan
+    /// Whether a sign of life must be committed now, for other brokers.
+    MustTell: bool
+    /// Whether the member has already got more time since its last sign of life in the log.
+    IsRestarted: bool
+}
+
+/// A timeout, with the time since which this broker knows it.
+[<RequireQualifiedAccess>]
+type internal WatchedTimeout = { Timeout: GroupTimeout; Since: TimeSpan; IsRestarted: bool }
+
+/// The times at which one broker learned of a group's timeouts and of its members' signs of life.
+[<NoComparison; NoEquality>]
+type GroupWatch = internal {
+    Watched: Map<string, WatchedMember>
+    Awaited: WatchedTimeout[]
+    /// The number of each member's requests that wait at this broker.
+    Holds: Map<string, int>
+}
+
+/// The actions that are due in a group.
+[<RequireQualifiedAccess; NoComparison; NoEquality>]
+type GroupPlan = {
+    /// The commands of timeouts that have passed.
+    Due: GroupCommand[]
+    /// Members whose sessions are over, each with the entry of its last sign of life.
+    Silent: struct (string * int64)[]
+    /// Members that this broker has heard, but other brokers perhaps not.
+    Heard: string[]
+    /// Whether `Heard` must be committed now. If not, those members only join a commit for other groups.
+    IsMarkDue: bool
+    /// The time until the next action; `TimeSpan.MaxValue` for never.
+    NextIn: TimeSpan
+    /// The watch after these actions. An action without effect is due again after its whole time.
+    After: GroupWatch
+}
+
+/// Says what is due when, in groups of all kinds. The commands are decided at the log's end, where newer events count.
+[<RequireQualifiedAccess; CompilationRepresentation(CompilationRepresentationFlags.ModuleSuffix)>]
+module GroupWatch =
+    /// A group is local for this long after one of its members has sent a request to this broker.
+    let private localFor = TimeSpan.FromMinutes 1.0
+
+    let private never = TimeSpan.FromDays -10_000.0
+
+    let private milliseconds (count: int) =
+        TimeSpan(int64 count * TimeSpan.TicksPerMillisecond)
+
+    /// The watch over a group without members.
+    let empty = { Watched = Map.empty; Awaited = [||]; Holds = Map.empty }
+
+    /// Whether there is nothing to watch.
+    let isIdle (watch: GroupWatch) =
+        watch.Watched.IsEmpty && watch.Awaited.Length = 0 && watch.Holds.IsEmpty
+
+    let private learnTimeouts now (timeouts: GroupTimeout[]) (awaited: WatchedTimeout[]) =
+        let known = Dictionary<GroupCommand, WatchedTimeout>()
+
+        for one in awaited do
+            known[one.Timeout.Command] <- one
+
+        timeouts
+        |> Array.map (fun timeout ->
+            match known.TryGetValue timeout.Command with
+            | true, one -> { one with WatchedTimeout.Timeout = timeout }
+            | _ -> { WatchedTimeout.Timeout = timeout; Since = now; IsRestarted = false })
+
+    /// Takes in a group's newest state. Also returns whether an action may be due sooner than the last plan said; signs
+    /// of life only postpone actions. `isOwnMark` says that this broker has only committed signs of life. They are not
+    /// new here: the members may have fallen silent while the commit waited for the store.
+    let learn (settings: WatchSettings) (now: TimeSpan) (isOwnMark: bool) (group: Group) (watch: GroupWatch) =
+        let timeouts = GroupKinds.timeouts settings.InitialDelayMs group
+
+        let isSame =
+            timeouts = Array.map (fun (one: WatchedTimeout) -> one.Timeout) watch.Awaited
+
+        let mutable isNews = not isSame
+        let mutable watched = watch.Watched
+
+        for one in group.Members.Values do
+            match watched.TryGetValue one.MemberId with
+            | true, known when known.SeenAtEntry = one.SeenAtEntry -> ()
+            | true, known ->
+                let session = milliseconds one.SessionTimeoutMs
+
+                // If the last sign of life in the log was too old, the last plan has no time for the next mark.
+                isNews <-
+                    isNews
+                    || session < known.Session
+                    || (settings.IsShared && now - known.ToldAt >= session / 3.0)
+
+                let seen: WatchedMember = {
+                    known with
+                        SeenAtEntry = one.SeenAtEntry
+                        Session = session
+                        ToldAt = now
+                        LearnedAt = if isOwnMark then known.LearnedAt else now
+                        IsRestarted = isOwnMark && known.IsRestarted
+                }
+
+                watched <- watched.Add(one.MemberId, seen)
+            | _ ->
+                let first: WatchedMember = {
+                    SeenAtEntry = one.SeenAtEntry
+                    Session = milliseconds one.SessionTimeoutMs
+                    LearnedAt = now
+                    ToldAt = now
+                    HeardAt = never
+                    MustTell = false
+                    IsRestarted = false
+                }
+
+                isNews <- true
+                watched <- watched.Add(one.MemberId, first)
+
+        if watched.Count > group.Members.Count then
+            watched <- watched |> Map.filter (fun id _ -> group.Members.ContainsKey id)
+
+        let awaited =
+            if isSame then
+                watch.Awaited
+            else
+                learnTimeouts now timeouts watch.Awaited
+
+        struct ({ watch with Watched = watched; Awaited = awaited }, isNews)
+
+    /// Notes a request of a member, and returns whether a new plan is needed. A member that this broker has not heard
+    /// for a third of its session may have come from another broker. When that one last committed a sign of life is
+    /// unknown. So this broker commits one at once, unless the request itself is in the log.
+    let hear (now: TimeSpan) (isInLog: bool) (memberId: string) (watch: GroupWatch) =
+        match watch.Watched.TryFind memberId with
+        | None -> struct (watch, false)
+        | Some known ->
+            let isNews =
+                not (watch.Holds.ContainsKey memberId)
+                && now - known.HeardAt >= known.Session / 3.0
+
+            let heard: WatchedMember = {
+                known with
+                    HeardAt = now
+                    MustTell = known.MustTell || (isNews && not isInLog)
+            }
+
+            struct ({ watch with Watched = watch.Watched.Add(memberId, heard) }, isNews)
+
+    /// Adds to the number of a member's requests that wait at this broker. While one waits, the member is alive.
+    let hold (change: int) (memberId: string) (watch: GroupWatch) =
+        match defaultArg (watch.Holds.TryFind memberId) 0 + change with
+        | 0 -> { watch with Holds = watch.Holds.Remove memberId }
+        | count -> { watch with Holds = watch.Holds.Add(memberId, count) }
+
+    /// Starts timeouts anew, and leaves each member at least `left` of its session. With `isOnce`, those that already
+    /// got more time get none, or slow commits could postpone expiry for ever.
+    let giveTime (now: TimeSpan) (left: TimeSpan) (isOnce: bool) (watch: GroupWatch) =
+        let restart (one: WatchedTimeout) : WatchedTimeout =
+            if isOnce && one.IsRestarted then
+                one
+            else
+                { one with Since = now; IsRestarted = isOnce }
+
+        let extend _ (one: WatchedMember) : WatchedMember =
+            if isOnce && one.IsRestarted then
+                one
+            else
+                let spent = one.Session - min left one.Session
+                { one with LearnedAt = max one.LearnedAt (now - spent); IsRestarted = isOnce }
+
+        { watch with Watched = Map.map extend watch.Watched; Awaited = Array.map restart watch.Awaited }
+
+    /// The brokers that have a group's members act first.
+    let private delayOf (settings: WatchSettings) (now: TimeSpan) (watch: GroupWatch) =
+        let isLocal memberId (one: WatchedMember) =
+            now - one.HeardAt < localFor || watch.Holds.ContainsKey memberId
+
+        if settings.IsShared && not (Map.exists isLocal watch.Watched) then
+            settings.ForeignDelay
+        else
+            TimeSpan.Zero
+
+    /// Lists the actions that are due now, and the time until the next one.
+    let plan (settings: WatchSettings) (now: TimeSpan) (watch: GroupWatch) : GroupPlan =
+        let delay = delayOf settings now watch
+
+        let due, silent, heard =
+            ResizeArray<GroupCommand>(), ResizeArray<struct (string * int64)>(), ResizeArray<string>()
+
+        let awaited = Array.copy watch.Awaited
+        let mutable watched = watch.Watched
+        let mutable nextIn = TimeSpan.MaxValue
+        let mutable isMarkDue = false
+
+        for index in 0 .. awaited.Length - 1 do
+            let one = awaited[index]
+            let left = one.Since + milliseconds one.Timeout.AfterMs + delay - now
+            nextIn <- min nextIn (if left > TimeSpan.Zero then left else settings.ForeignDelay)
+
+            if left <= TimeSpan.Zero then
+                due.Add one.Timeout.Command
+                awaited[index] <- { one with WatchedTimeout.Since = now }
+
+        for KeyValue(memberId, one) in watch.Watched do
+            let isHeld = watch.Holds.ContainsKey memberId
+
+            let left =
+                (if isHeld then now else max one.LearnedAt one.HeardAt) + one.Session + delay
+                - now
+
+            let isSilent = left <= TimeSpan.Zero
+            nextIn <- min nextIn (if isSilent then one.Session else left)
+
+            if isSilent then
+                silent.Add(struct (memberId, one.SeenAtEntry))
+
+            if isSilent || one.MustTell then
+                let acted: WatchedMember = {
+                    one with
+                        LearnedAt = (if isSilent then now else one.LearnedAt)
+                        MustTell = false
+                }
+
+                watched <- watched.Add(memberId, acted)
+
+            if settings.IsShared then
+                let sinceMark = now - one.ToldAt
+                let isHeard = isHeld || one.HeardAt > one.ToldAt
+
+                // Once one mark is due, those that are due soon join its commit.
+                if one.MustTell || (isHeard && sinceMark >= one.Session / 6.0) then
+                    heard.Add memberId
+
+                if one.MustTell || (isHeard && sinceMark >= one.Session / 3.0) then
+                    isMarkDue <- true
+                elif sinceMark < one.Session / 3.0 then
+                    // Plan ahead: by then the member will probably have sent a heartbeat.
+                    nextIn <- min nextIn (one.Session / 3.0 - sinceMark)
+
+        {
+            Due = due.ToArray()
+            Silent = silent.ToArray()
+            Heard = heard.ToArray()
+            IsMarkDue = isMarkDue
+            NextIn = nextIn
+            After = { watch with Watched = watched; Awaited = awaited }
+        }
