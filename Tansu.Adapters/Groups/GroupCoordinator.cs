@@ -352,7 +352,7 @@ public sealed class GroupCoordinator : IAsyncDisposable
                 await _wakeSignal.WaitAsync(nextIn);
                 if (nextIn != Timeout.InfiniteTimeSpan && clock.GetElapsedTime(planned) > nextIn + _options.Oversleep)
                 {
-                    // This broker was suspended and received no heartbeats.
+                    // A suspended broker receives no heartbeats.
                     _timer.GiveTime(TimeSpan.MaxValue, isOnce: false);
                 }
             }

@@ -1,5 +1,5 @@
-/// GroupWatch and GroupTimer: when the loop that watches over groups wakes. News from members must not wait for a timer that is due
-/// later.
+/// GroupWatch and GroupTimer: when the loop that watches over groups wakes. News from members must not wait for a timer
+/// that is due later.
 module Tansu.PropertyTests.Replica.GroupWaking
 
 open System
