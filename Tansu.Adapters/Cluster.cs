@@ -59,7 +59,7 @@ public sealed class Cluster : IAsyncDisposable
         _catalog = catalog;
         _catalogSettings = catalogSettings;
         _shards = shards;
-        Completion = Task.WhenAny(catalog.Completion, shards.Completion).Unwrap();
+        Completion = Task.WhenAny(catalog.Completion, shards.Completion, (store as TwoStores)?.Data.Failure ?? catalog.Completion).Unwrap();
         ClusterId = identity.ClusterId;
         InternalTopics = new InternalTopics(identity.ShardCount);
         Waiters = waiters;
@@ -69,6 +69,7 @@ public sealed class Cluster : IAsyncDisposable
         _registry = registry;
         _nodeListeners = new NodeListeners(self.Id, options.FurtherListeners);
         ProducerIds = new ProducerIdSource(catalog, options);
+        DataStore = store is TwoStores two ? new DataStoreKeeper(this, two, options) : null;
         _housekeeping = new Housekeeping(this, options);
         Transactions = new TransactionCoordinator(
             shards,
@@ -89,7 +90,7 @@ public sealed class Cluster : IAsyncDisposable
             ? new CatalogNews(() => catalog.Age, CatchUpCatalogAsync, options.StoreTimeout)
             : null;
         _nodeLease = store.Limits.IsShared ? new NodeLease(this, registry, options) : null;
-        _roomProbe = new RoomProbe(store.Blobs, ClusterShard.LogName(0), replicaOptions);
+        _roomProbe = new RoomProbe(store.PayloadBlobs, ClusterShard.LogName(0), replicaOptions);
         _signals = (store as ILogSignal)?.Subscribe(OnAppended);
     }
 
@@ -146,6 +147,9 @@ public sealed class Cluster : IAsyncDisposable
 
     /// <summary>The memory of all logs' states, and its limit.</summary>
     public StateBudget StateBudget { get; }
+
+    /// <summary>Keeps the first store small; null for a cluster without a data store.</summary>
+    public DataStoreKeeper? DataStore { get; }
 
     /// <summary>The record cache, which all shards share.</summary>
     public RecordCache Cache { get; }
@@ -250,11 +254,6 @@ public sealed class Cluster : IAsyncDisposable
         await Task.WhenAll(_shards.Select(shard => shard.CatchUpAsync(timeout)));
     }
 
-    /// <summary>Reads the ends of the catalog and of the shards that this node leads, so the store must answer.</summary>
-    /// <exception cref="TimeoutException">The store did not answer in time.</exception>
-    public Task CatchUpLedAsync(TimeSpan timeout) =>
-        Task.WhenAll([CatchUpCatalogAsync(timeout), .. LedShards.Select(shard => shard.Replica.CatchUpAsync(timeout))]);
-
     /// <summary>
     /// Finds out why the store takes no writes; null if it does. If the last write has failed, this writes an object
     /// and deletes it.
@@ -295,6 +294,7 @@ public sealed class Cluster : IAsyncDisposable
     {
         _signals?.Dispose();
         await _shards.StopAsync();
+        await (DataStore?.DisposeAsync() ?? default);
         await _housekeeping.StopAsync();
         Transactions.Stop();
         foreach (var shard in Shards)

@@ -31,7 +31,8 @@ switch (command)
         return await BrokerCommand.RunAsync(broker.options, version, startedAt).ConfigureAwait(false);
     case Command.VerifyStore verify:
         Publish(verify.dotEnv);
-        return await VerifyStoreCommand.RunAsync(verify.storageEngine, verify.rounds, verify.json, Console.Out, Console.Error).ConfigureAwait(false);
+        return await VerifyStoreCommand.RunAsync(
+            verify.storageEngine, verify.rounds, verify.json, Console.Out, Console.Error, verify.dataStore).ConfigureAwait(false);
     case Command.CheckStore check:
         Publish(check.dotEnv);
         var answers = Console.IsInputRedirected ? null : Console.In;

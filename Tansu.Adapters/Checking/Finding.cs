@@ -29,6 +29,9 @@ public sealed record Finding(string? Log, string Problem)
     /// <summary>The step of the repair, as a sentence; null if there is no repair.</summary>
     public string? Repair { get; init; }
 
+    /// <summary>Whether the finding is about records or lists of them, and not about a log as a whole.</summary>
+    public bool IsOfObject => Log is not null && !IsRefusal;
+
     /// <summary>The last entry of a log that has lost the entries after it.</summary>
     internal long? LogEnd { get; init; }
 

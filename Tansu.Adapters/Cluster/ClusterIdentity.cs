@@ -50,6 +50,13 @@ internal static class ClusterIdentity
     /// <exception cref="StoreRefusedException">The object is damaged, or from a newer version of Tansu.</exception>
     public static ClusterObject Decode(ReadOnlyMemory<byte> stored, string store)
     {
+        if (DataStoreLabel.Decode(stored.Span) is { } label)
+        {
+            throw new StoreRefusedException(
+                $"{store} is the data store of {label.Owner}. Name it with --data-store, and that cluster's first store "
+                + "with --storage-engine.");
+        }
+
         try
         {
             var reader = new KafkaReader(stored);

@@ -59,16 +59,25 @@ internal static class ClusterOpener
             waiters,
             store.Limits.Forgets ? static _ => KeepsNothing : topicId => CleanupOf(topicId, known?.Current.State),
             topicId => NameOf(topicId, known?.Current.State),
-            token));
+            token))
+        {
+            HasDataStore = store is TwoStores,
+        };
         var cuts = new LeaseCuts(shards);
         var catalog = CatalogReplica.OpenAsync(
             await OpenLogAsync(store, Cluster.CatalogName, options, cancellationToken),
-            store.Blobs,
+            store.PayloadBlobs,
             new CatalogDecider(settings, identity.FormatLevel),
             new CatalogCodec(settings),
             cuts,
             replicaOptions,
             cancellationToken).AsTask();
+        var data = (store as TwoStores)?.Data;
+        if (data is not null)
+        {
+            await DataStoreAttachment.ConnectAsync(data, identity, (await catalog).Current.State, options, cancellationToken);
+        }
+
         await shards.StartAsync(catalog, cancellationToken);
         var opened = await catalog;
         known = opened;
@@ -96,6 +105,7 @@ internal static class ClusterOpener
         registry.Learn(opened.Current.State.Nodes, opened.Current.TimeMs);
         var self = await RegisterFirstAsync(opened, registry, options, store.Description);
         registry.Learn(opened.Current.State.Nodes, opened.Current.TimeMs);
+        await (data is null ? Task.CompletedTask : DataStoreAttachment.AttachAsync(data, opened, self, options));
         await (guard?.MarkIfNewAsync() ?? Task.CompletedTask).WaitAsync(cancellationToken);
         var cluster = new Cluster(
             identity, options, opened, settings, shards, waiters, registry, store, cache, self, replicaOptions)
@@ -193,7 +203,7 @@ internal static class ClusterOpener
         var observer = new ShardObserver(reader, waiters);
         var replica = await ShardReplica.OpenAsync(
             log,
-            store.Blobs,
+            store.PayloadBlobs,
             new ShardDecider(new ShardSettings(options.ProducerIdExpirationMs, options.Groups, options.Transactions), options.NewClusterLevel),
             new ShardCodec(),
             observer,

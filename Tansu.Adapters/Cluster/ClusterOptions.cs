@@ -103,6 +103,11 @@ public sealed record ClusterOptions
     /// <summary>Time within which the bytes of deleted records leave the store (<c>--erase-within</c>).</summary>
     public TimeSpan EraseWithin { get; init; } = TimeSpan.FromDays(1);
 
+    /// <summary>
+    /// Producers are refused while more bytes of records wait for the data store (<c>--data-store-backlog</c>).
+    /// </summary>
+    public long DataStoreBacklogBytes { get; init; } = long.MaxValue;
+
     /// <summary>Time between two erasures of a shard.</summary>
     internal TimeSpan ErasePeriod => ErasurePlan.period(EraseWithin, GarbageGrace);
 

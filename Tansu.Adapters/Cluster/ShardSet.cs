@@ -40,6 +40,9 @@ internal sealed class ShardSet(
     /// <summary>Completes when a shard has stopped. Faults when one has failed for good, or cannot be opened.</summary>
     public Task Completion => _completion.Task;
 
+    /// <summary>Whether this broker has a data store. Without one it must end when the catalog names one.</summary>
+    public required bool HasDataStore { get; init; }
+
     public int Count => _shards.Length;
 
     public ShardReplica this[int index] => _shards[index].Replica;
@@ -50,6 +53,11 @@ internal sealed class ShardSet(
         await OpenAllAsync(settings.ShardCount, cancellationToken);
         var catalog = await opening;
         var state = catalog.Current.State;
+        if (FindMissingStore(state) is { } refusal)
+        {
+            throw refusal;
+        }
+
         await OpenAllAsync(Domain.Catalog.shardCount(settings, state), cancellationToken);
         lock (_gate)
         {
@@ -102,6 +110,9 @@ internal sealed class ShardSet(
 
     IEnumerator IEnumerable.GetEnumerator() => GetEnumerator();
 
+    private StoreRefusedException? FindMissingStore(CatalogState? state) =>
+        !HasDataStore && state is { DataStore.IsSome: true } ? DataStoreConnection.NotGiven(state.DataStore.Value) : null;
+
     private bool Has(CatalogState state) => Domain.Catalog.shardCount(settings, state) <= _shards.Length;
 
     /// <summary>Takes over the catalog's newest state. Returns the opening of its new shards; null if none.</summary>
@@ -109,7 +120,13 @@ internal sealed class ShardSet(
     {
         lock (_gate)
         {
-            if (_catalog?.Current.State is { } newest && !Has(newest))
+            var newest = _catalog?.Current.State;
+            if (FindMissingStore(newest) is { } refusal)
+            {
+                _completion.TrySetException(refusal);
+            }
+
+            if (newest is not null && !Has(newest))
             {
                 return _opening ??= OpenAddedAsync();
             }

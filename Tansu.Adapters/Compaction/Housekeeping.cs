@@ -108,7 +108,9 @@ internal sealed class Housekeeping : IAsyncDisposable
 
                 // Report a lasting failure less and less often, in the end once for each interval.
                 pauseAfterFailure = TimeSpan.FromTicks(Math.Clamp(pauseAfterFailure.Ticks * 2, _options.StoreTimeout.Ticks, Math.Max(interval.Ticks, _options.StoreTimeout.Ticks)));
-                await PauseAsync(pauseAfterFailure);
+
+                // Producers may be waiting for a data store to come back, so do not pause for long then.
+                await PauseAsync(_cluster.DataStore is null ? pauseAfterFailure : leastPause);
             }
         }
     }
@@ -184,6 +186,7 @@ internal sealed class Housekeeping : IAsyncDisposable
         var failure = await TryAsync(() => shard.Replica.SubmitAsync(ShardCommand.ForgetExpired, Payload.None, _options.StoreTimeout));
         failure ??= await TryAsync(() => UnreadOffsets.ExpireAsync(shard, _cluster.Catalog, _options));
         await CompactAsync(shard);
+        await (_cluster.DataStore?.MoveAsync(shard, _stopping.Token) ?? Task.CompletedTask);
         failure?.Throw();
     }
 

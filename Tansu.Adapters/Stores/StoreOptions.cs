@@ -32,6 +32,9 @@ public sealed record StoreOptions
     /// </summary>
     public bool IsBesideBroker { get; init; }
 
+    /// <summary>Whether a read-only File store opens a directory without a cluster object.</summary>
+    public bool MayBeEmpty { get; init; }
+
     /// <summary>The clock for the store's own timers, and for the ages of objects on the Memory store.</summary>
     public TimeProvider TimeProvider { get; init; } = TimeProvider.System;
 

@@ -24,6 +24,11 @@ public static class StoreUrl
         return isLocal ? StorePatience.None : new StorePatience(limit, onTrouble, timeProvider);
     }
 
+    /// <summary>Returns the patience for a store and its data store, if any: the longer one.</summary>
+    public static StorePatience PatienceWith(
+        string url, string? dataUrl, TimeSpan limit, Action<string>? onTrouble, TimeProvider timeProvider) =>
+        PatienceWith(dataUrl is null || DirectoryOf(dataUrl) is not null ? url : dataUrl, limit, onTrouble, timeProvider);
+
     /// <summary>Opens the store that <paramref name="url"/> names.</summary>
     /// <param name="url">
     /// <c>file:///absolute/directory</c>, <c>file://./relative/directory</c>, <c>s3://bucket/prefix</c>,

@@ -35,7 +35,13 @@ internal sealed class Broker(Cluster cluster, BrokerSettings settings, ILogger l
     /// <summary>Parsed configurations by topic. A changed topic is a new object, and so is not found here.</summary>
     private readonly ConditionalWeakTable<Topic, TopicSettings> _settings = [];
 
+    /// <summary>Trimmed entries stay this long in the first of two stores, unless --gc-grace is given.</summary>
+    private static readonly TimeSpan FirstStoreTrimGrace = TimeSpan.FromMinutes(5);
+
     private IStore? _store;
+
+    /// <summary>The store with its data store, if any, as the cluster uses them.</summary>
+    private IStore? _stores;
 
     /// <summary>The store's contents: catalog, shards, groups and transactions.</summary>
     public Cluster Cluster => cluster;
@@ -86,7 +92,7 @@ internal sealed class Broker(Cluster cluster, BrokerSettings settings, ILogger l
     public RecordTraffic Fetched { get; } = new();
 
     /// <summary>A description of the store for the start line and DescribeLogDirs, without secrets.</summary>
-    public string StoreDescription => _store?.Description ?? "memory";
+    public string StoreDescription => _stores?.Description ?? "memory";
 
     /// <summary>The requests sent to S3 or Azure; null for other stores.</summary>
     public S3RequestCounts? StoreRequests => (_store as S3Store)?.Requests.Snapshot();
@@ -125,15 +131,18 @@ internal sealed class Broker(Cluster cluster, BrokerSettings settings, ILogger l
         var trouble = new TroubleNotice(Notice, timeProvider);
         var url = options.Get(BrokerFlags.StorageEngine);
         var grace = options.Get(BrokerFlags.GcGrace);
-        var patience = StoreUrl.PatienceWith(url, StorePatience.OfStart, trouble.Tell, timeProvider);
+        var dataUrl = options.Get(BrokerFlags.DataStore);
+        var trimGrace = dataUrl is null || options.Has(BrokerFlags.GcGrace) ? grace : FirstStoreTrimGrace;
+        var patience = StoreUrl.PatienceWith(url, dataUrl, StorePatience.OfStart, trouble.Tell, timeProvider);
         var storeOptions = new StoreOptions
         {
             OnNotice = Notice,
             TimeProvider = timeProvider,
-            S3TrimGrace = grace > LeastTrimGrace ? grace : LeastTrimGrace,
+            S3TrimGrace = trimGrace > LeastTrimGrace ? trimGrace : LeastTrimGrace,
         };
         var store = await patience.RunAsync(
             () => openStore?.Invoke(storeOptions) ?? StoreUrl.OpenAsync(url, storeOptions, cancellationToken), cancellationToken);
+        var stores = store;
         try
         {
             var settings = BrokerSettings.From(options, memory, listeners);
@@ -158,6 +167,7 @@ internal sealed class Broker(Cluster cluster, BrokerSettings settings, ILogger l
                 CompactionInterval = options.Get(BrokerFlags.CompactionInterval),
                 CompactionMemoryBytes = memory.CompactionBytes,
                 GarbageGrace = grace,
+                DataStoreBacklogBytes = options.Get(BrokerFlags.DataStoreBacklog),
                 EraseWithin = options.Get(BrokerFlags.EraseWithin),
                 OnCompacted = text => log.Information("{Compacted:l}", text),
                 TimeProvider = timeProvider,
@@ -178,8 +188,15 @@ internal sealed class Broker(Cluster cluster, BrokerSettings settings, ILogger l
                     },
                     timeProvider),
             };
+            stores = new MeasuredStore(store, measures);
+            if (dataUrl is not null)
+            {
+                var data = new DataStoreConnection(token => DataStoreConnection.OpenAsync(dataUrl, storeOptions, token), timeProvider);
+                stores = new TwoStores(stores, data);
+            }
+
             using var givingUp = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
-            var opening = Cluster.OpenAsync(new MeasuredStore(store, measures), clusterOptions, givingUp.Token);
+            var opening = Cluster.OpenAsync(stores, clusterOptions, givingUp.Token);
             var verifying = store.Limits.NeedsVerification ? StoreVerifier.CheckAsync(store, patience, givingUp.Token) : Task.CompletedTask;
             try
             {
@@ -195,7 +212,13 @@ internal sealed class Broker(Cluster cluster, BrokerSettings settings, ILogger l
                         + "clients that have not logged in are User:ANONYMOUS");
                 }
 
-                return new Broker(opened, settings, log, timeProvider) { _store = store, StoreMeasures = measures, Authorizer = authorizer };
+                return new Broker(opened, settings, log, timeProvider)
+                {
+                    _store = store,
+                    _stores = stores,
+                    StoreMeasures = measures,
+                    Authorizer = authorizer,
+                };
             }
             catch
             {
@@ -206,7 +229,7 @@ internal sealed class Broker(Cluster cluster, BrokerSettings settings, ILogger l
         }
         catch
         {
-            await store.DisposeAsync();
+            await stores.DisposeAsync();
             throw;
         }
     }
@@ -231,9 +254,9 @@ internal sealed class Broker(Cluster cluster, BrokerSettings settings, ILogger l
         await cluster.StopAsync(StopGrace);
         await cluster.DisposeAsync();
         Logins.Dispose();
-        if (_store is not null)
+        if (_stores is not null)
         {
-            await _store.DisposeAsync();
+            await _stores.DisposeAsync();
         }
     }
 

@@ -14,7 +14,8 @@ internal sealed class BrokerSetup
     public const string Admin = "admin";
 
     /// <summary>The beginnings of the settings that this package decides, or that would have no effect.</summary>
-    private static readonly string[] Fixed = ["STORAGE_", "LISTENER_", "ADVERTISED_", "METRICS_", "TLS_", "ADMIN_", "MEMORY_LIMIT"];
+    private static readonly string[] Fixed =
+        ["STORAGE_", "DATA_STORE", "LISTENER_", "ADVERTISED_", "METRICS_", "TLS_", "ADMIN_", "MEMORY_LIMIT"];
 
     /// <summary>The broker is alone on its memory, and so never waits for other brokers to act first.</summary>
     private static readonly StoreLimits MemoryLimits = new MemoryStore().Limits with { IsShared = false };

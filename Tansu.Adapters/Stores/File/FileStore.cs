@@ -165,7 +165,7 @@ public sealed class FileStore : IStore
 
         if (context.Options.IsReadOnly)
         {
-            return File.Exists(Path.Combine(context.Directory, ClusterFile))
+            return context.Options.MayBeEmpty || File.Exists(Path.Combine(context.Directory, ClusterFile))
                 ? new FileStore(context, context.Options.IsBesideBroker ? null : DirectoryLock.Take(context))
                 : throw new StoreRefusedException($"{context.Directory} holds no cluster.");
         }

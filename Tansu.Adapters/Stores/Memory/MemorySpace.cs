@@ -14,6 +14,8 @@ public sealed class MemorySpace
 
     internal MemoryBlobs.Content Blobs { get; } = new();
 
+    internal byte[]? Cluster => Volatile.Read(ref _cluster);
+
     internal MemoryLogContent Log(string name) => _logs.GetOrAdd(name, static key => new MemoryLogContent(key));
 
     internal ReadOnlyMemory<byte> GetOrCreateCluster(ReadOnlyMemory<byte> proposed) =>

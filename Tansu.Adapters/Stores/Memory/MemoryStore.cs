@@ -40,6 +40,9 @@ public sealed class MemoryStore : IStore
     public IBlobStore Blobs { get; }
 
     /// <inheritdoc/>
+    public ValueTask<byte[]?> FindClusterAsync(CancellationToken cancellationToken) => new(_space.Cluster);
+
+    /// <inheritdoc/>
     public ValueTask<IEventLog> OpenLogAsync(string name, CancellationToken cancellationToken)
     {
         StoreNames.CheckLog(name);

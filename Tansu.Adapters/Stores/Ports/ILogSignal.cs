@@ -17,3 +17,13 @@ public interface ILogSignal
     /// <returns>Ends the subscription when disposed. Calls under way may still arrive.</returns>
     IDisposable Subscribe(Action<string> onAppended);
 }
+
+/// <summary>The subscription of a store around another one that has no signals.</summary>
+internal sealed class NoSubscription : IDisposable
+{
+    public static readonly NoSubscription Instance = new();
+
+    public void Dispose()
+    {
+    }
+}

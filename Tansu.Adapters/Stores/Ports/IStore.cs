@@ -19,6 +19,11 @@ public interface IStore : IAsyncDisposable
     IBlobStore Blobs { get; }
 
     /// <summary>
+    /// The place for the data objects that producers wait for. <see cref="Blobs"/> reads, lists and deletes them too.
+    /// </summary>
+    IBlobStore PayloadBlobs => Blobs;
+
+    /// <summary>
     /// Holds the objects named <c>marks/…</c>, by which brokers notice that a log is missing. Null for a store that
     /// ends with its process.
     /// </summary>

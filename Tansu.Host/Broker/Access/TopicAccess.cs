@@ -9,6 +9,9 @@ namespace Tansu.Host.Access;
 /// <summary>Finds topics for a request, and gives the shards and configurations of topics that it has found.</summary>
 internal class TopicAccess(Broker broker) : CatalogAccess(broker)
 {
+    /// <inheritdoc cref="Cluster.DataStore"/>
+    public DataStoreKeeper? DataStore => Broker.Cluster.DataStore;
+
     /// <summary>Finds a topic by name in the newest catalog that this broker knows.</summary>
     public (Topic? Topic, ErrorCode Error) FindTopic(RequestContext context, Operation operation, string? name) =>
         FindTopic(context, operation, byId: false, default, name);

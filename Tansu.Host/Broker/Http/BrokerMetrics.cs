@@ -32,7 +32,7 @@ internal sealed class BrokerMetrics(string version, DateTimeOffset startedAt, IR
 
     /// <summary>
     /// Returns the reason why the broker is not ready, in a few words; null if it is. A ready broker has opened the
-    /// store, which answers and takes writes. It has read the logs that it leads, and is not stopping.
+    /// store, which answers and takes writes. It has read the catalog to its end, and is not stopping.
     /// </summary>
     public async Task<string?> ProblemAsync()
     {
@@ -48,7 +48,7 @@ internal sealed class BrokerMetrics(string version, DateTimeOffset startedAt, IR
 
         try
         {
-            await opened.Broker.Cluster.CatchUpLedAsync(ProbeTimeout);
+            await opened.Broker.Cluster.CatchUpCatalogAsync(ProbeTimeout);
         }
         catch (Exception failure) when (failure is TimeoutException or StoreRefusedException)
         {
@@ -93,6 +93,7 @@ internal sealed class BrokerMetrics(string version, DateTimeOffset startedAt, IR
 
             WriteLogs(text, [.. opened.Broker.Cluster.Logs]);
             WriteStore(text, opened.Broker.StoreMeasures, opened.Broker.StoreRequests);
+            WriteDataStore(text, opened.Broker.Cluster.DataStore);
             WriteCache(text, opened.Broker.Cluster.Cache);
             WriteState(text, opened.Broker.Cluster.StateBudget);
             ContentMetrics.Write(text, opened.Broker);
@@ -219,6 +220,23 @@ internal sealed class BrokerMetrics(string version, DateTimeOffset startedAt, IR
                 .Sample(counts.List, ("kind", "list"))
                 .Sample(counts.Delete, ("kind", "delete"));
         }
+    }
+
+    private static void WriteDataStore(PrometheusText text, DataStoreKeeper? keeper)
+    {
+        if (keeper is null)
+        {
+            return;
+        }
+
+        StoreRequestKind[] kinds = [StoreRequestKind.PutObject, StoreRequestKind.ReadObject, StoreRequestKind.DeleteObjects];
+        text.Gauge("tansu_data_store_backlog_bytes", "Records that wait in the first store for the data store.").Sample(keeper.BacklogBytes);
+        text.Histogram("tansu_data_store_seconds", "Time of the requests to the data store, by what it was asked for.");
+        Array.ForEach(kinds, kind => text.Sample(keeper.Measures.Of(kind).Latency, PrometheusText.MicrosecondsPerSecond, ("operation", NameOf(kind))));
+        text.Counter("tansu_data_store_bytes_total", "Bytes written to and read from the data store.");
+        Array.ForEach(kinds, kind => text.Sample(keeper.Measures.Of(kind).Bytes, ("operation", NameOf(kind))));
+        text.Counter("tansu_data_store_errors_total", "Failures of the data store.");
+        Array.ForEach(kinds, kind => text.Sample(keeper.Measures.Of(kind).Errors, ("operation", NameOf(kind))));
     }
 
     private static void WriteState(PrometheusText text, StateBudget budget)

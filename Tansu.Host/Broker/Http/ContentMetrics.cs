@@ -124,7 +124,7 @@ internal static class ContentMetrics
                 var shard = broker.Cluster.ShardOf(topic, key.Partition);
                 if (read.Add(shard.Index))
                 {
-                    // Nothing else may read a shard that another node leads. The next request gets the result.
+                    // The broker may have no other reason to read the shard. The next request gets the result.
                     _ = broker.CatchUpAsync(MaxLagAge, [shard]).AsTask();
                 }
 

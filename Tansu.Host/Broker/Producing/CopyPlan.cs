@@ -79,7 +79,14 @@ internal sealed class CopyPlan(TopicAccess broker, RequestContext context, bool 
         var copy = new CopyToAppend(new TopicPartition(topic.Id, answer.Index), expectedEndOffset, logStartOffset, [.. runs]);
         try
         {
-            var judged = await broker.ShardOf(topic, answer.Index).Replica.SubmitAsync(ShardCommand.NewAppendCopy(copy), PayloadOf(copy, records), timeout);
+            var shard = broker.ShardOf(topic, answer.Index);
+            if (broker.DataStore?.Judge(shard) is { } full)
+            {
+                (answer.ErrorCode, answer.ErrorMessage) = (ErrorCode.KafkaStorageError, full.Message);
+                return;
+            }
+
+            var judged = await shard.Replica.SubmitAsync(ShardCommand.NewAppendCopy(copy), PayloadOf(copy, records), timeout);
             var reply = ((ShardReply.BatchesJudged)judged).replies[0];
             if (reply.IsAppended)
             {

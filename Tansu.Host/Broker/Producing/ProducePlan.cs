@@ -252,6 +252,18 @@ internal sealed class ProducePlan(
         }
 
         var header = validation.Header;
+        if (recordAccess.DataStore?.Judge(shard) is { } full)
+        {
+            Refuse(answer, ErrorCode.KafkaStorageError, full.Message);
+            if (header.ProducerId >= 0)
+            {
+                // The producer's next batch must not be taken for its first.
+                context.Connection.Commands.Break(full);
+            }
+
+            return;
+        }
+
         if (header.IsTransactional && !TryTouchTransaction(request, header, partition, shard, answer))
         {
             return;

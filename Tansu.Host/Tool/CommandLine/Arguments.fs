@@ -16,6 +16,7 @@ module internal Verification =
 [<NoComparison; NoEquality>]
 type internal VerifyArgument =
     | Storage_Engine of url: string
+    | Data_Store of url: string
     | Rounds of count: string
     | Json
 
@@ -24,6 +25,7 @@ type internal VerifyArgument =
             match argument with
             | Storage_Engine _ ->
                 $"The store to check. [environment: {BrokerFlags.StorageEngine.Variable}; default: {BrokerFlags.StorageEngine.DefaultText}]"
+            | Data_Store _ -> $"A data store to check too. [environment: {BrokerFlags.DataStore.Variable}]"
             | Rounds _ ->
                 $"The number of rounds. In each, several writers race to append the same entry, and exactly one must win. [default: {Verification.DefaultRounds}]"
             | Json -> "Print one JSON document instead of text."

@@ -24,6 +24,7 @@ type internal ClientArgument =
     | Consumers of count: string
     | Count of records: string
     | Create
+    | Data_Store of url: string
     | Delete of name: string
     | Delete_Config of name: string
     | Deny
@@ -111,6 +112,7 @@ type internal ClientArgument =
         | Consumers value -> "--consumers", value
         | Count value -> "--count", value
         | Create -> "--create", ""
+        | Data_Store value -> "--data-store", value
         | Delete value -> "--delete", value
         | Delete_Config value -> "--delete-config", value
         | Deny -> "--deny", ""

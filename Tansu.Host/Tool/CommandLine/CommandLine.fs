@@ -12,7 +12,12 @@ type Command =
     /// Run a broker. `dotEnv` has the variables of the `.env` file that the environment does not set itself.
     | RunBroker of options: BrokerOptions * dotEnv: IReadOnlyDictionary<string, string>
     /// Check a store with a number of races. `dotEnv` is as for a broker.
-    | VerifyStore of storageEngine: string * rounds: int * json: bool * dotEnv: IReadOnlyDictionary<string, string>
+    | VerifyStore of
+        storageEngine: string *
+        dataStore: (string | null) *
+        rounds: int *
+        json: bool *
+        dotEnv: IReadOnlyDictionary<string, string>
     /// Print the content of a store. `dotEnv` is as for a broker.
     | DumpStore of storageEngine: string * task: DumpTask * dotEnv: IReadOnlyDictionary<string, string>
     /// Find damage in a store. `dotEnv` is as for a broker.
@@ -79,6 +84,7 @@ module internal ArgumentParsing =
         let folder (flags, rounds, json) argument =
             match argument with
             | VerifyArgument.Storage_Engine url -> Map.add BrokerFlags.StorageEngine.Name url flags, rounds, json
+            | VerifyArgument.Data_Store url -> Map.add BrokerFlags.DataStore.Name url flags, rounds, json
             | VerifyArgument.Rounds rounds -> flags, rounds, json
             | VerifyArgument.Json -> flags, rounds, true
 
@@ -93,7 +99,12 @@ module internal ArgumentParsing =
         match ClientCommands.tryFind command with
         | Some command -> command.Flags |> List.map _.Flag
         | None when command = "broker" -> "--help" :: "--version" :: (BrokerFlags.All |> List.map _.Name)
-        | None -> [ BrokerFlags.StorageEngine.Name; "--rounds"; "--json" ]
+        | None -> [
+            BrokerFlags.StorageEngine.Name
+            BrokerFlags.DataStore.Name
+            "--rounds"
+            "--json"
+          ]
 
     /// Splits the arguments of a command.
     let parse (command: string) (arguments: string array) =
@@ -239,12 +250,18 @@ type CommandLine private () =
             | Error line -> refuse "tansu dump" line
         | Client("check", typed) ->
             let has flag = ClientReading.has flag typed
-            let task = { Repair = has "--repair"; IsConfirmed = has "--yes"; Json = has "--json" }
 
-            if task.IsConfirmed && not task.Repair then
+            if has "--yes" && not (has "--repair") then
                 refuse "tansu check" "--yes needs --repair"
             else
                 withStore (Map typed).TryFind (fun options ->
+                    let task = {
+                        Repair = has "--repair"
+                        IsConfirmed = has "--yes"
+                        Json = has "--json"
+                        DataStoreUrl = options.Get BrokerFlags.DataStore
+                    }
+
                     CheckStore(options.Get BrokerFlags.StorageEngine, task, missing))
         | Client("mirror", typed) ->
             match MirrorReading.read merged typed with
@@ -257,7 +274,9 @@ type CommandLine private () =
                 | None -> RunBroker(options, missing)
                 | Some(rounds, json) ->
                     match Value.wholeNumber 1 Verification.MaxRounds rounds with
-                    | Ok rounds -> VerifyStore(options.Get BrokerFlags.StorageEngine, rounds, json, missing)
+                    | Ok rounds ->
+                        let dataStore = options.Get BrokerFlags.DataStore
+                        VerifyStore(options.Get BrokerFlags.StorageEngine, dataStore, rounds, json, missing)
                     | Error allowed -> Refuse($"tansu: --rounds: allowed is {allowed}", 2))
 
     /// Reads a command line. `variable` reads the process's environment, and returns null for a variable that is not

@@ -232,6 +232,10 @@ module internal RecordCommands =
                     "url"
                     $"The store. [environment: {BrokerFlags.StorageEngine.Variable}; default: {BrokerFlags.StorageEngine.DefaultText}]"
                 flag
+                    "--data-store"
+                    "url"
+                    $"The data store, if the cluster has one. [environment: {BrokerFlags.DataStore.Variable}]"
+                flag
                     "--repair"
                     ""
                     "Show a plan, ask, and give up the lost offsets, so that consumers go on. Stop the broker of a file:// store first."

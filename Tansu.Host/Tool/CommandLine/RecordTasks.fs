@@ -138,6 +138,8 @@ type CheckTask = {
     Repair: bool
     /// Whether to repair without asking.
     IsConfirmed: bool
+    /// The URL of the cluster's data store, if one is given.
+    DataStoreUrl: string | null
     /// Whether to print a JSON document instead of text.
     Json: bool
 }

@@ -16,8 +16,10 @@ public static class VerifyStoreCommand
     /// <param name="json">Whether to write a JSON document instead of text and progress.</param>
     /// <param name="output">Gets the progress and the result.</param>
     /// <param name="errors">Gets the problems.</param>
+    /// <param name="dataStore">The URL of the data store; null for none.</param>
     /// <returns>The exit code: 0 if the store kept every promise, 1 if not or if the check failed.</returns>
-    public static async Task<int> RunAsync(string storageEngine, int rounds, bool json, TextWriter output, TextWriter errors)
+    public static async Task<int> RunAsync(
+        string storageEngine, int rounds, bool json, TextWriter output, TextWriter errors, string? dataStore = null)
     {
         ArgumentNullException.ThrowIfNull(output);
         ArgumentNullException.ThrowIfNull(errors);
@@ -25,13 +27,15 @@ public static class VerifyStoreCommand
         var begun = Stopwatch.GetTimestamp();
         var done = 0;
         var description = "";
+        string? dataDescription = null;
         string? problem = null;
+        using var dataScratch = new ScratchFolder(dataStore ?? "", errors);
         using var scratch = new ScratchFolder(storageEngine, errors);
         try
         {
             var options = new StoreOptions { OnNotice = errors.WriteLine };
             var trouble = new TroubleNotice(errors.WriteLine, TimeProvider.System);
-            var patience = StoreUrl.PatienceWith(storageEngine, StorePatience.OfCommand, trouble.Tell, TimeProvider.System);
+            var patience = StoreUrl.PatienceWith(storageEngine, dataStore, StorePatience.OfCommand, trouble.Tell, TimeProvider.System);
             var store = await patience.RunAsync(() => StoreUrl.OpenAsync(scratch.Url, options, CancellationToken.None), CancellationToken.None)
                 .ConfigureAwait(false);
             await using var scope = store.ConfigureAwait(false);
@@ -45,17 +49,30 @@ public static class VerifyStoreCommand
                 answer.Line($"{done} of {rounds} races: exactly one winner each, {Stopwatch.GetElapsedTime(begun).TotalSeconds:F1} s");
             }
 
-            answer.Line("The store keeps its promises.");
+            if (dataStore is not null)
+            {
+                var data = await patience.RunAsync(
+                    () => DataStoreConnection.OpenAsync(dataScratch.Url, options, CancellationToken.None), CancellationToken.None)
+                    .ConfigureAwait(false);
+                await using var dataScope = data.ConfigureAwait(false);
+                dataDescription = dataScratch.Hide(data.Description);
+                answer.Line($"Checking the data store {dataDescription}: objects are written, read, listed and deleted");
+                await DataStoreVerifier.VerifyAsync(data, Math.Min(rounds, RoundsPerLine), patience, CancellationToken.None)
+                    .ConfigureAwait(false);
+            }
+
+            answer.Line(dataStore is null ? "The store keeps its promises." : "Both stores keep their promises.");
         }
         catch (Exception failure) when (failure is StoreRefusedException or StoreUnavailableException)
         {
-            problem = scratch.Hide(failure.Message);
+            problem = dataScratch.Hide(scratch.Hide(failure.Message));
             answer.Fail(problem);
         }
 
         answer.Document(document =>
         {
             document.WriteString("store", description);
+            document.WriteString("dataStore", dataDescription);
             document.WriteNumber("rounds", rounds);
             document.WriteNumber("races", done);
             document.WriteNumber("seconds", Math.Round(Stopwatch.GetElapsedTime(begun).TotalSeconds, 3));

@@ -19,9 +19,17 @@ let private severalBrokers =
         do! Helpers.expectEntries same 1L 1L
     }
 
+let private twoStores () =
+    let connection =
+        new DataStoreConnection((fun _ -> Task.FromResult<IStore>(new MemoryStore())), System.TimeProvider.System)
+
+    connection.Expect(Tansu.Codec.Storage.ClusterObject(), Unchecked.defaultof<_>)
+    Task.FromResult<IStore>(new TwoStores(new MemoryStore(), connection))
+
 let tests =
     testList "stores" [
         Contract.contract ("memory", fun () -> Task.FromResult<IStore>(new MemoryStore()))
+        Contract.contract ("two stores", twoStores)
         Contract.contract ("file", Helpers.temporaryFileStore)
         Contract.contract ("postgres", Postgres.make)
         Contract.contract ("postgres behind a pooler", PostgresPoolers.make)

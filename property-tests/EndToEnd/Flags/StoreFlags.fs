@@ -37,6 +37,46 @@ let rows = [
         use next = new FlaggedBroker(given scratch.Store)
         Expect.equal (fetch (next.Connect())).HighWatermark 2L "the records"
 
+    row "--data-store" "gets the segments"
+    <| fun given ->
+        use scratch = new Scratch()
+        let store = [ "--storage-engine"; scratch.Store ]
+
+        use broker =
+            new FlaggedBroker(given $"file://{scratch.Path}/data" @ store, compactsOften)
+
+        broker.Connect().Produce 1
+        untilCompacted broker
+        Expect.isNonEmpty (IO.Directory.GetFiles $"{scratch.Path}/data/objects/data/shard-0") "segments"
+
+    row "--data-store-backlog" "limits the records that wait for the data store"
+    <| fun given ->
+        use scratch = new Scratch()
+        use mock = new S3Mock.S3Mock(S3Mock.ordinary)
+
+        let stores = [
+            "STORAGE_ENGINE", scratch.Store
+            "DATA_STORE", "s3://test"
+            "AWS_ENDPOINT_URL", mock.Endpoint 0
+            "AWS_ACCESS_KEY_ID", "id"
+            "AWS_SECRET_ACCESS_KEY", "secret"
+        ]
+
+        use broker = new FlaggedBroker(given "1MiB", stores @ compactsOften)
+        mock.Rule <- fun _ -> S3Mock.Refuse(503, "ServiceUnavailable")
+        let caller = broker.Connect()
+        caller.Produce 900_000
+
+        let isAnswered (error: ErrorCode) () =
+            let response = caller.Ask<ProduceResponse>(RawClients.produceFrame "t" 0 200_000)
+            response.Responses[0].PartitionResponses[0].ErrorCode = error
+
+        eventually "producers are refused" (isAnswered ErrorCode.KafkaStorageError)
+        Expect.isGreaterThan (broker.Metric "tansu_data_store_backlog_bytes") mebibyte "the backlog"
+        Expect.equal (fst (broker.Page "/health/ready")) Net.HttpStatusCode.OK "consumers are still served"
+        mock.Rule <- fun _ -> S3Mock.Serve
+        eventually "producers go on" (isAnswered ErrorCode.None)
+
     brokerRow "--cluster-id" "named" [] "is told to clients"
     <| fun broker -> Expect.equal (broker.Connect().Metadata().ClusterId) "named" "the id"
 

@@ -31,6 +31,7 @@ let tests =
                 Dumping.tests
                 Layer.slow Checking.tests
                 Erasing.tests
+                DataStoreJobs.tests
             ]
         )
     ]

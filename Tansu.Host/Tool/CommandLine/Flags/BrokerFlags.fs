@@ -37,6 +37,24 @@ let StorageEngine =
          stops. null:// discards records, for benchmarks."
     |> explained "See [Stores](#stores)."
 
+let DataStore =
+    flag
+        store
+        "--data-store"
+        (Kind.make "url" Value.dataStore)
+        (Unset "no second store")
+        "A second, cheap store for all but the newest records: s3://bucket/prefix, azure://account/container/prefix \
+         or file:///dir. Once a cluster has one, every broker needs it."
+    |> explained "See [two stores](data-store.md)."
+
+let DataStoreBacklog =
+    flag
+        store
+        "--data-store-backlog"
+        (Kind.bytes 1048576L 1099511627776L)
+        (Default "10GiB")
+        "Producers are refused while more records than this wait for the data store, for example because it is away."
+
 let ClusterId =
     flag
         store

@@ -31,6 +31,7 @@ module internal Configuration =
             && not (text.Contains '@')
 
         if flag.Name = BrokerFlags.WebConsoleToken.Name then "***"
+        elif flag.Name = BrokerFlags.DataStore.Name then "***"
         elif isList then text
         else withoutPassword text
 
@@ -71,6 +72,13 @@ module internal Configuration =
         let listeners = options.Listeners
         let encrypts = listeners |> List.exists _.Encrypts
         let asksForCertificates = options.Tls.ClientAuth <> TlsClientAuth.None
+
+        if
+            options.Has BrokerFlags.DataStore
+            && Regex.IsMatch(options.Get BrokerFlags.StorageEngine, "^(memory|null):")
+        then
+            "--data-store: the cluster ends with its broker, and would leave the objects behind: \
+             set --storage-engine to a store that lasts"
 
         if options.Has BrokerFlags.TlsCertificate && options.Has BrokerFlags.TlsSelfSigned then
             "--tls-certificate and --tls-self-signed: only one of them is allowed"

@@ -84,6 +84,14 @@ module internal Value =
             Error
                 "file:///directory, file://./directory, s3://bucket/prefix, azure://account/container/prefix, postgres://user@host/database, memory:// or null://"
 
+    /// Reads the URL of a data store. No allowed URL has a place for a secret, so later messages may repeat it.
+    let dataStore (text: string) : Result<string | null, string> =
+        if Regex.IsMatch(text, @"^(file://\.{0,2}/.*|(s3|azure)://[A-Za-z0-9._/-]+)\z") then
+            Ok text
+        else
+            Error
+                "s3://bucket/prefix, azure://account/container/prefix, file:///directory or file://./directory, without credentials"
+
     let wholeNumber (lowest: int) (highest: int) (text: string) : Result<int, string> =
         match Int32.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture) with
         | true, value when value >= lowest && value <= highest -> Ok value

@@ -28,22 +28,41 @@ public static class CheckCommand
         ArgumentNullException.ThrowIfNull(errors);
         var answer = new CommandOutput(output, errors, task.Json);
         var trouble = new TroubleNotice(answer.Notice, TimeProvider.System);
-        var patience = StoreUrl.PatienceWith(storageEngine, StorePatience.OfCommand, trouble.Tell, TimeProvider.System);
-        Task<IStore> OpenAsync(StoreOptions options) =>
-            StoreUrl.OpenAsync(storageEngine, options, CancellationToken.None);
-        var checker = new StoreChecker(OpenAsync, patience) { OnProgress = Progress(answer) };
+        var patience = StoreUrl.PatienceWith(
+            storageEngine, task.DataStoreUrl, StorePatience.OfCommand, trouble.Tell, TimeProvider.System);
+        var stores = new DataStoreCheck(
+            options => StoreUrl.OpenAsync(storageEngine, options, CancellationToken.None),
+            task.DataStoreUrl is { } url ? options => DataStoreConnection.OpenAsync(url, options, CancellationToken.None) : null,
+            patience);
+        var checker = new StoreChecker(stores.OpenAsync, patience) { OnProgress = Progress(answer) };
         IReadOnlyList<Finding> findings = [];
         var repaired = new HashSet<Finding>();
         string? problem = null;
         try
         {
-            findings = await checker.CheckAsync(CancellationToken.None).ConfigureAwait(false);
+            var unlabelled = await stores.FindAsync(CancellationToken.None).ConfigureAwait(false);
+            findings = unlabelled is null ? await checker.CheckAsync(CancellationToken.None).ConfigureAwait(false) : [unlabelled];
+            if (!stores.IsKnown)
+            {
+                // The records may be in a data store, which only the catalog could tell.
+                findings = [.. findings.Select(static finding => finding.IsOfObject ? finding with { Repair = null } : finding)];
+            }
+
             Show(checker, findings, answer);
             if (findings.Any(static finding => finding.Repair is not null)
                 && await IsConfirmedAsync(findings, task, answers, answer, errors).ConfigureAwait(false))
             {
-                await new StoreRepairer(OpenAsync, patience).RepairAsync(
-                    findings, NoteDone, CancellationToken.None).ConfigureAwait(false);
+                if (unlabelled is null)
+                {
+                    await new StoreRepairer(stores.OpenAsync, patience).RepairAsync(
+                        findings, NoteDone, CancellationToken.None).ConfigureAwait(false);
+                }
+                else
+                {
+                    await stores.RepairAsync(CancellationToken.None).ConfigureAwait(false);
+                    NoteDone(unlabelled, isRepaired: true);
+                }
+
                 if (repaired.Any(static finding => finding.Topic is null))
                 {
                     answer.Line("Run tansu check again: it reads no records of a log that it cannot open.");
@@ -96,8 +115,10 @@ public static class CheckCommand
         }
 
         answer.Table(table);
-        answer.Line($"Checked {checker.Description}, with {checker.CheckedBytes} bytes of records: "
-            + (findings.Count == 0 ? "nothing is damaged or missing." : $"{findings.Count} damaged or missing."));
+        answer.Line(checker.Description.Length == 0
+            ? "Nothing else was checked."
+            : $"Checked {checker.Description}, with {checker.CheckedBytes} bytes of records: "
+                + (findings.Count == 0 ? "nothing is damaged or missing." : $"{findings.Count} damaged or missing."));
     }
 
     private static async Task<bool> IsConfirmedAsync(
@@ -136,7 +157,9 @@ public static class CheckCommand
     }
 
     private static string Subject(Finding finding) =>
-        finding.Topic is null ? $"log {finding.Log}" : $"topic {finding.Topic}, partition {finding.Partition}";
+        finding.Log is null ? "the data store"
+        : finding.Topic is null ? $"log {finding.Log}"
+        : $"topic {finding.Topic}, partition {finding.Partition}";
 
     private static void Write(Utf8JsonWriter document, Finding finding, bool isRepaired)
     {

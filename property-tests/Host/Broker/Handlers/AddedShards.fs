@@ -122,7 +122,7 @@ let private refusals =
         })
 
 let private idleRequests =
-    testCaseTask "a pass and a probe of readiness read only the shards that the broker leads" (fun () ->
+    testCaseTask "a pass reads only the shards that the broker leads" (fun () ->
         task {
             let space = MemorySpace()
             use! desk = openDesk space 9092 1
@@ -140,7 +140,6 @@ let private idleRequests =
                 ()
 
             do! cluster.HousekeepAsync()
-            do! cluster.CatchUpLedAsync patience
 
             Expect.equal
                 (set [

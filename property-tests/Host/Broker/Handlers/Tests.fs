@@ -25,6 +25,7 @@ let tests =
         Quotas.tests
         Upgrades.tests
         AddedShards.tests
+        DataStores.tests
         ClusterConfigs.tests
         Pipelining.tests
         SeveralNodes.tests

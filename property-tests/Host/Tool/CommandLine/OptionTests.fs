@@ -114,6 +114,8 @@ let private rows = [
         "RULE:^CN=(.*?),.*$/$1/L,DEFAULT"
         "RULE:^CN=(.*?),.*$/$1/L,DEFAULT"
     row "--storage-engine" BrokerFlags.StorageEngine "file://./tansu-data" "memory://" "memory://"
+    row "--data-store" BrokerFlags.DataStore null "s3://bucket/data" "s3://bucket/data"
+    row "--data-store-backlog" BrokerFlags.DataStoreBacklog 10737418240L "1GiB" 1073741824L
     row "--shards" BrokerFlags.Shards 1 "16" 16
     row "--commit-interval" BrokerFlags.CommitInterval (Nullable()) "50" (Nullable(ms 50))
     row "--node-lease-ms" BrokerFlags.NodeLease (Nullable()) "5000" (Nullable(ms 5000))

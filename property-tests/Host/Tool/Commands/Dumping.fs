@@ -281,7 +281,7 @@ let private verifying =
     testCaseTask "verify-store answers in JSON" (fun () ->
         task {
             match parse [ "verify-store"; "--storage-engine"; "memory://"; "--rounds"; "2"; "--json" ] with
-            | VerifyStore(engine, rounds, true, _) ->
+            | VerifyStore(engine, _, rounds, true, _) ->
                 use output = new StringWriter()
                 use error = new StringWriter()
                 let! exitCode = VerifyStoreCommand.RunAsync(engine, rounds, true, output, error)

@@ -1,0 +1,63 @@
+using System.Buffers;
+using System.Security.Cryptography;
+
+namespace Tansu.Adapters.Stores;
+
+/// <summary>Checks what brokers rely on in a data store. Logs are not there, so no writers race.</summary>
+public static class DataStoreVerifier
+{
+    private const int ObjectBytes = 64 * 1024;
+
+    /// <summary>In each round, writes an object (<c>verify-…</c>), reads and lists it, and deletes it.</summary>
+    /// <exception cref="StoreRefusedException">The store broke a promise, which the message names.</exception>
+    /// <exception cref="StoreUnavailableException">The store did not answer, so the check has no result.</exception>
+    public static async Task VerifyAsync(IStore store, int rounds, StorePatience patience, CancellationToken cancellationToken)
+    {
+        ArgumentNullException.ThrowIfNull(patience);
+        for (var round = 0; round < rounds; round++)
+        {
+            await patience.DoAsync(() => VerifyOnceAsync(store, cancellationToken), cancellationToken);
+        }
+    }
+
+    private static async Task VerifyOnceAsync(IStore store, CancellationToken cancellationToken)
+    {
+        var name = "verify-" + Convert.ToHexStringLower(RandomNumberGenerator.GetBytes(8));
+        var content = RandomNumberGenerator.GetBytes(ObjectBytes);
+        var half = new byte[ObjectBytes / 2];
+        await store.Blobs.PutAsync(name, new ReadOnlySequence<byte>(content), cancellationToken);
+        try
+        {
+            Require(await TryReadAsync() && content.AsSpan(half.Length).SequenceEqual(half), "does not return a part of a new object");
+            var listed = await store.Blobs.ListAsync(name, cancellationToken).ToListAsync(cancellationToken);
+            Require(listed is [{ Length: ObjectBytes }], "does not list a new object");
+        }
+        finally
+        {
+            await store.Blobs.DeleteAsync([name], cancellationToken);
+        }
+
+        Require(!await TryReadAsync(), "still returns a deleted object");
+
+        void Require(bool isKept, string otherwise)
+        {
+            if (!isKept)
+            {
+                throw new StoreRefusedException($"{store.Description} {otherwise}. Use a store with consistent reads.");
+            }
+        }
+
+        async Task<bool> TryReadAsync()
+        {
+            try
+            {
+                await store.Blobs.ReadAsync(name, half.Length, half, cancellationToken);
+                return true;
+            }
+            catch (BlobMissingException)
+            {
+                return false;
+            }
+        }
+    }
+}

@@ -1,0 +1,69 @@
+namespace Tansu.Adapters.Stores;
+
+/// <summary>
+/// Keeps a cluster's logs in a first store, and its objects in a data store (<c>--data-store</c>). Disposing this store
+/// disposes both.
+/// </summary>
+public sealed class TwoStores : IStore, ILogSignal
+{
+    /// <summary>A read from the data store costs a round trip, whatever the first store is.</summary>
+    private const int ReadAheadBytes = 4 * 1024 * 1024;
+
+    /// <summary>Joins two stores. The data store has to be connected before objects are used.</summary>
+    /// <param name="first">The store of the logs, the marks and the cluster object.</param>
+    /// <param name="data">The data store.</param>
+    public TwoStores(IStore first, DataStoreConnection data)
+    {
+        ArgumentNullException.ThrowIfNull(first);
+        (First, Data) = (first, data);
+        Objects = new TwoStoreBlobs(first.Blobs, data);
+        Limits = first.Limits with { ReadAheadBytes = Math.Max(first.Limits.ReadAheadBytes, ReadAheadBytes) };
+    }
+
+    /// <summary>The store of the logs.</summary>
+    public IStore First { get; }
+
+    /// <summary>The data store.</summary>
+    public DataStoreConnection Data { get; }
+
+    /// <inheritdoc/>
+    public string Description => $"{First.Description} with data store {Data.Description}";
+
+    /// <inheritdoc/>
+    public StoreLimits Limits { get; }
+
+    /// <inheritdoc/>
+    public IBlobStore Blobs => Objects;
+
+    /// <inheritdoc/>
+    public IBlobStore PayloadBlobs => First.Blobs;
+
+    /// <inheritdoc/>
+    public IBlobStore? Marks => First.Marks;
+
+    internal TwoStoreBlobs Objects { get; }
+
+    /// <inheritdoc/>
+    public ValueTask<byte[]?> FindClusterAsync(CancellationToken cancellationToken) =>
+        First.FindClusterAsync(cancellationToken);
+
+    /// <inheritdoc/>
+    public ValueTask<IEventLog> OpenLogAsync(string name, CancellationToken cancellationToken) =>
+        First.OpenLogAsync(name, cancellationToken);
+
+    /// <inheritdoc/>
+    public ValueTask<ReadOnlyMemory<byte>> GetOrCreateClusterAsync(
+        ReadOnlyMemory<byte> proposed, CancellationToken cancellationToken) =>
+        First.GetOrCreateClusterAsync(proposed, cancellationToken);
+
+    /// <inheritdoc/>
+    public IDisposable Subscribe(Action<string> onAppended) =>
+        (First as ILogSignal)?.Subscribe(onAppended) ?? NoSubscription.Instance;
+
+    /// <inheritdoc/>
+    public async ValueTask DisposeAsync()
+    {
+        await Data.DisposeAsync();
+        await First.DisposeAsync();
+    }
+}
