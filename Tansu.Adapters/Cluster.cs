@@ -27,9 +27,6 @@ public sealed class Cluster : IAsyncDisposable
 {
     internal const string CatalogName = "catalog";
 
-    /// <summary>The most topics that one command removes from a shard.</summary>
-    private const int TopicsRemovedAtOnce = 4096;
-
     private readonly ClusterOptions _options;
     private readonly CatalogReplica _catalog;
     private readonly ShardSet _shards;
@@ -68,7 +65,7 @@ public sealed class Cluster : IAsyncDisposable
         Self = self;
         _registry = registry;
         _nodeListeners = new NodeListeners(self.Id, options.FurtherListeners);
-        ProducerIds = new ProducerIdSource(catalog, options);
+        ProducerIds = new ProducerIdSource(catalog, options.ProducerIdBlockSize);
         DataStore = store is TwoStores two ? new DataStoreKeeper(this, two, options) : null;
         _housekeeping = new Housekeeping(this, options);
         Transactions = new TransactionCoordinator(
@@ -321,7 +318,6 @@ public sealed class Cluster : IAsyncDisposable
             await _nodeLease.DisposeAsync();
         }
 
-        ProducerIds.Dispose();
         CatalogGuard?.Dispose();
         foreach (var shard in Shards)
         {
@@ -393,20 +389,9 @@ public sealed class Cluster : IAsyncDisposable
         }
     }
 
-    /// <summary>
-    /// Drops the records of deleted topics from every shard that may hold some. The commands are submitted together, so
-    /// that they share commits.
-    /// </summary>
-    internal async Task FinishRemovalsAsync(IEnumerable<Topic> topics, TimeSpan timeout)
-    {
-        TopicId[] removed = [.. topics.Select(static topic => topic.Id)];
-
-        // Each command is awaited by itself, so that the simulation's brokers stay on their thread.
-        await Task.WhenAll(Shards.SelectMany(
-            _ => removed.Chunk(TopicsRemovedAtOnce),
-            async (shard, ids) => await shard.Replica.SubmitAsync(ShardCommand.NewRemoveTopics(ids), Payload.None, timeout)));
-        await Task.WhenAll(removed.Select(async id => await SubmitAsync(CatalogCommand.NewConfirmTopicRemoved(id), timeout)));
-    }
+    /// <summary>Drops the records of deleted topics from every shard.</summary>
+    internal Task FinishRemovalsAsync(IEnumerable<Topic> topics, TimeSpan timeout) =>
+        TopicRemoval.FinishAsync(_catalog, Shards.Select(static shard => shard.Replica), topics, timeout);
 
     private async Task StopCatalogAsync(TimeSpan grace)
     {

@@ -7,50 +7,50 @@ namespace Tansu.Adapters.Transactions;
 /// Hands out producer ids from blocks that the catalog has reserved for this broker. The rest of a block is lost when
 /// the broker ends, because ids are plentiful and writes are not.
 /// </summary>
-public sealed class ProducerIdSource : IDisposable
+public sealed class ProducerIdSource
 {
     private readonly Replica<CatalogState, CatalogCommand, CatalogEvent, CatalogReply> _catalog;
-    private readonly ClusterOptions _options;
-    private readonly SemaphoreSlim _turn = new(1);
+    private readonly int _blockSize;
+    private readonly Lock _lock = new();
+    private Task _reserving = Task.CompletedTask;
     private long _next;
     private long _end;
 
-    internal ProducerIdSource(Replica<CatalogState, CatalogCommand, CatalogEvent, CatalogReply> catalog, ClusterOptions options)
+    internal ProducerIdSource(Replica<CatalogState, CatalogCommand, CatalogEvent, CatalogReply> catalog, int blockSize)
     {
         _catalog = catalog;
-        _options = options;
+        _blockSize = blockSize;
     }
-
-    /// <inheritdoc/>
-    public void Dispose() => _turn.Dispose();
 
     /// <summary>Returns a producer id that nobody else has or will get.</summary>
     /// <exception cref="TimeoutException">A new block was needed, and the store did not answer in time.</exception>
     public async ValueTask<long> NextAsync(TimeSpan timeout)
     {
-        if (!await _turn.WaitAsync(timeout))
+        while (true)
         {
-            throw new TimeoutException("No producer id could be had in time.");
-        }
-
-        try
-        {
-            if (_next == _end)
+            Task reserving;
+            lock (_lock)
             {
-                var reply = await _catalog.SubmitAsync(
-                    CatalogCommand.NewAllocateProducerIds(_options.ProducerIdBlockSize),
-                    Payload.None,
-                    timeout);
-                var block = (CatalogReply.ProducerIdBlock)reply;
-                _next = block.firstProducerId;
-                _end = block.firstProducerId + block.count;
+                if (_next < _end)
+                {
+                    return _next++;
+                }
+
+                // Simultaneous callers share one write, and its failure.
+                reserving = _reserving = _reserving.IsCompleted ? ReserveAsync(timeout) : _reserving;
             }
 
-            return _next++;
+            await reserving;
         }
-        finally
+    }
+
+    private async Task ReserveAsync(TimeSpan timeout)
+    {
+        var command = CatalogCommand.NewAllocateProducerIds(_blockSize);
+        var block = (CatalogReply.ProducerIdBlock)await _catalog.SubmitAsync(command, Payload.None, timeout);
+        lock (_lock)
         {
-            _turn.Release();
+            (_next, _end) = (block.firstProducerId, block.firstProducerId + block.count);
         }
     }
 }

@@ -64,13 +64,8 @@ public sealed class TransactionCoordinator : IAsyncDisposable
     /// The open transaction of a producer, if this broker knows it. It may be out of date: commands with its number are
     /// then refused.
     /// </summary>
-    public Transaction? FindOngoing(string transactionalId, long producerId, short producerEpoch) =>
-        Find(transactionalId) is { } transaction
-            && TransactionModule.isOngoing(transaction)
-            && transaction.ProducerId == producerId
-            && transaction.ProducerEpoch == producerEpoch
-            ? transaction
-            : null;
+    public Transaction? FindOngoing(TransactionalProducer producer) =>
+        Find(producer.TransactionalId) is var known && producer.ProblemWith(known) is null ? known : null;
 
     /// <summary>
     /// Initializes a transactional producer (InitProducerId). Aborts an open transaction. That fences its producer,
@@ -278,6 +273,9 @@ public sealed class TransactionCoordinator : IAsyncDisposable
 
     /// <inheritdoc cref="TransactionWatch.SkipTimeAsync"/>
     internal Task SkipTimeAsync(TimeSpan time) => _watch.SkipTimeAsync(time);
+
+    /// <summary>The replica of a shard.</summary>
+    internal ShardReplica ReplicaOf(int shard) => _shards[shard];
 
     private long NowMs => _options.TimeProvider.GetUtcNow().ToUnixTimeMilliseconds();
 

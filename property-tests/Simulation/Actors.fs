@@ -11,24 +11,40 @@ open Tansu.Adapters.Reading
 open Tansu.Adapters.Stores
 open Tansu.Domain
 
-let private newProcess (cluster: Cluster) name =
+let newProcess (cluster: Cluster) name =
     cluster.Scheduler.NewProcess(name, TimeSpan.Zero)
 
-let private rest (cluster: Cluster) (client: Process) (longest: TimeSpan) =
+let rest (cluster: Cluster) (client: Process) (longest: TimeSpan) =
     Task.Delay(longest * cluster.Scheduler.Random.NextDouble(), client.Time)
 
-let private retryRest = TimeSpan.FromMilliseconds 400.0
+let retryRest = TimeSpan.FromMilliseconds 400.0
 
-let private clientPatience (cluster: Cluster) =
+let clientPatience (cluster: Cluster) =
     cluster.Settings.BrokerPatience + TimeSpan.FromSeconds 1.0
 
 /// Returns whether a client tries again after this failure, perhaps at another broker.
-let private isRetriable (failure: exn) =
+let isRetriable (failure: exn) =
     match failure with
     | :? TimeoutException
     | :? StoreUnavailableException
     | :? NotThereException -> true
     | _ -> false
+
+/// Repeats a request at any brokers until there is an answer.
+let insist (cluster: Cluster) (client: Process) (request: Broker -> Task<'Reply>) : Task<'Reply> =
+    task {
+        let mutable answer = ValueNone
+
+        while answer.IsNone do
+            try
+                let connection = Connection(cluster, client, cluster.AnyBroker())
+                let! reply = connection.Call(clientPatience cluster, request)
+                answer <- ValueSome reply
+            with failure when isRetriable failure ->
+                do! rest cluster client retryRest
+
+        return answer.Value
+    }
 
 /// Returns the timestamp of a batch's records, in milliseconds since 1970. Now and then it is -1 for none.
 let private timestamp (cluster: Cluster) (client: Process) =
@@ -38,7 +54,7 @@ let private timestamp (cluster: Cluster) (client: Process) =
         client.Time.GetUtcNow().ToUnixTimeMilliseconds()
 
 /// Appends a batch once, at this broker.
-let private produce
+let produce
     (cluster: Cluster)
     (connection: Connection)
     (batch: SentBatch)
@@ -100,6 +116,9 @@ let idempotentProducer (cluster: Cluster) (number: int) =
             let mutable sequence = 0
             let mutable refusals = 0
 
+            let! producerId =
+                insist cluster client (fun broker -> broker.NextProducerId cluster.Settings.BrokerPatience)
+
             while left > 0 || inDoubt.Count > 0 do
                 let connection = Connection(cluster, client, cluster.AnyBroker())
                 let flying = Queue<Task<AppendReply>>()
@@ -109,7 +128,7 @@ let idempotentProducer (cluster: Cluster) (number: int) =
                     batch.Tries <- batch.Tries + 1
 
                     flying.Enqueue(
-                        connection.Call(clientPatience cluster, produce cluster connection batch (int64 number) 0s)
+                        connection.Call(clientPatience cluster, produce cluster connection batch producerId 0s)
                     )
 
                 // Send all unacknowledged batches again.

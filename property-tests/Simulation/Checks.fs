@@ -15,6 +15,7 @@ type ShardReplica = Replica<ShardState, ShardCommand, ShardEvent, ShardReply>
 [<Sealed>]
 type Findings(now: unit -> TimeSpan, isTold: bool) =
     let violations = List<string>()
+    let mutable counts: Map<string, int> = Map.empty
     let mutable hash = 14695981039346656037UL
 
     member _.Violations = violations
@@ -27,6 +28,12 @@ type Findings(now: unit -> TimeSpan, isTold: bool) =
     member _.Note(text: string) =
         if isTold then
             Console.Out.WriteLine $"{now().TotalSeconds:F3}s {text}"
+
+    /// Numbers of things that have happened, by name. Tests use them to see that runs cover what they are meant to.
+    member _.Counts = counts
+
+    member _.Count(name: string) =
+        counts <- counts.Add(name, 1 + defaultArg (counts.TryFind name) 0)
 
     /// Hash of everything that happened. The same history has the same hash.
     member _.Hash = hash
@@ -342,6 +349,7 @@ type Judge
             (fun index -> known[int offset + index].Id = batch.Id + int64 index)
             (seq { 0 .. batch.Records - 1 })
 
+    member _.Findings = findings
     member _.Violations = findings.Violations
     member _.Violation text = violation text
 

@@ -1,8 +1,7 @@
-// Brokers of the simulated cluster through crashes and restarts, their store, and the connections of clients.
+// Brokers of the simulated cluster through crashes and restarts, and their store.
 namespace Tansu.PropertyTests.Simulation
 
 open System
-open System.Collections.Generic
 open System.Threading
 open System.Threading.Tasks
 open Tansu.Adapters.Compaction
@@ -13,79 +12,10 @@ open Tansu.Adapters.Stores
 open Tansu.Adapters.Transactions
 open Tansu.Domain
 
-/// Settings of a run, drawn from its seed.
-type Settings = {
-    Brokers: int
-    /// Number of shards. Partition p is on shard p modulo this.
-    Shards: int
-    Partitions: int
-    IdempotentProducers: int
-    PlainProducers: int
-    Readers: int
-    /// Number of members in the consumer group.
-    Members: int
-    /// Number of transactional ids.
-    TransactionalIds: int
-    /// Number of producers that take each transactional id, one after another.
-    Takeovers: int
-    TransactionsPerProducer: int
-    TransactionTimeout: TimeSpan
-    BatchesPerProducer: int
-    /// Longest time that a producer waits between batches.
-    LongestThought: TimeSpan
-    InlinePayloadBytes: int
-    /// Size of data objects that bundle batches; 0 for no bundles.
-    DataObjectBytes: int
-    ReadAheadBytes: int
-    /// Age, by the collecting broker's clock, from which unreferenced data objects are deleted. Any value has to be
-    /// safe.
-    ObjectGrace: TimeSpan
-    /// Retention and compaction of each partition. None stands for a topic that the brokers do not know.
-    Cleanups: Cleanup voption[]
-    CompactionLimits: CompactionLimits
-    CompactionMemoryBytes: int64
-    /// Time for which a broker claims compaction. With zero all brokers compact at any time.
-    ClaimLease: TimeSpan
-    /// Longest time between two compactions at a broker.
-    LongestCompactionRest: TimeSpan
-    /// True if brokers read each other's entries all the time.
-    Follows: bool
-    SnapshotEveryEntries: int
-    CommitInterval: TimeSpan
-    /// Time after which a broker answers a request with a timeout.
-    BrokerPatience: TimeSpan
-    Faults: Faults
-    /// Mean time between crashes, pauses and disconnections; zero for none.
-    MeanPeace: TimeSpan
-    /// Longest pause of a broker.
-    LongestPause: TimeSpan
-    Control: Control
-    /// True if the run writes out everything that happens.
-    IsTold: bool
-}
-
-/// Partitions of a run. Each belongs to a topic of its own.
-[<RequireQualifiedAccess>]
-module Topics =
-    let partition number : TopicPartition = {
-        TopicId = TopicId(Guid(number + 1, 0s, 0s, 0uy, 0uy, 0uy, 0uy, 0uy, 0uy, 0uy, 0uy))
-        Partition = number
-    }
-
-    let cleanup (settings: Settings) (topicId: TopicId) =
-        Seq.tryFindIndex
-            (fun number -> (partition number).TopicId = topicId)
-            (seq { 0 .. settings.Cleanups.Length - 1 })
-        |> function
-            | Some number -> settings.Cleanups[number]
-            | None -> ValueNone
-
 /// Store of the cluster, and the judge that sees everything.
 type World(scheduler: Scheduler, settings: Settings) =
     let space = ObjectSpace()
     let store = scheduler.NewProcess("store", TimeSpan.Zero)
-    // Producers without transactions use smaller ids.
-    let mutable producerIds = 1000L
 
     let logNames = Array.init settings.Shards (fun index -> $"shard-{index}")
 
@@ -98,9 +28,13 @@ type World(scheduler: Scheduler, settings: Settings) =
             settings.IsTold
         )
 
+    let catalog = CatalogJudge(Topics.catalogSettings settings, judge)
+
     do
         space.OnCreated <-
             fun name content ->
+                catalog.OnCreated(name, content)
+
                 for log in judge.Logs do
                     if name.StartsWith(ObjectLayout.entryPrefix log.LogName, StringComparison.Ordinal) then
                         log.OnEntryCreated(ObjectLayout.number name, content)
@@ -120,20 +54,13 @@ type World(scheduler: Scheduler, settings: Settings) =
     member _.Space = space
     member _.Store = store
     member _.Judge = judge
+    member _.CatalogJudge = catalog
 
     /// Sum of the work of all compactors.
     member val Compaction = CompactionCounts() with get, set
 
     /// Number of times that a broker was stopped while it compacted.
     member val StopsWhileCompacting = 0 with get, set
-
-    /// Returns a new producer id. It stands for the catalog, which is not simulated and always available.
-    member _.NextProducerId(asking: Process, _timeout: TimeSpan) : Task<int64> =
-        task {
-            do! Task.Delay(TimeSpan.FromMilliseconds(scheduler.Random.NextDouble() * 20.0), asking.Time)
-            producerIds <- producerIds + 1L
-            return producerIds
-        }
 
     /// Faults that requests to the store meet at present.
     member val Faults = settings.Faults with get, set
@@ -175,12 +102,15 @@ type Broker(number: int, cluster: World) =
     let scheduler = cluster.Scheduler
     let settings = cluster.Settings
     let mutable incarnation = 0
+    let mutable checkedCatalog: Published<CatalogState> = null
 
     member val Name = $"broker {number}" with get, set
     member val Process: Process = null with get, set
 
     /// Shards by number; null while the broker is down or starting.
     member val Shards: BrokerShard[] = null with get, set
+    member val Catalog: CatalogReplica = null with get, set
+    member val ProducerIds: ProducerIdSource = null with get, set
     member val Transactions: TransactionCoordinator = null with get, set
     member val IsCut = false with get, set
 
@@ -197,10 +127,27 @@ type Broker(number: int, cluster: World) =
     member this.ShardOfName(key: string) =
         this.Shards[Placement.shardOfKey settings.Shards key]
 
-    member private this.Watch(replica: ShardReplica, itsProcess: Process) =
+    /// Takes a producer id, as InitProducerId does.
+    member this.NextProducerId(timeout: TimeSpan) : Task<int64> =
+        task {
+            let! producerId = this.ProducerIds.NextAsync timeout
+            cluster.CatalogJudge.OnProducerId(this.Name, producerId)
+            return producerId
+        }
+
+    /// Drops deleted topics from the shards.
+    member this.FinishRemovals(topics: Topic seq) : Task =
+        Tansu.Adapters.TopicRemoval.FinishAsync(
+            this.Catalog,
+            this.Shards |> Seq.map _.Replica,
+            topics,
+            settings.BrokerPatience
+        )
+
+    member private this.Watch(completion: Task, itsProcess: Process) =
         task {
             try
-                do! replica.Completion
+                do! completion
             with failure ->
                 cluster.Judge.Violation $"{this.Name} ended: {failure.GetType().Name}: {failure.Message}"
 
@@ -224,7 +171,85 @@ type Broker(number: int, cluster: World) =
             for index in 0 .. this.Shards.Length - 1 do
                 this.Shards[index].Check(cluster.Judge.Logs[index], this.Name)
 
-    member private this.OpenShard(index: int, itsProcess: Process, objects: IObjects) : Task<BrokerShard> =
+            if not (obj.ReferenceEquals(this.Catalog.Current, checkedCatalog)) then
+                checkedCatalog <- this.Catalog.Current
+                cluster.CatalogJudge.OnPublished(this.Name, checkedCatalog)
+
+    member private this.ReplicaOptions(itsProcess: Process) =
+        ReplicaOptions(
+            CommitInterval = settings.CommitInterval,
+            InlinePayloadBytes = settings.InlinePayloadBytes,
+            DataObjectBytes = settings.DataObjectBytes,
+            SnapshotEveryEntries = settings.SnapshotEveryEntries,
+            SnapshotLeastShareOfState = 0.0,
+            TimeProvider = itsProcess.Time,
+            Random = Random(scheduler.Random.Next()),
+            OnNotice = (fun text -> cluster.Judge.Note $"{this.Name}: {text}")
+        )
+
+    /// Repeats a step of the start until it succeeds.
+    member private this.Insist<'Result>(itsProcess: Process, step: unit -> Task<'Result>) : Task<'Result> =
+        task {
+            let mutable result = ValueNone
+
+            while result.IsNone do
+                try
+                    let! made = step ()
+                    result <- ValueSome made
+                with
+                | :? StoreUnavailableException
+                | :? TimeoutException -> do! Task.Delay(TimeSpan.FromMilliseconds 300.0, itsProcess.Time)
+                | failure ->
+                    cluster.Judge.Violation $"{this.Name} cannot start: {failure.GetType().Name}: {failure.Message}"
+                    do! Task.Delay(TimeSpan.FromSeconds 5.0, itsProcess.Time)
+
+            return result.Value
+        }
+
+    /// Opens the catalog, and creates the run's topics if it does not have them. Several brokers may try at once.
+    member private this.OpenCatalog(itsProcess: Process, objects: IObjects) : Task<CatalogReplica> =
+        let rules = Topics.catalogSettings settings
+        let options = this.ReplicaOptions itsProcess
+        let topics = Topics.toCreate settings
+
+        // Controls take safeguards only from the shards, so that the checks of the shards have to notice them.
+        let log =
+            ObjectLog(CatalogJudge.LogName, objects, itsProcess.Time, Controls.safeguard Sound)
+
+        let openReplica () =
+            CatalogReplica
+                .OpenAsync(
+                    log,
+                    ObjectBlobs objects,
+                    CatalogDecider(rules, FormatLevel.Lowest),
+                    CatalogCodec rules,
+                    NoObserver<CatalogEvent>(),
+                    options,
+                    CancellationToken.None
+                )
+                .AsTask()
+
+        let createTopics (replica: CatalogReplica) () =
+            task {
+                let known = replica.Current.State.TopicsById
+
+                if topics |> Array.exists (fun topic -> not (known.ContainsKey topic.Id)) then
+                    let! _ =
+                        replica.SubmitAsync(CreateTopics(topics, false), Payload.None, settings.BrokerPatience)
+
+                    Topics.expectIn settings replica.Current.State
+            }
+
+        task {
+            let! replica = this.Insist(itsProcess, openReplica)
+            this.Watch(replica.Completion, itsProcess) |> ignore
+            do! this.Insist(itsProcess, createTopics replica)
+            return replica
+        }
+
+    member private this.OpenShard
+        (index: int, itsProcess: Process, objects: IObjects, catalog: Task<CatalogReplica>)
+        : Task<BrokerShard> =
         let random = scheduler.Random
         let judge = cluster.Judge.Logs[index]
 
@@ -260,17 +285,13 @@ type Broker(number: int, cluster: World) =
                 member _.OnSkipped() = inner.OnSkipped()
         }
 
-        let options =
-            ReplicaOptions(
-                CommitInterval = settings.CommitInterval,
-                InlinePayloadBytes = settings.InlinePayloadBytes,
-                DataObjectBytes = settings.DataObjectBytes,
-                SnapshotEveryEntries = settings.SnapshotEveryEntries,
-                SnapshotLeastShareOfState = 0.0,
-                TimeProvider = itsProcess.Time,
-                Random = Random(random.Next()),
-                OnNotice = note
-            )
+        let options = this.ReplicaOptions itsProcess
+
+        let cleanup (topicId: TopicId) =
+            if catalog.IsCompletedSuccessfully then
+                Topics.cleanupIn catalog.Result.Current.State topicId
+            else
+                ValueNone
 
         let decider =
             let rules = {
@@ -281,77 +302,64 @@ type Broker(number: int, cluster: World) =
 
             ShardDecider(rules, FormatLevel.Lowest) |> Controls.decider settings.Control
 
-        task {
-            while isNull opened.Value do
-                try
-                    let! replica =
-                        ShardReplica.OpenAsync(
-                            log,
-                            blobs,
-                            decider,
-                            ShardCodec(),
-                            observer,
-                            options,
-                            CancellationToken.None
+        let openOnce () =
+            task {
+                let! replica =
+                    ShardReplica.OpenAsync(log, blobs, decider, ShardCodec(), observer, options, CancellationToken.None)
+
+                let groups =
+                    GroupCoordinator(
+                        replica,
+                        GroupCoordinatorOptions(
+                            InitialRebalanceDelay = TimeSpan.FromMilliseconds 200.0,
+                            StoreTimeout = settings.BrokerPatience,
+                            Random = Random(random.Next()),
+                            TimeProvider = itsProcess.Time,
+                            OnNotice = note
                         )
+                    )
 
-                    let groups =
-                        GroupCoordinator(
-                            replica,
-                            GroupCoordinatorOptions(
-                                InitialRebalanceDelay = TimeSpan.FromMilliseconds 200.0,
-                                StoreTimeout = settings.BrokerPatience,
-                                Random = Random(random.Next()),
-                                TimeProvider = itsProcess.Time,
-                                OnNotice = note
-                            )
+                shardObserver.Groups <- groups
+
+                // Controls are there to show that the checks notice a fault, which needs no erasures.
+                let erasePeriod =
+                    match settings.Control with
+                    | Sound -> Nullable(TimeSpan.FromSeconds 60.0)
+                    | _ -> Nullable()
+
+                let compactor =
+                    Compactor(
+                        replica,
+                        reader,
+                        log,
+                        blobs,
+                        Controls.cleanup settings.Control cleanup,
+                        CompactorOptions(
+                            MemoryBytes = settings.CompactionMemoryBytes,
+                            Limits = settings.CompactionLimits,
+                            Grace = settings.ObjectGrace,
+                            TrimGrace = ObjectLayout.grace,
+                            ErasePeriod = erasePeriod,
+                            ClaimLease = settings.ClaimLease,
+                            StoreTimeout = settings.BrokerPatience,
+                            TimeProvider = itsProcess.Time,
+                            Random = Random(random.Next()),
+                            OnNotice = note
                         )
+                    )
 
-                    shardObserver.Groups <- groups
+                shardObserver.Compactor <- compactor
+                opened.Value <- BrokerShard(replica, reader, groups, compactor)
+                this.WatchGroups groups |> ignore
 
-                    // Controls are there to show that the checks notice a fault, which needs no erasures.
-                    let erasePeriod =
-                        match settings.Control with
-                        | Sound -> Nullable(TimeSpan.FromSeconds 60.0)
-                        | _ -> Nullable()
+                if settings.Follows then
+                    replica.Follow() |> ignore
 
-                    let compactor =
-                        Compactor(
-                            replica,
-                            reader,
-                            log,
-                            blobs,
-                            Controls.cleanup settings.Control (Topics.cleanup settings),
-                            CompactorOptions(
-                                MemoryBytes = settings.CompactionMemoryBytes,
-                                Limits = settings.CompactionLimits,
-                                Grace = settings.ObjectGrace,
-                                TrimGrace = ObjectLayout.grace,
-                                ErasePeriod = erasePeriod,
-                                ClaimLease = settings.ClaimLease,
-                                StoreTimeout = settings.BrokerPatience,
-                                TimeProvider = itsProcess.Time,
-                                Random = Random(random.Next()),
-                                OnNotice = note
-                            )
-                        )
+                this.Watch(replica.Completion, itsProcess) |> ignore
+                return opened.Value
+            }
 
-                    shardObserver.Compactor <- compactor
-                    opened.Value <- BrokerShard(replica, reader, groups, compactor)
-                    this.WatchGroups groups |> ignore
-
-                    if settings.Follows then
-                        replica.Follow() |> ignore
-
-                    this.Watch(replica, itsProcess) |> ignore
-                with
-                | :? StoreUnavailableException -> do! Task.Delay(TimeSpan.FromMilliseconds 300.0, itsProcess.Time)
-                | failure ->
-                    cluster.Judge.Violation $"{this.Name} cannot start: {failure.GetType().Name}: {failure.Message}"
-                    do! Task.Delay(TimeSpan.FromSeconds 5.0, itsProcess.Time)
-
-            return opened.Value
-        }
+        this.Insist(itsProcess, openOnce)
 
     member this.Start() =
         incarnation <- incarnation + 1
@@ -372,8 +380,10 @@ type Broker(number: int, cluster: World) =
 
         let start () =
             task {
+                let openingCatalog = this.OpenCatalog(itsProcess, objects)
+
                 let opening = [|
-                    for index in 0 .. settings.Shards - 1 -> this.OpenShard(index, itsProcess, objects)
+                    for index in 0 .. settings.Shards - 1 -> this.OpenShard(index, itsProcess, objects, openingCatalog)
                 |]
 
                 let shards = Array.zeroCreate opening.Length
@@ -382,12 +392,13 @@ type Broker(number: int, cluster: World) =
                     let! shard = opening[index]
                     shards[index] <- shard
 
+                let! catalog = openingCatalog
                 let leaders = Placement.leaders shards.Length [| 1 .. settings.Brokers |]
 
                 let coordinator =
                     new TransactionCoordinator(
                         Array.map (fun (shard: BrokerShard) -> shard.Replica) shards,
-                        (fun timeout -> cluster.NextProducerId(itsProcess, timeout) |> ValueTask<int64>),
+                        (fun timeout -> this.NextProducerId timeout |> ValueTask<int64>),
                         TransactionCoordinatorOptions(
                             IsLeaderOf = (fun shard -> leaders[shard] = number),
                             StoreTimeout = settings.BrokerPatience,
@@ -397,8 +408,11 @@ type Broker(number: int, cluster: World) =
                     )
 
                 if obj.ReferenceEquals(itsProcess, this.Process) then
+                    this.Catalog <- catalog
+                    this.ProducerIds <- ProducerIdSource(catalog, settings.ProducerIdBlockSize)
                     this.Transactions <- coordinator
                     this.Shards <- shards
+                    this.RemoveTopicsNowAndThen itsProcess |> ignore
             }
 
         scheduler.Spawn(itsProcess, start) |> ignore
@@ -413,6 +427,20 @@ type Broker(number: int, cluster: World) =
         this.Shards <- null
         this.Transactions <- null
         this.IsCompacting <- false
+
+    /// Reads the catalog, and finishes deletions of topics that other brokers have left, as housekeeping does.
+    member private this.RemoveTopicsNowAndThen(itsProcess: Process) : Task<unit> =
+        task {
+            while true do
+                do! Task.Delay(TimeSpan.FromSeconds(scheduler.Random.NextDouble() * 60.0), itsProcess.Time)
+
+                try
+                    do! this.Catalog.CatchUpAsync settings.BrokerPatience
+                    do! this.FinishRemovals this.Catalog.Current.State.TopicsBeingRemoved.Values
+                with
+                | :? StoreUnavailableException
+                | :? TimeoutException -> ()
+        }
 
     /// Deletes unreferenced objects by a list from before the log said how far collection goes. Only for the control
     /// CarelessCollector.
@@ -487,60 +515,3 @@ type Cluster(scheduler: Scheduler, settings: Settings) as this =
         brokers[scheduler.Random.Next brokers.Length]
 
     member _.Partition number = Topics.partition number
-
-/// Connection of a client to one incarnation of a broker. Requests arrive in order or never. After a timeout the
-/// client opens another connection.
-[<Sealed>]
-type Connection(cluster: Cluster, client: Process, broker: Broker) =
-    let scheduler = cluster.Scheduler
-    let target = broker.Process
-    let requests = Queue<unit -> unit>()
-    let mutable latest = 0L
-    let mutable isRefused = false
-    let mutable isClosed = false
-
-    let chain =
-        if cluster.Settings.Control = NoChains then
-            null
-        else
-            CommandChain()
-
-    let latency () =
-        TimeSpan.FromMilliseconds(0.1 + scheduler.Random.NextDouble() * 3.0)
-
-    /// Chain that keeps this connection's appends in their order.
-    member _.Chain = chain
-
-    /// True if the client has closed the connection. A handler asks this before it acts, because the client may have
-    /// sent the request to another broker since.
-    member _.IsClientGone = isClosed
-
-    /// Closes the connection. The broker ignores requests that it has not read by then.
-    member _.Close() = isClosed <- true
-
-    /// Runs a request at the broker. Fails with `TimeoutException` if there is no answer in time.
-    member _.Call(timeout: TimeSpan, request: Broker -> Task<'Reply>) : Task<'Reply> =
-        let reply = TaskCompletionSource<'Reply>()
-
-        let run () =
-            task {
-                try
-                    // A broker listens only when it is ready, so it refuses a whole connection or nothing of it.
-                    isRefused <- isRefused || isNull broker.Shards
-
-                    if isRefused || isClosed then
-                        raise (NotThereException())
-
-                    let! answer = request broker
-                    scheduler.After(client, latency (), (fun () -> reply.TrySetResult answer |> ignore))
-                with failure ->
-                    scheduler.After(client, latency (), (fun () -> reply.TrySetException failure |> ignore))
-            }
-
-        requests.Enqueue(fun () -> run () |> ignore)
-        latest <- max latest (scheduler.NowTicks + latency().Ticks)
-
-        scheduler.After(target, TimeSpan.FromTicks(latest - scheduler.NowTicks), fun () -> requests.Dequeue () ())
-
-        scheduler.After(client, timeout, (fun () -> reply.TrySetException(TimeoutException()) |> ignore))
-        reply.Task

@@ -273,6 +273,12 @@ module Controls =
                         CommitInTransaction { commit with Number = isOpenOrNew known.Ended opened commit.Number }
                     )
                 | other -> other)
+        | AnyTransactionEnds ->
+            asking (fun _ command ->
+                match command with
+                | AskTransaction(transactionalId, EndTransaction ending) ->
+                    AskTransaction(transactionalId, EndTransaction { ending with Number = -1L })
+                | other -> other)
         | OldObjects -> {
             new IDecider<ShardState, ShardCommand, ShardEvent, ShardReply> with
                 member _.Initial = inner.Initial

@@ -27,6 +27,8 @@ type Outcome = {
     Replacements: ReplacementCounts
     /// Number of times that a broker was stopped while it compacted.
     StopsWhileCompacting: int
+    /// Numbers of things that have happened (`Findings.Count`).
+    Counts: Map<string, int>
 }
 
 let private maxSteps = 600_000
@@ -48,7 +50,7 @@ let private drawFaults (random: Random) : Faults =
     }
 
 /// Draws the cleanup policy of a topic: keep for ever, delete by time or size, compact, or both. Now and then the
-/// brokers do not know the topic.
+/// catalog does not have the topic.
 let private drawCleanup (random: Random) : Cleanup voption =
     let seconds most =
         int64 (random.NextDouble() * most * 1000.0)
@@ -97,6 +99,7 @@ let draw (random: Random) control = {
     Members = max 0 (random.Next 6 - 2)
     BatchesPerProducer = random.Next(5, 25)
     LongestThought = TimeSpan.FromMilliseconds(10.0 ** (random.NextDouble() * 3.8))
+    ProducerIdBlockSize = [| 1; 2; 1000 |][random.Next 3]
     InlinePayloadBytes = [| 64; 150; 4000 |][random.Next 3]
     DataObjectBytes = [| 0; 200; 1000 |][random.Next 3]
     ReadAheadBytes = [| 0; 1000 |][random.Next 2]
@@ -228,6 +231,9 @@ let private emphasised settings =
 
 /// Lists stored objects and entries that are no longer needed.
 let private leftOvers (cluster: Cluster) = [
+    for topic in cluster.CatalogJudge.State.TopicsBeingRemoved.Values do
+        $"the records of {topic.Name}"
+
     for log in cluster.Judge.Logs do
         let state = log.State
 
@@ -332,6 +338,12 @@ let private live (cluster: Cluster) (main: Process) =
             else
                 Task.FromResult()
 
+        let churner =
+            if settings.Control = Sound then
+                TopicChurn.churner cluster (fun () -> isProduced)
+            else
+                Task.FromResult()
+
         // The trouble ends after five minutes. From then on every client must succeed.
         scheduler.After(
             main,
@@ -368,6 +380,7 @@ let private live (cluster: Cluster) (main: Process) =
         newcomer.Start()
         do! expectEnded cluster main (fun () -> cluster.Judge.LeftOpen)
         do! upgrader
+        do! churner
         let! _ = Task.WhenAll readers
         let! _ = Task.WhenAll members
 
@@ -404,6 +417,7 @@ let private run (control: Control) (isTold: bool) (seed: int) : Outcome =
         Compaction = cluster.Compaction
         Replacements = (cluster.Judge.Logs |> Array.map _.Storage.Counts |> Array.reduce (+))
         StopsWhileCompacting = cluster.StopsWhileCompacting
+        Counts = cluster.Judge.Findings.Counts
     }
 
 /// Runs one seed with a control.

@@ -13,11 +13,29 @@ open Tansu.PropertyTests
 /// First seed of this run.
 let private firstSeed = int (Check.seed % 1_000_000_000UL)
 
+/// Things that must happen in any hundred runs, or the runs would prove less than they claim (`Findings.Count`).
+let private covered = [
+    "blocks of producer ids"
+    "deleted topics with records"
+    "batches refused for a deleted topic"
+]
+
+/// Adds up the counts of runs.
+let private total (counts: Map<string, int> seq) =
+    counts
+    |> Seq.collect Map.toSeq
+    |> Seq.groupBy fst
+    |> Seq.map (fun (name, found) -> name, Seq.sumBy snd found)
+    |> Map.ofSeq
+
 let private expectSound count =
     let failed = ConcurrentBag<Run.Outcome>()
+    let counts = ConcurrentBag<Map<string, int>>()
     let watch = Stopwatch.StartNew()
 
     Run.many Sound firstSeed count (fun outcome ->
+        counts.Add outcome.Counts
+
         if not outcome.Violations.IsEmpty then
             failed.Add outcome)
 
@@ -29,6 +47,7 @@ let private expectSound count =
         |> String.concat "\n"
 
     Expect.equal failed.Count 0 $"{failed.Count} of {count} seeds failed in {watch.Elapsed}:\n{some}"
+    Expect.isEmpty (List.except (total counts).Keys covered) $"things that never happened in {count} seeds"
 
 let private controlled = [
     UnknownIsSuccess
@@ -202,6 +221,7 @@ let simulate (arguments: string list) =
     let mutable ghosts = 0
     let mutable compaction = CompactionCounts()
     let mutable stops = 0
+    let counts = ResizeArray<Map<string, int>>()
     let mutable history = 0UL
     let gate = obj ()
 
@@ -216,6 +236,7 @@ let simulate (arguments: string list) =
             compaction <- compaction + outcome.Compaction
             replacements <- replacements + outcome.Replacements
             stops <- stops + outcome.StopsWhileCompacting
+            counts.Add outcome.Counts
             history <- together history outcome
 
             if not outcome.Violations.IsEmpty then
@@ -230,5 +251,9 @@ let simulate (arguments: string list) =
 
     Console.Out.WriteLine $"compaction, {stops} stops in the middle of it: {compaction}"
     Console.Out.WriteLine $"{replacements}"
+
+    for KeyValue(name, times) in total counts do
+        Console.Out.WriteLine $"{times} {name}"
+
     Console.Out.WriteLine $"{historyIs}{history}"
     if failed = 0 then 0 else 1

@@ -5,6 +5,7 @@ module Tansu.PropertyTests.Simulation.Transactions
 open System
 open System.Threading.Tasks
 open Tansu.Adapters.Stores
+open Tansu.Adapters.Transactions
 open Tansu.Domain
 open Tansu.PropertyTests.Simulation.TransactionRequests
 
@@ -36,12 +37,8 @@ type private Producer(cluster: Cluster, idNumber: int, takeover: int) =
     /// Partition whose committed offset the producer moves. The simulation does not read its records.
     let input = cluster.Partition(idNumber % settings.Partitions)
 
-    let mutable holder = {
-        TransactionalId = transactionalId
-        ProducerId = Absent.ProducerId
-        Epoch = Absent.ProducerEpoch
-        BumpsEpoch = bumpsEpoch
-    }
+    let mutable holder =
+        TransactionalProducer(transactionalId, Absent.ProducerId, Absent.ProducerEpoch, bumpsEpoch)
 
     let mutable sequences: Map<int, int> = Map.empty
     let mutable position = 0L
@@ -105,7 +102,7 @@ type private Producer(cluster: Cluster, idNumber: int, takeover: int) =
         if producerId <> holder.ProducerId || epoch <> holder.Epoch then
             sequences <- Map.empty
 
-        holder <- { holder with ProducerId = producerId; Epoch = epoch }
+        holder <- TransactionalProducer(transactionalId, producerId, epoch, bumpsEpoch)
         judge.Note $"{name}: is producer {producerId} with epoch {epoch}"
 
     let initialize knownId knownEpoch =

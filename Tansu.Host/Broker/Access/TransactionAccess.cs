@@ -16,6 +16,15 @@ internal sealed class TransactionAccess(Broker broker) : CoordinatorAccess(broke
             ? (null, error)
             : (Broker.Cluster.Transactions, ErrorCode.None);
 
+    /// <summary>Begins a request that acts on a producer's transaction only while its client waits.</summary>
+    public TransactionRequest Begin(
+        RequestContext context, TransactionCoordinator coordinator, TransactionalProducer producer) => new(
+        coordinator,
+        producer,
+        context.Connection.IsClientGone,
+        Settings.CatchUpTimeout,
+        Settings.CoordinatorTimeout);
+
     /// <summary>Lists the transactional ids of a shard that the client may see.</summary>
     public IEnumerable<KeyValuePair<string, Transaction>> TransactionsOf(
         RequestContext context, Operation operation, ClusterShard shard) =>

@@ -55,6 +55,9 @@ internal sealed class AddPartitionsToTxnHandler(
             : new AddPartitionsToTxnResponse { ResultsByTransaction = results };
     }
 
+    private static TransactionalProducer ProducerOf(AddPartitionsToTxnRequest.AddPartitionsToTxnTransaction wanted) =>
+        new(wanted.TransactionalId, wanted.ProducerId, wanted.ProducerEpoch, BumpsEpoch: false);
+
     private static AddPartitionsToTxnRequest.AddPartitionsToTxnTransaction OnlyTransaction(AddPartitionsToTxnRequest request) => new()
     {
         TransactionalId = request.V3AndBelowTransactionalId,
@@ -111,7 +114,7 @@ internal sealed class AddPartitionsToTxnHandler(
             return await VerifyAsync(context, whole, coordinator, wanted);
         }
 
-        var addition = new TransactionAddition(wanted.ProducerId, wanted.ProducerEpoch, [.. partitions], [], bumpsEpoch: false);
+        var addition = ProducerOf(wanted).Adding([.. partitions], []);
         var (_, error) = await CoordinatorCalls.AskTransactionAsync(() => coordinator.AddAsync(
             wanted.TransactionalId,
             addition,
@@ -129,7 +132,7 @@ internal sealed class AddPartitionsToTxnHandler(
         var error = await transactionAccess.CatchUpCoordinatorsAsync([wanted.TransactionalId]);
         var transaction = coordinator.Find(wanted.TransactionalId);
         if (error == ErrorCode.None
-            && Transactions.ProblemOf(transaction, wanted.ProducerId, wanted.ProducerEpoch) is { } problem
+            && ProducerOf(wanted).ProblemWith(transaction) is { } problem
             && problem != Refusal.InvalidTransactionState)
         {
             error = Transactions.ForVersion(Errors.Of(problem), context.Version, FirstVersionWithFencing);

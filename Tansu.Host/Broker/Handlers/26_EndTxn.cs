@@ -1,3 +1,4 @@
+using Tansu.Adapters.Transactions;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
@@ -15,11 +16,6 @@ internal sealed class EndTxnHandler(TransactionAccess broker) : Handler<EndTxnRe
     private const short FirstVersionWithFencing = 2;
     private const short FirstVersionWithEpochs = 5;
 
-    /// <summary>
-    /// The most attempts while other transactions of the producer begin. After that the client has to ask again.
-    /// </summary>
-    private const int MaxAttempts = 3;
-
     public override async ValueTask<EndTxnResponse?> HandleAsync(
         RequestContext context,
         EndTxnRequest request,
@@ -36,42 +32,24 @@ internal sealed class EndTxnHandler(TransactionAccess broker) : Handler<EndTxnRe
             return Refuse(ErrorCode.InvalidRequest);
         }
 
-        if (coordinator.FindOngoing(request.TransactionalId, request.ProducerId, request.ProducerEpoch) is null
-            && await broker.CatchUpCoordinatorsAsync([request.TransactionalId]) is var unknown and not ErrorCode.None)
+        var bumpsEpoch = context.Version >= FirstVersionWithEpochs;
+        var producer = new TransactionalProducer(
+            request.TransactionalId, request.ProducerId, request.ProducerEpoch, bumpsEpoch);
+        TransactionReply? reply = null;
+        var error = await CoordinatorCalls.GuardAsync(async () =>
         {
-            return Refuse(unknown);
+            reply = await broker.Begin(context, coordinator, producer).EndAsync(request.Committed);
+            return reply is TransactionReply.TransactionRefused refused ? Errors.Of(refused.refusal) : ErrorCode.None;
+        });
+        if (error != ErrorCode.None)
+        {
+            return Refuse(Transactions.ForVersion(error, context.Version, FirstVersionWithFencing));
         }
 
-        for (var attempt = 0; attempt < MaxAttempts; attempt++)
-        {
-            // In transactions v1 all transactions of a producer have the same epoch. This broker may have been paused,
-            // while the client ended this transaction and began another one elsewhere. Only a client that still waits
-            // means the current one.
-            if (context.Connection.IsClientGone())
-            {
-                return null;
-            }
-
-            var (reply, error) = await CoordinatorCalls.AskTransactionAsync(() => coordinator.EndAsync(
-                request.TransactionalId,
-                request.ProducerId,
-                request.ProducerEpoch,
-                coordinator.Find(request.TransactionalId)?.Number ?? 0,
-                request.Committed,
-                context.Version >= FirstVersionWithEpochs,
-                broker.Settings.CoordinatorTimeout));
-            if (reply is TransactionReply.TransactionDecided decided)
-            {
-                return new EndTxnResponse { ProducerId = decided.producerId, ProducerEpoch = decided.producerEpoch };
-            }
-
-            if (error != ErrorCode.None)
-            {
-                return Refuse(Transactions.ForVersion(error, context.Version, FirstVersionWithFencing));
-            }
-        }
-
-        return Refuse(ErrorCode.ConcurrentTransactions);
+        // A client that has gone gets no response.
+        return reply is TransactionReply.TransactionDecided decided
+            ? new EndTxnResponse { ProducerId = decided.producerId, ProducerEpoch = decided.producerEpoch }
+            : null;
     }
 
     private static EndTxnResponse Refuse(ErrorCode error) => new() { ErrorCode = error, ProducerId = -1, ProducerEpoch = -1 };

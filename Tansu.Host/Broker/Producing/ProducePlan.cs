@@ -4,6 +4,7 @@ using Tansu.Adapters.Groups;
 using Tansu.Adapters.Log;
 using Tansu.Adapters.Stores;
 using Tansu.Adapters.Threads;
+using Tansu.Adapters.Transactions;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Codec.Records;
@@ -22,6 +23,8 @@ internal sealed class ProducePlan(
     RecordAccess recordAccess, TransactionAccess transactionAccess, RequestContext context, bool byId)
 {
     private const short FirstVersionWithZstd = 7;
+    private const short FirstVersionWithAbortable = 11;
+    private const short FirstVersionThatAdds = 12;
 
     /// <summary>The most batches in one command, so that a very wide request is committed in parts.</summary>
     private const int MaxBatchesPerCommand = 1024;
@@ -112,7 +115,7 @@ internal sealed class ProducePlan(
             part.Batches.RemoveAll(batch =>
             {
                 var error = batch.IsTransactional
-                    ? failure ?? _transaction!.ProblemOf(batch.Partition)
+                    ? failure ?? TransactionErrorOf(_transaction!.ProblemOf(batch.Partition))
                     : ErrorCode.None;
                 if (error != ErrorCode.None)
                 {
@@ -326,16 +329,21 @@ internal sealed class ProducePlan(
                 return false;
             }
 
-            _transaction = new ProduceTransaction(coordinator, request.TransactionalId, header.ProducerId, header.ProducerEpoch, context.Version);
+            _transaction = new ProduceTransaction(coordinator, new TransactionalProducer(
+                request.TransactionalId,
+                header.ProducerId,
+                header.ProducerEpoch,
+                BumpsEpoch: context.Version >= FirstVersionThatAdds));
         }
 
-        if (!_transaction.IsOf(header.ProducerId, header.ProducerEpoch))
+        var producer = _transaction.Producer;
+        if (producer.ProducerId != header.ProducerId || producer.Epoch != header.ProducerEpoch)
         {
             Refuse(answer, ErrorCode.InvalidProducerIdMapping, "The transactional batches of a request must be of one producer.");
             return false;
         }
 
-        _transaction.Touch(partition, shard);
+        _transaction.Touch(partition, shard.Index);
         return true;
     }
 
@@ -363,7 +371,7 @@ internal sealed class ProducePlan(
             var reply = await pending;
             if (reply is ShardReply.TransactionAnswered entered)
             {
-                part.RefuseAll(await ErrorOfAsync(entered.reply, timeout));
+                part.RefuseAll(TransactionErrorOf(await _transaction!.ExplainAsync(entered.reply, timeout)));
                 return true;
             }
 
@@ -373,7 +381,10 @@ internal sealed class ProducePlan(
                 var batch = part.Batches[index];
                 if (judged.replies[index] is { IsAppended: false, refusal.IsTransactionEnded: true })
                 {
-                    Refuse(batch.Answer, await _transaction!.ExplainEndedAsync(batch.Partition, timeout), null);
+                    var error = await _transaction!.MayRepeatAsync(batch.Partition, timeout)
+                        ? ErrorCode.NotEnoughReplicas
+                        : TransactionErrorOf(Refusal.InvalidTransactionState);
+                    Refuse(batch.Answer, error, null);
                 }
                 else
                 {
@@ -401,17 +412,18 @@ internal sealed class ProducePlan(
         }
     }
 
-    /// <summary>The error for all batches of a part, whose transaction could not be entered.</summary>
-    private async ValueTask<ErrorCode> ErrorOfAsync(TransactionReply reply, TimeSpan timeout)
+    /// <summary>
+    /// The error code of a transaction's refusal. Older clients get one that they know and that has the same effect.
+    /// </summary>
+    private ErrorCode TransactionErrorOf(Refusal? refusal) => refusal is null ? ErrorCode.None : refusal.Tag switch
     {
-        if (reply is TransactionReply.TransactionRefused refused)
-        {
-            return _transaction!.ErrorOf(refused.refusal);
-        }
-
-        await _transaction!.FinishAsync(timeout);
-        return ErrorCode.ConcurrentTransactions;
-    }
+        Refusal.Tags.ProducerFenced => ErrorCode.InvalidProducerEpoch,
+        Refusal.Tags.ConcurrentTransactions =>
+            context.Version >= FirstVersionThatAdds ? ErrorCode.ConcurrentTransactions : ErrorCode.NotEnoughReplicas,
+        Refusal.Tags.InvalidTransactionState =>
+            context.Version >= FirstVersionWithAbortable ? ErrorCode.TransactionAbortable : ErrorCode.InvalidTxnState,
+        _ => Errors.Of(refusal),
+    };
 
     private void Fill(ClusterShard shard, in Batch batch, AppendReply reply)
     {
@@ -487,13 +499,12 @@ internal sealed class ProducePlan(
                     batch.ProducerEpoch,
                     batch.BaseSequence,
                     batch.IsTransactional ? transaction!.Number : 0,
-                    batch.IsTransactional && transaction!.BumpsEpoch);
+                    batch.IsTransactional && transaction!.Producer.BumpsEpoch);
             }
 
-            // With an addition, all transactional batches are in the same part. Other batches of the request may be in
-            // other parts.
-            var command = transaction?.Addition is { } addition && Batches.Exists(static batch => batch.IsTransactional)
-                ? ShardCommand.NewAppendInTransaction(transaction.TransactionalId, addition, toAppend)
+            // A part without transactional batches must not add partitions to the transaction.
+            var command = transaction is not null && Batches.Exists(static batch => batch.IsTransactional)
+                ? transaction.CommandOf(toAppend)
                 : ShardCommand.NewAppendBatches(toAppend);
             return shard.Replica.SubmitAsync(command, new Payload(slices, groups), timeout, chain, isBrief: true);
         }

@@ -218,7 +218,6 @@ let tests =
                     if
                         typeof<Handler>.IsAssignableFrom holder
                         || holder = typeof<ProducePlan>
-                        || holder = typeof<ProduceTransaction>
                         || holder = typeof<FetchReader>
                     then
                         for field in holder.GetFields(BindingFlags.Instance ||| BindingFlags.NonPublic) do

@@ -1,0 +1,64 @@
+// Connections of clients to the brokers of the simulated cluster.
+namespace Tansu.PropertyTests.Simulation
+
+open System
+open System.Collections.Generic
+open System.Threading.Tasks
+open Tansu.Adapters.Log
+
+/// Connection of a client to one incarnation of a broker. Requests arrive in order or never. After a timeout the
+/// client opens another connection.
+[<Sealed>]
+type Connection(cluster: Cluster, client: Process, broker: Broker) =
+    let scheduler = cluster.Scheduler
+    let target = broker.Process
+    let requests = Queue<unit -> unit>()
+    let mutable latest = 0L
+    let mutable isRefused = false
+    let mutable isClosed = false
+
+    let chain =
+        if cluster.Settings.Control = NoChains then
+            null
+        else
+            CommandChain()
+
+    let latency () =
+        TimeSpan.FromMilliseconds(0.1 + scheduler.Random.NextDouble() * 3.0)
+
+    /// Chain that keeps this connection's appends in their order.
+    member _.Chain = chain
+
+    /// True if the client has closed the connection. A handler asks this before it acts, because the client may have
+    /// sent the request to another broker since.
+    member _.IsClientGone = isClosed
+
+    /// Closes the connection. The broker ignores requests that it has not read by then.
+    member _.Close() = isClosed <- true
+
+    /// Runs a request at the broker. Fails with `TimeoutException` if there is no answer in time.
+    member _.Call(timeout: TimeSpan, request: Broker -> Task<'Reply>) : Task<'Reply> =
+        let reply = TaskCompletionSource<'Reply>()
+
+        let run () =
+            task {
+                try
+                    // A broker listens only when it is ready, so it refuses a whole connection or nothing of it.
+                    isRefused <- isRefused || isNull broker.Shards
+
+                    if isRefused || isClosed then
+                        raise (NotThereException())
+
+                    let! answer = request broker
+                    scheduler.After(client, latency (), (fun () -> reply.TrySetResult answer |> ignore))
+                with failure ->
+                    scheduler.After(client, latency (), (fun () -> reply.TrySetException failure |> ignore))
+            }
+
+        requests.Enqueue(fun () -> run () |> ignore)
+        latest <- max latest (scheduler.NowTicks + latency().Ticks)
+
+        scheduler.After(target, TimeSpan.FromTicks(latest - scheduler.NowTicks), fun () -> requests.Dequeue () ())
+
+        scheduler.After(client, timeout, (fun () -> reply.TrySetException(TimeoutException()) |> ignore))
+        reply.Task
