@@ -1,5 +1,6 @@
 using Tansu.Adapters.Log;
 using Tansu.Adapters.Stores;
+using Tansu.Adapters.Threads;
 using Tansu.Domain;
 
 namespace Tansu.Adapters.Nodes;
@@ -16,8 +17,7 @@ internal sealed class NodeLease : IAsyncDisposable
     private readonly ClusterOptions _options;
     private readonly CancellationTokenSource _stopping = new();
     private readonly Task _loop;
-    private readonly Lock _lock = new();
-    private CancellationTokenSource? _waiting;
+    private readonly WakeSignal _wakeSignal;
     private bool _hasNews;
     private bool _hasLeft;
 
@@ -26,6 +26,8 @@ internal sealed class NodeLease : IAsyncDisposable
         _cluster = cluster;
         _registry = registry;
         _options = options;
+        _wakeSignal = new WakeSignal(options.TimeProvider);
+        _stopping.Token.Register(_wakeSignal.Wake);
         _loop = RunAsync();
     }
 
@@ -43,13 +45,8 @@ internal sealed class NodeLease : IAsyncDisposable
     /// <summary>Reads the catalog soon, because the store signals an append, or because a lease was cut.</summary>
     public void Wake()
     {
-        lock (_lock)
-        {
-            _hasNews = true;
-
-            // Cancel asynchronously: the caller is the store's signal and must not run the loop.
-            _ = _waiting?.CancelAsync();
-        }
+        Volatile.Write(ref _hasNews, true);
+        _wakeSignal.Wake();
     }
 
     /// <summary>Registers this broker's address, or renews its lease.</summary>
@@ -132,31 +129,13 @@ internal sealed class NodeLease : IAsyncDisposable
     /// <summary>Waits for a signal of the store; false if the time was up first.</summary>
     private async Task<bool> WaitForNewsAsync(TimeSpan timeout)
     {
-        using var waiting = CancellationTokenSource.CreateLinkedTokenSource(_stopping.Token);
-        lock (_lock)
+        _wakeSignal.Reset();
+        if (timeout > TimeSpan.Zero && !Volatile.Read(ref _hasNews) && !_stopping.IsCancellationRequested)
         {
-            _waiting = waiting;
-            if (_hasNews)
-            {
-                waiting.Cancel();
-            }
+            await _wakeSignal.WaitAsync(timeout);
         }
 
-        try
-        {
-            await Task.Delay(timeout > TimeSpan.Zero ? timeout : TimeSpan.Zero, _options.TimeProvider, waiting.Token);
-        }
-        catch (OperationCanceledException) when (!_stopping.IsCancellationRequested)
-        {
-        }
-        finally
-        {
-            lock (_lock)
-            {
-                _waiting = null;
-            }
-        }
-
+        _stopping.Token.ThrowIfCancellationRequested();
         return Interlocked.Exchange(ref _hasNews, false);
     }
 
