@@ -1,6 +1,7 @@
 using Tansu.Adapters.Checking;
 using Tansu.Adapters.Compaction;
 using Tansu.Adapters.Groups;
+using Tansu.Adapters.Links;
 using Tansu.Adapters.Log;
 using Tansu.Adapters.Nodes;
 using Tansu.Adapters.Reading;
@@ -63,6 +64,7 @@ public sealed class Cluster : IAsyncDisposable
         Cache = cache;
         StateBudget = replicaOptions.StateBudget;
         Self = self;
+        Peers = replicaOptions.Peers;
         _registry = registry;
         _nodeListeners = new NodeListeners(self.Id, options.FurtherListeners);
         ProducerIds = new ProducerIdSource(catalog, options.ProducerIdBlockSize);
@@ -84,7 +86,7 @@ public sealed class Cluster : IAsyncDisposable
         MaxCatalogAge = store.Limits.MaxCatalogAge;
         NodeLeaseTime = ClusterOpener.LeaseOf(options, store);
         _catalogNews = store.Limits.IsShared
-            ? new CatalogNews(() => catalog.Age, CatchUpCatalogAsync, options.StoreTimeout)
+            ? new CatalogNews(() => catalog.Age, RefreshCatalogAsync, options.StoreTimeout)
             : null;
         _nodeLease = store.Limits.IsShared ? new NodeLease(this, registry, options) : null;
         _roomProbe = new RoomProbe(store.PayloadBlobs, ClusterShard.LogName(0), replicaOptions);
@@ -99,6 +101,9 @@ public sealed class Cluster : IAsyncDisposable
 
     /// <summary>The node of this broker.</summary>
     public Node Self { get; }
+
+    /// <summary>The links to other brokers; null if this broker has none, as on a directory.</summary>
+    public Peers? Peers { get; }
 
     /// <summary>The live nodes, this broker's among them, and the leaders that clients are told.</summary>
     public LiveNodes Nodes
@@ -154,12 +159,7 @@ public sealed class Cluster : IAsyncDisposable
     /// <summary>
     /// Status of each log's replica: how far it has read, and its measures. The catalog's comes first.
     /// </summary>
-    public IEnumerable<LogStatus> Logs =>
-    [
-        new LogStatus(CatalogName, _catalog.Current.EntryNumber, _catalog.Age, _catalog.Measures),
-        .. Shards.Select(static shard => new LogStatus(
-            ClusterShard.LogName(shard.Index), shard.Replica.Current.EntryNumber, shard.Replica.Age, shard.Replica.Measures)),
-    ];
+    public IEnumerable<LogStatus> Logs => [_catalog.Status, .. Shards.Select(static shard => shard.Replica.Status)];
 
     /// <summary>All shards, by number. The list never changes, but a later call may have added shards too.</summary>
     public IReadOnlyList<ClusterShard> Shards => _shards.All;
@@ -212,11 +212,7 @@ public sealed class Cluster : IAsyncDisposable
     /// <summary>
     /// Reads other brokers' entries in the catalog. Call it once before telling a client that a topic does not exist.
     /// </summary>
-    public async Task CatchUpCatalogAsync(TimeSpan timeout)
-    {
-        await _catalog.CatchUpAsync(timeout);
-        await _shards.KeepUpAsync(timeout);
-    }
+    public Task CatchUpCatalogAsync(TimeSpan timeout) => RefreshCatalogAsync(TimeSpan.Zero, timeout);
 
     /// <summary>Catches up with a log, and returns it as it is stored; null if no log has this name.</summary>
     /// <exception cref="TimeoutException">The store did not answer in time.</exception>
@@ -300,6 +296,8 @@ public sealed class Cluster : IAsyncDisposable
         }
 
         await Task.WhenAll([StopCatalogAsync(grace), .. Shards.Select(shard => shard.Replica.StopAsync(grace))]);
+        await (grace > TimeSpan.Zero ? Peers?.StopAsync(grace / 4) ?? Task.CompletedTask : Task.CompletedTask);
+        Peers?.Dispose();
         if (grace > TimeSpan.Zero)
         {
             // A store behind a network may not answer, and must not delay the stop for long.
@@ -392,6 +390,12 @@ public sealed class Cluster : IAsyncDisposable
     /// <summary>Drops the records of deleted topics from every shard.</summary>
     internal Task FinishRemovalsAsync(IEnumerable<Topic> topics, TimeSpan timeout) =>
         TopicRemoval.FinishAsync(_catalog, Shards.Select(static shard => shard.Replica), topics, timeout);
+
+    private async Task RefreshCatalogAsync(TimeSpan maxAge, TimeSpan timeout)
+    {
+        await _catalog.RefreshAsync(maxAge, timeout);
+        await _shards.KeepUpAsync(timeout);
+    }
 
     private async Task StopCatalogAsync(TimeSpan grace)
     {

@@ -2,6 +2,7 @@ using Microsoft.FSharp.Core;
 using Tansu.Adapters.Checking;
 using Tansu.Adapters.Compaction;
 using Tansu.Adapters.Groups;
+using Tansu.Adapters.Links;
 using Tansu.Adapters.Log;
 using Tansu.Adapters.Nodes;
 using Tansu.Adapters.Reading;
@@ -38,6 +39,9 @@ internal static class ClusterOpener
             MaxBatchesPerEntry = options.MaxBatchesPerEntry,
             StateBudget = new StateBudget(options.StateBytes, options.TimeProvider, options.OnNotice),
             IsShared = store.Limits.IsShared,
+            Peers = options.Links is { } links
+                ? new Peers(links, Guid.NewGuid(), options.TimeProvider, options.OnNotice)
+                : null,
             SnapshotEveryEntries = store.Limits.SnapshotEveryEntries,
             TimeProvider = options.TimeProvider,
             Patience = options.Patience,
@@ -113,6 +117,7 @@ internal static class ClusterOpener
             CatalogGuard = guard,
         };
         cuts.OnCut = cluster.WakeNodeLease;
+        cluster.Peers?.Start(self.Id, options.Rack);
         return cluster;
     }
 

@@ -1,3 +1,4 @@
+using Tansu.Adapters.Links;
 using Tansu.Adapters.Log;
 using Tansu.Adapters.Stores;
 using Tansu.Domain;
@@ -122,6 +123,9 @@ public sealed record ClusterOptions
     /// first failure ends it, and registering the node may take as long as <see cref="StoreTimeout"/>.
     /// </summary>
     public StorePatience Patience { get; init; } = StorePatience.None;
+
+    /// <summary>Opens links to other brokers (<c>--link-url</c>); null for none. The open cluster owns it.</summary>
+    public ILinkNetwork? Links { get; init; }
 
     /// <summary>The clock.</summary>
     public TimeProvider TimeProvider { get; init; } = TimeProvider.System;

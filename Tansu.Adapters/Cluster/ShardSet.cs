@@ -98,11 +98,11 @@ internal sealed class ShardSet(
     {
     }
 
-    public void OnCommitted(long entryNumber, IReadOnlyList<CatalogEvent> events, bool isOwn)
+    public void OnCommitted(long entryNumber, IReadOnlyList<CatalogEvent> events, bool isPrepared)
     {
     }
 
-    public void OnPublished(IReadOnlyList<CatalogEvent> events) => Notice();
+    public void OnPublished(IReadOnlyList<CatalogEvent> events, bool isOwn) => Notice();
 
     public void OnSkipped() => Notice();
 

@@ -7,6 +7,7 @@ public sealed class CommitMeasures
 {
     private long _commands;
     private long _conflicts;
+    private long _forwarded;
     private long _retries;
     private long _undecidable;
 
@@ -21,6 +22,9 @@ public sealed class CommitMeasures
 
     /// <summary>The number of commands in the entries.</summary>
     public long Commands => Interlocked.Read(ref _commands);
+
+    /// <summary>The number of commands that this broker has handed to the log's writer.</summary>
+    public long Forwarded => Interlocked.Read(ref _forwarded);
 
     /// <summary>The number of conflicts, after each of which this broker decided its commands again.</summary>
     public long Conflicts => Interlocked.Read(ref _conflicts);
@@ -40,6 +44,9 @@ public sealed class CommitMeasures
         Bytes.Record(bytes);
         Interlocked.Add(ref _commands, commands);
     }
+
+    /// <summary>Counts a command that goes to the writer.</summary>
+    internal void AddForwarded() => Interlocked.Increment(ref _forwarded);
 
     /// <summary>Counts a conflict.</summary>
     internal void AddConflict() => Interlocked.Increment(ref _conflicts);

@@ -13,4 +13,10 @@ public sealed class EntryTooLargeException : Exception
         : base($"the request comes to an entry of {bytes} bytes, {maxBytes} are allowed")
     {
     }
+
+    /// <summary>Creates the exception that another broker has reported.</summary>
+    internal EntryTooLargeException(string message)
+        : base(message)
+    {
+    }
 }

@@ -10,16 +10,25 @@ internal sealed class Followers(ReplicaOptions options, Action wake)
 {
     private int _count;
     private volatile bool _isPoked;
+    private volatile bool _wasFollowed;
     private TimeSpan _interval = options.FirstPoll;
 
     public IDisposable Add()
     {
+        _wasFollowed = true;
         if (options.IsShared && Interlocked.Increment(ref _count) == 1)
         {
             wake();
         }
 
         return new Following(this);
+    }
+
+    /// <summary>Whether there has been a follower since the last call.</summary>
+    public bool TakeWasFollowed()
+    {
+        (var wasFollowed, _wasFollowed) = (_wasFollowed, false);
+        return wasFollowed || Volatile.Read(ref _count) > 0;
     }
 
     public void Poke()
@@ -38,15 +47,16 @@ internal sealed class Followers(ReplicaOptions options, Action wake)
     /// The time until the next poll; <see cref="Timeout.InfiniteTimeSpan"/> while there are no followers.
     /// </summary>
     /// <param name="confirmedAt">The timestamp at which the log's end was last seen.</param>
-    public TimeSpan UntilPoll(long confirmedAt)
+    /// <param name="isPushed">Whether the writer pushes its entries, so that only a new writer is to be found.</param>
+    public TimeSpan UntilPoll(long confirmedAt, bool isPushed = false)
     {
         if (Volatile.Read(ref _count) == 0)
         {
             return Timeout.InfiniteTimeSpan;
         }
 
-        var left = _interval - options.TimeProvider.GetElapsedTime(confirmedAt);
-        if (!_isPoked && left > TimeSpan.Zero)
+        var left = (isPushed ? options.MaxPoll : _interval) - options.TimeProvider.GetElapsedTime(confirmedAt);
+        if ((!_isPoked || isPushed) && left > TimeSpan.Zero)
         {
             return left;
         }

@@ -8,8 +8,8 @@ namespace Tansu.Adapters.Log;
 public interface ICommitObserver<TEvent>
 {
     /// <summary>
-    /// Called while the store works on an entry of this broker, which may still fail. The observer can prepare what the
-    /// commit will need.
+    /// Called while the store works on an entry of this broker, which may still fail, and for an entry that its writer
+    /// has pushed. The observer can prepare what the commit will need.
     /// </summary>
     /// <param name="entryNumber">The entry's number.</param>
     /// <param name="events">The entry's events.</param>
@@ -19,12 +19,13 @@ public interface ICommitObserver<TEvent>
     /// <summary>Called when the entry is in the store, before readers see it.</summary>
     /// <param name="entryNumber">The entry's number.</param>
     /// <param name="events">The entry's events.</param>
-    /// <param name="isOwn">Whether this is the entry of the last call of <see cref="OnAppending"/>.</param>
-    void OnCommitted(long entryNumber, IReadOnlyList<TEvent> events, bool isOwn);
+    /// <param name="isPrepared">Whether this is the entry of the last call of <see cref="OnAppending"/>.</param>
+    void OnCommitted(long entryNumber, IReadOnlyList<TEvent> events, bool isPrepared);
 
     /// <summary>Called when readers see the entry.</summary>
     /// <param name="events">The entry's events.</param>
-    void OnPublished(IReadOnlyList<TEvent> events);
+    /// <param name="isOwn">Whether all events come from commands that were submitted at this broker.</param>
+    void OnPublished(IReadOnlyList<TEvent> events, bool isOwn);
 
     /// <summary>
     /// Called when readers see a newer state from a snapshot, since the entries between were trimmed. Anything may have
@@ -43,12 +44,12 @@ public sealed class NoObserver<TEvent> : ICommitObserver<TEvent>
     }
 
     /// <inheritdoc/>
-    public void OnCommitted(long entryNumber, IReadOnlyList<TEvent> events, bool isOwn)
+    public void OnCommitted(long entryNumber, IReadOnlyList<TEvent> events, bool isPrepared)
     {
     }
 
     /// <inheritdoc/>
-    public void OnPublished(IReadOnlyList<TEvent> events)
+    public void OnPublished(IReadOnlyList<TEvent> events, bool isOwn)
     {
     }
 

@@ -6,7 +6,7 @@ namespace Tansu.Adapters.Log;
 
 /// <summary>
 /// The state of one log as this broker knows it. All entries that the loop reads or appends go through here into the
-/// published state. Other threads may use only <see cref="Current"/>, <see cref="LastOfOthers"/> and the times.
+/// published state. Other threads may use only <see cref="Current"/>, the writers and the times.
 /// </summary>
 internal sealed class LogFold<TState, TCommand, TEvent, TReply>
     where TState : class
@@ -29,6 +29,8 @@ internal sealed class LogFold<TState, TCommand, TEvent, TReply>
     private volatile Published<TState> _current;
     private long _confirmedAt;
     private long _endSeenAt;
+    private long _lastOfOthers;
+    private volatile WriterOfEntry _writer = new(Guid.Empty, null);
 
     public LogFold(
         IEventLog log,
@@ -57,11 +59,20 @@ internal sealed class LogFold<TState, TCommand, TEvent, TReply>
     /// <summary>Like <see cref="ConfirmedAt"/>, but failed reads (<see cref="Postpone"/>) do not count.</summary>
     public long EndSeenAt => Interlocked.Read(ref _endSeenAt);
 
+    /// <summary>The number of the last entry that another broker has appended, or may have.</summary>
+    public long LastOfOthers => Interlocked.Read(ref _lastOfOthers);
+
+    /// <summary>The broker that wrote the newest entry; empty if the state is that of a snapshot.</summary>
+    public Guid WriterId => _writer.Id;
+
+    /// <summary>The address at which that broker accepts links; null if it has none, or is this broker.</summary>
+    public string? WriterAddress => _writer.Address;
+
     /// <summary>
-    /// The number of the last entry that another broker has appended since this one opened the log; far below 0 if
-    /// there is none.
+    /// Is told the number and the writer of each entry of another broker. The writer is null for a snapshot that takes
+    /// the place of entries.
     /// </summary>
-    public long LastOfOthers { get; private set; } = int.MinValue;
+    public Action<long, Guid?>? OnEntryOfOther { get; set; }
 
     /// <summary>Completes when no snapshot is being saved. Never fails.</summary>
     public Task LastSave => _snapshots.LastSave;
@@ -95,8 +106,6 @@ internal sealed class LogFold<TState, TCommand, TEvent, TReply>
             isMore = !read.IsEnd && (!_options.IsShared || isFull);
         }
         while (isMore);
-
-        LastOfOthers = int.MinValue;
     }
 
     /// <summary>
@@ -169,25 +178,33 @@ internal sealed class LogFold<TState, TCommand, TEvent, TReply>
     {
         foreach (var head in heads)
         {
-            var entry = _codec.DecodeEntry(head);
-            var context = new EntryContext(head.Number, entry.TimeMs);
-            var (state, growth) = _decider.Evolve(_current.State, entry.Events, context);
-            Publish(new Published<TState>(state, head.Number, entry.TimeMs) { Size = _current.Size + growth }, entry.Events, head.Head.Length, isOwn: false);
-            LastOfOthers = head.Number;
+            Apply(head, _codec.DecodeEntry(head), isPrepared: false, isAskedFor: false);
         }
     }
 
-    /// <summary>Makes a state the current one. The entry that leads to it is in the store.</summary>
-    public void Publish(
-        Published<TState> published,
-        IReadOnlyList<TEvent> events,
-        int headLength,
-        bool isOwn)
+    /// <summary>Applies the next entry, which its writer has sent.</summary>
+    /// <param name="head">The entry.</param>
+    /// <param name="written">The record batches of the entry that this broker has at hand.</param>
+    /// <param name="isAskedFor">Whether the entry answers commands of this broker.</param>
+    public void ApplyPushed(EntryHead head, List<WrittenPayload> written, bool isAskedFor)
     {
-        _observer.OnCommitted(published.EntryNumber, events, isOwn);
-        SetCurrent(published);
-        _observer.OnPublished(events);
-        _snapshots.Consider(published, headLength, isOwn);
+        var entry = _codec.DecodeEntry(head);
+        _observer.OnAppending(head.Number, entry.Events, written);
+        Apply(head, entry, isPrepared: true, isAskedFor);
+    }
+
+    /// <summary>Makes a state the current one. This broker's entry that leads to it is in the store.</summary>
+    /// <param name="published">The state.</param>
+    /// <param name="events">The entry's events.</param>
+    /// <param name="headLength">The bytes of the entry's head.</param>
+    /// <param name="self">This broker's id.</param>
+    /// <param name="hasForwarded">Whether some events come from commands of other brokers.</param>
+    public void PublishOwn(
+        Published<TState> published, IReadOnlyList<TEvent> events, int headLength, Guid self, bool hasForwarded)
+    {
+        NoteWriter(self, null);
+        Publish(published, events, isPrepared: true, isOwn: !hasForwarded);
+        _snapshots.Consider(published, headLength, isOwn: true, isAskedFor: true);
     }
 
     /// <summary>
@@ -199,8 +216,41 @@ internal sealed class LogFold<TState, TCommand, TEvent, TReply>
         Interlocked.Exchange(ref _endSeenAt, timestamp);
     }
 
+    /// <summary>Like <see cref="Confirm"/>, for a moment that may be earlier than one that is known.</summary>
+    public void ConfirmAtLeast(long timestamp)
+    {
+        Interlocked.Exchange(ref _confirmedAt, Math.Max(timestamp, ConfirmedAt));
+        Interlocked.Exchange(ref _endSeenAt, Math.Max(timestamp, EndSeenAt));
+    }
+
     /// <summary>Notes a failed read, so that the next poll comes no sooner than after a successful one.</summary>
     public void Postpone(long timestamp) => Interlocked.Exchange(ref _confirmedAt, timestamp);
+
+    private void Apply(EntryHead head, Entry<TEvent> entry, bool isPrepared, bool isAskedFor)
+    {
+        var (state, growth) = _decider.Evolve(_current.State, entry.Events, new EntryContext(head.Number, entry.TimeMs));
+        var published = new Published<TState>(state, head.Number, entry.TimeMs) { Size = _current.Size + growth };
+        Interlocked.Exchange(ref _lastOfOthers, head.Number);
+        NoteWriter(entry.CommitId.WriterNonce, entry.LinkAddress);
+        Publish(published, entry.Events, isPrepared, isOwn: false);
+        _snapshots.Consider(published, head.Head.Length, isOwn: false, isAskedFor);
+        OnEntryOfOther?.Invoke(head.Number, entry.CommitId.WriterNonce);
+    }
+
+    private void Publish(Published<TState> published, IReadOnlyList<TEvent> events, bool isPrepared, bool isOwn)
+    {
+        _observer.OnCommitted(published.EntryNumber, events, isPrepared);
+        SetCurrent(published);
+        _observer.OnPublished(events, isOwn);
+    }
+
+    private void NoteWriter(Guid id, string? address)
+    {
+        if (_writer.Id != id)
+        {
+            _writer = new WriterOfEntry(id, address);
+        }
+    }
 
     private void Restore(Published<TState> snapshot) => SetCurrent(snapshot with { Size = _decider.SizeOf(snapshot.State) });
 
@@ -221,8 +271,11 @@ internal sealed class LogFold<TState, TCommand, TEvent, TReply>
         {
             if (await _snapshots.LoadAsync(cancellationToken) is { } newer && newer.EntryNumber > _current.EntryNumber)
             {
+                Interlocked.Exchange(ref _lastOfOthers, newer.EntryNumber);
+                NoteWriter(Guid.Empty, null);
                 Restore(newer);
                 _observer.OnSkipped();
+                OnEntryOfOther?.Invoke(newer.EntryNumber, null);
                 return;
             }
 
@@ -234,4 +287,6 @@ internal sealed class LogFold<TState, TCommand, TEvent, TReply>
             + "either a newer version of Tansu wrote its snapshots (start that version), or objects were deleted (put "
                 + "them back from a backup, and delete nothing)");
     }
+
+    private sealed record WriterOfEntry(Guid Id, string? Address);
 }

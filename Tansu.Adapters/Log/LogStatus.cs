@@ -5,4 +5,6 @@ namespace Tansu.Adapters.Log;
 /// <param name="EntryNumber">The newest entry that this broker knows.</param>
 /// <param name="Age">The time since this broker last saw that the log ended there.</param>
 /// <param name="Commits">The commits of this broker.</param>
-public readonly record struct LogStatus(string Name, long EntryNumber, TimeSpan Age, CommitMeasures Commits);
+/// <param name="IsWriter">Whether this broker wrote that entry.</param>
+public readonly record struct LogStatus(
+    string Name, long EntryNumber, TimeSpan Age, CommitMeasures Commits, bool IsWriter);

@@ -10,7 +10,7 @@ public sealed partial class Replica<TState, TCommand, TEvent, TReply>
 {
     /// <summary>
     /// Decides the round on the newest state and appends its entry, again after each conflict, until the entry is in
-    /// the log.
+    /// the log or a linked writer takes the round.
     /// </summary>
     private async Task CommitAsync(Round<TState, TCommand, TEvent, TReply> round)
     {
@@ -27,9 +27,14 @@ public sealed partial class Replica<TState, TCommand, TEvent, TReply>
             var known = Current;
             await RenewObjectsAsync(round, known);
             round.RefuseWithoutRoom();
+            if (TryHandOver(round))
+            {
+                return;
+            }
+
             var nowMs = NowMs;
             round.Decide(known.State, known.EntryNumber + 1, nowMs, _options.StateBudget);
-            if (round.Events.Count == 0)
+            if (round.Events.Count == 0 && !round.IsFence)
             {
                 // Read to the log's end before refusing a command: a refusal must be true of the newest state. Once is
                 // enough, however many entries others append meanwhile.
@@ -42,7 +47,7 @@ public sealed partial class Replica<TState, TCommand, TEvent, TReply>
                     }
                 }
 
-                round.Release(isHere: _wakeSignal.IsOnLentThread);
+                Release(round, head: default, payload: default);
                 return;
             }
 
@@ -68,9 +73,10 @@ public sealed partial class Replica<TState, TCommand, TEvent, TReply>
             {
                 case Attempt.Ours:
                     var published = new Published<TState>(round.State, known.EntryNumber + 1, nowMs) { Size = known.Size + round.Growth };
-                    _fold.Publish(published, round.Events, head.Length, isOwn: true);
+                    _fold.PublishOwn(published, round.Events, head.Length, _writerNonce, round.HasForwarded);
+                    _links?.Forwarder.OnEntry(published.EntryNumber, _writerNonce);
                     _followers.Polled(foundSomething: true);
-                    round.Release(isHere: _wakeSignal.IsOnLentThread);
+                    Release(round, head, written.Find(static payload => payload.DataObject is null));
                     _turn.Won();
                     Measure(round, _options.TimeProvider.GetElapsedTime(begun), head.Length + written.Sum(static payload => (long)payload.Length));
                     return;
@@ -84,25 +90,53 @@ public sealed partial class Replica<TState, TCommand, TEvent, TReply>
                 default:
                     _turn.Lost();
                     Measures.AddConflict();
-                    await backoff.WaitAsync(_stopping.Token);
+                    if (round.IsFence)
+                    {
+                        return;
+                    }
+
+                    if (!await AwaitWriterAsync())
+                    {
+                        await backoff.WaitAsync(_stopping.Token);
+                    }
+
                     break;
             }
         }
     }
 
+    /// <summary>Releases the replies of a round. Other brokers come first, since their way is longer.</summary>
+    private void Release(Round<TState, TCommand, TEvent, TReply> round, ReadOnlyMemory<byte> head, WrittenPayload payload)
+    {
+        if (_links is { } links && (round.HasForwarded || links.Peers.Linked.Count > 0))
+        {
+            links.Writing.Push(Current.EntryNumber, round.Decided, head, payload);
+        }
+
+        round.Release(isHere: _wakeSignal.IsOnLentThread);
+    }
+
     private void Measure(Round<TState, TCommand, TEvent, TReply> round, TimeSpan elapsed, long bytes)
     {
-        var clock = _options.TimeProvider;
-        var now = clock.GetTimestamp();
         Measures.AddCommit(elapsed, bytes, round.Commands.Count);
         if (_options.Room.Succeeded(bytes))
         {
             _options.OnNotice?.Invoke("the store has room again");
         }
 
+        MeasureWaits(round);
+    }
+
+    private void MeasureWaits(Round<TState, TCommand, TEvent, TReply> round)
+    {
+        var clock = _options.TimeProvider;
+        var now = clock.GetTimestamp();
         foreach (var pending in round.Commands)
         {
-            Measures.Wait.Record(clock.GetElapsedTime(pending.SubmittedAt, now));
+            if (pending is not ForwardedCommand<TCommand, TReply>)
+            {
+                Measures.Wait.Record(clock.GetElapsedTime(pending.SubmittedAt, now));
+            }
         }
     }
 
@@ -115,11 +149,20 @@ public sealed partial class Replica<TState, TCommand, TEvent, TReply>
     {
         foreach (var content in round.DataObjects)
         {
-            if (content.NamedAtMs < _decider.ObjectsSinceMs(known.State))
+            if (content.NamedAtMs >= _decider.ObjectsSinceMs(known.State))
             {
-                _uploader.Start(content);
-                await content.Upload;
+                continue;
             }
+
+            if (content.Session is { } session)
+            {
+                // Only the broker that has the bytes can upload them again, so return its commands.
+                session.End();
+                continue;
+            }
+
+            _uploader.Start(content);
+            await content.Upload;
         }
     }
 
@@ -225,7 +268,7 @@ public sealed partial class Replica<TState, TCommand, TEvent, TReply>
     {
         try
         {
-            head = _codec.EncodeEntry(commitId, nowMs, round.Events, round.State);
+            head = _codec.EncodeEntry(commitId, nowMs, round.Events, round.State, _links?.Peers.Self.Address);
         }
         catch (KafkaFormatException tooLong)
         {

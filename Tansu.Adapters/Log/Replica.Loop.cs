@@ -1,3 +1,4 @@
+using Tansu.Adapters.Links;
 using Tansu.Adapters.Stores;
 
 namespace Tansu.Adapters.Log;
@@ -5,12 +6,16 @@ namespace Tansu.Adapters.Log;
 /// <content>The loop, which reads other brokers' entries and commits the waiting commands.</content>
 public sealed partial class Replica<TState, TCommand, TEvent, TReply>
 {
+    /// <summary>Whether commands wait for the loop, whether they can go on yet or not.</summary>
+    private bool HasCommands =>
+        _commands.Count > 0 || _links is { Writing.HasCommands: true } or { Forwarder.HasFirst: true };
+
     private async Task RunAsync()
     {
         // The caller goes on at once, and the loop runs on its scheduler.
         await Task.Yield();
         Round<TState, TCommand, TEvent, TReply>? round = null;
-        List<Pending<bool>>? catchUps = null;
+        List<CatchUpRequest>? catchUps = null;
         var clock = _options.TimeProvider;
         long? lastCommit = null;
         try
@@ -19,7 +24,12 @@ public sealed partial class Replica<TState, TCommand, TEvent, TReply>
             {
                 // Reset before the checks, so that closing and cancelling, which give the signal, are not missed.
                 _wakeSignal.Reset();
-                if (_commands.IsDrained && _catchUps.IsDrained)
+                if (_links is { } links && !_stopping.IsCancellationRequested && await HearAsync(links))
+                {
+                    continue;
+                }
+
+                if (_commands.IsDrained && _catchUps.IsDrained && _links is not { IsBusy: true })
                 {
                     return;
                 }
@@ -28,26 +38,28 @@ public sealed partial class Replica<TState, TCommand, TEvent, TReply>
                 catchUps = _catchUps.Take();
                 if (catchUps is not null)
                 {
-                    await _fold.CatchUpAsync(_stopping.Token);
-                    catchUps.ForEach(static caughtUp => caughtUp.Succeed(true));
+                    await ReadEndAsync(catchUps);
                     catchUps = null;
                 }
 
-                if (_turn.IsOver(HasCompany) && _commands.Count > 0)
+                var writer = Writer;
+                if (writer is null && _turn.IsOver(HasCompany) && HasCommands)
                 {
                     await _turn.GiveWayAsync(_stopping.Token);
                     continue;
                 }
 
-                var rest = lastCommit is { } last ? _options.CommitInterval - clock.GetElapsedTime(last) : TimeSpan.Zero;
-                if (rest <= TimeSpan.Zero && _commands.Take() is { Count: > 0 } commands)
+                var rest = writer is null && lastCommit is { } last
+                    ? _options.CommitInterval - clock.GetElapsedTime(last)
+                    : TimeSpan.Zero;
+                if (rest <= TimeSpan.Zero && TakeCommands(writer) is { Count: > 0 } commands)
                 {
-                    lastCommit = clock.GetTimestamp();
+                    lastCommit = writer is null ? clock.GetTimestamp() : lastCommit;
                     _turn.Begin();
                     round = new Round<TState, TCommand, TEvent, TReply>(_decider, commands);
                     await CommitAsync(round);
                     round = null;
-                    if (_commands.Count > 0)
+                    if (HasCommands)
                     {
                         // A lent thread commits once and then returns to its clients.
                         await _wakeSignal.ContinueElsewhereAsync();
@@ -57,16 +69,17 @@ public sealed partial class Replica<TState, TCommand, TEvent, TReply>
                 }
 
                 // An append finds new entries as a poll does, so do not poll before a commit.
-                var hasCommands = _commands.Count > 0;
-                var poll = hasCommands ? Timeout.InfiniteTimeSpan : _followers.UntilPoll(_fold.ConfirmedAt);
+                var hasCommands = HasCommands;
+                var poll = hasCommands || _links is { IsBusy: true }
+                    ? Timeout.InfiniteTimeSpan
+                    : _followers.UntilPoll(_fold.ConfirmedAt, isPushed: writer is not null);
                 if (poll == TimeSpan.Zero)
                 {
-                    await PollAsync();
+                    await PollAsync(writer);
                     continue;
                 }
 
-                var wait = hasCommands && rest > TimeSpan.Zero ? rest : poll;
-                await _wakeSignal.WaitAsync(wait);
+                await _wakeSignal.WaitAsync(NotLate(hasCommands && rest > TimeSpan.Zero ? rest : poll));
             }
         }
         catch (Exception failure)
@@ -77,6 +90,9 @@ public sealed partial class Replica<TState, TCommand, TEvent, TReply>
             var reason = stopped ? new TimeoutException($"The broker stopped before the outcome in log {_log.Name} was known.") : failure;
             round?.Fail(reason);
             catchUps?.ForEach(caughtUp => caughtUp.Fail(reason));
+            _links?.Writing.Close();
+            _links?.Forwarder.Fail(reason);
+            _links?.Questions.Fail(reason);
             _commands.Fail(reason);
             _catchUps.Fail(reason);
             if (!stopped)
@@ -86,11 +102,46 @@ public sealed partial class Replica<TState, TCommand, TEvent, TReply>
         }
     }
 
-    /// <summary>Whether another broker has appended one of the last entries.</summary>
-    private bool HasCompany => Current.EntryNumber - _fold.LastOfOthers < _options.CompanyEntries;
-
-    private async Task PollAsync()
+    /// <summary>Shortens a wait, so that the loop notices a writer that is stuck.</summary>
+    private TimeSpan NotLate(TimeSpan wait)
     {
+        if (_links?.UntilLate is not { } late || late == TimeSpan.MaxValue)
+        {
+            return wait;
+        }
+
+        late = late > _options.FirstBackoff ? late : _options.FirstBackoff;
+        return wait == Timeout.InfiniteTimeSpan || late < wait ? late : wait;
+    }
+
+    private async ValueTask ReadEndAsync(List<CatchUpRequest> requests)
+    {
+        var maxAge = requests.Min(static request => request.MaxAge);
+        if (Writer is { } writer)
+        {
+            _links!.Questions.Ask(writer, maxAge, requests);
+            return;
+        }
+
+        // A commit may have shown the end while the requests waited.
+        if (maxAge == TimeSpan.Zero || Age > maxAge)
+        {
+            await _fold.CatchUpAsync(_stopping.Token);
+        }
+
+        requests.ForEach(static request => request.Succeed(true));
+    }
+
+    private async Task PollAsync(Peer? writer)
+    {
+        if (writer is not null)
+        {
+            _links!.Questions.Ask(writer, _options.MaxPoll / 2, []);
+            WishRecords(writer);
+            _fold.Postpone(_options.TimeProvider.GetTimestamp());
+            return;
+        }
+
         try
         {
             _followers.Polled((await _fold.ReadOnceAsync(_stopping.Token)).Moved > 0);

@@ -8,6 +8,7 @@ namespace Tansu.Adapters.Log;
 /// A copy of one log's state, and the loop with which this broker appends entries. The loop takes the waiting commands,
 /// decides them one after another, appends one entry for all of them, and only then publishes the new state and
 /// releases the replies. Meanwhile the next commands wait, and payloads that are too large for an entry are uploaded.
+/// While a linked broker writes the log, the loop hands the commands to that broker instead.
 /// </summary>
 /// <remarks>
 /// <para>Any thread may use <see cref="SubmitAsync"/>, <see cref="CatchUpAsync(TimeSpan)"/>, <see cref="Follow"/> and
@@ -54,7 +55,7 @@ public sealed partial class Replica<TState, TCommand, TEvent, TReply> : IAsyncDi
         _fold = new LogFold<TState, TCommand, TEvent, TReply>(log, decider, observer, _codec, options);
         Span<byte> nonce = stackalloc byte[16];
         options.Random.NextBytes(nonce);
-        _writerNonce = new Guid(nonce);
+        _writerNonce = options.Peers?.Self.Id ?? new Guid(nonce);
         _uploader = new DataObjectUploader(blobs, log.Name, _writerNonce, EarliestObjectMs, options, _stopping.Token);
         _wakeSignal = new WakeSignal(options.TimeProvider);
         _commands = new CommandQueue<TCommand, TReply>(options, _uploader, _wakeSignal);
@@ -62,6 +63,7 @@ public sealed partial class Replica<TState, TCommand, TEvent, TReply> : IAsyncDi
         _stopping.Token.Register(_wakeSignal.Wake);
         _followers = new Followers(options, _wakeSignal.Wake);
         _turn = new Turn(options);
+        _links = OpenLinks(log.Name);
     }
 
     /// <summary>The newest state that this replica knows the store to hold.</summary>
@@ -97,6 +99,9 @@ public sealed partial class Replica<TState, TCommand, TEvent, TReply> : IAsyncDi
     /// </summary>
     public bool IsProbablyBehind => IsStale && HasCompany;
 
+    /// <summary>The progress of this broker in the log.</summary>
+    public LogStatus Status => new(_log.Name, Current.EntryNumber, Age, Measures, IsWriter);
+
     /// <summary>The log as it is stored, for a dump.</summary>
     public StoredLog Stored => new(_log, StorePatience.None);
 
@@ -117,6 +122,7 @@ public sealed partial class Replica<TState, TCommand, TEvent, TReply> : IAsyncDi
     {
         var replica = new Replica<TState, TCommand, TEvent, TReply>(log, blobs, decider, codec, observer, options);
         await replica._fold.OpenAsync(cancellationToken);
+        replica.StartLinks();
         replica.Completion = replica.RunAsync();
         return replica;
     }
@@ -143,7 +149,10 @@ public sealed partial class Replica<TState, TCommand, TEvent, TReply> : IAsyncDi
     /// </returns>
     public Task<TReply> SubmitAsync(TCommand command, Payload payload, TimeSpan timeout, CommandChain? chain = null, bool isBrief = false)
     {
-        var pending = new PendingCommand<TCommand, TReply>(command, payload, chain, isBrief, _options.TimeProvider.GetTimestamp());
+        var pending = new PendingCommand<TCommand, TReply>(command, payload, chain, isBrief, _options.TimeProvider.GetTimestamp())
+        {
+            Timeout = timeout,
+        };
         _commands.Add(pending);
         pending.SetDeadline(timeout, _options.TimeProvider);
         return pending.Task;
@@ -155,7 +164,7 @@ public sealed partial class Replica<TState, TCommand, TEvent, TReply> : IAsyncDi
     /// </summary>
     /// <exception cref="TimeoutException">The store did not answer in time.</exception>
     public Task CatchUpAsync(TimeSpan timeout) =>
-        _options.IsShared ? _catchUps.Add(timeout) : Task.CompletedTask;
+        _options.IsShared ? _catchUps.Add(timeout, TimeSpan.Zero) : Task.CompletedTask;
 
     /// <summary>
     /// Reads other brokers' entries, unless <see cref="Current"/> has included the whole log within the last
@@ -163,7 +172,14 @@ public sealed partial class Replica<TState, TCommand, TEvent, TReply> : IAsyncDi
     /// </summary>
     /// <exception cref="TimeoutException">The store did not answer in time.</exception>
     public Task CatchUpAsync(TimeSpan maxAge, TimeSpan timeout) =>
-        _options.TimeProvider.GetElapsedTime(_fold.ConfirmedAt) <= maxAge ? Task.CompletedTask : CatchUpAsync(timeout);
+        !_options.IsShared || _options.TimeProvider.GetElapsedTime(_fold.ConfirmedAt) <= maxAge
+            ? Task.CompletedTask
+            : _catchUps.Add(timeout, maxAge);
+
+    /// <summary>Like <see cref="CatchUpAsync(TimeSpan, TimeSpan)"/>, but a failed read does not count as recent.</summary>
+    /// <exception cref="TimeoutException">The store did not answer in time.</exception>
+    internal Task RefreshAsync(TimeSpan maxAge, TimeSpan timeout) =>
+        _options.IsShared ? _catchUps.Add(timeout, maxAge) : Task.CompletedTask;
 
     /// <summary>
     /// Reads other brokers' entries if this replica is probably behind. The caller need not wait, since later commands
@@ -212,6 +228,7 @@ public sealed partial class Replica<TState, TCommand, TEvent, TReply> : IAsyncDi
         var refusal = new TimeoutException("The broker is stopping.");
         _commands.Close(refusal);
         _catchUps.Close(refusal);
+        _links?.Writing.Close();
         _wakeSignal.Wake();
         if (!Completion.IsCompleted)
         {

@@ -1,3 +1,4 @@
+using Tansu.Adapters.Links;
 using Tansu.Adapters.Stores;
 
 namespace Tansu.Adapters.Log;
@@ -27,6 +28,20 @@ public sealed record ReplicaOptions
     /// Whether other brokers may append to the log. If not, the replica reads nothing after its start and never polls.
     /// </summary>
     public bool IsShared { get; init; } = true;
+
+    /// <summary>The links to other brokers; null without links. All replicas of one broker share the object.</summary>
+    public Peers? Peers { get; init; }
+
+    /// <summary>
+    /// Record batches go to the writer while at most this many bytes are under way. More go through the store. Between
+    /// zones, at $0.02 a GB, these bytes cost as much as a PUT at $0.005 for 1,000.
+    /// </summary>
+    public int ForwardedBytes { get; init; } = 250_000;
+
+    /// <summary>
+    /// A linked writer that reports nothing for this long is passed over. It may have lost its way to the store.
+    /// </summary>
+    public TimeSpan WriterPatience { get; init; } = TimeSpan.FromSeconds(2);
 
     /// <summary>
     /// The first polling interval while something waits for other brokers' entries. Without new entries it doubles up

@@ -12,12 +12,19 @@ internal sealed class Round<TState, TCommand, TEvent, TReply>(
     where TState : class
 {
     private readonly List<TEvent> _events = [];
-
-    /// <summary>The commands of the last decision, without abandoned ones.</summary>
     private readonly List<PendingCommand<TCommand, TReply>> _asked = new(commands.Count);
     private PayloadLayout _layout = PayloadLayout.Empty;
 
     public List<PendingCommand<TCommand, TReply>> Commands => commands;
+
+    /// <summary>The commands of the last decision, without abandoned ones.</summary>
+    public List<PendingCommand<TCommand, TReply>> Decided => _asked;
+
+    /// <summary>Whether the round makes an entry although it has no commands, so that the writer's sessions end.</summary>
+    public bool IsFence { get; init; }
+
+    /// <summary>Whether other brokers have submitted some of the commands.</summary>
+    public bool HasForwarded { get; } = commands.Exists(static pending => pending is ForwardedCommand<TCommand, TReply>);
 
     /// <summary>The events of the last decision, in order.</summary>
     public List<TEvent> Events => _events;
@@ -110,7 +117,10 @@ internal sealed class Round<TState, TCommand, TEvent, TReply>(
 
         foreach (var content in DataObjects)
         {
-            written.Add(new WrittenPayload(content.Name, content.Slices, content.Length));
+            if (content.Slices.Length > 0)
+            {
+                written.Add(new WrittenPayload(content.Name, content.Slices, content.Length));
+            }
         }
 
         return written;
@@ -167,8 +177,8 @@ internal sealed class Round<TState, TCommand, TEvent, TReply>(
         var (firsts, rest) = (commands[..cut], commands[cut..]);
         if (cut == 0)
         {
-            firsts = commands.FindAll(static pending => !pending.Payload.Slices.IsEmpty);
-            rest = commands.FindAll(static pending => pending.Payload.Slices.IsEmpty);
+            firsts = commands.FindAll(static pending => pending.HasRecords);
+            rest = commands.FindAll(static pending => !pending.HasRecords);
             rest.ForEach(static pending => pending.DataObject = null);
         }
 

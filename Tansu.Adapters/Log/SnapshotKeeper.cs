@@ -41,7 +41,11 @@ internal sealed class SnapshotKeeper<TState, TEvent>(
     /// Counts an entry, and starts to save a snapshot if one is due. All brokers count alike, and the broker that wrote
     /// the entry saves. Many brokers therefore write no more snapshots than one.
     /// </summary>
-    public void Consider(Published<TState> published, int headBytes, bool isOwn)
+    /// <param name="published">The state after the entry.</param>
+    /// <param name="headBytes">The bytes of the entry's head.</param>
+    /// <param name="isOwn">Whether this broker wrote the entry.</param>
+    /// <param name="isAskedFor">Whether this broker wrote it or has commands in it. A wanted snapshot follows then.</param>
+    public void Consider(Published<TState> published, int headBytes, bool isOwn, bool isAskedFor)
     {
         _entries++;
         _eventBytes += headBytes;
@@ -51,7 +55,7 @@ internal sealed class SnapshotKeeper<TState, TEvent>(
             return;
         }
 
-        var isWanted = _isWanted && isOwn && LastSave.IsCompleted;
+        var isWanted = _isWanted && isAskedFor && LastSave.IsCompleted;
         var isDue = _entries >= options.SnapshotEveryEntries || _eventBytes >= options.SnapshotEveryEventBytes;
         if (!isWanted && (!isDue || _eventBytes < _savedBytes * options.SnapshotLeastShareOfState || !LastSave.IsCompleted))
         {
@@ -60,7 +64,7 @@ internal sealed class SnapshotKeeper<TState, TEvent>(
 
         _entries = 0;
         _eventBytes = 0;
-        if (isOwn)
+        if (isOwn || isWanted)
         {
             _isWanted = false;
             LastSave = SaveAsync(published, _savedEntryNumber);

@@ -6,10 +6,11 @@ namespace Tansu.Adapters.Nodes;
 /// </summary>
 /// <param name="age">Returns the time since this broker last read to the end of the catalog.</param>
 /// <param name="catchUp">
-/// Reads to the end of the catalog; throws <see cref="TimeoutException"/> after the given time.
+/// Learns an end of the catalog that is no older than the first time. Throws <see cref="TimeoutException"/> after the
+/// second. An end that the catalog's writer has just seen costs no read.
 /// </param>
 /// <param name="storeTimeout">The longest time that a read in the background may take.</param>
-internal sealed class CatalogNews(Func<TimeSpan> age, Func<TimeSpan, Task> catchUp, TimeSpan storeTimeout)
+internal sealed class CatalogNews(Func<TimeSpan> age, Func<TimeSpan, TimeSpan, Task> catchUp, TimeSpan storeTimeout)
 {
     /// <summary>
     /// Requests wait this long for a store that does not answer. Then they go on with the known catalog.
@@ -34,28 +35,28 @@ internal sealed class CatalogNews(Func<TimeSpan> age, Func<TimeSpan, Task> catch
 
         if (known > maxAge && !_isStoreSilent)
         {
-            return LookAsync(Patience);
+            return LookAsync(maxAge / 2, Patience);
         }
 
         if (Interlocked.Exchange(ref _isLooking, 1) == 0)
         {
-            _ = LookInBackgroundAsync();
+            _ = LookInBackgroundAsync(maxAge / 2);
         }
 
         return Task.CompletedTask;
     }
 
-    private async Task LookInBackgroundAsync()
+    private async Task LookInBackgroundAsync(TimeSpan maxAge)
     {
-        await LookAsync(storeTimeout);
+        await LookAsync(maxAge, storeTimeout);
         Volatile.Write(ref _isLooking, 0);
     }
 
-    private async Task LookAsync(TimeSpan timeout)
+    private async Task LookAsync(TimeSpan maxAge, TimeSpan timeout)
     {
         try
         {
-            await catchUp(timeout);
+            await catchUp(maxAge, timeout);
             _isStoreSilent = false;
         }
 #pragma warning disable CA1031 // Requests go on with the known catalog. The replica's loop reports the failure.

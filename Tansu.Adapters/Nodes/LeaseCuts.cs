@@ -17,12 +17,12 @@ internal sealed class LeaseCuts(ICommitObserver<CatalogEvent> next) : ICommitObs
         long entryNumber, IReadOnlyList<CatalogEvent> events, IReadOnlyList<WrittenPayload> written) =>
         next.OnAppending(entryNumber, events, written);
 
-    public void OnCommitted(long entryNumber, IReadOnlyList<CatalogEvent> events, bool isOwn) =>
-        next.OnCommitted(entryNumber, events, isOwn);
+    public void OnCommitted(long entryNumber, IReadOnlyList<CatalogEvent> events, bool isPrepared) =>
+        next.OnCommitted(entryNumber, events, isPrepared);
 
-    public void OnPublished(IReadOnlyList<CatalogEvent> events)
+    public void OnPublished(IReadOnlyList<CatalogEvent> events, bool isOwn)
     {
-        next.OnPublished(events);
+        next.OnPublished(events, isOwn);
         if (events.Any(static one => one is CatalogEvent.NodeLeaseCut))
         {
             OnCut?.Invoke();

@@ -13,7 +13,6 @@ internal sealed class ShardObserver(RecordsReader reader, PartitionWaiters waite
 {
     /// <summary>Copies of record batches that are being written to the store.</summary>
     private readonly List<KeptRecords> _kept = [];
-    private bool _isOwn;
 
     /// <summary>Coordinates the shard's groups; null until the shard is open.</summary>
     public GroupCoordinator? Groups { get; set; }
@@ -40,10 +39,9 @@ internal sealed class ShardObserver(RecordsReader reader, PartitionWaiters waite
         }
     }
 
-    public void OnCommitted(long entryNumber, IReadOnlyList<ShardEvent> events, bool isOwn)
+    public void OnCommitted(long entryNumber, IReadOnlyList<ShardEvent> events, bool isPrepared)
     {
-        _isOwn = isOwn;
-        if (isOwn)
+        if (isPrepared)
         {
             _kept.ForEach(static kept => kept.Publish());
             _kept.Clear();
@@ -52,11 +50,11 @@ internal sealed class ShardObserver(RecordsReader reader, PartitionWaiters waite
         Compactor?.OnCommitted(entryNumber, events);
     }
 
-    public void OnPublished(IReadOnlyList<ShardEvent> events)
+    public void OnPublished(IReadOnlyList<ShardEvent> events, bool isOwn)
     {
         waiters.Wake(events);
         Deletions?.Learn(events);
-        Groups?.OnPublished(events, _isOwn);
+        Groups?.OnPublished(events, isOwn);
         Guard?.OnPublished();
     }
 

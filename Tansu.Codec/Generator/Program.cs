@@ -4,8 +4,11 @@ using Tansu.Codec.Generator;
 // Usage: [--check] <spec directory> <output directory>
 // Writes one C# file for each spec file, and removes files without a spec. With --check it writes nothing: it names the
 // files that differ, and exits with code 1.
+//
+// Usage: --commands <Tansu.Domain.dll> <output file>
+// Writes the codec of the domain's commands and replies. The build of Tansu.Adapters calls this.
 var check = args.Contains("--check");
-var paths = args.Where(argument => argument != "--check").ToArray();
+var paths = args.Where(argument => argument is not ("--check" or "--commands")).ToArray();
 if (paths.Length != 2)
 {
     Console.Error.WriteLine("usage: Tansu.Codec.Generator [--check] <spec directory> <output directory>");
@@ -14,6 +17,12 @@ if (paths.Length != 2)
 
 try
 {
+    if (args.Contains("--commands"))
+    {
+        File.WriteAllText(paths[1], CommandWire.Emit(paths[0]));
+        return 0;
+    }
+
     var wanted = Generate(paths[0]);
     return check ? Check(wanted, paths[1]) : Write(wanted, paths[1]);
 }

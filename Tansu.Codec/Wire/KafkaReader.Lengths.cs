@@ -42,11 +42,11 @@ public ref partial struct KafkaReader
             : throw Malformed($"a string of {length} bytes is not UTF-8");
     }
 
-    /// <summary>Reads bytes that must not be null, as a slice of the frame.</summary>
+    /// <summary>Reads bytes, as a slice of the frame. Null counts as empty, since some clients send it.</summary>
     /// <param name="compact">
     /// Whether the length is an unsigned varint plus one (flexible versions) instead of 32 bits.
     /// </param>
-    public ReadOnlyMemory<byte> ReadBytes(bool compact) => ReadNullableBytes(compact) ?? throw Malformed("bytes are null");
+    public ReadOnlyMemory<byte> ReadBytes(bool compact) => ReadNullableBytes(compact) ?? default;
 
     /// <summary>Reads bytes or null, as a slice of the frame.</summary>
     /// <param name="compact">
@@ -55,7 +55,8 @@ public ref partial struct KafkaReader
     public ReadOnlyMemory<byte>? ReadNullableBytes(bool compact)
     {
         var length = compact ? ReadCompactLength() : RequireLength(ReadInt32());
-        return length == Null ? null : TakeMemory(length);
+        // A plain null would become empty bytes, by the conversion from an array.
+        return length == Null ? default(ReadOnlyMemory<byte>?) : TakeMemory(length);
     }
 
     /// <summary>Reads records or null, as a slice of the frame.</summary>

@@ -2,6 +2,7 @@ using System.Runtime.CompilerServices;
 using Serilog;
 using Tansu.Adapters;
 using Tansu.Adapters.Groups;
+using Tansu.Adapters.Links;
 using Tansu.Adapters.Reading;
 using Tansu.Adapters.Stores;
 using Tansu.Domain;
@@ -143,6 +144,7 @@ internal sealed class Broker(Cluster cluster, BrokerSettings settings, ILogger l
         var store = await patience.RunAsync(
             () => openStore?.Invoke(storeOptions) ?? StoreUrl.OpenAsync(url, storeOptions, cancellationToken), cancellationToken);
         var stores = store;
+        ILinkNetwork? links = null;
         try
         {
             var settings = BrokerSettings.From(options, memory, listeners);
@@ -195,8 +197,10 @@ internal sealed class Broker(Cluster cluster, BrokerSettings settings, ILogger l
                 stores = new TwoStores(stores, data);
             }
 
+            // A store that the caller has opened is that of a test, which is alone.
+            links = openStore is null ? LinkPort.Open(options, listeners[0].Address, stores, log) : null;
             using var givingUp = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
-            var opening = Cluster.OpenAsync(stores, clusterOptions, givingUp.Token);
+            var opening = Cluster.OpenAsync(stores, clusterOptions with { Links = links }, givingUp.Token);
             var verifying = store.Limits.NeedsVerification ? StoreVerifier.CheckAsync(store, patience, givingUp.Token) : Task.CompletedTask;
             try
             {
@@ -229,6 +233,7 @@ internal sealed class Broker(Cluster cluster, BrokerSettings settings, ILogger l
         }
         catch
         {
+            links?.Dispose();
             await stores.DisposeAsync();
             throw;
         }

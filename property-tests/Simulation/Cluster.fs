@@ -281,7 +281,7 @@ type Broker(number: int, cluster: World) =
                     judge.OnCommitted(this.Name, number, events)
                     inner.OnCommitted(number, events, isOwn)
 
-                member _.OnPublished events = inner.OnPublished events
+                member _.OnPublished(events, isOwn) = inner.OnPublished(events, isOwn)
                 member _.OnSkipped() = inner.OnSkipped()
         }
 

@@ -162,6 +162,7 @@ let private exceptions: (string * string) list = [
     "ChunksReplacedEvent.Chunks.Object", onlyObject
     "ChunksReplacedEvent.Pages.Object", onlyObject
     "PageFreedEvent.Page.Object", onlyObject
+    "EntryHeader.LinkAddress", "a hint for links between brokers, which released versions skip"
     @"file: ^tmp/$", "for files that have no name yet; emptied at the start"
 ]
 

@@ -5,7 +5,7 @@ using Tansu.Codec.Storage;
 namespace Tansu.Adapters.Log;
 
 /// <summary>A decoded entry.</summary>
-internal sealed record Entry<TEvent>(CommitId CommitId, long TimeMs, IReadOnlyList<TEvent> Events);
+internal sealed record Entry<TEvent>(CommitId CommitId, long TimeMs, IReadOnlyList<TEvent> Events, string? LinkAddress);
 
 /// <summary>
 /// Encodes and decodes heads of entries, and snapshots. A head is a <see cref="LevelMark"/>, an
@@ -24,7 +24,8 @@ internal sealed class EntryCodec<TState, TEvent>(ILogCodec<TState, TEvent> codec
     /// Encodes a head at the level of the state after its events. So older brokers cannot read the entry that raises
     /// the level, and never append after it.
     /// </summary>
-    public ReadOnlyMemory<byte> EncodeEntry(CommitId commitId, long timeMs, List<TEvent> events, TState after)
+    public ReadOnlyMemory<byte> EncodeEntry(
+        CommitId commitId, long timeMs, List<TEvent> events, TState after, string? linkAddress = null)
     {
         using var writer = new KafkaWriter();
         var level = codec.LevelOf(after);
@@ -35,6 +36,7 @@ internal sealed class EntryCodec<TState, TEvent>(ILogCodec<TState, TEvent> codec
             CommitNumber = commitId.CommitNumber,
             TimeMs = timeMs,
             EventCount = events.Count,
+            LinkAddress = linkAddress,
         };
         header.Write(writer, EntryHeader.HighestVersion);
         foreach (var happened in events)
@@ -60,7 +62,8 @@ internal sealed class EntryCodec<TState, TEvent>(ILogCodec<TState, TEvent> codec
             }
 
             reader.RequireEnd();
-            return new Entry<TEvent>(new CommitId(header.WriterNonce, header.CommitNumber), header.TimeMs, events);
+            var commitId = new CommitId(header.WriterNonce, header.CommitNumber);
+            return new Entry<TEvent>(commitId, header.TimeMs, events, header.LinkAddress);
         }
         catch (KafkaFormatException malformed)
         {

@@ -25,6 +25,9 @@ internal sealed class DataObject(PayloadLayout layout, Func<bool> isWanted)
     /// </summary>
     public Task Upload { get; set; } = Task.CompletedTask;
 
+    /// <summary>The session of the broker that has uploaded the object; null if this broker has.</summary>
+    public WriterSession? Session { get; init; }
+
     /// <summary>The error of a full store that does not take the object; otherwise null.</summary>
     public StoreUnavailableException? Refusal { get; set; }
 }

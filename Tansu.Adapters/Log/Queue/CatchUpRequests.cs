@@ -14,7 +14,7 @@ internal sealed class CatchUpRequests(TimeProvider timeProvider, WakeSignal wake
     private const int FewRequests = 64;
 
     private readonly Lock _lock = new();
-    private readonly List<Pending<bool>> _waiting = [];
+    private readonly List<CatchUpRequest> _waiting = [];
 
     /// <summary>At this many requests, those past their deadline are removed.</summary>
     private int _cleanUpAt = FewRequests;
@@ -47,9 +47,11 @@ internal sealed class CatchUpRequests(TimeProvider timeProvider, WakeSignal wake
     }
 
     /// <summary>Adds a request and wakes the loop. The task completes once the loop has seen the log's end.</summary>
-    public Task Add(TimeSpan timeout)
+    /// <param name="timeout">The deadline of the task.</param>
+    /// <param name="maxAge">The time before this call at which the end may have been seen.</param>
+    public Task Add(TimeSpan timeout, TimeSpan maxAge)
     {
-        var request = new Pending<bool>();
+        var request = new CatchUpRequest(maxAge);
         lock (_lock)
         {
             if (_refusal is not null)
@@ -74,7 +76,7 @@ internal sealed class CatchUpRequests(TimeProvider timeProvider, WakeSignal wake
     }
 
     /// <summary>Takes all waiting requests; null if there is none.</summary>
-    public List<Pending<bool>>? Take()
+    public List<CatchUpRequest>? Take()
     {
         lock (_lock)
         {
@@ -83,7 +85,7 @@ internal sealed class CatchUpRequests(TimeProvider timeProvider, WakeSignal wake
                 return null;
             }
 
-            var taken = new List<Pending<bool>>(_waiting);
+            var taken = new List<CatchUpRequest>(_waiting);
             _waiting.Clear();
             return taken;
         }
@@ -109,4 +111,11 @@ internal sealed class CatchUpRequests(TimeProvider timeProvider, WakeSignal wake
 
         Take()?.ForEach(request => request.Fail(reason));
     }
+}
+
+/// <summary>A request to read a log to its end.</summary>
+/// <param name="maxAge">The time before the request at which the end may have been seen.</param>
+internal sealed class CatchUpRequest(TimeSpan maxAge) : Pending<bool>
+{
+    public TimeSpan MaxAge => maxAge;
 }

@@ -12,7 +12,12 @@ namespace Tansu.Adapters.Log;
 /// </remarks>
 public sealed class CommandChain
 {
+    private static long LastId;
+
     private volatile Exception? _reason;
+
+    /// <summary>The number by which the log's writer knows the chain; never 0.</summary>
+    internal long Id { get; } = Interlocked.Increment(ref LastId);
 
     /// <summary>Whether a command of the chain was abandoned.</summary>
     public bool IsBroken => _reason is not null;

@@ -91,25 +91,58 @@ internal sealed class CommandQueue<TCommand, TReply>
     public List<PendingCommand<TCommand, TReply>> Take()
     {
         var taken = new List<PendingCommand<TCommand, TReply>>();
+        TakeInto(taken);
+        return taken;
+    }
+
+    /// <summary>Like <see cref="Take"/>, for an entry that may have commands of other brokers already.</summary>
+    public void TakeInto(List<PendingCommand<TCommand, TReply>> taken)
+    {
         List<PendingCommand<TCommand, TReply>>? abandoned = null;
         lock (_lock)
         {
             if (_packer.TryStartEntry())
             {
-                TakeInto(taken, ref abandoned);
-                _packer.IsCommitting = taken.Count > 0;
+                TakeInto(taken, _options.InlinePayloadBytes, ref abandoned);
             }
+
+            _packer.IsCommitting = taken.Count > 0;
         }
 
         // Outside of the lock, since code that awaits a command may run here.
         abandoned?.ForEach(static pending => pending.Drop());
+    }
+
+    /// <summary>
+    /// Takes the commands that can go to the log's writer now. Their record batches go with them while few bytes are
+    /// under way. Otherwise the batches are uploaded first, and the loop is woken after that.
+    /// </summary>
+    /// <param name="bytesAtWriter">The bytes of record batches whose commands are with the writer.</param>
+    public List<PendingCommand<TCommand, TReply>> TakeForWriter(long bytesAtWriter)
+    {
+        var taken = new List<PendingCommand<TCommand, TReply>>();
+        List<PendingCommand<TCommand, TReply>>? abandoned = null;
+        lock (_lock)
+        {
+            var room = Math.Max(0, Math.Min(_options.ForwardedBytes, _options.InlinePayloadBytes) - bytesAtWriter);
+            TakeInto(taken, _packer.PackForWriter(room), ref abandoned);
+        }
+
+        abandoned?.ForEach(static pending => pending.Drop());
         return taken;
     }
 
-    private void TakeInto(List<PendingCommand<TCommand, TReply>> taken, ref List<PendingCommand<TCommand, TReply>>? abandoned)
+    private void TakeInto(
+        List<PendingCommand<TCommand, TReply>> taken, long room, ref List<PendingCommand<TCommand, TReply>>? abandoned)
     {
         long inlineBytes = 0;
         var batches = 0;
+        foreach (var earlier in taken)
+        {
+            inlineBytes += earlier.Payload.Length;
+            batches += Math.Max(earlier.Payload.Slices.Length, earlier.Positions.Length);
+        }
+
         DataObject? last = null;
         while (_waiting.TryPeek(out var next))
         {
@@ -130,7 +163,7 @@ internal sealed class CommandQueue<TCommand, TReply>
             {
                 // Abandoned commands need no room in the entry, and must not hold up the commands behind them.
                 var added = isAbandoned ? 0 : next.Payload.Length;
-                if (isFull || inlineBytes + added > _options.InlinePayloadBytes)
+                if (isFull || (added > 0 && inlineBytes + added > room))
                 {
                     return;
                 }

@@ -92,6 +92,28 @@ internal sealed class PayloadPacker<TCommand, TReply>(
         return true;
     }
 
+    /// <summary>
+    /// Packs the loose payloads if they are too many to send to the writer. Only a full data object starts beside
+    /// another upload, so that objects grow with the load.
+    /// </summary>
+    /// <param name="room">The bytes that may be sent.</param>
+    /// <returns>The bytes of loose payloads that go to the writer now.</returns>
+    public long PackForWriter(long room)
+    {
+        (_awaited, IsCommitting) = (0, false);
+        if (_looseBytes + _packed.Sum(static packed => (long)packed.Length) <= room)
+        {
+            return room;
+        }
+
+        if (_looseBytes > 0 && _packed.TrueForAll(static packed => packed.Upload.IsCompleted))
+        {
+            PackLoose();
+        }
+
+        return 0;
+    }
+
     /// <summary>Forgets the payload of a command that has left the queue at its head.</summary>
     public void OnRemoved(PendingCommand<TCommand, TReply> pending)
     {
@@ -99,10 +121,10 @@ internal sealed class PayloadPacker<TCommand, TReply>(
         {
             _looseBytes -= pending.Payload.Length;
         }
-        else if (_packed.Count > 0 && _packed[0] == dataObject)
+        else
         {
             // Forget the data object with the first of its commands.
-            _packed.RemoveAt(0);
+            _packed.Remove(dataObject);
         }
     }
 
@@ -130,28 +152,35 @@ internal sealed class PayloadPacker<TCommand, TReply>(
     private void PackLoose()
     {
         var commands = new List<PendingCommand<TCommand, TReply>>();
+        var mostBytes = PacksTogether ? options.DataObjectBytes : options.InlinePayloadBytes;
         long length = 0;
         foreach (var pending in waiting)
         {
-            if (pending.DataObject is not null)
-            {
-                continue;
-            }
-
+            // The commands of a data object stand side by side, so a command of another one ends it.
             var added = pending.Payload.Length;
-            if (length > 0 && added > 0 && length + added > options.DataObjectBytes)
+            if (pending.DataObject is not null || (length > 0 && added > 0 && length + added > mostBytes))
             {
-                Upload(commands);
-                commands = [];
-                length = 0;
+                UploadIfAny(commands, length);
+                (commands, length) = ([], 0);
             }
 
-            commands.Add(pending);
-            length += added;
+            if (pending.DataObject is null)
+            {
+                commands.Add(pending);
+                length += added;
+            }
         }
 
-        Upload(commands);
+        UploadIfAny(commands, length);
         _looseBytes = 0;
+    }
+
+    private void UploadIfAny(List<PendingCommand<TCommand, TReply>> commands, long length)
+    {
+        if (length > 0)
+        {
+            Upload(commands);
+        }
     }
 
     /// <summary>Starts to upload the commands' payloads as one data object.</summary>

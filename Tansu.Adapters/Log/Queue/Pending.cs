@@ -45,10 +45,18 @@ internal class Pending<TResult>(bool isBrief = false)
     }
 
     /// <summary>Fails the task, unless it has completed before.</summary>
-    public void Fail(Exception reason)
+    public virtual void Fail(Exception reason)
     {
         TrySetException(reason);
         Volatile.Read(ref _deadline)?.Dispose();
+    }
+
+    /// <summary>Completes a task that nothing awaits. False if it has completed before.</summary>
+    protected bool TryEnd()
+    {
+        var isFirst = TrySetResult(default!);
+        Volatile.Read(ref _deadline)?.Dispose();
+        return isFirst;
     }
 
     /// <summary>Called after the deadline has failed the task.</summary>

@@ -8,7 +8,7 @@ namespace Tansu.Adapters.Log;
 /// <param name="chain">The commands that this one must not overtake; null if there are none.</param>
 /// <param name="isBrief">Whether code that awaits the reply is brief enough to run on the loop's thread.</param>
 /// <param name="submittedAt">The timestamp of the submission.</param>
-internal sealed class PendingCommand<TCommand, TReply>(TCommand command, Payload payload, CommandChain? chain, bool isBrief, long submittedAt)
+internal class PendingCommand<TCommand, TReply>(TCommand command, Payload payload, CommandChain? chain, bool isBrief, long submittedAt)
     : Pending<TReply>(isBrief)
 {
     private volatile bool _isAbandoned;
@@ -17,6 +17,15 @@ internal sealed class PendingCommand<TCommand, TReply>(TCommand command, Payload
 
     /// <summary>The timestamp of the submission.</summary>
     public long SubmittedAt => submittedAt;
+
+    /// <summary>The time from the submission to the deadline.</summary>
+    public TimeSpan Timeout { get; init; } = System.Threading.Timeout.InfiniteTimeSpan;
+
+    /// <summary>The commands that this one must not overtake; null if there are none.</summary>
+    public CommandChain? Chain => chain;
+
+    /// <summary>Whether the command has record batches, here or in another broker's data object.</summary>
+    public bool HasRecords => !Payload.Slices.IsEmpty || !Positions.IsEmpty;
 
     /// <summary>The record batches. Only the queue changes them, and only while the command waits there.</summary>
     public Payload Payload { get; set; } = payload;
@@ -47,10 +56,15 @@ internal sealed class PendingCommand<TCommand, TReply>(TCommand command, Payload
     /// Whether the deadline of this command, or of one before it in its chain, has passed. Such a command is dropped if
     /// it has not reached the store yet. If it has, it stays.
     /// </summary>
-    public bool IsAbandoned => _isAbandoned || chain is { IsBroken: true };
+    public virtual bool IsAbandoned => _isAbandoned || chain is { IsBroken: true };
+
+    /// <summary>The time until the deadline: infinite without one, and never negative otherwise.</summary>
+    public TimeSpan TimeLeft(TimeProvider clock) => Timeout == System.Threading.Timeout.InfiniteTimeSpan
+        ? Timeout
+        : TimeSpan.FromTicks(Math.Max(0, (Timeout - clock.GetElapsedTime(submittedAt)).Ticks));
 
     /// <summary>Fails an abandoned command. Its submitter must not get a definite answer.</summary>
-    public void Drop()
+    public virtual void Drop()
     {
         if (!Task.IsCompleted)
         {

@@ -36,6 +36,10 @@ public sealed class EntryHeader : IStoredMessage<EntryHeader>
     /// <summary>The number of events that follow.</summary>
     public int EventCount { get; set; }
 
+    /// <summary>The host:port at which that process accepts links. A hint that is part of no state: version 0.1.0 skips it.</summary>
+    /// <remarks>Tagged field 0.</remarks>
+    public string? LinkAddress { get; set; }
+
     /// <inheritdoc/>
     public static EntryHeader Read(ref KafkaReader reader, short version)
     {
@@ -45,7 +49,23 @@ public sealed class EntryHeader : IStoredMessage<EntryHeader>
         message.CommitNumber = reader.ReadInt64();
         message.TimeMs = reader.ReadInt64();
         message.EventCount = reader.ReadInt32();
-        reader.SkipTags();
+        for (var left = reader.ReadTagCount(); left > 0; left--)
+        {
+            switch (reader.ReadTag(out var end))
+            {
+                case 0:
+                {
+                    message.LinkAddress = reader.ReadNullableString(true);
+                    reader.EndTag(end);
+                    break;
+                }
+                default:
+                {
+                    reader.SkipTag(end);
+                    break;
+                }
+            }
+        }
         return message;
     }
 
@@ -58,6 +78,18 @@ public sealed class EntryHeader : IStoredMessage<EntryHeader>
         writer.WriteInt64(CommitNumber);
         writer.WriteInt64(TimeMs);
         writer.WriteInt32(EventCount);
-        writer.WriteUnsignedVarint(0);
+        var tags = 0u;
+        if (LinkAddress is not null)
+        {
+            tags++;
+        }
+
+        writer.WriteUnsignedVarint(tags);
+        if (LinkAddress is not null)
+        {
+            var value = writer.BeginTag();
+            value.WriteNullableString(LinkAddress, true);
+            writer.EndTag(0, value);
+        }
     }
 }

@@ -1,6 +1,7 @@
 using System.Globalization;
 using Tansu.Adapters;
 using Tansu.Adapters.Compaction;
+using Tansu.Adapters.Links;
 using Tansu.Adapters.Log;
 using Tansu.Adapters.Reading;
 using Tansu.Adapters.Stores;
@@ -94,6 +95,7 @@ internal sealed class BrokerMetrics(string version, DateTimeOffset startedAt, IR
             WriteLogs(text, [.. opened.Broker.Cluster.Logs]);
             WriteStore(text, opened.Broker.StoreMeasures, opened.Broker.StoreRequests);
             WriteDataStore(text, opened.Broker.Cluster.DataStore);
+            WriteLinks(text, opened.Broker.Cluster.Peers);
             WriteCache(text, opened.Broker.Cluster.Cache);
             WriteState(text, opened.Broker.Cluster.StateBudget);
             ContentMetrics.Write(text, opened.Broker);
@@ -164,12 +166,28 @@ internal sealed class BrokerMetrics(string version, DateTimeOffset startedAt, IR
         }
     }
 
+    private static void WriteLinks(PrometheusText text, Peers? peers)
+    {
+        text.Gauge("tansu_link_peers", "Other brokers that this one is linked with.").Sample(peers?.Linked.Count ?? 0);
+        text.Counter("tansu_link_sent_bytes_total", "Bytes sent to other brokers, by their rack.");
+        foreach (var (rack, traffic) in peers?.Traffic.ToArray() ?? [])
+        {
+            text.Sample(traffic.SentBytes, ("rack", rack));
+        }
+    }
+
     private static void WriteLogs(PrometheusText text, LogStatus[] logs)
     {
         Each(text.Gauge("tansu_log_entry", "The newest entry that this broker knows, by log."), static log => log.EntryNumber);
         Each(
             text.Gauge("tansu_log_age_seconds", "Time since this broker last knew that it had read all of a log; a log that nobody asks for is not read."),
             static log => log.Age.TotalSeconds);
+        Each(
+            text.Gauge("tansu_log_writer", "1 if this broker wrote the newest entry that it knows, by log."),
+            static log => log.IsWriter ? 1 : 0);
+        Each(
+            text.Counter("tansu_forwarded_commands_total", "Commands that this broker handed to the writer, by log."),
+            static log => log.Commits.Forwarded);
         Each(text.Counter("tansu_commit_commands_total", "Commands in the entries that this broker committed, by log."), static log => log.Commits.Commands);
         Each(text.Counter("tansu_commit_conflicts_total", "Entries decided again because another broker's came first, by log."), static log => log.Commits.Conflicts);
         Each(

@@ -11,6 +11,8 @@ let tests =
         Starting.tests
         Objects.tests
         Following.tests
+        Linking.tests
+        Forwarding.tests
         Trimmed.tests
         WithoutRoom.tests
         Reading.tests

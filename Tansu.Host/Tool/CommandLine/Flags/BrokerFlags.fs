@@ -154,6 +154,33 @@ let AdvertisedListenerUrl =
         "The address that clients are told to connect to. Several listeners need a list name=tcp://host:port,... with \
          the same names. Kafka: advertised.listeners."
 
+[<Literal>]
+let private LinkPort = 9096
+
+let LinkUrl =
+    flag
+        listeners
+        "--link-url"
+        (Kind.make "url" (Value.endpointOrNone LinkPort))
+        (Described(
+            ({ Host = "::"; Port = LinkPort }: Endpoint | null),
+            "the private address, and port 9096 or a free one"
+        ))
+        "The address on which the broker accepts links from other brokers of its store, or none for no links. Links are \
+         authenticated and encrypted, and make many brokers faster. The broker of a directory has none."
+    |> explained "See [Links between brokers](many-brokers.md#links)."
+
+let AdvertisedLinkUrl =
+    flag
+        listeners
+        "--advertised-link-url"
+        (Kind.make
+            "url"
+            (Value.endpointOn LinkPort 1
+             >> Result.map (fun endpoint -> (endpoint: Endpoint | null))))
+        (Unset "the address of --link-url")
+        "The address at which other brokers reach this one. Set it where a port mapping or NAT lies between them."
+
 let MetricsListenerUrl =
     flag
         listeners

@@ -1,0 +1,229 @@
+namespace Tansu.Adapters.Links;
+
+/// <summary>
+/// The brokers that this one knows of and has no link with. Decides when to dial them, and tells the operator once if
+/// a live broker cannot be reached. Safe to use from any thread.
+/// </summary>
+/// <remarks>
+/// A broker that was never linked is dialled only after a sign of it, since old entries name brokers that are long
+/// gone. A broker whose link was lost is dialled again and again, until it is linked, gone or forgotten.
+/// </remarks>
+/// <param name="dial">Opens a link, or throws <see cref="LinkException"/>.</param>
+/// <param name="onGone">Is told of a broker that was linked, and whose address now refuses.</param>
+/// <param name="timeProvider">The clock.</param>
+/// <param name="onNotice">Receives the line for the operator.</param>
+internal sealed class Contacts(
+    Func<LinkAddress, Task> dial, Action<PeerCard> onGone, TimeProvider timeProvider, Action<string>? onNotice)
+{
+    private static readonly TimeSpan FirstPause = TimeSpan.FromMilliseconds(250);
+    private static readonly TimeSpan LongestPause = TimeSpan.FromSeconds(16);
+    private static readonly TimeSpan ForgetAfter = TimeSpan.FromMinutes(5);
+
+    /// <summary>A broker that was met after this many failed attempts is alive and out of reach.</summary>
+    private const int FailuresBeforeNotice = 3;
+
+    private readonly Lock _lock = new();
+    private readonly Dictionary<Guid, Contact> _known = [];
+    private bool _isStarted;
+    private bool _isStopped;
+    private bool _hasTold;
+
+    /// <summary>Dials the brokers that were met so far, and from now on those that are met.</summary>
+    public void Start()
+    {
+        Contact[] met;
+        lock (_lock)
+        {
+            _isStarted = true;
+            met = [.. _known.Values];
+        }
+
+        Array.ForEach(met, DialIfDue);
+    }
+
+    /// <summary>Dials no more.</summary>
+    public void Stop()
+    {
+        lock (_lock)
+        {
+            _isStopped = true;
+            foreach (var contact in _known.Values)
+            {
+                contact.Redial?.Dispose();
+            }
+        }
+    }
+
+    /// <summary>Notes a sign of a broker, and dials it unless it is too soon after a failure.</summary>
+    public void Meet(LinkAddress other)
+    {
+        Contact? contact;
+        string? problem = null;
+        lock (_lock)
+        {
+            if (!_known.TryGetValue(other.Id, out contact))
+            {
+                contact = Add(other);
+            }
+
+            contact.MetAt = timeProvider.GetTimestamp();
+            if (contact is { Failures: >= FailuresBeforeNotice, Card: null } && !_hasTold)
+            {
+                (problem, _hasTold) = (contact.Problem, true);
+            }
+        }
+
+        if (problem is not null)
+        {
+            onNotice?.Invoke(
+                $"cannot link with the broker at {other.Address}: {problem}. Everything works, but brokers without a "
+                + "link race for the store and are slower. Let all brokers run one version and reach each other at "
+                + "that TCP port, or set --advertised-link-url");
+        }
+
+        DialIfDue(contact);
+    }
+
+    /// <summary>Forgets a broker that is linked now.</summary>
+    public void OnLinked(PeerCard card)
+    {
+        lock (_lock)
+        {
+            _known.Remove(card.Id, out var contact);
+            contact?.Redial?.Dispose();
+        }
+    }
+
+    /// <summary>Notes that the last link with a broker has closed, and dials it unless it has left.</summary>
+    public void OnLost(PeerCard card, bool hasLeft)
+    {
+        Contact contact;
+        lock (_lock)
+        {
+            contact = Add(new LinkAddress(card.Id, card.Address));
+            (contact.Card, contact.IsGone) = (card, hasLeft);
+        }
+
+        if (!hasLeft)
+        {
+            DialIfDue(contact);
+        }
+    }
+
+    public bool IsGone(Guid id)
+    {
+        lock (_lock)
+        {
+            return _known.GetValueOrDefault(id) is { IsGone: true };
+        }
+    }
+
+    public bool IsFirstDial(Guid id)
+    {
+        lock (_lock)
+        {
+            return _known.GetValueOrDefault(id) is { IsDialling: true, Failures: 0, Card: null };
+        }
+    }
+
+    private static TimeSpan PauseAfter(int failures) => failures == 0
+        ? TimeSpan.Zero
+        : TimeSpan.FromTicks(Math.Min(FirstPause.Ticks << Math.Min(failures - 1, 16), LongestPause.Ticks));
+
+    private Contact Add(LinkAddress target)
+    {
+        foreach (var (id, old) in _known)
+        {
+            if (id == target.Id || timeProvider.GetElapsedTime(old.MetAt) > ForgetAfter)
+            {
+                old.Redial?.Dispose();
+                _known.Remove(id);
+            }
+        }
+
+        return _known[target.Id] = new Contact(target) { MetAt = timeProvider.GetTimestamp() };
+    }
+
+    private void DialIfDue(Contact contact)
+    {
+        if (timeProvider.GetElapsedTime(contact.FailedAt) >= PauseAfter(contact.Failures) || contact.Failures == 0)
+        {
+            _ = DialAsync(contact);
+        }
+    }
+
+    private async Task DialAsync(Contact contact)
+    {
+        lock (_lock)
+        {
+            if (!_isStarted || _isStopped || contact.IsDialling || !IsCurrent(contact))
+            {
+                return;
+            }
+
+            contact.IsDialling = true;
+        }
+
+        try
+        {
+            // Return to the caller first, which may be a replica's loop.
+            await Task.Yield();
+            await dial(contact.Target);
+        }
+        catch (LinkException failure)
+        {
+            if (Fail(contact, failure) is { } gone)
+            {
+                onGone(gone);
+            }
+        }
+    }
+
+    /// <summary>Notes a failed attempt. Returns the broker's card if the failure shows that it is gone.</summary>
+    private PeerCard? Fail(Contact contact, LinkException failure)
+    {
+        lock (_lock)
+        {
+            (contact.IsDialling, contact.Problem) = (false, failure.Message);
+            (contact.Failures, contact.FailedAt) = (contact.Failures + 1, timeProvider.GetTimestamp());
+            if (contact.Card is null || contact.IsGone || _isStopped || !IsCurrent(contact))
+            {
+                return null;
+            }
+
+            contact.IsGone = failure.IsRefusal;
+            contact.Redial?.Dispose();
+            if (!contact.IsGone && timeProvider.GetElapsedTime(contact.MetAt) < ForgetAfter)
+            {
+                contact.Redial = timeProvider.CreateTimer(
+                    state => _ = DialAsync(contact), null, PauseAfter(contact.Failures), Timeout.InfiniteTimeSpan);
+            }
+
+            return contact.IsGone ? contact.Card : null;
+        }
+    }
+
+    private bool IsCurrent(Contact contact) => _known.GetValueOrDefault(contact.Target.Id) == contact;
+
+    private sealed class Contact(LinkAddress target)
+    {
+        public LinkAddress Target => target;
+
+        /// <summary>The broker's card; null if it was never linked.</summary>
+        public PeerCard? Card { get; set; }
+
+        public long MetAt { get; set; }
+
+        public long FailedAt { get; set; }
+
+        public int Failures { get; set; }
+
+        public string Problem { get; set; } = "";
+
+        public bool IsDialling { get; set; }
+
+        public bool IsGone { get; set; }
+
+        public ITimer? Redial { get; set; }
+    }
+}

@@ -1,0 +1,334 @@
+using System.Collections.Concurrent;
+using Tansu.Adapters.Log;
+using Tansu.Adapters.Threads;
+using Tansu.Codec;
+
+namespace Tansu.Adapters.Links;
+
+/// <summary>
+/// The other brokers that this one has links with, and the services that it offers them. Links are for speed alone:
+/// everything stays correct without them. Safe to use from any thread.
+/// </summary>
+/// <remarks>
+/// A broker learns of another one from an entry that it wrote (<see cref="Meet"/>), or from a linked broker. So all
+/// brokers that can reach each other become linked. The code never names the thread pool, so that it can be simulated.
+/// </remarks>
+public sealed class Peers : IDisposable
+{
+    /// <summary>The time between two signs of life on a link.</summary>
+    private static readonly TimeSpan Tick = TimeSpan.FromMilliseconds(500);
+
+    /// <summary>A link is closed after this many ticks without a byte.</summary>
+    private const int SilentTicks = 3;
+
+    /// <summary>Raise this number when a message of the links or of a service changes.</summary>
+    private const int MessagesVersion = 1;
+
+    /// <summary>Brokers are linked only if this text is equal, so that messages need no versions.</summary>
+    private static readonly string Protocol =
+        $"{typeof(Peers).Assembly.GetName().Version}/{MessagesVersion}/{CommandWire.Fingerprint}";
+
+    private readonly Lock _lock = new();
+    private readonly ILinkNetwork _network;
+    private readonly TimeProvider _timeProvider;
+    private readonly Contacts _contacts;
+    private readonly ITimer _timer;
+    private readonly ConcurrentDictionary<string, Action<Peer, ReadOnlyMemory<byte>>> _listeners = new();
+    private readonly ConcurrentDictionary<string, Func<Peer, ReadOnlyMemory<byte>, Task<ReadOnlyMemory<byte>>>>
+        _services = new();
+
+    private readonly ConcurrentDictionary<string, LinkTraffic> _traffic = new();
+
+    /// <summary>All open links, with the tasks that read them. Two brokers that dial at once have two.</summary>
+    private readonly List<(Peer Peer, TaskCompletionSource Ended)> _open = [];
+    private volatile Peer[] _linked = [];
+    private bool _isTicking;
+    private volatile bool _isStopped;
+
+    /// <summary>Makes a broker's side of the links. Nothing is sent or accepted before <see cref="Start"/>.</summary>
+    /// <param name="network">Opens the links. This object owns it.</param>
+    /// <param name="id">A random number for this process.</param>
+    /// <param name="timeProvider">The clock.</param>
+    /// <param name="onNotice">Receives one line if brokers cannot be linked. Must not throw.</param>
+    public Peers(ILinkNetwork network, Guid id, TimeProvider timeProvider, Action<string>? onNotice)
+    {
+        ArgumentNullException.ThrowIfNull(network);
+        ArgumentNullException.ThrowIfNull(timeProvider);
+        (_network, _timeProvider) = (network, timeProvider);
+        Self = new PeerCard(id, network.Address, -1, null);
+        _contacts = new Contacts(DialAsync, card => Changed?.Invoke(card, PeerChange.Gone), timeProvider, onNotice);
+        _timer = timeProvider.CreateTimer(_ => OnTick(), null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
+    }
+
+    /// <summary>Raised on any thread, without a lock. A handler must neither block nor throw.</summary>
+    public event Action<PeerCard, PeerChange>? Changed;
+
+    /// <summary>Raised when any link has closed, also if another one to that broker is open.</summary>
+    internal event Action<Peer>? Closed;
+
+    /// <summary>This broker's card.</summary>
+    public PeerCard Self { get; private set; }
+
+    /// <summary>The linked brokers, each once. A change makes a new list.</summary>
+    public IReadOnlyList<Peer> Linked => _linked;
+
+    /// <summary>The bytes sent, by the rack of the receivers. Brokers without a rack have the empty name.</summary>
+    public IReadOnlyDictionary<string, LinkTraffic> Traffic => _traffic;
+
+    /// <summary>Accepts links, and dials the brokers that were met so far.</summary>
+    public void Start(int nodeId, string? rack)
+    {
+        Self = Self with { NodeId = nodeId, Rack = rack };
+        _network.Listen(Self.Id, link => _ = ServeAsync(link, greeted: null));
+        _contacts.Start();
+    }
+
+    /// <summary>The link to a broker; null if there is none.</summary>
+    public Peer? Find(Guid id)
+    {
+        foreach (var peer in _linked)
+        {
+            if (peer.Card.Id == id && !peer.IsClosed)
+            {
+                return peer;
+            }
+        }
+
+        return null;
+    }
+
+    /// <summary>Dials a broker of which there is a sign, unless it is linked or was dialled a moment ago.</summary>
+    public void Meet(LinkAddress other)
+    {
+        if (other.Id != Self.Id && Find(other.Id) is null)
+        {
+            _contacts.Meet(other);
+        }
+    }
+
+    /// <summary>Receives the messages to a service, in the order of each link. The handler must not block.</summary>
+    public void Listen(string service, Action<Peer, ReadOnlyMemory<byte>> handler) => _listeners[service] = handler;
+
+    /// <summary>Answers the calls of a service. If the handler throws, the call fails at its caller.</summary>
+    public void Serve(string service, Func<Peer, ReadOnlyMemory<byte>, Task<ReadOnlyMemory<byte>>> handler) =>
+        _services[service] = handler;
+
+    /// <summary>Calls a service of another broker. Keep both sides below some MiB: other messages wait.</summary>
+    /// <exception cref="LinkException">There is no answer. The service may have run or not.</exception>
+    public Task<ReadOnlyMemory<byte>> CallAsync(
+        Peer peer, string service, ReadOnlyMemory<byte> request, TimeSpan timeout)
+    {
+        ArgumentNullException.ThrowIfNull(peer);
+        return peer.CallAsync(service, request, timeout, _timeProvider);
+    }
+
+    /// <summary>Says goodbye, and waits until the others have read everything and closed their links.</summary>
+    public async Task StopAsync(TimeSpan grace)
+    {
+        var open = Stop();
+        Array.ForEach(open, static link => link.Peer.Send(MessageKind.Goodbye));
+        using var late = _timeProvider.CreateTimer(_ => Dispose(), null, grace, Timeout.InfiniteTimeSpan);
+        foreach (var (_, ended) in open)
+        {
+            await ended.Task;
+        }
+    }
+
+    /// <summary>Closes all links without a word, as the end of a process does.</summary>
+    public void Dispose()
+    {
+        Array.ForEach(Stop(), static link => link.Peer.Close());
+        _timer.Dispose();
+    }
+
+    /// <summary>Whether a broker is linked or gone, so that it appends no entries by itself.</summary>
+    internal bool IsLinkedOrGone(Guid id) => Find(id) is not null || _contacts.IsGone(id);
+
+    /// <summary>Whether the first attempt to link with a broker is under way.</summary>
+    internal bool IsAboutToLink(Guid id) => Find(id) is null && _contacts.IsFirstDial(id);
+
+    private (Peer Peer, TaskCompletionSource Ended)[] Stop()
+    {
+        _contacts.Stop();
+        _network.Dispose();
+        lock (_lock)
+        {
+            _isStopped = true;
+            return [.. _open];
+        }
+    }
+
+    /// <summary>Opens a link, and completes when the other broker has greeted.</summary>
+    private async Task DialAsync(LinkAddress target)
+    {
+        var link = await _network.DialAsync(target);
+        var greeted = new Pending<bool>();
+        _ = ServeAsync(link, greeted);
+        await greeted.Task;
+    }
+
+    private async Task ServeAsync(ILink link, Pending<bool>? greeted)
+    {
+        var (peer, ended) = (new Peer(link), new TaskCompletionSource());
+        var (isLeaving, problem) = (false, "it closed the link");
+        try
+        {
+            peer.Send(MessageKind.Hello, body: Greetings.Hello(Protocol, Self));
+            if (!TryOpen(peer, ended) || await peer.ReceiveAsync() is not { Kind: MessageKind.Hello } hello)
+            {
+                return;
+            }
+
+            if (Greetings.ReadHello(hello.Body, Protocol) is not { } card)
+            {
+                problem = "it is another version of Tansu";
+                return;
+            }
+
+            Welcome(peer, card);
+            greeted?.Succeed(true);
+            while (await peer.ReceiveAsync() is { } message && !(isLeaving = message.Kind == MessageKind.Goodbye))
+            {
+                Take(peer, message);
+            }
+        }
+        catch (KafkaFormatException malformed)
+        {
+            problem = malformed.Message;
+        }
+        finally
+        {
+            peer.Close();
+            greeted?.Fail(new LinkException(problem));
+            Forget(peer, isLeaving);
+            ended.SetResult();
+        }
+    }
+
+    private bool TryOpen(Peer peer, TaskCompletionSource ended)
+    {
+        lock (_lock)
+        {
+            if (_isStopped)
+            {
+                return false;
+            }
+
+            _open.Add((peer, ended));
+            if (!_isTicking)
+            {
+                _isTicking = _timer.Change(Tick, Timeout.InfiniteTimeSpan);
+            }
+
+            return true;
+        }
+    }
+
+    private void Welcome(Peer peer, PeerCard card)
+    {
+        bool isNew;
+        peer.Traffic = _traffic.GetOrAdd(card.Rack ?? "", static _ => new LinkTraffic());
+        lock (_lock)
+        {
+            isNew = !Array.Exists(_linked, other => other.Card.Id == card.Id);
+            peer.Card = card;
+            ListLinked();
+        }
+
+        _contacts.OnLinked(card);
+        peer.Send(MessageKind.Others, body: Greetings.Others(_linked));
+        if (isNew)
+        {
+            Changed?.Invoke(card, PeerChange.Linked);
+        }
+    }
+
+    private void Forget(Peer peer, bool isLeaving)
+    {
+        bool wasLast;
+        lock (_lock)
+        {
+            var wasLinked = Array.Exists(_linked, other => other.Card.Id == peer.Card.Id);
+            _open.RemoveAll(link => link.Peer == peer);
+            ListLinked();
+            wasLast = wasLinked && !Array.Exists(_linked, other => other.Card.Id == peer.Card.Id);
+        }
+
+        Closed?.Invoke(peer);
+        if (wasLast && !_isStopped)
+        {
+            Changed?.Invoke(peer.Card, isLeaving ? PeerChange.Gone : PeerChange.Silent);
+            _contacts.OnLost(peer.Card, isLeaving);
+        }
+    }
+
+    private void ListLinked() => _linked =
+    [
+        .. _open.Select(static link => link.Peer)
+            .Where(static peer => peer.Card.Id != Guid.Empty)
+            .DistinctBy(static peer => peer.Card.Id),
+    ];
+
+    private void Take(Peer peer, LinkMessage message)
+    {
+        switch (message.Kind)
+        {
+            case MessageKind.Message when _listeners.TryGetValue(message.Service, out var listener):
+                listener(peer, message.Body);
+                break;
+            case MessageKind.Call:
+                _ = AnswerAsync(peer, message);
+                break;
+            case MessageKind.Answer:
+                peer.TakeCall(message.Number)?.Succeed(message.Body);
+                break;
+            case MessageKind.Failure:
+                var failure = new LinkException($"the broker at {peer.Card.Address} could not answer");
+                peer.TakeCall(message.Number)?.Fail(failure);
+                break;
+            case MessageKind.Others:
+                Greetings.ReadOthers(message.Body).ForEach(Meet);
+                break;
+        }
+    }
+
+    private async Task AnswerAsync(Peer peer, LinkMessage call)
+    {
+        async Task RunAsync() =>
+            peer.Send(MessageKind.Answer, call.Number, body: (await _services[call.Service](peer, call.Body)).Span);
+
+        var answering = RunAsync();
+        await answering.Settled();
+        if (!answering.IsCompletedSuccessfully)
+        {
+            peer.Send(MessageKind.Failure, call.Number);
+        }
+    }
+
+    /// <summary>Sends signs of life and closes silent links. The timer rests while there is no link.</summary>
+    private void OnTick()
+    {
+        Peer[] open;
+        lock (_lock)
+        {
+            open = [.. _open.Select(static link => link.Peer)];
+        }
+
+        foreach (var peer in open)
+        {
+            if (peer.CountSilence() >= SilentTicks)
+            {
+                peer.Close();
+            }
+            else
+            {
+                peer.Send(MessageKind.Ping);
+            }
+        }
+
+        lock (_lock)
+        {
+            _isTicking = _open.Count > 0 && !_isStopped && _timer.Change(Tick, Timeout.InfiniteTimeSpan);
+        }
+    }
+}

@@ -1,0 +1,111 @@
+/// Replicas of one shard that are linked over TCP on the loopback address.
+module Tansu.PropertyTests.Replica.LinkRig
+
+open System
+open System.Collections.Concurrent
+open System.Net
+open System.Net.Sockets
+open System.Threading.Tasks
+open Expecto
+open Tansu.Adapters.Links
+open Tansu.Adapters.Log
+open Tansu.Adapters.Stores
+open Tansu.PropertyTests.Host
+open Tansu.PropertyTests.Replica.Rig
+
+/// Waits until a condition holds.
+let until (what: string) (isSo: unit -> bool) =
+    task {
+        let deadline = DateTime.UtcNow + patience
+
+        while not (isSo ()) do
+            Expect.isLessThan DateTime.UtcNow deadline what
+            do! Task.Delay 5
+    }
+
+/// A broker's links. Their clock stands still until a test moves it, so that a slow machine closes no link.
+type Links(blobs: IBlobStore, rack: string) =
+    let socket =
+        new Socket(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp)
+
+    do
+        socket.Bind(IPEndPoint(IPAddress.Loopback, 0))
+        socket.Listen()
+
+    let endpoint = socket.LocalEndPoint :?> IPEndPoint
+    let time = ManualTime()
+    let notices = ConcurrentQueue<string>()
+    let changes = ConcurrentQueue<PeerChange>()
+
+    let peers =
+        new Peers(
+            new TcpLinkNetwork(socket, string endpoint, blobs),
+            Guid.NewGuid(),
+            time,
+            (fun line -> notices.Enqueue line)
+        )
+
+    do
+        peers.add_Changed (fun _ change -> changes.Enqueue change)
+        peers.Start(0, rack)
+
+    member _.Peers = peers
+    member _.Time = time
+    member _.Endpoint = endpoint
+    member _.Address = LinkAddress(peers.Self.Id, peers.Self.Address)
+    member _.Notices = List.ofSeq notices
+    member _.Changes = List.ofSeq changes
+    member _.SentBytes = peers.Traffic.Values |> Seq.sumBy _.SentBytes
+
+    interface IDisposable with
+        member _.Dispose() = peers.Dispose()
+
+let blobsOf (space: MemorySpace) =
+    (new MemoryStore(space, StoreOptions.Default)).Blobs
+
+/// Linked replicas of one store.
+type Fleet() =
+    let space = MemorySpace()
+    let opened = ResizeArray<Links>()
+    let members = ResizeArray<Member * Links>()
+
+    member _.Space = space
+    member _.Members = List.ofSeq members
+
+    /// The time after which a replica that joins later passes over a writer without progress.
+    member val WriterPatience = patience with get, set
+
+    /// Opens a replica, and waits until it is linked with all others. The first one becomes the writer.
+    member this.Join(?rack: string) =
+        task {
+            let links = new Links(blobsOf space, defaultArg rack null)
+            opened.Add links
+
+            let linked =
+                ReplicaOptions(
+                    FirstBackoff = options.FirstBackoff,
+                    MaxBackoff = options.MaxBackoff,
+                    RoomPatience = TimeSpan.Zero,
+                    RoomPause = TimeSpan.Zero,
+                    MaxPoll = patience * 10.0,
+                    WriterPatience = this.WriterPatience,
+                    Peers = links.Peers
+                )
+
+            let! one = openWith linked 10_000_000L space
+            members.Add((one, links))
+
+            if opened.Count = 1 then
+                let! _ = append one (partition 9) 1
+                ()
+
+            do!
+                until "all are linked" (fun () ->
+                    opened.TrueForAll(fun all -> all.Peers.Linked.Count = opened.Count - 1))
+
+            return one, links
+        }
+
+    interface IDisposable with
+        member _.Dispose() =
+            opened.ForEach(fun links -> links.Peers.Dispose())
