@@ -10,6 +10,7 @@ var benchmarks = new Dictionary<string, Func<string[], Task<int>>>(StringCompare
     ["limits"] = LimitsBenchmark.RunAsync,
     ["kafka"] = KafkaBenchmark.RunAsync,
     ["mirror"] = MirrorBenchmark.RunAsync,
+    ["fleet"] = FleetBenchmark.RunAsync,
     ["footprint"] = FootprintBenchmark.RunAsync,
     ["group-join"] = GroupJoinBenchmark.RunAsync,
     ["scale"] = ScaleBenchmark.RunAsync,

@@ -4,8 +4,8 @@ namespace Tansu.Benchmarks;
 
 /// <summary>
 /// Measures the native program on each store, with the same store without a broker as the floor. On File it sends one
-/// record at a time; on PostgreSQL and S3 it measures bytes per second. Further parts read from S3 what other brokers
-/// have written, and compare two brokers with one.
+/// record at a time; on PostgreSQL and S3 it measures bytes per second. A further part reads from S3 what other
+/// brokers have written.
 /// </summary>
 internal static class StoresBenchmark
 {
@@ -15,7 +15,6 @@ internal static class StoresBenchmark
         ["postgres"] = StoreCeilingBenchmark.RunPostgresAsync,
         ["s3"] = StoreCeilingBenchmark.RunS3Async,
         ["catch-up"] = CatchUpBenchmark.RunAsync,
-        ["brokers"] = TwoBrokersBenchmark.RunAsync,
     };
 
     /// <summary>Takes the seconds per round, then the parts to run; without any, all parts run.</summary>

@@ -22,9 +22,11 @@ internal static class SlowLink
     }
 
     /// <summary>Runs this benchmark again in a new namespace. Returns its exit code.</summary>
-    public static async Task<int> RunInNamespaceAsync()
+    /// <param name="arguments">The arguments of that run; those of this one if null.</param>
+    public static async Task<int> RunInNamespaceAsync(string[]? arguments = null)
     {
-        using var again = Process.Start("unshare", ["--map-root-user", "--net", "dotnet", .. Environment.GetCommandLineArgs()]);
+        var own = Environment.GetCommandLineArgs();
+        using var again = Process.Start("unshare", ["--map-root-user", "--net", "dotnet", own[0], .. arguments ?? own[1..]]);
         await again.WaitForExitAsync();
         return again.ExitCode;
     }
@@ -37,6 +39,7 @@ internal static class SlowLink
         Run("tc", $"filter add dev lo parent 1: protocol ip u32 match ip sport {port} 0xffff flowid 1:1");
     }
 
-    private static void Run(string program, string arguments) =>
+    /// <summary>Runs a program that changes the network.</summary>
+    public static void Run(string program, string arguments) =>
         OtherProcess.Run(new ProcessStartInfo(program, arguments), $"use a kernel that allows \"{arguments}\"");
 }

@@ -19,6 +19,14 @@ internal static class LoadGenerator
         return (load.Sent, load.Seconds);
     }
 
+    /// <summary>Does the same with a server that is not on loopback.</summary>
+    public static async Task<(long Bytes, double Seconds)> RunAsync(IPEndPoint server, byte[][] frames, int inFlight, TimeSpan duration)
+    {
+        var clock = Stopwatch.StartNew();
+        var bytes = await Task.WhenAll(frames.Select(frame => Task.Run(() => DriveAsync(server.Port, [frame], inFlight, clock, duration, server.Address))));
+        return (bytes.Sum(static load => load.Sent), clock.Elapsed.TotalSeconds);
+    }
+
     /// <summary>Opens a connection for each list of frames, and sends the frames of a list in turn.</summary>
     /// <returns>
     /// The bytes of the requests that were answered in time and of their replies, and the duration in seconds.
@@ -38,10 +46,11 @@ internal static class LoadGenerator
         return (bytes.Sum(static load => load.Sent), bytes.Sum(static load => load.Received), clock.Elapsed.TotalSeconds);
     }
 
-    private static async Task<(long Sent, long Received)> DriveAsync(int port, byte[][] frames, int inFlight, Stopwatch clock, TimeSpan? duration)
+    private static async Task<(long Sent, long Received)> DriveAsync(
+        int port, byte[][] frames, int inFlight, Stopwatch clock, TimeSpan? duration, IPAddress? host = null)
     {
         using var socket = new Socket(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp) { NoDelay = true };
-        await socket.ConnectAsync(IPAddress.Loopback, port);
+        await socket.ConnectAsync(host ?? IPAddress.Loopback, port);
         using var window = new SemaphoreSlim(inFlight);
         var sent = 0L;
         var receiving = ReceiveAsync(socket, window);

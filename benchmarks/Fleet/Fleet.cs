@@ -1,0 +1,150 @@
+using System.Diagnostics;
+using System.Net;
+using Confluent.Kafka;
+using Confluent.Kafka.Admin;
+
+namespace Tansu.Benchmarks;
+
+/// <summary>Describes the brokers of a <see cref="Fleet"/>.</summary>
+internal sealed record FleetPlan(int Brokers)
+{
+    public string Program { get; init; } = OtherProcess.BrokerProgram;
+
+    /// <summary>The URL of an empty store; null for a <see cref="TimedS3"/>.</summary>
+    public string? Store { get; init; }
+
+    /// <summary>Whether all brokers are behind one address.</summary>
+    public bool HasOneAddress { get; init; }
+
+    /// <summary>The racks, which brokers get in turns.</summary>
+    public string[] Racks { get; init; } = [];
+
+    /// <summary>The rate of each broker's link in Mbit/s; null for loopback.</summary>
+    public int? Megabits { get; init; }
+}
+
+/// <summary>Brokers on one new store, with one shard and one topic.</summary>
+internal sealed class Fleet : IDisposable
+{
+    public const int Partitions = 12;
+
+    /// <summary>Longer than a lease, after which brokers know each other without links too.</summary>
+    public static readonly TimeSpan Patience = TimeSpan.FromSeconds(60);
+
+    private readonly FleetPlan _plan;
+    private readonly TimedS3 _s3;
+    private readonly Balancer? _balancer;
+    private readonly List<FleetBroker> _brokers = [];
+    private readonly List<SlowMachine> _machines = [];
+
+    private Fleet(FleetPlan plan)
+    {
+        _plan = plan;
+        _machines.AddRange(Enumerable.Range(0, plan.Megabits is null ? 0 : plan.Brokers).Select(_ => new SlowMachine(plan.Megabits!.Value)));
+        _s3 = new TimedS3(plan.Megabits is null ? IPAddress.Loopback : SlowMachine.Hub);
+        _balancer = plan.HasOneAddress ? new Balancer(number => _brokers[number % _brokers.Count].Address) : null;
+    }
+
+    /// <summary>The brokers that run.</summary>
+    public FleetBroker[] Brokers => [.. _brokers.Where(static broker => !broker.HasEnded)];
+
+    public string Bootstrap => _balancer?.Address.ToString() ?? string.Join(',', Brokers.Select(static broker => broker.Address));
+
+    /// <summary>The requests to S3 so far; none on another store.</summary>
+    public S3Counts Requests => _s3.Counts;
+
+    /// <summary>Starts the brokers, creates the topic, and waits until the brokers know each other.</summary>
+    public static async Task<Fleet> StartAsync(FleetPlan plan)
+    {
+        var fleet = new Fleet(plan);
+        try
+        {
+            await fleet.JoinAsync();
+            using (var admin = AdminOf(fleet.Brokers[0].Address))
+            {
+                await admin.CreateTopicsAsync(
+                    [new TopicSpecification { Name = BrokerUnderTest.TopicName, NumPartitions = Partitions, ReplicationFactor = 1 }]);
+            }
+
+            await Task.WhenAll(Enumerable.Range(1, plan.Brokers - 1).Select(_ => fleet.JoinAsync()));
+            await Task.WhenAll(fleet.Brokers.Select(broker => Task.Run(() => fleet.UntilMetAsync(broker))));
+            return fleet;
+        }
+        catch
+        {
+            fleet.Dispose();
+            throw;
+        }
+    }
+
+    /// <summary>Starts one more broker.</summary>
+    public Task JoinAsync()
+    {
+        var rack = _plan.Racks.Length == 0 ? null : _plan.Racks[_brokers.Count % _plan.Racks.Length];
+        string[] store = _plan.Store is null ? _s3.Variables : [$"STORAGE_ENGINE={_plan.Store}"];
+        string[] zone = rack is null ? [] : [$"BROKER_RACK={rack}"];
+        var broker = new FleetBroker(
+            _plan.Program, ["MEMORY_LIMIT=1GiB", .. store, .. zone], _balancer?.Address, _machines.ElementAtOrDefault(_brokers.Count))
+        {
+            Rack = rack,
+        };
+        _brokers.Add(broker);
+        return broker.UntilReadyAsync();
+    }
+
+    /// <summary>Returns the sum of a metric over the brokers.</summary>
+    public async Task<double> SumAsync(string beginning) =>
+        (await Task.WhenAll(Brokers.Select(broker => broker.MetricAsync(beginning)))).Sum() ?? 0;
+
+    /// <summary>Finds the broker that wrote the shard's last entry, or else the one that wrote most entries.</summary>
+    public async Task<FleetBroker> WriterAsync() => (await Task.WhenAll(Brokers.Select(static async broker => (
+        Broker: broker,
+        Rank: (await broker.MetricAsync("tansu_log_writer{log=\"shard-0\""), await broker.MetricAsync("tansu_commit_seconds_count{log=\"shard-0\""))))))
+        .MaxBy(static found => found.Rank).Broker;
+
+    /// <summary>
+    /// Sends batches of one size to some brokers, over connections of their own and as fast as they answer.
+    /// </summary>
+    /// <returns>The number of requests, and the duration in seconds.</returns>
+    public async Task<(double Requests, double Seconds)> FloodAsync(
+        FleetBroker[] brokers, int connections, int inFlight, int batchBytes, TimeSpan duration)
+    {
+        const string Errors = "tansu_response_errors_total{api=\"Produce\"";
+        var frames = BrokerUnderTest.NamedFrames(BrokerUnderTest.TopicName, connections, batchBytes, 1024);
+        var loads = await Task.WhenAll(brokers.Select(broker => LoadGenerator.RunAsync(broker.Address, frames, inFlight, duration)));
+        return await SumAsync(Errors) > 0
+            ? throw new InvalidOperationException("the brokers answered errors")
+            : (loads.Sum(static load => load.Bytes) / (double)frames[0].Length, loads.Max(static load => load.Seconds));
+    }
+
+    public void Dispose()
+    {
+        _balancer?.Dispose();
+        _brokers.ForEach(static broker => broker.Dispose());
+        _machines.ForEach(static machine => machine.Dispose());
+        _s3.Dispose();
+    }
+
+    private static IAdminClient AdminOf(IPEndPoint broker) =>
+        new AdminClientBuilder(new AdminClientConfig { BootstrapServers = broker.ToString() }).SetLogHandler(static (_, _) => { }).Build();
+
+    private async Task UntilMetAsync(FleetBroker broker)
+    {
+        var clock = Stopwatch.StartNew();
+        while (await broker.MetricAsync("tansu_link_peers") < _plan.Brokers - 1 || (!_plan.HasOneAddress && ListedBy(broker) < _plan.Brokers))
+        {
+            if (clock.Elapsed > Patience)
+            {
+                throw new InvalidOperationException($"the broker at {broker.Address} has not met all others");
+            }
+
+            await Task.Delay(200);
+        }
+    }
+
+    private static int ListedBy(FleetBroker broker)
+    {
+        using var admin = AdminOf(broker.Address);
+        return admin.GetMetadata(BrokerUnderTest.TopicName, Patience).Brokers.Count;
+    }
+}
