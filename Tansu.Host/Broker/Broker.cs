@@ -1,6 +1,7 @@
 using System.Runtime.CompilerServices;
 using Serilog;
 using Tansu.Adapters;
+using Tansu.Adapters.Checking;
 using Tansu.Adapters.Groups;
 using Tansu.Adapters.Links;
 using Tansu.Adapters.Reading;
@@ -202,12 +203,14 @@ internal sealed class Broker(Cluster cluster, BrokerSettings settings, ILogger l
             using var givingUp = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
             var opening = Cluster.OpenAsync(stores, clusterOptions with { Links = links }, givingUp.Token);
             var verifying = store.Limits.NeedsVerification ? StoreVerifier.CheckAsync(store, patience, givingUp.Token) : Task.CompletedTask;
+            var meeting = RegionCheck.PassAsync(store, clusterOptions, opening, givingUp.Token);
             try
             {
                 // The first failure ends the start: the other task may go on for minutes if the store is unwell.
                 await await Task.WhenAny(opening, verifying);
                 await verifying;
                 var opened = await opening;
+                await meeting;
                 var authorizer = new AclAuthorizer(settings.Acls, () => opened.Catalog);
                 if (authorizer.IsClosedToAll)
                 {

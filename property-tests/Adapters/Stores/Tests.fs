@@ -63,5 +63,6 @@ let tests =
             S3Faults.tests
             S3Unwell.tests
             S3Trims.tests
+            S3Regions.tests
         ]
     ]
