@@ -464,7 +464,7 @@ let upgrader (cluster: Cluster) =
     let client = newProcess cluster "upgrader"
 
     let raiseLevel (shard: int) (broker: Broker) =
-        broker.Shards[shard]
+        (broker.ShardAt shard)
             .Replica.SubmitAsync(RaiseShardLevel FormatLevel.Highest, Payload.None, cluster.Settings.BrokerPatience)
 
     let body () =

@@ -20,6 +20,23 @@ type CatalogJudge(settings: CatalogSettings, judge: Judge) =
     let states =
         List<CatalogState>([ { Catalog.initial with Level = FormatLevel.Lowest } ])
 
+    /// The shards of each topic's partitions. They stay known after the topic is deleted.
+    let placed = Dictionary<TopicId, int list>()
+
+    /// Checks that no partition has moved, or is on a shard that the cluster lacks.
+    let expectPlaced (number: int64) (state: CatalogState) =
+        for topic in state.TopicsById.Values do
+            let shards = List.init topic.PartitionCount (Catalog.shardOf settings topic)
+            let before = placed.GetValueOrDefault(topic.Id, [])
+
+            if
+                List.truncate before.Length shards <> before
+                || List.max shards >= Catalog.shardCount settings state
+            then
+                findings.Violation $"entry {number} of the catalog misplaces partitions of {topic.Name}"
+
+            placed[topic.Id] <- shards
+
     let producerIds = HashSet<int64>()
 
     let bytesOf (state: CatalogState) =
@@ -42,10 +59,14 @@ type CatalogJudge(settings: CatalogSettings, judge: Judge) =
                 findings.Violation $"entry {number} of the catalog gives away producer id {first} again"
         | TopicCreated topic when before.TopicsByName.ContainsKey topic.Name ->
             findings.Violation $"entry {number} of the catalog creates {topic.Name}, which exists"
+        | PartitionsSpread _ -> findings.Count "partitions on added shards"
         | TopicRemovalConfirmed topicId ->
             let isOfTopic (key: TopicPartition) = key.TopicId = topicId
 
-            for log in judge.Logs do
+            for log in
+                placed.GetValueOrDefault(topicId, [])
+                |> List.distinct
+                |> List.map (Array.get judge.Logs) do
                 if Seq.exists isOfTopic log.Partitions then
                     findings.Count "deleted topics with records"
 
@@ -66,11 +87,15 @@ type CatalogJudge(settings: CatalogSettings, judge: Judge) =
             check number state event
             state <- Catalog.evolve settings state event
 
+        expectPlaced number state
         states.Add state
 
     static member LogName: string = "catalog"
 
     member _.State = states[states.Count - 1]
+
+    /// Returns the shards of a topic's partitions.
+    member _.ShardsOf(topicId: TopicId) = placed[topicId]
 
     /// Checks an object that the store is about to create, if it belongs to the catalog.
     member _.OnCreated(name: string, content: byte[]) =

@@ -305,6 +305,7 @@ type LogJudge
 type Judge
     (
         logNames: string[],
+        firstShards: int,
         now: unit -> TimeSpan,
         tryGetObject: string -> byte[],
         cleanupOf: TopicId -> Cleanup voption,
@@ -324,7 +325,7 @@ type Judge
     let logOf (key: TopicPartition) = logs[key.Partition % logs.Length]
 
     let logOfName (key: string) =
-        logs[Placement.shardOfKey logs.Length key]
+        logs[Placement.shardOfKey firstShards key]
 
     let storageOf key = (logOf key).Storage
     let recordsOf key = (storageOf key).RecordsOf key

@@ -2,6 +2,7 @@
 namespace Tansu.PropertyTests.Simulation
 
 open System
+open System.Collections.Generic
 open System.Threading
 open System.Threading.Tasks
 open Tansu.Adapters.Compaction
@@ -15,6 +16,7 @@ open Tansu.Domain
 /// Store of the cluster, and the judge that sees everything.
 type World(scheduler: Scheduler, settings: Settings) =
     let space = ObjectSpace()
+    let objects = StoredObjects(scheduler, settings, space)
     let store = scheduler.NewProcess("store", TimeSpan.Zero)
 
     let logNames = Array.init settings.Shards (fun index -> $"shard-{index}")
@@ -22,8 +24,9 @@ type World(scheduler: Scheduler, settings: Settings) =
     let judge =
         Judge(
             logNames,
+            settings.FirstShards,
             (fun () -> scheduler.Now),
-            (fun name -> space.TryGet name),
+            objects.TryGet,
             Topics.cleanup settings,
             settings.IsTold
         )
@@ -49,9 +52,12 @@ type World(scheduler: Scheduler, settings: Settings) =
                     elif name.StartsWith(DataObjectName.Prefix log.LogName, StringComparison.Ordinal) then
                         log.OnObjectDeleted name
 
+        objects.Watch judge.Findings
+
     member _.Scheduler = scheduler
     member _.Settings = settings
     member _.Space = space
+    member _.Objects = objects
     member _.Store = store
     member _.Judge = judge
     member _.CatalogJudge = catalog
@@ -79,6 +85,9 @@ type BrokerShard(replica: ShardReplica, reader: RecordsReader, groups: GroupCoor
     member _.Groups = groups
     member _.Compactor = compactor
 
+    /// The objects of both stores.
+    member val Blobs: IBlobStore = null with get, set
+
     /// Number of entries that the replica has applied since the last check.
     member val Taken = 0 with get, set
 
@@ -102,6 +111,7 @@ type Broker(number: int, cluster: World) =
     let scheduler = cluster.Scheduler
     let settings = cluster.Settings
     let mutable incarnation = 0
+    let mutable shardSet = Unchecked.defaultof<Tansu.Adapters.ShardSet>
     let mutable checkedCatalog: Published<CatalogState> = null
 
     member val Name = $"broker {number}" with get, set
@@ -119,13 +129,26 @@ type Broker(number: int, cluster: World) =
 
     member _.Incarnation = incarnation
 
+    /// Returns a shard. If the broker has not opened it, it reads the catalog, and the client has to ask again.
+    member this.ShardAt(index: int) : BrokerShard =
+        if index >= this.Shards.Length then
+            cluster.Judge.Findings.Count "requests for a shard that the broker has not opened"
+            this.Catalog.CatchUpAsync settings.BrokerPatience |> ignore
+            raise (NotThereException())
+
+        this.Shards[index]
+
     /// Returns the shard of a partition.
     member this.ShardOf(key: TopicPartition) =
-        this.Shards[key.Partition % settings.Shards]
+        this.ShardAt(key.Partition % settings.Shards)
+
+    /// Returns the number of a partition's shard, if the broker has opened it.
+    member this.ShardNumberOf(key: TopicPartition) =
+        Array.IndexOf(this.Shards, this.ShardOf key)
 
     /// Returns the shard of a group or a transactional id.
     member this.ShardOfName(key: string) =
-        this.Shards[Placement.shardOfKey settings.Shards key]
+        this.Shards[Placement.shardOfKey settings.FirstShards key]
 
     /// Takes a producer id, as InitProducerId does.
     member this.NextProducerId(timeout: TimeSpan) : Task<int64> =
@@ -137,12 +160,10 @@ type Broker(number: int, cluster: World) =
 
     /// Drops deleted topics from the shards.
     member this.FinishRemovals(topics: Topic seq) : Task =
-        Tansu.Adapters.TopicRemoval.FinishAsync(
-            this.Catalog,
-            this.Shards |> Seq.map _.Replica,
-            topics,
-            settings.BrokerPatience
-        )
+        task {
+            do! shardSet.KeepUpAsync settings.BrokerPatience
+            do! Tansu.Adapters.TopicRemoval.FinishAsync(this.Catalog, shardSet, topics, settings.BrokerPatience)
+        }
 
     member private this.Watch(completion: Task, itsProcess: Process) =
         task {
@@ -174,6 +195,9 @@ type Broker(number: int, cluster: World) =
             if not (obj.ReferenceEquals(this.Catalog.Current, checkedCatalog)) then
                 checkedCatalog <- this.Catalog.Current
                 cluster.CatalogJudge.OnPublished(this.Name, checkedCatalog)
+
+            if settings.FirstShards + shardSet.Catalog.AddedShards > this.Shards.Length then
+                cluster.Judge.Violation $"{this.Name} serves a catalog whose shards it has not opened"
 
     member private this.ReplicaOptions(itsProcess: Process) =
         ReplicaOptions(
@@ -207,7 +231,9 @@ type Broker(number: int, cluster: World) =
         }
 
     /// Opens the catalog, and creates the run's topics if it does not have them. Several brokers may try at once.
-    member private this.OpenCatalog(itsProcess: Process, objects: IObjects) : Task<CatalogReplica> =
+    member private this.OpenCatalog
+        (itsProcess: Process, objects: IObjects, observer: Tansu.Adapters.ShardSet)
+        : Task<CatalogReplica> =
         let rules = Topics.catalogSettings settings
         let options = this.ReplicaOptions itsProcess
         let topics = Topics.toCreate settings
@@ -223,7 +249,7 @@ type Broker(number: int, cluster: World) =
                     ObjectBlobs objects,
                     CatalogDecider(rules, FormatLevel.Lowest),
                     CatalogCodec rules,
-                    NoObserver<CatalogEvent>(),
+                    observer,
                     options,
                     CancellationToken.None
                 )
@@ -260,7 +286,10 @@ type Broker(number: int, cluster: World) =
             ObjectLog(judge.LogName, objects, itsProcess.Time, Controls.safeguard settings.Control)
             |> Controls.log settings.Control
 
-        let blobs = ObjectBlobs objects |> Controls.blobs settings.Control
+        let firstBlobs = ObjectBlobs objects |> Controls.blobs settings.Control
+
+        let blobs =
+            cluster.Objects.Connect(firstBlobs, cluster.Store, itsProcess, (fun () -> cluster.Faults = Faults.none))
 
         let reader =
             RecordsReader(index, log, blobs, RecordCache 2000L, settings.ReadAheadBytes)
@@ -305,7 +334,15 @@ type Broker(number: int, cluster: World) =
         let openOnce () =
             task {
                 let! replica =
-                    ShardReplica.OpenAsync(log, blobs, decider, ShardCodec(), observer, options, CancellationToken.None)
+                    ShardReplica.OpenAsync(
+                        log,
+                        firstBlobs,
+                        decider,
+                        ShardCodec(),
+                        observer,
+                        options,
+                        CancellationToken.None
+                    )
 
                 let groups =
                     GroupCoordinator(
@@ -349,7 +386,7 @@ type Broker(number: int, cluster: World) =
                     )
 
                 shardObserver.Compactor <- compactor
-                opened.Value <- BrokerShard(replica, reader, groups, compactor)
+                opened.Value <- BrokerShard(replica, reader, groups, compactor, Blobs = blobs)
                 this.WatchGroups groups |> ignore
 
                 if settings.Follows then
@@ -380,27 +417,60 @@ type Broker(number: int, cluster: World) =
 
         let start () =
             task {
-                let openingCatalog = this.OpenCatalog(itsProcess, objects)
+                let opened = Dictionary<int, BrokerShard>()
+                let openingCatalog: Task<CatalogReplica> ref = ref null
 
-                let opening = [|
-                    for index in 0 .. settings.Shards - 1 -> this.OpenShard(index, itsProcess, objects, openingCatalog)
-                |]
+                let openShard index (_: int) (_: CancellationToken) =
+                    task {
+                        let! shard = this.OpenShard(index, itsProcess, objects, openingCatalog.Value)
+                        opened[index] <- shard
 
-                let shards = Array.zeroCreate opening.Length
+                        return
+                            Tansu.Adapters.ClusterShard(
+                                index,
+                                shard.Replica,
+                                shard.Reader,
+                                shard.Groups,
+                                shard.Compactor,
+                                GroupRecords = null
+                            )
+                    }
 
-                for index in 0 .. opening.Length - 1 do
-                    let! shard = opening[index]
-                    shards[index] <- shard
+                let options =
+                    Tansu.Adapters.ClusterOptions(
+                        AdvertisedHost = this.Name,
+                        AdvertisedPort = 0,
+                        TimeProvider = itsProcess.Time
+                    )
 
-                let! catalog = openingCatalog
-                let leaders = Placement.leaders shards.Length [| 1 .. settings.Brokers |]
+                let shards =
+                    new Tansu.Adapters.ShardSet(
+                        Topics.catalogSettings settings,
+                        options,
+                        Func<_, _, _, _> openShard,
+                        HasDataStore = true
+                    )
+
+                openingCatalog.Value <- this.OpenCatalog(itsProcess, objects, shards)
+                do! shards.StartAsync(openingCatalog.Value, CancellationToken.None)
+                let! catalog = openingCatalog.Value
+
+                let learnShards (timeout: TimeSpan) : Task =
+                    task {
+                        do! catalog.CatchUpAsync timeout
+                        do! shards.KeepUpAsync timeout
+                    }
+
+                let leaders = Placement.leaders settings.Shards [| 1 .. settings.Brokers |]
 
                 let coordinator =
                     new TransactionCoordinator(
-                        Array.map (fun (shard: BrokerShard) -> shard.Replica) shards,
+                        shards,
                         (fun timeout -> this.NextProducerId timeout |> ValueTask<int64>),
                         TransactionCoordinatorOptions(
                             IsLeaderOf = (fun shard -> leaders[shard] = number),
+                            FirstShards = Nullable settings.FirstShards,
+                            LearnShardsAsync = Func<_, _> learnShards,
                             StoreTimeout = settings.BrokerPatience,
                             TimeProvider = itsProcess.Time,
                             OnNotice = (fun text -> cluster.Judge.Note $"{this.Name}: {text}")
@@ -411,7 +481,9 @@ type Broker(number: int, cluster: World) =
                     this.Catalog <- catalog
                     this.ProducerIds <- ProducerIdSource(catalog, settings.ProducerIdBlockSize)
                     this.Transactions <- coordinator
-                    this.Shards <- shards
+                    shardSet <- shards
+                    this.Shards <- [||]
+                    shards.ForEach(fun shard -> this.Shards <- Array.append this.Shards [| opened[shard.Index] |])
                     this.RemoveTopicsNowAndThen itsProcess |> ignore
             }
 
@@ -484,6 +556,7 @@ type Broker(number: int, cluster: World) =
 
                             let! counts = shards[index].Compactor.PassAsync CancellationToken.None
                             cluster.Compaction <- cluster.Compaction + counts
+                            do! StoredObjects.Move(shards[index].Blobs, cluster.Judge.Logs[index].LogName)
                         with
                         | :? StoreUnavailableException
                         | :? TimeoutException -> ()

@@ -8,8 +8,12 @@ open Tansu.Domain
 /// Settings of a run, drawn from its seed.
 type Settings = {
     Brokers: int
-    /// Number of shards. Partition p is on shard p modulo this.
+    /// Number of shards at the end. Partition p is on shard p modulo this.
     Shards: int
+    /// Number of shards at the start, which have the groups and transactional ids. An operator adds the others.
+    FirstShards: int
+    /// Faults of the data store; none for a run with one store.
+    DataStoreFaults: Faults voption
     Partitions: int
     IdempotentProducers: int
     PlainProducers: int
@@ -75,7 +79,7 @@ module Topics =
             | None -> ValueNone
 
     let catalogSettings (settings: Settings) : CatalogSettings = {
-        ShardCount = settings.Shards
+        ShardCount = settings.FirstShards
         MaxPartitionsPerTopic = 100
     }
 

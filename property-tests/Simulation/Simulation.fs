@@ -88,6 +88,8 @@ let private drawLimits (random: Random) =
 let draw (random: Random) control = {
     Brokers = random.Next(1, 4) + (if random.Next 4 = 0 then 0 else 1)
     Shards = [| 1; 1; 2; 2; 5 |][random.Next 5]
+    FirstShards = 0
+    DataStoreFaults = ValueNone
     Partitions = random.Next(1, 6)
     IdempotentProducers = random.Next(0, 3)
     TransactionalIds = random.Next(1, 3)
@@ -134,6 +136,26 @@ let draw (random: Random) control = {
     Control = control
     IsTold = false
 }
+
+/// Gives a third of the runs a data store, and lets half of those with several shards begin with fewer. Controls need
+/// neither.
+let private withStoresAndShards (random: Random) settings =
+    if settings.Control <> Sound then
+        { settings with FirstShards = settings.Shards }
+    else
+        {
+            settings with
+                FirstShards =
+                    if random.Next 2 = 0 then
+                        settings.Shards
+                    else
+                        max 1 (settings.Shards / 2)
+                DataStoreFaults =
+                    if random.Next 3 = 0 then
+                        ValueSome(drawFaults random)
+                    else
+                        ValueNone
+        }
 
 /// Adds more of the trouble that the missing safeguard would handle, so that few seeds suffice for a control.
 let private emphasised settings =
@@ -231,14 +253,15 @@ let private emphasised settings =
 
 /// Lists stored objects and entries that are no longer needed.
 let private leftOvers (cluster: Cluster) = [
+    yield! cluster.Objects.Unmoved
+
     for topic in cluster.CatalogJudge.State.TopicsBeingRemoved.Values do
         $"the records of {topic.Name}"
 
     for log in cluster.Judge.Logs do
         let state = log.State
 
-        let listed prefix =
-            cluster.Space.List(cluster.Scheduler.NowTicks, prefix)
+        let listed = cluster.Objects.List
 
         for found in listed (DataObjectName.Prefix log.LogName) do
             if not (state.Objects.ContainsKey found.Name) then
@@ -272,7 +295,7 @@ let private expectTidy (cluster: Cluster) (main: Process) =
 
         for log in cluster.Judge.Logs do
             for name in log.State.Objects.Keys do
-                if isNull (cluster.Space.TryGet name) then
+                if isNull (cluster.Objects.TryGet name) then
                     cluster.Judge.Violation $"lost data: {name} is needed and not stored"
     }
 
@@ -329,6 +352,7 @@ let private live (cluster: Cluster) (main: Process) =
             for number in 1 .. settings.Members -> Groups.groupMember cluster number (fun () -> isProduced && isHealed)
         |]
 
+        let adder = ShardAdding.adder cluster
         let deleter = Actors.deleter cluster (fun () -> isProduced)
 
         // Controls need no upgrade to show their faults.
@@ -379,6 +403,7 @@ let private live (cluster: Cluster) (main: Process) =
         // Start the broker anew, so that it reads everything from the store.
         newcomer.Start()
         do! expectEnded cluster main (fun () -> cluster.Judge.LeftOpen)
+        do! adder
         do! upgrader
         do! churner
         let! _ = Task.WhenAll readers
@@ -395,7 +420,8 @@ let private live (cluster: Cluster) (main: Process) =
 /// Runs one seed with a control.
 let private run (control: Control) (isTold: bool) (seed: int) : Outcome =
     let random = Random seed
-    let settings = { emphasised (draw random control) with IsTold = isTold }
+    let drawn = draw random control |> emphasised |> withStoresAndShards random
+    let settings = { drawn with IsTold = isTold }
     let scheduler = Scheduler(random, maxSteps)
     let cluster = Cluster(scheduler, settings)
     let main = scheduler.NewProcess("main", TimeSpan.Zero)

@@ -32,7 +32,11 @@ let private delete (cluster: Cluster) (topicId: TopicId) (broker: Broker) : Task
 /// Sends one batch once, to any partition of the topic. The broker need not know whether the topic exists.
 let private send (cluster: Cluster) (client: Process) (topicId: TopicId) : Task<AppendReply voption> =
     task {
-        let key: TopicPartition = { TopicId = topicId; Partition = cluster.Scheduler.Random.Next 10 }
+        // The judge expects partition n on shard n, which has to be one of the topic's.
+        let shard =
+            cluster.CatalogJudge.ShardsOf(topicId).[cluster.Scheduler.Random.Next 10]
+
+        let key: TopicPartition = { TopicId = topicId; Partition = shard }
         let nowMs = client.Time.GetUtcNow().ToUnixTimeMilliseconds()
         let batch = cluster.Judge.NewBatch(producer, key, 1, false, false, nowMs)
         let connection = Connection(cluster, client, cluster.AnyBroker())

@@ -65,7 +65,7 @@ let private add
         let addition =
             holder.Adding(
                 [|
-                    for key: TopicPartition in partitions -> struct (key, key.Partition % cluster.Settings.Shards)
+                    for key: TopicPartition in partitions -> struct (key, broker.ShardNumberOf key)
                 |],
                 [|
                     for groupId: string in groups -> struct (groupId, broker.Transactions.ShardOf groupId)
@@ -174,8 +174,7 @@ let produce
         let transaction = ProduceTransaction(broker.Transactions, holder)
         let judged = ResizeArray<SentBatch * Answer<int64>>()
 
-        let shardOf (batch: SentBatch) =
-            batch.Partition.Partition % cluster.Settings.Shards
+        let shardOf (batch: SentBatch) = broker.ShardNumberOf batch.Partition
 
         for batch in batches do
             transaction.Touch(batch.Partition, shardOf batch)
@@ -242,7 +241,7 @@ let private markFirst (cluster: Cluster) (holder: TransactionalProducer) (broker
 
             for shard in Transaction.otherShards own transaction do
                 let! _ =
-                    broker.Shards[shard]
+                    (broker.ShardAt shard)
                         .Replica.SubmitAsync(
                             WriteMarkers(Transaction.markers shard marker prepared),
                             Payload [| ReadOnlyMemory bytes; ReadOnlyMemory [| 0uy |] |],
