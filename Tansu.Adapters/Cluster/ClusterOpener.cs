@@ -212,7 +212,7 @@ internal static class ClusterOpener
             new ShardDecider(new ShardSettings(options.ProducerIdExpirationMs, options.Groups, options.Transactions), options.NewClusterLevel),
             new ShardCodec(),
             observer,
-            replicaOptions,
+            replicaOptions with { WriterPlace = index },
             cancellationToken);
         if (guard is not null)
         {

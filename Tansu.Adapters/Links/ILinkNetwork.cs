@@ -7,7 +7,7 @@ public interface ILinkNetwork : IDisposable
     string Address { get; }
 
     /// <summary>Begins to accept links.</summary>
-    /// <param name="id">This broker's id. A link that is meant for another broker is refused.</param>
+    /// <param name="id">The id of this broker. A link that is meant for another broker is refused.</param>
     /// <param name="onAccepted">Receives each new link, and owns it.</param>
     void Listen(Guid id, Action<ILink> onAccepted);
 

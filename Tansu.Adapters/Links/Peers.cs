@@ -66,7 +66,7 @@ public sealed class Peers : IDisposable
     /// <summary>Raised when any link has closed, also if another one to that broker is open.</summary>
     internal event Action<Peer>? Closed;
 
-    /// <summary>This broker's card.</summary>
+    /// <summary>The card of this broker.</summary>
     public PeerCard Self { get; private set; }
 
     /// <summary>The linked brokers, each once. A change makes a new list.</summary>

@@ -197,7 +197,7 @@ internal sealed class LogFold<TState, TCommand, TEvent, TReply>
     /// <param name="published">The state.</param>
     /// <param name="events">The entry's events.</param>
     /// <param name="headLength">The bytes of the entry's head.</param>
-    /// <param name="self">This broker's id.</param>
+    /// <param name="self">The id of this broker.</param>
     /// <param name="hasForwarded">Whether some events come from commands of other brokers.</param>
     public void PublishOwn(
         Published<TState> published, IReadOnlyList<TEvent> events, int headLength, Guid self, bool hasForwarded)

@@ -23,10 +23,14 @@ public sealed partial class Replica<TState, TCommand, TEvent, TReply>
     /// <summary>The parts for links; null for a broker without links.</summary>
     private readonly LinkParts? _links;
 
-    /// <summary>The last broker that has appended without a link to this one; null if it is linked or gone now.</summary>
+    /// <summary>
+    /// The last broker that has appended without a link to this one; null if it is linked or gone now.
+    /// </summary>
     private volatile Stranger? _stranger;
 
-    /// <summary>While this is the newest entry, its writer is not asked: it has returned commands or is stuck.</summary>
+    /// <summary>
+    /// While this is the newest entry, its writer is not asked: it has returned commands or is stuck.
+    /// </summary>
     private long _bypassedAt = -1;
     private long? _wishedAt;
     private bool _areOthersFirst;
@@ -68,7 +72,9 @@ public sealed partial class Replica<TState, TCommand, TEvent, TReply>
             new LinkInbox());
     }
 
-    /// <summary>Begins to use the links, once the log is read. Of all brokers in old entries, only the last is dialled.</summary>
+    /// <summary>
+    /// Begins to use the links, once the log is read. Of all brokers in old entries, only the last is dialled.
+    /// </summary>
     private void StartLinks()
     {
         _fold.OnEntryOfOther = OnEntryOfOther;
@@ -104,7 +110,8 @@ public sealed partial class Replica<TState, TCommand, TEvent, TReply>
         // The other broker may now want to append a fence, for which a busy writer must pause.
         if (_links!.Writing.Forget(peer) && !HasCompany)
         {
-            _stranger = new Stranger(peer.Card.Id, Current.EntryNumber - _options.CompanyEntries + EntriesAfterLostLink);
+            var asIfAt = Current.EntryNumber - _options.CompanyEntries + EntriesAfterLostLink;
+            _stranger = new Stranger(peer.Card.Id, asIfAt);
         }
 
         _wakeSignal.Wake();
@@ -133,7 +140,9 @@ public sealed partial class Replica<TState, TCommand, TEvent, TReply>
         }
     }
 
-    /// <summary>Answers a question for the log's end. Without an answer the other broker reads the store itself.</summary>
+    /// <summary>
+    /// Answers a question for the log's end. Without an answer the other broker reads the store itself.
+    /// </summary>
     private async Task TellEndAsync(LogMessage question, TimeSpan maxAge)
     {
         var mustRead = maxAge == TimeSpan.Zero || Age > maxAge;
@@ -148,7 +157,9 @@ public sealed partial class Replica<TState, TCommand, TEvent, TReply>
         }
     }
 
-    /// <summary>Takes the writer's messages, and deals with a writer that is lost. True if it has appended a fence.</summary>
+    /// <summary>
+    /// Takes the writer's messages, and deals with a writer that is lost. True if it has appended a fence.
+    /// </summary>
     private async ValueTask<bool> HearAsync(LinkParts links)
     {
         foreach (var message in links.Inbox.Take())
@@ -198,13 +209,16 @@ public sealed partial class Replica<TState, TCommand, TEvent, TReply>
             case LogMessageKind.End when links.Questions.Find(message.Number) is { } question:
                 var age = new TimeSpan(new KafkaReader(message.Rest).ReadVarlong());
                 await ReachAsync(message.EntryNumber);
-                _fold.ConfirmAtLeast(question.AskedAt - (long)(age.TotalSeconds * _options.TimeProvider.TimestampFrequency));
+                var ageTicks = (long)(age.TotalSeconds * _options.TimeProvider.TimestampFrequency);
+                _fold.ConfirmAtLeast(question.AskedAt - ageTicks);
                 links.Questions.Answer(question);
                 break;
         }
     }
 
-    /// <summary>Applies a pushed entry, and then releases the replies. So their receivers find the entry in the state.</summary>
+    /// <summary>
+    /// Applies a pushed entry, and then releases the replies. So their receivers find the entry in the state.
+    /// </summary>
     private async ValueTask HearCommitAsync(LinkParts links, LogMessage message)
     {
         var reader = new KafkaReader(message.Rest);
@@ -218,7 +232,8 @@ public sealed partial class Replica<TState, TCommand, TEvent, TReply>
             {
                 var written = round.Written();
                 written.Add(new WrittenPayload(null, [payload], payload.Length));
-                _fold.ApplyPushed(new EntryHead(message.EntryNumber, head, payload.Length), written, answered.Count > 0);
+                var entry = new EntryHead(message.EntryNumber, head, payload.Length);
+                _fold.ApplyPushed(entry, written, isAskedFor: answered.Count > 0);
                 _fold.ConfirmAtLeast(_options.TimeProvider.GetTimestamp());
             }
         }
@@ -307,7 +322,9 @@ public sealed partial class Replica<TState, TCommand, TEvent, TReply>
         return taken;
     }
 
-    /// <summary>Hands a round to the writer, or keeps it behind earlier commands. False if this broker must append.</summary>
+    /// <summary>
+    /// Hands a round to the writer, or keeps it behind earlier commands. False if this broker must append.
+    /// </summary>
     private bool TryHandOver(Round<TState, TCommand, TEvent, TReply> round)
     {
         if (_links is not { Forwarder: var forwarder } || round.IsFence)
@@ -326,8 +343,7 @@ public sealed partial class Replica<TState, TCommand, TEvent, TReply>
         var own = round.Commands.FindAll(static pending => pending is not ForwardedCommand<TCommand, TReply>);
         foreach (var forwarded in round.Commands.OfType<ForwardedCommand<TCommand, TReply>>())
         {
-            forwarded.Session.End();
-            forwarded.Drop();
+            forwarded.Return();
         }
 
         if (mayGoOn)
@@ -342,7 +358,9 @@ public sealed partial class Replica<TState, TCommand, TEvent, TReply>
         return true;
     }
 
-    /// <summary>Waits a moment for the link to a broker that has just come. True if there is a link to the writer.</summary>
+    /// <summary>
+    /// Waits a moment for the link to a broker that has just come. True if there is a link to the writer.
+    /// </summary>
     private async ValueTask<bool> AwaitWriterAsync()
     {
         var begun = _options.TimeProvider.GetTimestamp();
@@ -369,6 +387,7 @@ public sealed partial class Replica<TState, TCommand, TEvent, TReply>
         public bool IsBusy => Forwarder.IsBusy || Questions.IsBusy;
 
         /// <summary>The time until the loop must look whether the writer is stuck.</summary>
-        public TimeSpan UntilLate => Forwarder.UntilStuck < Questions.UntilLate ? Forwarder.UntilStuck : Questions.UntilLate;
+        public TimeSpan UntilLate =>
+            Forwarder.UntilStuck < Questions.UntilLate ? Forwarder.UntilStuck : Questions.UntilLate;
     }
 }

@@ -43,7 +43,7 @@ public sealed partial class Replica<TState, TCommand, TEvent, TReply>
                 }
 
                 var writer = Writer;
-                if (writer is null && _turn.IsOver(HasCompany) && HasCommands)
+                if (writer is null && ((_turn.IsOver(HasCompany) && HasCommands) || _links?.Writing.TryPassOn() == true))
                 {
                     await _turn.GiveWayAsync(_stopping.Token);
                     continue;

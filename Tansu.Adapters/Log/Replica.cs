@@ -176,7 +176,9 @@ public sealed partial class Replica<TState, TCommand, TEvent, TReply> : IAsyncDi
             ? Task.CompletedTask
             : _catchUps.Add(timeout, maxAge);
 
-    /// <summary>Like <see cref="CatchUpAsync(TimeSpan, TimeSpan)"/>, but a failed read does not count as recent.</summary>
+    /// <summary>
+    /// Like <see cref="CatchUpAsync(TimeSpan, TimeSpan)"/>, but a failed read does not count as recent.
+    /// </summary>
     /// <exception cref="TimeoutException">The store did not answer in time.</exception>
     internal Task RefreshAsync(TimeSpan maxAge, TimeSpan timeout) =>
         _options.IsShared ? _catchUps.Add(timeout, maxAge) : Task.CompletedTask;

@@ -33,6 +33,15 @@ public sealed record ReplicaOptions
     public Peers? Peers { get; init; }
 
     /// <summary>
+    /// Spreads the writers of several logs: this log belongs to the linked broker at this place in the order of their
+    /// ids, counted round. With 0 the log stays with its writer.
+    /// </summary>
+    public int WriterPlace { get; init; }
+
+    /// <summary>The least time between two attempts to pass a log on to the broker at its place.</summary>
+    public TimeSpan PassOnEvery { get; init; } = TimeSpan.FromSeconds(10);
+
+    /// <summary>
     /// Record batches go to the writer while at most this many bytes are under way. More go through the store. Between
     /// zones, at $0.02 a GB, these bytes cost as much as a PUT at $0.005 for 1,000.
     /// </summary>

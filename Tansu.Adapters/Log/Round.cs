@@ -20,7 +20,9 @@ internal sealed class Round<TState, TCommand, TEvent, TReply>(
     /// <summary>The commands of the last decision, without abandoned ones.</summary>
     public List<PendingCommand<TCommand, TReply>> Decided => _asked;
 
-    /// <summary>Whether the round makes an entry although it has no commands, so that the writer's sessions end.</summary>
+    /// <summary>
+    /// Whether the round makes an entry although it has no commands, so that the writer's sessions end.
+    /// </summary>
     public bool IsFence { get; init; }
 
     /// <summary>Whether other brokers have submitted some of the commands.</summary>

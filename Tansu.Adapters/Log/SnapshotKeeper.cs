@@ -44,7 +44,9 @@ internal sealed class SnapshotKeeper<TState, TEvent>(
     /// <param name="published">The state after the entry.</param>
     /// <param name="headBytes">The bytes of the entry's head.</param>
     /// <param name="isOwn">Whether this broker wrote the entry.</param>
-    /// <param name="isAskedFor">Whether this broker wrote it or has commands in it. A wanted snapshot follows then.</param>
+    /// <param name="isAskedFor">
+    /// Whether this broker wrote it or has commands in it. A wanted snapshot follows then.
+    /// </param>
     public void Consider(Published<TState> published, int headBytes, bool isOwn, bool isAskedFor)
     {
         _entries++;

@@ -65,7 +65,8 @@ public sealed class TcpLinkNetwork(Socket listener, string address, IBlobStore b
             {
                 _ when isRefusal => "the connection is refused",
                 OperationCanceledException => "no answer",
-                IOException or AuthenticationException when isThere => "it does not find this broker's key in its store",
+                IOException or AuthenticationException when isThere =>
+                    "it does not find this broker's key in its store",
                 _ => failure.Message.TrimEnd('.'),
             };
             throw new LinkException(cause) { IsRefusal = isRefusal };

@@ -49,7 +49,8 @@ internal static partial class CommandWire
     private static void Write(KafkaWriter writer, byte[]? value) =>
         writer.WriteNullableBytes(value is null ? default(ReadOnlyMemory<byte>?) : value, compact: true);
 
-    private static void Write(KafkaWriter writer, ReadOnlyMemory<byte> value) => writer.WriteBytes(value, compact: true);
+    private static void Write(KafkaWriter writer, ReadOnlyMemory<byte> value) =>
+        writer.WriteBytes(value, compact: true);
 
     /// <summary>Copies the bytes, since a state may keep them, and must not keep the whole message.</summary>
     private static byte[]? ReadBytes(ref KafkaReader reader) => reader.ReadNullableBytes(compact: true)?.ToArray();

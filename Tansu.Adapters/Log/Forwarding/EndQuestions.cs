@@ -43,7 +43,9 @@ internal sealed class EndQuestions(string service, ReplicaOptions options)
         question.Requests.ForEach(static request => request.Succeed(true));
     }
 
-    /// <summary>The questions that the store must answer instead: all, if any one is late or has lost its link.</summary>
+    /// <summary>
+    /// The questions that the store must answer instead: all, if any one is late or has lost its link.
+    /// </summary>
     public Question[] Unanswerable() =>
         UntilLate <= TimeSpan.Zero || _open.Exists(static question => question.Writer.IsClosed) ? [.. _open] : [];
 

@@ -61,7 +61,11 @@ internal sealed class ForwardedCommand<TCommand, TReply>(
     /// <param name="now">The timestamp of the arrival.</param>
     /// <exception cref="KafkaFormatException">The message is malformed.</exception>
     public static ForwardedCommand<TCommand, TReply> Read(
-        ref KafkaReader reader, CommandCodec<TCommand, TReply> codec, WriterSession session, DataObject? before, long now)
+        ref KafkaReader reader,
+        CommandCodec<TCommand, TReply> codec,
+        WriterSession session,
+        DataObject? before,
+        long now)
     {
         var (number, timeout) = (reader.ReadVarlong(), TimeSpan.FromMilliseconds(reader.ReadVarlong()));
         var (chainId, hasSequences) = (reader.ReadInt64(), reader.ReadBoolean());
@@ -105,6 +109,13 @@ internal sealed class ForwardedCommand<TCommand, TReply>(
 
         session.Leave(ChainId);
         return true;
+    }
+
+    /// <summary>Ends the session, and returns the command to its broker. No append with it may be under way.</summary>
+    public void Return()
+    {
+        session.End();
+        Drop();
     }
 
     /// <summary>Returns the command, which has not reached the store and never will.</summary>

@@ -28,7 +28,9 @@ internal sealed class Forwarder<TCommand, TReply>(string service, ReplicaOptions
     /// <summary>The commands of the session without an outcome, and returned ones, by their numbers.</summary>
     private readonly SortedDictionary<long, Sent> _sent = [];
 
-    /// <summary>Commands that go before those of the queue: taken back, or of a round that has lost its entry.</summary>
+    /// <summary>
+    /// Commands that go before those of the queue: taken back, or of a round that has lost its entry.
+    /// </summary>
     private List<PendingCommand<TCommand, TReply>> _first = [];
     private Session? _session;
     private long _lastSession;
@@ -55,7 +57,9 @@ internal sealed class Forwarder<TCommand, TReply>(string service, ReplicaOptions
 
     private int Unanswered => _sent.Count - _returned;
 
-    /// <summary>Whether the next commands may go to this writer now, or with null into an entry of this broker.</summary>
+    /// <summary>
+    /// Whether the next commands may go to this writer now, or with null into an entry of this broker.
+    /// </summary>
     public bool MayGoOn(Peer? writer) => _sent.Count == 0
         || (writer is not null && IsOpenFor(writer) && _sent.Count < WindowCommands && _messageBytes < WindowBytes);
 
@@ -200,7 +204,8 @@ internal sealed class Forwarder<TCommand, TReply>(string service, ReplicaOptions
             return null;
         }
 
-        bool IsUntouched(Sent sent) => sent.IsReturned || session.LastOfWriter <= Math.Max(session.Reported, sent.Known);
+        bool IsUntouched(Sent sent) =>
+            sent.IsReturned || session.LastOfWriter <= Math.Max(session.Reported, sent.Known);
         if (Unanswered > 0 && !(session.IsFenced && (IsLost(session) || _sent.Values.All(IsUntouched))))
         {
             return null;
@@ -217,7 +222,7 @@ internal sealed class Forwarder<TCommand, TReply>(string service, ReplicaOptions
     /// <summary>Fails all commands, since the loop has ended.</summary>
     public void Fail(Exception reason)
     {
-        List<PendingCommand<TCommand, TReply>> all = [.. _sent.Values.Select(static sent => sent.Command), .. TakeFirst()];
+        var all = _sent.Values.Select(static sent => sent.Command).Concat(TakeFirst()).ToList();
         Clear();
         all.ForEach(pending => pending.GiveUp(reason));
     }
@@ -252,7 +257,11 @@ internal sealed class Forwarder<TCommand, TReply>(string service, ReplicaOptions
     /// <param name="PayloadBytes">The command's record batches, wherever they are.</param>
     /// <param name="IsReturned">Whether the writer has returned the command.</param>
     private readonly record struct Sent(
-        PendingCommand<TCommand, TReply> Command, long Known, int MessageBytes, int PayloadBytes, bool IsReturned = false);
+        PendingCommand<TCommand, TReply> Command,
+        long Known,
+        int MessageBytes,
+        int PayloadBytes,
+        bool IsReturned = false);
 
     private sealed class Session(Peer peer, long number, long start)
     {

@@ -3,7 +3,9 @@ namespace Tansu.Adapters.Log;
 /// <summary>The writer's messages that wait for a replica's loop. Any thread adds them; the loop takes them.</summary>
 internal sealed class LinkInbox
 {
-    /// <summary>Beyond this many bytes, entries without replies are dropped. The loop reads them from the store.</summary>
+    /// <summary>
+    /// Beyond this many bytes, entries without replies are dropped. The loop reads them from the store.
+    /// </summary>
     private const int MaxBytes = 4 * 1024 * 1024;
 
     /// <summary>The memory of a message besides its bytes.</summary>

@@ -14,15 +14,17 @@ internal enum LogMessageKind : sbyte
     /// <summary>To the writer: the session's number, the entry at which it began, and commands.</summary>
     Commands,
 
-    /// <summary>To the writer: the number of the question, and the age that the known end of the log may have.</summary>
+    /// <summary>
+    /// To the writer: the number of the question, and the age that the known end of the log may have.
+    /// </summary>
     AskEnd,
 
     /// <summary>To the writer: the sender has consumers that wait, and wants the records of new entries.</summary>
     WantRecords,
 
     /// <summary>
-    /// From the writer's loop: the receiver's session, an entry that is durable, perhaps its content, and the replies to
-    /// the session's commands in it. All replies up to this entry have then been sent.
+    /// From the writer's loop: the receiver's session, an entry that is durable, perhaps its content, and the replies
+    /// to the session's commands in it. All replies up to this entry have then been sent.
     /// </summary>
     Committed,
 
@@ -36,7 +38,9 @@ internal enum LogMessageKind : sbyte
 /// <summary>The reasons for which a forwarded command has no reply.</summary>
 internal enum ForwardFailure : sbyte
 {
-    /// <summary>The session is over. The command has not taken effect and never will, so it can be sent again.</summary>
+    /// <summary>
+    /// The session is over. The command has not taken effect and never will, so it can be sent again.
+    /// </summary>
     Returned,
 
     /// <summary>The outcome is not known.</summary>

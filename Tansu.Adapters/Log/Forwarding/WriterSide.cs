@@ -17,7 +17,9 @@ internal sealed class WriterSide<TCommand, TReply>(
     /// <summary>Records go with an entry up to this size. Each receiver costs the writer's link that much.</summary>
     private const int PushedRecordBytes = 256 * 1024;
 
-    /// <summary>The same towards another zone: at $0.02 a GB, more bytes cost more than a GET at $0.0004 for 1,000.</summary>
+    /// <summary>
+    /// The same towards another zone: at $0.02 a GB, more bytes cost more than a GET at $0.0004 for 1,000.
+    /// </summary>
     private const int PushedRecordBytesBetweenZones = 20_000;
 
     /// <summary>A larger head is read from the store. So is any head while a link is this far behind.</summary>
@@ -31,9 +33,12 @@ internal sealed class WriterSide<TCommand, TReply>(
     private readonly Dictionary<Peer, WriterSession> _sessions = [];
     private readonly Dictionary<Guid, long> _wishedAt = [];
 
-    /// <summary>The commands of each message stay together, since those of a data object must be in one entry.</summary>
+    /// <summary>
+    /// The commands of each message stay together, since those of a data object must be in one entry.
+    /// </summary>
     private readonly Queue<List<PendingCommand<TCommand, TReply>>> _waiting = new();
     private int _cleanUpAt = 64;
+    private long _passedOnAt = options.TimeProvider.GetTimestamp();
     private volatile int _count;
     private bool _isClosed;
 
@@ -110,6 +115,40 @@ internal sealed class WriterSide<TCommand, TReply>(
         }
     }
 
+    /// <summary>
+    /// Returns the waiting commands of the broker that should write this log (<see
+    /// cref="ReplicaOptions.WriterPlace"/>). That broker then appends them itself, and so becomes the writer if the
+    /// loop pauses. False if none were returned.
+    /// </summary>
+    public bool TryPassOn()
+    {
+        var clock = options.TimeProvider;
+        if (options.WriterPlace == 0 || !HasCommands || clock.GetElapsedTime(_passedOnAt) < options.PassOnEvery)
+        {
+            return false;
+        }
+
+        Guid[] brokers = [.. peers.Linked.Select(static peer => peer.Card.Id).Append(peers.Self.Id).Order()];
+        var wanted = brokers[options.WriterPlace % brokers.Length];
+        List<ForwardedCommand<TCommand, TReply>> returned;
+        lock (_lock)
+        {
+            returned =
+            [
+                .. _waiting.SelectMany(static commands => commands.Cast<ForwardedCommand<TCommand, TReply>>())
+                    .Where(forwarded => forwarded.Session.Peer.Card.Id == wanted),
+            ];
+        }
+
+        foreach (var forwarded in returned)
+        {
+            forwarded.Return();
+        }
+
+        _passedOnAt = returned.Count > 0 || wanted == peers.Self.Id ? clock.GetTimestamp() : _passedOnAt;
+        return returned.Count > 0;
+    }
+
     /// <summary>Returns the waiting commands and all later ones to their brokers.</summary>
     public void Close()
     {
@@ -136,7 +175,10 @@ internal sealed class WriterSide<TCommand, TReply>(
     /// <param name="head">The entry's head; empty if the round has made no entry.</param>
     /// <param name="payload">The entry's payload.</param>
     public void Push(
-        long entryNumber, List<PendingCommand<TCommand, TReply>> commands, ReadOnlyMemory<byte> head, WrittenPayload payload)
+        long entryNumber,
+        List<PendingCommand<TCommand, TReply>> commands,
+        ReadOnlyMemory<byte> head,
+        WrittenPayload payload)
     {
         var answered = new Dictionary<WriterSession, List<ForwardedCommand<TCommand, TReply>>>();
         foreach (var pending in commands)

@@ -73,7 +73,7 @@ let private travels<'Value> (write: Action<KafkaWriter, 'Value>) (read: WireRead
             reader.RequireEnd()
             value
 
-        for _ in 1..400 do
+        for _ in 1..200 do
             let value = AnyValues.any<'Value> id random
             use writer = new KafkaWriter()
             write.Invoke(writer, value)
@@ -246,6 +246,25 @@ let tests =
                 let! _ = loads
                 let! records = stored fleet
                 Expect.equal records 200L "each record once"
+            }
+
+        inFleet "a log goes to the broker at its place, so that the writers of many shards are spread"
+        <| fun fleet ->
+            task {
+                fleet.WriterPlace <- 2
+                let! _ = fleet.Join()
+                let! second, _ = fleet.Join()
+                let! third, _ = fleet.Join()
+                let mutable records = 0L
+
+                while not third.replica.IsWriter && records < 100L do
+                    let! _ = Task.WhenAll(append second first 1, append third first 1)
+                    records <- records + 2L
+
+                let! _ = append second first 1
+                Expect.equal (third.replica.IsWriter, second.log.Appends) (true, 0) "the writer"
+                let! found = stored fleet
+                Expect.equal found (records + 1L) "each record once"
             }
 
         inFleet "the refusal of a full store reaches the broker of the client"

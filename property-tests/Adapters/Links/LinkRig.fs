@@ -23,6 +23,12 @@ let until (what: string) (isSo: unit -> bool) =
             do! Task.Delay 5
     }
 
+let private made = ref 0
+
+/// Makes ids that sort in the order in which they were made.
+let private nextId () =
+    Guid(Threading.Interlocked.Increment made, 0s, 0s, Guid.NewGuid().ToByteArray()[8..])
+
 /// A broker's links. Their clock stands still until a test moves it, so that a slow machine closes no link.
 type Links(blobs: IBlobStore, rack: string) =
     let socket =
@@ -40,7 +46,7 @@ type Links(blobs: IBlobStore, rack: string) =
     let peers =
         new Peers(
             new TcpLinkNetwork(socket, string endpoint, blobs),
-            Guid.NewGuid(),
+            nextId (),
             time,
             (fun line -> notices.Enqueue line)
         )
@@ -75,6 +81,9 @@ type Fleet() =
     /// The time after which a replica that joins later passes over a writer without progress.
     member val WriterPatience = patience with get, set
 
+    /// The place of the broker that should write the log, in the order in which the brokers join.
+    member val WriterPlace = 0 with get, set
+
     /// Opens a replica, and waits until it is linked with all others. The first one becomes the writer.
     member this.Join(?rack: string) =
         task {
@@ -89,6 +98,8 @@ type Fleet() =
                     RoomPause = TimeSpan.Zero,
                     MaxPoll = patience * 10.0,
                     WriterPatience = this.WriterPatience,
+                    WriterPlace = this.WriterPlace,
+                    PassOnEvery = TimeSpan.Zero,
                     Peers = links.Peers
                 )
 

@@ -14,7 +14,44 @@ let private served (broker: FlaggedBroker) (sources: string list) = [
     for source in sources -> isServed (fun () -> Caller(broker.Open source).Metadata())
 ]
 
+/// The variables of a broker on a store that several brokers can share.
+let private onS3 (mock: S3Mock.S3Mock) = [
+    "STORAGE_ENGINE", "s3://test"
+    "AWS_ENDPOINT_URL", mock.Endpoint 0
+    "AWS_ACCESS_KEY_ID", "id"
+    "AWS_SECRET_ACCESS_KEY", "secret"
+]
+
+let private linkLine = "Other brokers link with this one at"
+
 let rows = [
+    row "--link-url" "is where other brokers link; a directory and the value none have no port"
+    <| fun given ->
+        use mock = new S3Mock.S3Mock(S3Mock.ordinary)
+        let url = $"tcp://127.0.0.1:{Machine.freePort ()}"
+        use first = new FlaggedBroker(given url, onS3 mock)
+        Expect.stringContains first.Process.Log $"{linkLine} {url}" "the address"
+        use _second = new FlaggedBroker([], onS3 mock)
+        eventually "linked" (fun () -> first.Metric "tansu_link_peers" = 1.0)
+        use scratch = new Scratch()
+
+        for flags, variables in
+            [
+                given "none", onS3 mock
+                given "tcp://127.0.0.1:0", [ "STORAGE_ENGINE", scratch.Store ]
+            ] do
+            use without = new FlaggedBroker(flags, variables)
+            Expect.isFalse (without.Process.Log.Contains linkLine) "no port"
+
+    row "--advertised-link-url" "is what other brokers dial"
+    <| fun given ->
+        use mock = new S3Mock.S3Mock(S3Mock.ordinary)
+        use mapped = new Sockets.TcpListener(IPAddress.Loopback, 0)
+        mapped.Start()
+        use _first = new FlaggedBroker(given $"tcp://{mapped.LocalEndpoint}", onS3 mock)
+        use _second = new FlaggedBroker([], onS3 mock)
+        eventually "dialled" mapped.Pending
+
     row "--listener-url" "is where clients are served"
     <| fun given ->
         let address = $"127.0.0.1:{Machine.freePort ()}"

@@ -15,7 +15,9 @@ internal static class LinkPort
     /// <summary>The variables in which Fly.io, and by habit Kubernetes, name a machine's private address.</summary>
     private static readonly string[] AddressVariables = ["FLY_PRIVATE_IP", "POD_IP"];
 
-    /// <summary>Addresses that exist only in documentation. The system still says by which interface it would go.</summary>
+    /// <summary>
+    /// Addresses that exist only in documentation. The system still says by which interface it would go.
+    /// </summary>
     private static readonly string[] Elsewhere = ["192.0.2.1", "2001:db8::1"];
 
     /// <summary>Opens the port; null if the operator wants none, or no other broker can use the store.</summary>
@@ -81,7 +83,8 @@ internal static class LinkPort
     }
 
     private static bool IsWildcard(string host) =>
-        IPAddress.TryParse(host, out var address) && (address.Equals(IPAddress.Any) || address.Equals(IPAddress.IPv6Any));
+        IPAddress.TryParse(host, out var address)
+        && (address.Equals(IPAddress.Any) || address.Equals(IPAddress.IPv6Any));
 
     private static Socket Bind(Endpoint endpoint, bool mayTakeAnyPort)
     {
