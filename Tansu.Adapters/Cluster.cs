@@ -89,6 +89,11 @@ public sealed class Cluster : IAsyncDisposable
             ? new CatalogNews(() => catalog.Age, RefreshCatalogAsync, options.StoreTimeout)
             : null;
         _nodeLease = store.Limits.IsShared ? new NodeLease(this, registry, options) : null;
+        if (Peers is not null && _nodeLease is not null)
+        {
+            new NodeLinks(this, Peers, _nodeLease, options.StoreTimeout).Start();
+        }
+
         _roomProbe = new RoomProbe(store.PayloadBlobs, ClusterShard.LogName(0), replicaOptions);
         _signals = (store as ILogSignal)?.Subscribe(OnAppended);
     }

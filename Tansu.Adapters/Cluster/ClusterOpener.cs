@@ -52,6 +52,10 @@ internal static class ClusterOpener
         };
         var waiters = new PartitionWaiters();
         var cache = new RecordCache(options.CacheBytes);
+        var isReadingDear = store is TwoStores || !store.Limits.IsReadingFree;
+        var zone = replicaOptions.Peers is { } peers && options.Rack is not null && isReadingDear
+            ? new ZoneReads(peers, cache, store.Blobs, options.TimeProvider)
+            : null;
         CatalogReplica? known = null;
         var shards = new ShardSet(settings, options, (index, count, token) => OpenShardAsync(
             store,
@@ -60,6 +64,7 @@ internal static class ClusterOpener
             options with { ShardCount = identity.ShardCount, NewClusterLevel = ClusterIdentity.FirstLevel(identity, index) },
             replicaOptions,
             cache,
+            zone,
             waiters,
             store.Limits.Forgets ? static _ => KeepsNothing : topicId => CleanupOf(topicId, known?.Current.State),
             topicId => NameOf(topicId, known?.Current.State),
@@ -197,6 +202,7 @@ internal static class ClusterOpener
         ClusterOptions options,
         ReplicaOptions replicaOptions,
         RecordCache cache,
+        ZoneReads? zone,
         PartitionWaiters waiters,
         Func<TopicId, FSharpValueOption<Cleanup>> cleanup,
         Func<TopicId, string?> nameOf,
@@ -204,7 +210,11 @@ internal static class ClusterOpener
     {
         var log = await OpenLogAsync(store, ClusterShard.LogName(index), options, cancellationToken);
         var guard = LogGuard.Begin(store, log.Name, options, cancellationToken);
-        var reader = new RecordsReader(index, log, store.Blobs, cache, Math.Min(store.Limits.ReadAheadBytes, options.MaxEntryBytes));
+        var reader = new RecordsReader(index, log, store.Blobs, cache, Math.Min(store.Limits.ReadAheadBytes, options.MaxEntryBytes))
+        {
+            Zone = zone,
+        };
+        zone?.AddLog(index, log);
         var observer = new ShardObserver(reader, waiters);
         var replica = await ShardReplica.OpenAsync(
             log,

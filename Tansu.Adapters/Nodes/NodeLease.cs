@@ -38,7 +38,7 @@ internal sealed class NodeLease : IAsyncDisposable
         _cluster.LearnNodes();
         if (_registry.IsRegistrationDue)
         {
-            await RegisterAsync();
+            await RenewAsync();
         }
     }
 
@@ -103,10 +103,12 @@ internal sealed class NodeLease : IAsyncDisposable
         _stopping.Dispose();
     }
 
-    private async Task RegisterAsync()
+    /// <summary>Renews this node's lease, unless the broker stops.</summary>
+    public async Task RenewAsync()
     {
         if (!_stopping.IsCancellationRequested)
         {
+            _cluster.LearnNodes();
             await RegisterAsync(_cluster.SubmitAsync, _registry, _options);
             _cluster.LearnNodes();
         }
@@ -122,7 +124,7 @@ internal sealed class NodeLease : IAsyncDisposable
         _cluster.LearnNodes();
         if (_registry.IsAnswerDue)
         {
-            await RegisterAsync();
+            await RenewAsync();
         }
     }
 

@@ -30,6 +30,12 @@ public sealed class RecordsReader(int shard, IEventLog log, IBlobStore blobs, Re
     /// <summary>The number of reads that found records or an index page damaged or missing.</summary>
     public long DamagedReads => Interlocked.Read(ref _damagedReads);
 
+    /// <summary>Shares reads with the other brokers of the zone; null if this broker reads by itself.</summary>
+    public ZoneReads? Zone { get; init; }
+
+    /// <summary>Tells the zone's reads of a committed entry.</summary>
+    internal void Note(long entryNumber, IReadOnlyList<ShardEvent> events) => Zone?.Note(shard, entryNumber, events);
+
     /// <summary>Counts a read that found damage, or that missed something which the newest state needs.</summary>
     public void CountDamage() => Interlocked.Increment(ref _damagedReads);
 
@@ -555,6 +561,12 @@ public sealed class RecordsReader(int shard, IEventLog log, IBlobStore blobs, Re
     /// <summary>Reads a chunk from the store, checks it, and sets its offsets.</summary>
     private async ValueTask ReadFromStoreAsync(Chunk chunk, Memory<byte> bytes)
     {
+        if (Zone is not null && await Zone.TryReadAsync(Key(chunk, CacheKey.Whole), chunk.Position, bytes)
+            && ChunkCheck.Prepare(chunk, bytes.Span) is null)
+        {
+            return;
+        }
+
         await ReadSourceAsync(chunk, chunk.Position, bytes);
         if (ChunkCheck.Prepare(chunk, bytes.Span) is { } finding)
         {

@@ -47,6 +47,7 @@ internal sealed class ShardObserver(RecordsReader reader, PartitionWaiters waite
             _kept.Clear();
         }
 
+        reader.Note(entryNumber, events);
         Compactor?.OnCommitted(entryNumber, events);
     }
 

@@ -3,6 +3,7 @@ using System.Runtime;
 using System.Runtime.InteropServices;
 using Serilog;
 using Tansu.Adapters.Stores;
+using Tansu.Adapters.Threads;
 using Tansu.Host.CommandLine;
 using Tansu.Host.Handlers;
 using Tansu.Host.Http;
@@ -24,6 +25,9 @@ public static class BrokerCommand
 
     /// <summary>The longest time for stopping. Acknowledged records are durable, so a hard end loses nothing.</summary>
     public static readonly TimeSpan StopTimeout = TimeSpan.FromSeconds(4.5);
+
+    /// <summary>The longest time for which a stopping broker goes on serving while it tells the others.</summary>
+    private static readonly TimeSpan HeadStart = TimeSpan.FromMilliseconds(400);
 
     /// <summary>Runs a broker until SIGTERM or SIGINT.</summary>
     /// <param name="options">The command line's options.</param>
@@ -83,8 +87,9 @@ public static class BrokerCommand
 
         var apis = HandlerList.Create(broker);
         listeners.Start(BrokerWiring.DispatcherOf(broker, apis, options));
+        using var loads = new BrokerLoads(broker, apis);
         using var console = options.Get(BrokerFlags.WebConsole) && metricsListener is not null
-            ? new ConsoleSite(broker, apis, listeners.Budget, metrics, options, heapBytes)
+            ? new ConsoleSite(broker, apis, listeners.Budget, metrics, loads, options, heapBytes)
             : null;
         metricsListener?.Serve(console);
         metrics.Open(broker, apis);
@@ -185,8 +190,11 @@ public static class BrokerCommand
 
     private static async Task StopInOrderAsync(KafkaListeners listeners, Broker broker)
     {
-        // Leave the cluster at once: other brokers send clients here until they know.
-        await Task.WhenAll(broker.Cluster.LeaveAsync(Grace), listeners.StopAsync(Grace)).ConfigureAwait(false);
+        // Leave the cluster first. A client that loses its connection asks another broker at once, and waits for a
+        // second if it is sent here again.
+        var leaving = broker.Cluster.LeaveAsync(Grace);
+        await leaving.WaitAsync(broker.Cluster.Nodes.All.Count > 1 ? HeadStart : TimeSpan.Zero).Settled();
+        await Task.WhenAll(leaving, listeners.StopAsync(Grace)).ConfigureAwait(false);
         await broker.DisposeAsync().ConfigureAwait(false);
     }
 

@@ -33,6 +33,7 @@ let tests =
             Lane.file Crashes.tests
             FullDisk.tests
             ManyBrokers.tests
+            ZonedClients.tests
             OnAzure.tests
             Backup.tests
             Mirroring.tests

@@ -186,6 +186,22 @@ exports.token = async ({ page, see, open, press, type }) => {
     await see('WEB_CONSOLE_TOKEN');
 };
 
+// The test kills the broker in the south at the first line.
+exports.brokers = async ({ page, kafka, see, row }) => {
+    const producer = kafka('shop,az=south').producer();
+    await producer.connect();
+    const selling = setInterval(() => producer.send({ topic: 't', messages: [{ value: 'x'.repeat(20_000) }] }), 500);
+    await row(/^2 \S+ south .*[\d.]+ KiB 0 B [\d.]+$/);
+    clearInterval(selling);
+    await row(/^1 \S+ this broker north .*0 B 0 B [\d.]+$/);
+    for (const role of ['writes the catalog', 'writes shard 0', 'merges shard 0']) await see(role);
+    await page.setViewportSize({ width: 390, height: 760 });
+    await fitsAndIsText(page);
+    await producer.disconnect();
+    console.log('seen');
+    await page.getByRole('row', { name: 'south' }).waitFor({ state: 'detached' });
+};
+
 // The test takes the store away at the first line, and gives it back at the second.
 exports.outage = async ({ page, see, row, open }) => {
     await see('Takes writes');

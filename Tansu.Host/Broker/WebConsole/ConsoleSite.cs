@@ -24,14 +24,21 @@ internal sealed class ConsoleSite : IHttpSite, IDisposable
     private int _admittingCount;
 
     /// <summary>Begins to keep the history. All other work waits for a request.</summary>
-    public ConsoleSite(Broker broker, ApiTable apis, RequestBudget budget, BrokerMetrics metrics, BrokerOptions options, long heapBytes)
+    public ConsoleSite(
+        Broker broker,
+        ApiTable apis,
+        RequestBudget budget,
+        BrokerMetrics metrics,
+        BrokerLoads loads,
+        BrokerOptions options,
+        long heapBytes)
     {
         var dispatcher = new RequestDispatcher(apis, broker.Log) { Quotas = broker.Quotas };
         _maxBytes = (int)Math.Clamp(heapBytes / 128, MiB, 16 * MiB);
         _access = new ConsoleAccess(broker, options);
         _access.WarnIfTokenIsUseless();
         _history = new History(broker, apis);
-        _overview = new Overview(broker, metrics, _history);
+        _overview = new Overview(broker, metrics, _history, loads);
         _turns = new ConsoleTurns(user => new LocalConnection(broker, dispatcher, budget, user, _maxBytes), broker.TimeProvider);
     }
 

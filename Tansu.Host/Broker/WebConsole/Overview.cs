@@ -7,7 +7,7 @@ using Tansu.Host.Http;
 namespace Tansu.Host.WebConsole;
 
 /// <summary>Tells whether this broker is well. Uses no handler, so it also answers while the store is away.</summary>
-internal sealed class Overview(Broker broker, BrokerMetrics metrics, History history)
+internal sealed class Overview(Broker broker, BrokerMetrics metrics, History history, BrokerLoads loads)
 {
     /// <summary>All visitors share a check for this time, since each check asks the store.</summary>
     private static readonly TimeSpan CheckAge = TimeSpan.FromSeconds(4);
@@ -31,11 +31,29 @@ internal sealed class Overview(Broker broker, BrokerMetrics metrics, History his
 
         json.WriteString("clusterId", broker.Cluster.ClusterId);
         json.WriteFormatLevel(broker.Cluster.Catalog.Level, FormatLevel.Highest);
-        json.WriteObjects("brokers", broker.Cluster.Nodes.All, node =>
+        var processes = await loads.AskAllAsync();
+        var nodes = broker.Cluster.Nodes;
+        var housekept = Enumerable.Range(0, nodes.ShardCount).ToLookup(shard => nodes.HousekeeperOf(shard).Id);
+        json.WriteObjects("brokers", nodes.All, node =>
         {
             json.WriteNumber("id", node.Id);
             json.WriteString("address", new Endpoint(node.Host, node.Port).Text);
             json.WriteBoolean("self", node.Id == broker.Cluster.Self.Id);
+            json.WriteString("rack", nodes.RackOf(node.Id));
+            json.WriteStartArray("mergesShards");
+            foreach (var shard in housekept[node.Id])
+            {
+                json.WriteNumberValue(shard);
+            }
+
+            json.WriteEndArray();
+            json.WriteStartArray("processes");
+            foreach (var process in processes[node.Id])
+            {
+                json.WriteRawValue(process.Span);
+            }
+
+            json.WriteEndArray();
         });
     }
 

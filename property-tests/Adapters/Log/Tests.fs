@@ -12,6 +12,7 @@ let tests =
         Objects.tests
         Following.tests
         Linking.tests
+        ZoneReading.tests
         Forwarding.tests
         Trimmed.tests
         WithoutRoom.tests

@@ -57,6 +57,11 @@ let tests =
             use broker = new FlaggedBroker([], [ "WEB_CONSOLE_TOKEN", consoleToken ])
             play "token" ignore broker
 
+        testCase "shows the zone, role and load of each broker, and drops one that is killed"
+        <| fun () ->
+            use brokers = new LinkedBrokers.LinkedBrokers([ "north"; "south" ], [])
+            play "brokers" (fun _ -> brokers[1].Process.Kill()) brokers[0]
+
         testCase "says that the broker has lost its store, and that it has it again"
         <| fun () ->
             let server = Stores.PostgresServer.shared.Value

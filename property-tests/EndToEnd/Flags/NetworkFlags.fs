@@ -67,6 +67,16 @@ let rows = [
     brokerRow "--rack" "eu-1a" [] "is told to clients"
     <| fun broker -> Expect.equal (broker.Connect().Metadata().Brokers[0].Rack) "eu-1a" "the rack"
 
+    row "--rack-cidrs" "sends a client to the zone of its subnet"
+    <| fun given ->
+        use brokers =
+            new LinkedBrokers.LinkedBrokers([ "a"; "b" ], given "a=127.0.1.0/24,b=127.0.2.0/24")
+
+        let leaderFor source =
+            Caller(brokers[0].Open source).Metadata().Topics[0].Partitions[0].LeaderId
+
+        Expect.equal (leaderFor "127.0.1.1", leaderFor "127.0.2.1") (1, 2) "leaders"
+
     row "--metrics-listener-url" "is where health is served"
     <| fun given ->
         let port = Machine.freePort ()

@@ -33,21 +33,41 @@ function charts(history) {
     ];
 }
 
-function addresses({ listeners, brokers, clusterId, version, formatLevel, highestFormatLevel, upgradeBrings }) {
+function connecting({ listeners }) {
     const first = `echo hello | ${command(listeners[0], 'cat', 'produce', 'greetings')}`;
-    return [
-        card('Connect',
-            listeners.map(({ address, protocol }) => element('p', 'Clients use ', element('b', address), ' ', badge(protocol))),
-            element('div.row.command', element('code.wide', first), copyButton('Copy', first))),
-        card('Brokers',
-            table(brokers, 'No broker is live.', {
-                '#Id': broker => broker.id,
-                Address: broker => [broker.address, ' ', broker.self && badge('this broker')],
-            }),
-            note(`Cluster ${clusterId} · Tansu ${version} · format level ${formatLevel}`),
-            formatLevel < highestFormatLevel && element('p', element('code', 'tansu cluster upgrade'),
-                ` raises the format level to ${highestFormatLevel}, which brings ${upgradeBrings.join('; ')}. Older brokers then end.`)),
+    return card('Connect',
+        listeners.map(({ address, protocol }) => element('p', 'Clients use ', element('b', address), ' ', badge(protocol))),
+        element('div.row.command', element('code.wide', first), copyButton('Copy', first)));
+}
+
+const shards = list => (list.length > 4 ? `${list.length} shards` : `shard${list.length > 1 ? 's' : ''} ${list.join(', ')}`);
+
+function roles({ mergesShards, writesShards, writesCatalog }) {
+    const texts = [
+        !writesShards && 'not linked',
+        writesCatalog && 'writes the catalog',
+        writesShards?.length > 0 && `writes ${shards(writesShards)}`,
+        mergesShards.length > 0 && `merges ${shards(mergesShards)}`,
     ];
+    return texts.filter(Boolean).flatMap(text => [badge(text), ' ']);
+}
+
+function members({ brokers, clusterId, version, formatLevel, highestFormatLevel, upgradeBrings }) {
+    // Brokers behind one address are one node, and each gets a row.
+    const rows = brokers.flatMap(node => (node.processes.length > 0 ? node.processes.map(one => ({ ...node, ...one })) : [node]));
+    return card('Brokers',
+        table(rows, 'No broker is live.', {
+            '#Id': broker => broker.id,
+            Address: broker => [broker.address, ' ', broker.self && badge('this broker')],
+            Zone: broker => broker.rack ?? '–',
+            Role: roles,
+            '#In a second': broker => bytes(broker.bytesInPerSecond),
+            '#Out a second': broker => bytes(broker.bytesOutPerSecond),
+            '#Requests a second': broker => number(broker.requestsPerSecond),
+        }),
+        note(`Cluster ${clusterId} · Tansu ${version} · format level ${formatLevel}`),
+        formatLevel < highestFormatLevel && element('p', element('code', 'tansu cluster upgrade'),
+            ` raises the format level to ${highestFormatLevel}, which brings ${upgradeBrings.join('; ')}. Older brokers then end.`));
 }
 
 export const overview = ({ session, live }) => [
@@ -55,6 +75,6 @@ export const overview = ({ session, live }) => [
     session.limited && element('p.banner', `${sentence(session.limited)}.`),
     live(async () => {
         const answer = await get('overview');
-        return [health(answer), element('div.pair', charts(answer.history), answer.brokers && addresses({ ...session, ...answer }))];
+        return [health(answer), element('div.pair', charts(answer.history)), ...(answer.brokers ? [members(answer), connecting(session)] : [])];
     }),
 ];
