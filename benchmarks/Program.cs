@@ -19,6 +19,7 @@ var benchmarks = new Dictionary<string, Func<string[], Task<int>>>(StringCompare
     ["slow-store"] = SlowStoreBenchmark.RunAsync,
     ["stores"] = StoresBenchmark.RunAsync,
     ["tls"] = TlsBenchmark.RunAsync,
+    ["two-stores"] = TwoStoresBenchmark.RunAsync,
 };
 
 // Run a part of a benchmark that needs a process of its own.

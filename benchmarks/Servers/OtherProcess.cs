@@ -151,11 +151,17 @@ internal sealed partial class OtherProcess : IDisposable
         return 0;
     }
 
+    /// <summary>Returns a page of the broker's metrics port.</summary>
+    public async Task<string> PageAsync(string path)
+    {
+        using var http = new HttpClient();
+        return await http.GetStringAsync(new Uri($"http://127.0.0.1:{_metricsPort}/{path}"));
+    }
+
     /// <summary>Returns a sample of the broker's metrics, or the sum of several.</summary>
     public async Task<double> MetricAsync(string name)
     {
-        using var http = new HttpClient();
-        var text = await http.GetStringAsync(new Uri($"http://127.0.0.1:{_metricsPort}/metrics"));
+        var text = await PageAsync("metrics");
         return text.Split('\n')
             .Where(line => line.StartsWith(name, StringComparison.Ordinal) && line[name.Length] is ' ' or '{' or '}')
             .Sum(static line => double.Parse(line[(line.LastIndexOf(' ') + 1)..], CultureInfo.InvariantCulture));

@@ -40,6 +40,21 @@ internal sealed class PostgresServer : IDisposable
         await command.ExecuteNonQueryAsync();
     }
 
+    /// <summary>Returns the bytes of a cluster's entries, snapshots and objects, without the deleted ones.</summary>
+    public async Task<long> StoredBytesAsync(string database)
+    {
+        await using var connection = await ConnectAsync(database);
+        await using var command = new NpgsqlCommand(
+            """
+            SELECT coalesce(sum(bytes), 0) FROM (
+                SELECT octet_length(head) + octet_length(payload) AS bytes FROM tansu_entry
+                UNION ALL SELECT octet_length(content) FROM tansu_snapshot
+                UNION ALL SELECT octet_length(content) FROM tansu_blob) AS stored
+            """,
+            connection);
+        return (long)(await command.ExecuteScalarAsync())!;
+    }
+
     /// <summary>
     /// Inserts the same bytes into a table like that of the entries, over one connection, with one row and one commit
     /// after another. The broker writes a log in the same way.

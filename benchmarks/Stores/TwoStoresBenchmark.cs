@@ -1,0 +1,127 @@
+using System.Diagnostics;
+using System.Globalization;
+using System.Net;
+
+namespace Tansu.Benchmarks;
+
+/// <summary>
+/// Measures PostgreSQL with a data store on S3: the latency beside PostgreSQL alone, the size of the database under a
+/// steady load, and the PUTs for each byte. Another part counts an idle broker's requests before and after it gets
+/// shards.
+/// </summary>
+internal static class TwoStoresBenchmark
+{
+    private const int Partitions = 4;
+    private const double BytesPerSecond = 5e6;
+
+    /// <summary>Takes the seconds of each part, then the parts to run; without any, all parts run.</summary>
+    public static async Task<int> RunAsync(string[] arguments)
+    {
+        var duration = TimeSpan.FromSeconds(arguments.Length > 0 ? double.Parse(arguments[0], CultureInfo.InvariantCulture) : 90);
+        using var postgres = PostgresServer.Start();
+        using var s3 = new TimedS3(IPAddress.Loopback);
+        foreach (var variable in s3.Variables.Select(static variable => variable.Split('=', 2)))
+        {
+            Environment.SetEnvironmentVariable(variable[0], variable[1]);
+        }
+
+        foreach (var part in arguments.Length > 1 ? arguments[1..] : ["latency", "size", "shards"])
+        {
+            await (part switch
+            {
+                "latency" => LatencyAsync(postgres, duration),
+                "size" => Task.WhenAll(SizeAsync(postgres, 16 * 1024, duration), SizeAsync(postgres, 512 * 1024, duration)),
+                "shards" => ShardsAsync(s3),
+                _ => throw new ArgumentException($"there is no part {part}"),
+            });
+        }
+
+        return 0;
+    }
+
+    /// <summary>Sends one record at a time to each broker in short turns, while passes run every two seconds.</summary>
+    private static async Task LatencyAsync(PostgresServer postgres, TimeSpan duration)
+    {
+        string[] merging = ["--compaction-interval", "2000"];
+        using var alone = await StartAsync(postgres, "alone", merging);
+        using var both = await StartAsync(postgres, "with_data", [.. merging, "--data-store", "s3://test/latency"]);
+        using var onS3 = await OtherProcess.BrokerAsync("s3://test/alone", merging);
+        await onS3.CreateTopicAsync(Partitions);
+        var frame = BrokerUnderTest.NamedFrames(BrokerUnderTest.TopicName, 1, 1024, 1024)[0];
+        (string Name, OtherProcess Broker, List<double> Times)[] runs =
+            [("PostgreSQL", alone, []), ("PostgreSQL and S3", both, []), ("S3", onS3, [])];
+        for (var clock = Stopwatch.StartNew(); clock.Elapsed < duration;)
+        {
+            foreach (var (_, broker, times) in runs)
+            {
+                using var client = new OneAtATime(broker.Port, frame);
+
+                // The first fifth warms the brokers up.
+                client.Run(TimeSpan.FromMilliseconds(100), clock.Elapsed < duration / 5 ? [] : times);
+            }
+        }
+
+        Array.ForEach(runs, static run => run.Times.Sort());
+        foreach (var (name, _, times) in runs)
+        {
+            string At(double share) => $"{Medians.At(times, share):F2} ms, {Medians.At(times, share) / Medians.At(runs[0].Times, share):F2} times";
+            Console.WriteLine($"one record at a time, {name}: p50 {At(0.5)}; p99 {At(0.99)}; {times.Count} records");
+        }
+    }
+
+    private static async Task SizeAsync(PostgresServer postgres, int batchBytes, TimeSpan duration)
+    {
+        var database = $"batches_{batchBytes}";
+        using var broker = await StartAsync(postgres, database, ["--data-store", $"s3://test/{database}"]);
+        using var load = await PacedLoad.ConnectAsync(broker.Port, Partitions);
+        var frames = BrokerUnderTest.NamedFrames(BrokerUnderTest.TopicName, Partitions, batchBytes, 1024);
+        var sending = load.RunAsync(frames, BytesPerSecond / batchBytes, isEven: false, duration);
+        var sizes = new List<long>();
+        while (await Task.WhenAny(sending, Task.Delay(1000)) != sending)
+        {
+            sizes.Add(await postgres.StoredBytesAsync(database));
+        }
+
+        var (sent, seconds) = await sending;
+        var peaks = sizes.Chunk((sizes.Count + 3) / 4).Select(quarter => $"{quarter.Max() / (sent / seconds):F0}");
+        var puts = await broker.MetricAsync("tansu_data_store_seconds_count{operation=\"put_object\"");
+        var moved = await broker.MetricAsync("tansu_data_store_bytes_total{operation=\"put_object\"");
+        Console.WriteLine(
+            $"{sent / seconds / 1e6:F1} MB/s in batches of {batchBytes / 1024} KiB, {sent / 1e6:F0} MB: the database held at most "
+            + $"{string.Join(", ", peaks)} s of records in each quarter; {puts} PUTs wrote {moved / 1e6:F0} MB, {puts / moved * 1e9:F0} for each GB");
+    }
+
+    /// <summary>Counts the requests for 100 records and 20 probes of readiness, with one shard and with 64.</summary>
+    private static async Task ShardsAsync(TimedS3 s3)
+    {
+        using var broker = await OtherProcess.BrokerAsync("s3://test/shards");
+        await broker.CreateTopicAsync(1);
+        using var client = new SerialClient(broker.Port);
+        var frame = BrokerUnderTest.NamedFrames(BrokerUnderTest.TopicName, 1, 1024, 1024)[0];
+        async Task CountAsync(int shards)
+        {
+            var before = s3.Counts;
+            for (var record = 0; record < 100; record++)
+            {
+                client.Ask(frame);
+                await (record % 5 == 0 ? broker.PageAsync("health/ready") : Task.CompletedTask);
+            }
+
+            var counts = s3.Counts.Since(before);
+            Console.WriteLine($"100 records and 20 probes, {shards} shard(s): {counts.Puts} PUTs, {counts.Gets} GETs, {counts.OfCatalog} for the catalog");
+        }
+
+        await CountAsync(1);
+        string[] adding = ["cluster", "add-shards", "63", "-b", $"127.0.0.1:{broker.Port}"];
+        OtherProcess.Run(new ProcessStartInfo(Path.GetFullPath(OtherProcess.BrokerProgram), adding), "see above");
+        await CountAsync(64);
+    }
+
+    private static async Task<OtherProcess> StartAsync(PostgresServer postgres, string database, string[] flags)
+    {
+        await postgres.CreateAsync(database);
+        var broker = await OtherProcess.BrokerAsync(postgres.Url(database), flags);
+        await broker.CreateTopicAsync(Partitions);
+        return broker;
+    }
+}
