@@ -86,17 +86,24 @@ let produce
                 }
             |]
 
-        match!
-            (broker.ShardOf batch.Partition)
-                .Replica.SubmitAsync(
-                    command,
-                    Payload([| ReadOnlyMemory bytes |], [| batch.Partition.GetHashCode() |]),
-                    cluster.Settings.BrokerPatience,
-                    connection.Chain
-                )
-        with
+        let replica = (broker.ShardOf batch.Partition).Replica
+
+        let payload =
+            Payload([| ReadOnlyMemory bytes |], [| batch.Partition.GetHashCode() |])
+
+        cluster.LinkChecks.OnSubmitted(batch, broker.Id)
+
+        match! replica.SubmitAsync(command, payload, cluster.Settings.BrokerPatience, connection.Chain) with
         | BatchesJudged [| Appended(offset, logStart) |] ->
             cluster.Judge.OnAnswered(broker.Name, batch, offset)
+            let known = replica.Current.State
+
+            if
+                (Shard.partition batch.Partition known).HighWatermark <= offset
+                && not (known.RemovedTopics.ContainsKey batch.Partition.TopicId)
+            then
+                cluster.Judge.Violation $"{broker.Name} acknowledges batch {batch.Id} before its own state has it"
+
             return Appended(offset, logStart)
         | BatchesJudged [| refused |] -> return refused
         | _ -> return failwith "not the answer to a produce request"

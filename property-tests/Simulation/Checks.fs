@@ -182,6 +182,9 @@ type LogJudge
     /// Checks of the stored records, and of what may have been removed.
     member _.Storage = storage
 
+    /// Runs for each new entry, with the nonce of its writer, after its records are noted.
+    member val OnEntry: Guid -> IReadOnlyList<ShardEvent> -> unit = (fun _ _ -> ()) with get, set
+
     /// Applies and checks an entry that the store is about to create.
     member this.OnEntryCreated(number: int64, content: byte[]) =
         remember number
@@ -213,6 +216,7 @@ type LogJudge
             note $"entry {number} of {logName} is created with {entry.Events.Count} events"
             states.Add state
             events.Add entry.Events
+            this.OnEntry entry.CommitId.WriterNonce entry.Events
         elif number <= this.Tail then
             note $"entry {number} of {logName} is created again"
             ghosts <- ghosts + 1

@@ -7,6 +7,7 @@ open System.Threading
 open System.Threading.Tasks
 open Tansu.Adapters.Compaction
 open Tansu.Adapters.Groups
+open Tansu.Adapters.Links
 open Tansu.Adapters.Log
 open Tansu.Adapters.Reading
 open Tansu.Adapters.Stores
@@ -32,8 +33,14 @@ type World(scheduler: Scheduler, settings: Settings) =
         )
 
     let catalog = CatalogJudge(Topics.catalogSettings settings, judge)
+    let wires = Wires(scheduler, judge.Findings, settings.Links.LinkFaults)
+    let ports = Dictionary<string, LinkPort>()
+    let linkChecks = LinkChecks judge
 
     do
+        for log in judge.Logs do
+            log.OnEntry <- fun writer events -> linkChecks.OnEntry(log.LogName, writer, events)
+
         space.OnCreated <-
             fun name content ->
                 catalog.OnCreated(name, content)
@@ -61,6 +68,12 @@ type World(scheduler: Scheduler, settings: Settings) =
     member _.Store = store
     member _.Judge = judge
     member _.CatalogJudge = catalog
+    member _.Wires = wires
+    member _.LinkChecks = linkChecks
+
+    /// Makes the port for the links of a broker's process.
+    member _.NewPort(broker: int, owner: Process) =
+        new LinkPort(wires, ports, broker, owner, LinkControls.tamper settings.Control)
 
     /// Sum of the work of all compactors.
     member val Compaction = CompactionCounts() with get, set
@@ -112,6 +125,9 @@ type Broker(number: int, cluster: World) =
     let settings = cluster.Settings
     let mutable incarnation = 0
     let mutable shardSet = Unchecked.defaultof<Tansu.Adapters.ShardSet>
+    let mutable port: LinkPort = null
+    let mutable peers: Peers = null
+    let mutable isStopping = false
     let mutable checkedCatalog: Published<CatalogState> = null
 
     member val Name = $"broker {number}" with get, set
@@ -127,6 +143,7 @@ type Broker(number: int, cluster: World) =
     /// True while the broker compacts.
     member val IsCompacting = false with get, set
 
+    member _.Number = number
     member _.Incarnation = incarnation
 
     /// Returns a shard. If the broker has not opened it, it reads the catalog, and the client has to ask again.
@@ -137,6 +154,9 @@ type Broker(number: int, cluster: World) =
             raise (NotThereException())
 
         this.Shards[index]
+
+    /// Id of the broker's process on its links; empty for a broker without links.
+    member _.Id = if isNull peers then Guid.Empty else peers.Self.Id
 
     /// Returns the shard of a partition.
     member this.ShardOf(key: TopicPartition) =
@@ -172,7 +192,7 @@ type Broker(number: int, cluster: World) =
             with failure ->
                 cluster.Judge.Violation $"{this.Name} ended: {failure.GetType().Name}: {failure.Message}"
 
-            if obj.ReferenceEquals(itsProcess, this.Process) then
+            if obj.ReferenceEquals(itsProcess, this.Process) && not isStopping then
                 this.Crash()
                 this.Start()
         }
@@ -199,13 +219,17 @@ type Broker(number: int, cluster: World) =
             if settings.FirstShards + shardSet.Catalog.AddedShards > this.Shards.Length then
                 cluster.Judge.Violation $"{this.Name} serves a catalog whose shards it has not opened"
 
-    member private this.ReplicaOptions(itsProcess: Process) =
+    member private this.ReplicaOptions(itsProcess: Process, writerPlace: int) =
         ReplicaOptions(
             CommitInterval = settings.CommitInterval,
             InlinePayloadBytes = settings.InlinePayloadBytes,
             DataObjectBytes = settings.DataObjectBytes,
             SnapshotEveryEntries = settings.SnapshotEveryEntries,
             SnapshotLeastShareOfState = 0.0,
+            Peers = peers,
+            WriterPlace = writerPlace,
+            ForwardedBytes = settings.Links.ForwardedBytes,
+            WriterPatience = settings.Links.WriterPatience,
             TimeProvider = itsProcess.Time,
             Random = Random(scheduler.Random.Next()),
             OnNotice = (fun text -> cluster.Judge.Note $"{this.Name}: {text}")
@@ -235,7 +259,7 @@ type Broker(number: int, cluster: World) =
         (itsProcess: Process, objects: IObjects, observer: Tansu.Adapters.ShardSet)
         : Task<CatalogReplica> =
         let rules = Topics.catalogSettings settings
-        let options = this.ReplicaOptions itsProcess
+        let options = this.ReplicaOptions(itsProcess, 0)
         let topics = Topics.toCreate settings
 
         // Controls take safeguards only from the shards, so that the checks of the shards have to notice them.
@@ -303,18 +327,21 @@ type Broker(number: int, cluster: World) =
                 member _.OnAppending(number, events, written) =
                     inner.OnAppending(number, events, written)
 
-                member _.OnCommitted(number, events, isOwn) =
+                member _.OnCommitted(number, events, isPrepared) =
                     if not (isNull opened.Value) then
                         opened.Value.Taken <- opened.Value.Taken + 1
 
+                        if isPrepared && not opened.Value.Replica.IsWriter then
+                            cluster.Judge.Findings.Count "entries pushed"
+
                     judge.OnCommitted(this.Name, number, events)
-                    inner.OnCommitted(number, events, isOwn)
+                    inner.OnCommitted(number, events, isPrepared)
 
                 member _.OnPublished(events, isOwn) = inner.OnPublished(events, isOwn)
                 member _.OnSkipped() = inner.OnSkipped()
         }
 
-        let options = this.ReplicaOptions itsProcess
+        let options = this.ReplicaOptions(itsProcess, index)
 
         let cleanup (topicId: TopicId) =
             if catalog.IsCompletedSuccessfully then
@@ -404,6 +431,14 @@ type Broker(number: int, cluster: World) =
         let skew = TimeSpan.FromMilliseconds(float (random.Next(-5000, 5000)))
         let itsProcess = scheduler.NewProcess($"{this.Name}.{incarnation}", skew)
         this.Process <- itsProcess
+        isStopping <- false
+
+        if number > settings.Brokers - settings.Links.Linked then
+            let id = Array.zeroCreate<byte> 16
+            random.NextBytes id
+            port <- cluster.NewPort(number, itsProcess)
+            peers <- new Peers(port, Guid id, itsProcess.Time, (fun text -> cluster.Judge.Note $"{this.Name}: {text}"))
+            cluster.LinkChecks.OnLinked this.Id
 
         let objects =
             FaultyObjects(
@@ -485,6 +520,9 @@ type Broker(number: int, cluster: World) =
                     this.Shards <- [||]
                     shards.ForEach(fun shard -> this.Shards <- Array.append this.Shards [| opened[shard.Index] |])
                     this.RemoveTopicsNowAndThen itsProcess |> ignore
+
+                    if not (isNull peers) then
+                        peers.Start(number, null)
             }
 
         scheduler.Spawn(itsProcess, start) |> ignore
@@ -496,9 +534,43 @@ type Broker(number: int, cluster: World) =
         if not (isNull this.Process) then
             scheduler.Kill this.Process
 
+        if not (isNull port) then
+            port.Crash(withMachine = (not isStopping && scheduler.Random.Next 3 = 0))
+
         this.Shards <- null
         this.Transactions <- null
         this.IsCompacting <- false
+
+    /// Finishes the running commands, says goodbye on the links and ends, as `Cluster.StopAsync` does.
+    member this.StopInOrder(grace: TimeSpan, onEnded: unit -> unit) =
+        let stop () =
+            task {
+                this.Transactions.Stop()
+
+                for shard in this.Shards do
+                    shard.Groups.Stop()
+
+                let stopping = [
+                    this.Catalog.StopAsync grace
+                    for shard in this.Shards do
+                        shard.Replica.StopAsync grace
+                ]
+
+                for one in stopping do
+                    do! one
+
+                if not (isNull peers) then
+                    do! peers.StopAsync(grace / 4.0)
+                    cluster.Judge.Findings.Count "linked brokers stopped in order"
+
+                this.Crash()
+                onEnded ()
+            }
+
+        if not (isNull this.Shards) && not isStopping then
+            cluster.Judge.Note $"{this.Name} stops in order"
+            isStopping <- true
+            scheduler.Spawn(this.Process, stop) |> ignore
 
     /// Reads the catalog, and finishes deletions of topics that other brokers have left, as housekeeping does.
     member private this.RemoveTopicsNowAndThen(itsProcess: Process) : Task<unit> =

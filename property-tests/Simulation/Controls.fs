@@ -58,6 +58,16 @@ type Control =
     | StableOffsetIgnored
     /// EndTxn ends whichever transaction is open.
     | AnyTransactionEnds
+    /// A link accepts a message that it has had before.
+    | RepeatsAccepted
+    /// A link goes on after a lost message.
+    | GapsIgnored
+    /// A writer appends forwarded commands although another broker has appended since they were sent.
+    | SessionsNeverEnd
+    /// A writer reports an entry without the replies to the commands in it.
+    | RepliesLeftOut
+    /// A writer tells other brokers the log's end without reading the store.
+    | EndFromMemory
 
 [<RequireQualifiedAccess>]
 module Controls =

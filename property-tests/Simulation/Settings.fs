@@ -5,6 +5,19 @@ open System
 open System.Globalization
 open Tansu.Domain
 
+/// Settings of the links in a run.
+type LinkSettings = {
+    /// Number of brokers with links. The first ones have none, like released brokers.
+    Linked: int
+    LinkFaults: LinkFaults
+    /// Mean time between cuts of links, orderly stops and strikes at writers; zero for none.
+    MeanQuiet: TimeSpan
+    /// Most bytes of batches under way to a writer. More go through the store.
+    ForwardedBytes: int
+    /// Time after which a writer that reports nothing is passed over. Any value has to be safe.
+    WriterPatience: TimeSpan
+}
+
 /// Settings of a run, drawn from its seed.
 type Settings = {
     Brokers: int
@@ -53,6 +66,7 @@ type Settings = {
     /// Time after which a broker answers a request with a timeout.
     BrokerPatience: TimeSpan
     Faults: Faults
+    Links: LinkSettings
     /// Mean time between crashes, pauses and disconnections; zero for none.
     MeanPeace: TimeSpan
     /// Longest pause of a broker.

@@ -49,6 +49,37 @@ let private drawFaults (random: Random) : Faults =
         PausedWhileSending = rate () * 0.1
     }
 
+/// Draws the links. Most runs have them at all brokers, and half of the runs have each fault.
+let private drawLinks (random: Random) (brokers: int) control : LinkSettings =
+    let rate () =
+        if random.Next 2 = 0 then
+            0.0
+        else
+            10.0 ** (random.NextDouble() * 2.0 - 3.0)
+
+    {
+        Linked =
+            if control = Sound || LinkControls.needsLinks control then
+                [| 0; brokers - 1; brokers; brokers; brokers |][random.Next 5]
+            else
+                0
+        LinkFaults = {
+            IsRefused = rate () * 5.0
+            IsLost = rate () / 2.0
+            IsDoubled = rate ()
+            IsLate = rate () / 2.0
+            IsOvertaken = rate () / 2.0
+            IsReset = rate () / 2.0
+        }
+        MeanQuiet =
+            if random.Next 4 = 0 then
+                TimeSpan.Zero
+            else
+                TimeSpan.FromSeconds(2.0 + random.NextDouble() * 20.0)
+        ForwardedBytes = [| 0; 300; 250_000; 250_000 |][random.Next 4]
+        WriterPatience = TimeSpan.FromSeconds([| 0.1; 2.0; 2.0 |][random.Next 3])
+    }
+
 /// Draws the cleanup policy of a topic: keep for ever, delete by time or size, compact, or both. Now and then the
 /// catalog does not have the topic.
 let private drawCleanup (random: Random) : Cleanup voption =
@@ -84,9 +115,9 @@ let private drawLimits (random: Random) =
         PageChunks = random.Next(1, 8)
     }
 
-/// Draws the settings of a run from its seed.
-let draw (random: Random) control = {
-    Brokers = random.Next(1, 4) + (if random.Next 4 = 0 then 0 else 1)
+/// Draws the settings of a run with this many brokers.
+let private drawFor (random: Random) control (brokers: int) = {
+    Brokers = brokers
     Shards = [| 1; 1; 2; 2; 5 |][random.Next 5]
     FirstShards = 0
     DataStoreFaults = ValueNone
@@ -127,6 +158,7 @@ let draw (random: Random) control = {
     CommitInterval = TimeSpan.FromMilliseconds(if random.Next 2 = 0 then 0.0 else 50.0)
     BrokerPatience = TimeSpan.FromSeconds(1.0 + random.NextDouble() * 9.0)
     Faults = drawFaults random
+    Links = drawLinks random brokers control
     MeanPeace =
         if random.Next 5 = 0 then
             TimeSpan.Zero
@@ -156,6 +188,17 @@ let private withStoresAndShards (random: Random) settings =
                     else
                         ValueNone
         }
+
+/// Draws the settings of a run from its seed.
+let draw (random: Random) control =
+    drawFor random control (random.Next(1, 4) + (if random.Next 4 = 0 then 0 else 1))
+
+/// Gives a run three brokers, of which this many have links with these faults.
+let private withLinks linked faults (settings: Settings) = {
+    settings with
+        Brokers = 3
+        Links = { settings.Links with Linked = linked; LinkFaults = faults }
+}
 
 /// Adds more of the trouble that the missing safeguard would handle, so that few seeds suffice for a control.
 let private emphasised settings =
@@ -243,6 +286,11 @@ let private emphasised settings =
             MeanPeace = TimeSpan.FromSeconds 2.0
             LongestPause = TimeSpan.FromSeconds 5.0
       }
+    | RepeatsAccepted -> withLinks 3 { LinkFaults.none with IsDoubled = 0.2 } settings
+    | GapsIgnored -> withLinks 3 { LinkFaults.none with IsLost = 0.1 } settings
+    | RepliesLeftOut -> withLinks 3 LinkFaults.none settings
+    | SessionsNeverEnd
+    | EndFromMemory -> withLinks 2 LinkFaults.none settings
     | TombstonesAtOnce -> {
         settings with
             Cleanups =
@@ -337,7 +385,18 @@ let private live (cluster: Cluster) (main: Process) =
             else
                 Task.FromResult()
 
+        let hasLinks = settings.Links.Linked > 0
+
+        let linkNemesis =
+            if hasLinks then
+                LinkActors.nemesis cluster (fun () -> isProduced || isHealed)
+            else
+                Task.FromResult()
+
         let producers = [|
+            if hasLinks then
+                yield LinkActors.pipeliner cluster 300
+
             for number in 1 .. settings.IdempotentProducers -> Actors.idempotentProducer cluster number
             for number in 1 .. settings.PlainProducers -> Actors.plainProducer cluster (100 + number)
             for number in 1 .. settings.TransactionalIds -> Transactions.takeovers cluster number
@@ -375,14 +434,17 @@ let private live (cluster: Cluster) (main: Process) =
             fun () ->
                 isHealed <- true
                 cluster.Faults <- Faults.none
+                cluster.Wires.Heal()
         )
 
         let! _ = Task.WhenAll producers
         isProduced <- true
         do! deleter
         do! nemesis
+        do! linkNemesis
         isHealed <- true
         cluster.Faults <- Faults.none
+        cluster.Wires.Heal()
 
         for broker in cluster.Brokers do
             broker.IsCut <- false

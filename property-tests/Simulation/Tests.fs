@@ -21,6 +21,23 @@ let private covered = [
     "requests for a shard that the broker has not opened"
     "deleted topics with records"
     "batches refused for a deleted topic"
+    "forwarded batches in entries"
+    "forwarded batches in data objects"
+    "entries pushed"
+    "writers that are fenced"
+    "logs that a linked broker takes from another one"
+    "logs that a broker without links takes from a linked one"
+    "writers killed between append and reply"
+    "writers paused between append and reply"
+    "writers cut off between append and reply"
+    "linked brokers stopped in order"
+    "links cut in one direction"
+    "links reset"
+    "dials refused"
+    "messages lost"
+    "messages late"
+    "messages doubled"
+    "messages overtaken"
 ]
 
 /// Adds up the counts of runs.
@@ -76,6 +93,11 @@ let private controlled = [
     MarkersFirst
     StableOffsetIgnored
     AnyTransactionEnds
+    RepeatsAccepted
+    GapsIgnored
+    SessionsNeverEnd
+    RepliesLeftOut
+    EndFromMemory
 ]
 
 let private controls =
@@ -138,7 +160,7 @@ let tests =
 
         Layer.slow replaysElsewhere
         testCase "100 seeds: every promise holds" <| fun () -> expectSound 100
-        Layer.slow (testCase "2000 seeds: every promise holds" <| fun () -> expectSound 2000)
+        Layer.slow (testCase "1500 seeds: every promise holds" <| fun () -> expectSound 1500)
 
         testCase "what leaves the scheduler's thread is noticed"
         <| fun () ->

@@ -104,6 +104,7 @@ let private submit
                 Batches.build batch holder.ProducerId holder.Epoch (if random.Next 3 = 0 then 120 else 8)
 
             payload.Add(ReadOnlyMemory bytes)
+            cluster.LinkChecks.OnSubmitted(batch, broker.Id)
 
             {
                 Partition = batch.Partition
