@@ -5,6 +5,7 @@ using Tansu.Adapters.Links;
 using Tansu.Adapters.Log;
 using Tansu.Adapters.Nodes;
 using Tansu.Adapters.Reading;
+using Tansu.Adapters.Shares;
 using Tansu.Adapters.Stores;
 using Tansu.Adapters.Threads;
 using Tansu.Adapters.Transactions;
@@ -83,6 +84,7 @@ public sealed class Cluster : IAsyncDisposable
                 TimeProvider = options.TimeProvider,
                 OnNotice = options.OnNotice,
             });
+        Shares = ShareCoordinator.Of(this, options, store.Limits.IsShared);
         MaxCatalogAge = store.Limits.MaxCatalogAge;
         NodeLeaseTime = ClusterOpener.LeaseOf(options, store);
         _catalogNews = store.Limits.IsShared
@@ -145,6 +147,9 @@ public sealed class Cluster : IAsyncDisposable
 
     /// <summary>Coordinates transactions.</summary>
     public TransactionCoordinator Transactions { get; }
+
+    /// <summary>Keeps and finds the locks of share groups.</summary>
+    public ShareCoordinator Shares { get; }
 
     /// <summary>Erases deleted records on an operator's request.</summary>
     public Erasures Erasures => _housekeeping.Erasures;
@@ -353,6 +358,7 @@ public sealed class Cluster : IAsyncDisposable
     {
         await Task.WhenAll(Shards.Select(shard => shard.Groups.SkipTimeAsync(time)));
         await Transactions.SkipTimeAsync(time);
+        await Shares.SkipTimeAsync(time);
         await HousekeepAsync();
     }
 

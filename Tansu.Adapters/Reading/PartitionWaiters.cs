@@ -21,6 +21,9 @@ public sealed class PartitionWaiters : ChangeWaiters<TopicPartition>
                 case ShardEvent.LogStartOffsetAdvanced advanced:
                     Wake(advanced.partition);
                     break;
+                case ShardEvent.GroupChanged { @event: GroupEvent.ShareChanged { change: ShareEvent.Settled settled } }:
+                    Wake(settled.partition);
+                    break;
                 case ShardEvent.TopicRemoved removed:
                     WakeWhere(partition => partition.TopicId.Value == removed.topicId.Value);
                     break;

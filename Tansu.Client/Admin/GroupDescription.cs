@@ -2,7 +2,7 @@ namespace Tansu.Client;
 
 /// <summary>A coordinator's description of a group.</summary>
 /// <param name="GroupId">The group's id.</param>
-/// <param name="Type">`classic`, or `consumer` for the protocol of KIP-848.</param>
+/// <param name="Type">`classic`, `share`, or `consumer` for the protocol of KIP-848.</param>
 /// <param name="State">The state in Kafka's words, such as Stable or Empty.</param>
 /// <param name="ProtocolType">`consumer` for consumers; empty if the group has never had members.</param>
 /// <param name="Assignor">The assignor that the group uses; empty if it has not chosen one.</param>
@@ -30,4 +30,8 @@ internal sealed record GroupMember(
 /// <param name="Offset">The offset of the next record to read.</param>
 /// <param name="LeaderEpoch">The leader epoch of the record before; -1 if not known.</param>
 /// <param name="Metadata">The text that the consumer stored with the offset.</param>
-internal sealed record CommittedOffset(long Offset, int LeaderEpoch, string Metadata);
+internal sealed record CommittedOffset(long Offset, int LeaderEpoch, string Metadata)
+{
+    /// <summary>The records that a share group has not finished; null for other groups, or if not known.</summary>
+    public long? Lag { get; init; }
+}

@@ -6,6 +6,8 @@ open System.Collections.Immutable
 type GroupKind =
     /// A leader assigns the partitions. A group that never had a member is classic too.
     | Classic of classic: ClassicGroup
+    /// Members share partitions, and acknowledge single records (KIP-932).
+    | Share of share: ShareGroup
 
 /// A group of any kind.
 type Group = {
@@ -31,6 +33,7 @@ type Group = {
     member this.Classic =
         match this.Kind with
         | Classic classic -> classic
+        | Share _ -> ClassicGroup.Initial
 
 /// The limits of groups, the same on every broker of a cluster.
 type GroupSettings = {

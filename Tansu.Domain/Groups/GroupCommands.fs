@@ -17,6 +17,11 @@ type GroupCommand =
     /// LeaveGroup.
     | Leave of members: LeavingMember[]
 
+    // Share groups.
+
+    /// A command of a share group.
+    | AskShare of share: ShareCommand
+
     // Members of any kind.
 
     /// Removes members whose session timeout has passed, by the clock of some broker, since the entry with their last
@@ -52,6 +57,11 @@ type GroupEvent =
     | GenerationStarted of generation: int * leader: (string | null) * protocolName: (string | null) * removed: string[]
     /// The leader assigned partitions.
     | MembersAssigned of assignments: struct (string * byte[])[]
+
+    // Share groups.
+
+    /// A share group has changed.
+    | ShareChanged of change: ShareEvent
 
     // Members of any kind.
 
@@ -98,6 +108,11 @@ type GroupReply =
     | SyncTaken
     /// Answers Leave, for each member in the order of the command.
     | MembersLeft of refusals: Refusal voption[]
+
+    // Share groups.
+
+    /// Answers AskShare.
+    | ShareAnswered of reply: ShareReply
 
     // Offsets.
 

@@ -216,6 +216,11 @@ module GroupConfig =
     let private validate (name: string) (value: string) =
         match definitions |> Array.tryFind (fun definition -> definition.Name = name) with
         | None -> Error $"Unknown group config name: {name}"
+        | Some _ when
+            name = "errors.deadletterqueue.topic.name"
+            && value.StartsWith("__", System.StringComparison.Ordinal)
+            ->
+            Error $"{name}: DLQ topic name must not start with '__'"
         | Some definition -> TopicConfig.validateBy definition value
 
     /// Validates the configurations of a group, and returns them in their stored form.

@@ -69,6 +69,7 @@ module GroupRules =
         | Sync request -> ClassicRules.sync request known
         | EndSync phaseEntry -> ClassicRules.endSync phaseEntry known
         | Leave members -> leave context members known
+        | AskShare share -> ShareRules.decide context known share
         | ExpireMembers members -> expireMembers members known
         | CommitOffsets commit when not isThere && commit.Generation >= 0 ->
             GroupChange.refused (GroupRefused GroupIdNotFound)

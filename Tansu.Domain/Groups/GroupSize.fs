@@ -40,6 +40,7 @@ let private ofDeparted (group: Group) =
 let private ofKind (group: Group) =
     match group.Kind with
     | Classic _ -> 0L
+    | Share share -> ShareSize.whole share
 
 /// The whole group with its entry in the shard.
 let whole (groupId: string) (group: Group) =
@@ -72,6 +73,9 @@ let growth (event: GroupEvent) (before: Group) (after: Group) =
     | EpochRaised _
     | MembersSeen _ -> 0L
     | RebalanceStarted _ -> changeOf ofKind
+    | ShareChanged change ->
+        changeOf ofNames
+        + ShareSize.growth change (ShareState.ofGroup before) (ShareState.ofGroup after)
     | MemberAdmitted admitted -> membersAt [ admitted.MemberId ]
     | MembersDeparted _ -> changeOf ofDeparted
     | MemberJoined(_, replaces, joined) ->
@@ -98,6 +102,7 @@ let precedence (isKnown: bool) (command: GroupCommand) =
     | ExpireMembers _
     | ExpireOffsets _ -> Precedence.Upkeep
     | _ when not isKnown -> Precedence.NewWork
+    | AskShare share -> ShareSize.precedence share
     | Sync _
     | CommitInTransaction _ -> Precedence.RunningWork
     | _ -> Precedence.NewClients

@@ -130,6 +130,7 @@ module Group =
         | GenerationStarted(generation, leader, protocolName, removed) ->
             ClassicState.startGeneration context generation leader protocolName removed group
         | MembersAssigned assignments -> ClassicState.assign context assignments group
+        | ShareChanged change -> ShareState.evolve context change group
         | MemberAdmitted admitted -> admit context admitted group
         | EpochRaised epoch -> { group with Generation = epoch }
         | MembersDeparted memberIds -> depart context memberIds group

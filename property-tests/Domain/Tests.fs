@@ -26,6 +26,7 @@ let tests =
         GroupSyncs.tests
         GroupCommits.tests
         GroupLaws.tests
+        ShareLaws.tests
         Transactions.tests
         TransactionLaws.tests
     ]

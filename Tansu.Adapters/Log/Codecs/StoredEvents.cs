@@ -77,6 +77,7 @@ internal static class StoredEvents
         GroupCodec.EventType.MemberAdmitted => Read<GroupMemberAdmittedEvent>(ref reader),
         GroupCodec.EventType.EpochRaised => Read<GroupEpochRaisedEvent>(ref reader),
         GroupCodec.EventType.MembersDeparted => Read<GroupMembersDepartedEvent>(ref reader),
+        _ when ShareCodec.Has(type) => ShareCodec.ReadStored(type, ref reader),
         _ => throw new KafkaFormatException($"its event of type {type} is not known"),
     };
 
@@ -106,7 +107,8 @@ internal static class StoredEvents
         return stored;
     }
 
-    private static StoredEvent Read<T>(ref KafkaReader reader)
+    /// <summary>Reads the stored message of an event.</summary>
+    public static StoredEvent Read<T>(ref KafkaReader reader)
         where T : IMessage<T>, IDescribed => new(typeof(T).Name, EventFrame.Read<T>(ref reader));
 }
 

@@ -13,6 +13,7 @@ internal sealed record Feature(string Name, short LowestLevel, short HighestLeve
     {
         FormatLevel.Feature => (short)formatLevel,
         Catalog.ShardCountFeature => (short)shardCount,
+        "share.version" when formatLevel < 2 => 0,
         _ => HighestLevel,
     };
 }
@@ -27,6 +28,7 @@ internal static class Features
     public static IReadOnlyList<Feature> All { get; } =
     [
         new("metadata.version", 7, 33),
+        new("share.version", 0, 2),
         new("transaction.version", 0, 2),
         new(FormatLevel.Feature, FormatLevel.Lowest, FormatLevel.Highest),
         new(Catalog.ShardCountFeature, 1, Catalog.MaxShardCount),

@@ -14,6 +14,7 @@ internal static class HandlerList
         var topics = new TopicAccess(broker);
         var records = new RecordAccess(broker);
         var groups = new GroupAccess(broker);
+        var shares = new ShareAccess(broker);
         var transactions = new TransactionAccess(broker);
         var cluster = new ClusterAccess(broker);
         var apiVersions = new ApiVersionsHandler(() => (broker.Cluster.ClusterId, broker.Cluster.Self.Id))
@@ -82,6 +83,13 @@ internal static class HandlerList
             new PushTelemetryHandler(access),
             new ListConfigResourcesHandler(cluster),
             new DescribeTopicPartitionsHandler(topics, cluster),
+            new ShareGroupHeartbeatHandler(shares, groups),
+            new ShareGroupDescribeHandler(groups),
+            new ShareFetchHandler(shares, records),
+            new ShareAcknowledgeHandler(shares),
+            new DescribeShareGroupOffsetsHandler(groups, topics),
+            new AlterShareGroupOffsetsHandler(groups, topics),
+            new DeleteShareGroupOffsetsHandler(groups, topics),
             .. NewGroupProtocols.Refused,
         ]);
         foreach (var handler in table.All)

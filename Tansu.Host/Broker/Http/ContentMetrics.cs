@@ -102,10 +102,17 @@ internal static class ContentMetrics
         text.Gauge("tansu_group_lags", "Pairs of group and topic with committed offsets, told or not.").Sample(lags.Count);
     }
 
+    /// <summary>The partitions of a group. A committed offset counts like the start offset of a share group.</summary>
+    private static IEnumerable<(TopicPartition Key, SharePartition Progress)> PositionsOf(Group group) =>
+        group.Offsets.Select(static committed => (committed.Key, SharePartitionModule.startingAt(committed.Value.Offset)))
+            .Concat(ShareState.ofGroup(group).Progress.SelectMany(
+                static topic => topic.Value,
+                static (topic, partition) => (new TopicPartition(TopicId.NewTopicId(topic.Key), partition.Key), partition.Value)));
+
     private static void AddLags(
         Broker broker, string groupId, Group group, List<(string Group, string Topic, long Lag)> lags, HashSet<int> read)
     {
-        foreach (var ofTopic in group.Offsets.GroupBy(static committed => committed.Key.TopicId))
+        foreach (var ofTopic in PositionsOf(group).GroupBy(static position => position.Key.TopicId))
         {
             if (!broker.Cluster.Catalog.TopicsById.TryGetValue(ofTopic.Key, out var topic))
             {
@@ -119,7 +126,7 @@ internal static class ContentMetrics
                 continue;
             }
 
-            foreach (var (key, committed) in ofTopic)
+            foreach (var (key, progress) in ofTopic)
             {
                 var shard = broker.Cluster.ShardOf(topic, key.Partition);
                 if (read.Add(shard.Index))
@@ -129,7 +136,7 @@ internal static class ContentMetrics
                 }
 
                 var partition = shard.Partition(key);
-                lag += Math.Max(0, partition.HighWatermark - Math.Max(committed.Offset, partition.LogStartOffset));
+                lag += SharePartitionModule.lag(partition.LogStartOffset, partition.HighWatermark, progress);
             }
 
             lags.Add((groupId, topic.Name, lag));

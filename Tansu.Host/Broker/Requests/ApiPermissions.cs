@@ -67,6 +67,13 @@ internal sealed class ApiPermissions
         ["ListTransactions"] = Of(TransactionalId(Operation.Describe)),
         ["ListConfigResources"] = Of(Cluster(Operation.DescribeConfigs)),
         ["DescribeTopicPartitions"] = Of(Topic(Operation.Describe)),
+        ["ShareGroupHeartbeat"] = Of(Group(Operation.Read), Topic(Operation.Describe)),
+        ["ShareGroupDescribe"] = Of(Group(Operation.Describe), Topic(Operation.Describe)),
+        ["ShareFetch"] = Of(Group(Operation.Read), Topic(Operation.Read)),
+        ["ShareAcknowledge"] = Of(Group(Operation.Read), Topic(Operation.Read)),
+        ["DescribeShareGroupOffsets"] = Of(Group(Operation.Describe), Topic(Operation.Describe)),
+        ["AlterShareGroupOffsets"] = Of(Group(Operation.Read), Topic(Operation.Read)),
+        ["DeleteShareGroupOffsets"] = Of(Group(Operation.Delete), Topic(Operation.Read)),
 
         // Clients find the cluster and log in by these. DescribeCluster shows the allowed operations only to clients
         // with Describe on the cluster.
@@ -84,15 +91,8 @@ internal sealed class ApiPermissions
         ["DescribeDelegationToken"] = None,
         ["ConsumerGroupHeartbeat"] = None,
         ["ConsumerGroupDescribe"] = None,
-        ["ShareGroupHeartbeat"] = None,
-        ["ShareGroupDescribe"] = None,
-        ["ShareFetch"] = None,
-        ["ShareAcknowledge"] = None,
         ["StreamsGroupHeartbeat"] = None,
         ["StreamsGroupDescribe"] = None,
-        ["DescribeShareGroupOffsets"] = None,
-        ["AlterShareGroupOffsets"] = None,
-        ["DeleteShareGroupOffsets"] = None,
         ["StreamsGroupTopologyDescriptionUpdate"] = None,
     };
 

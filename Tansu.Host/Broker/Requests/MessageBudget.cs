@@ -61,7 +61,7 @@ internal sealed class MessageBudget(long limitBytes)
     {
         ApiKeys.JoinGroup or ApiKeys.SyncGroup => _rebalances,
         _ when costBytes > NarrowBytes => _wide,
-        ApiKeys.Fetch => _narrowFetches,
+        ApiKeys.Fetch or ApiKeys.ShareFetch => _narrowFetches,
         _ => _narrow,
     };
 

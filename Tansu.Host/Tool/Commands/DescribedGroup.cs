@@ -12,7 +12,7 @@ namespace Tansu.Host.Commands;
 internal sealed record GroupOffset(TopicPartition Partition, CommittedOffset? Committed, long? End, GroupMember? Member)
 {
     /// <summary>The number of offsets between the committed one and the end; null if one of them is unknown.</summary>
-    public long? Lag => End - Committed?.Offset is { } lag ? Math.Max(0, lag) : null;
+    public long? Lag => Committed?.Lag ?? (End - Committed?.Offset is { } lag ? Math.Max(0, lag) : null);
 
     /// <summary>Adds up the lags of committed offsets; null if there are none, or if an end is unknown.</summary>
     public static long? TotalLag(GroupOffset[] offsets)

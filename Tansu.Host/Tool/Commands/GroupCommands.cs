@@ -31,7 +31,7 @@ internal sealed class GroupCommands(KafkaClient client, CommandOutput output)
         foreach (var group in groups)
         {
             string? lagText = null;
-            if (withLag && await TotalLagAsync(group.GroupId, cancellationToken) is { } lag)
+            if (withLag && await TotalLagAsync(group.GroupId, group.GroupType, cancellationToken) is { } lag)
             {
                 lags[group.GroupId] = lag;
                 lagText = TopicCommands.Number(lag);
@@ -55,11 +55,11 @@ internal sealed class GroupCommands(KafkaClient client, CommandOutput output)
         }));
     }
 
-    private async Task<long?> TotalLagAsync(string groupId, CancellationToken cancellationToken)
+    private async Task<long?> TotalLagAsync(string groupId, string type, CancellationToken cancellationToken)
     {
         try
         {
-            return GroupOffset.TotalLag(await OffsetsAsync(groupId, [], cancellationToken));
+            return GroupOffset.TotalLag(await OffsetsAsync(groupId, type, [], cancellationToken));
         }
         catch (KafkaClientException failure) when (failure.Error is not null)
         {
@@ -81,7 +81,7 @@ internal sealed class GroupCommands(KafkaClient client, CommandOutput output)
             try
             {
                 var group = await _admin.DescribeGroupAsync(name, cancellationToken);
-                described.Add(new DescribedGroup(group, onlyMembers ? [] : await OffsetsAsync(name, group.Members, cancellationToken)));
+                described.Add(new DescribedGroup(group, onlyMembers ? [] : await OffsetsAsync(name, group.Type, group.Members, cancellationToken)));
             }
             catch (KafkaClientException failure) when (failure.Error is not null)
             {
@@ -103,9 +103,10 @@ internal sealed class GroupCommands(KafkaClient client, CommandOutput output)
         output.Document(json => json.WriteObjects("groups", described, group => group.WriteJson(json)));
     }
 
-    private async Task<GroupOffset[]> OffsetsAsync(string groupId, IEnumerable<GroupMember> members, CancellationToken cancellationToken)
+    private async Task<GroupOffset[]> OffsetsAsync(
+        string groupId, string type, IEnumerable<GroupMember> members, CancellationToken cancellationToken)
     {
-        var committed = await _admin.CommittedOffsetsAsync(groupId, cancellationToken);
+        var committed = await _admin.GroupOffsetsAsync(groupId, type == KafkaAdmin.ShareType, cancellationToken);
         var readers = new SortedDictionary<TopicPartition, GroupMember?>(TopicPartition.InOrder);
         foreach (var partition in committed.Keys)
         {
@@ -134,7 +135,14 @@ internal sealed class GroupCommands(KafkaClient client, CommandOutput output)
 
     private async Task DeleteOffsetsAsync(string group, TopicScope[] topics, CancellationToken cancellationToken)
     {
-        var committed = await _admin.CommittedOffsetsAsync(group, cancellationToken);
+        var isShare = await _admin.IsShareGroupAsync(group, cancellationToken);
+        if (isShare && Array.Exists(topics, static topic => topic.Partitions.Length > 0))
+        {
+            output.Fail($"group {group}: a share group's offsets are deleted for whole topics; name no partitions");
+            return;
+        }
+
+        var committed = await _admin.GroupOffsetsAsync(group, isShare, cancellationToken);
         var partitions = new SortedSet<TopicPartition>(TopicPartition.InOrder);
         foreach (var topic in topics)
         {
@@ -159,7 +167,9 @@ internal sealed class GroupCommands(KafkaClient client, CommandOutput output)
         Outcome<TopicPartition>[] outcomes;
         try
         {
-            outcomes = await _admin.DeleteOffsetsAsync(group, [.. partitions], cancellationToken);
+            outcomes = await (isShare
+                ? _admin.DeleteShareOffsetsAsync(group, [.. partitions], cancellationToken)
+                : _admin.DeleteOffsetsAsync(group, [.. partitions], cancellationToken));
         }
         catch (KafkaClientException failure) when (failure.Error is not null)
         {

@@ -22,9 +22,10 @@ internal sealed class OffsetReset(KafkaClient client, CommandOutput output, bool
         {
             try
             {
-                var exists = await ExistsWithoutMembersAsync(group, cancellationToken);
-                var rows = await PlanAsync(group, topics, target, cancellationToken);
-                done.Add(new Done(group, execute ? await CommitAsync(group, rows, cancellationToken) : rows, IsNew: !exists));
+                var type = await TypeWithoutMembersAsync(group, cancellationToken);
+                var isShare = type == KafkaAdmin.ShareType;
+                var rows = await PlanAsync(group, isShare, topics, target, cancellationToken);
+                done.Add(new Done(group, execute ? await CommitAsync(group, isShare, rows, cancellationToken) : rows, IsNew: type is null));
             }
             catch (KafkaClientException failure) when (failure.Error is not null)
             {
@@ -77,9 +78,10 @@ internal sealed class OffsetReset(KafkaClient client, CommandOutput output, bool
         });
     }
 
-    private async Task<Row[]> PlanAsync(string group, TopicScope[] topics, ResetTarget target, CancellationToken cancellationToken)
+    private async Task<Row[]> PlanAsync(
+        string group, bool isShare, TopicScope[] topics, ResetTarget target, CancellationToken cancellationToken)
     {
-        var committed = await _admin.CommittedOffsetsAsync(group, cancellationToken);
+        var committed = await _admin.GroupOffsetsAsync(group, isShare, cancellationToken);
         var partitions = topics.Length == 0
             ? new SortedSet<TopicPartition>(committed.Keys, TopicPartition.InOrder)
             : await _lookup.PartitionsOfAsync(topics, cancellationToken);
@@ -111,7 +113,7 @@ internal sealed class OffsetReset(KafkaClient client, CommandOutput output, bool
         return [.. rows];
     }
 
-    private async Task<Row[]> CommitAsync(string group, Row[] rows, CancellationToken cancellationToken)
+    private async Task<Row[]> CommitAsync(string group, bool isShare, Row[] rows, CancellationToken cancellationToken)
     {
         var offsets = new Dictionary<TopicPartition, long>();
         foreach (var row in rows)
@@ -119,7 +121,9 @@ internal sealed class OffsetReset(KafkaClient client, CommandOutput output, bool
             offsets.Add(row.Partition, row.After);
         }
 
-        var outcomes = await _admin.CommitOffsetsAsync(group, offsets, cancellationToken);
+        var outcomes = await (isShare
+            ? _admin.SetShareOffsetsAsync(group, offsets, cancellationToken)
+            : _admin.CommitOffsetsAsync(group, offsets, cancellationToken));
         foreach (var (partition, error) in outcomes)
         {
             if (error is not null)
@@ -132,8 +136,8 @@ internal sealed class OffsetReset(KafkaClient client, CommandOutput output, bool
         return Array.ConvertAll(outcomes, outcome => rowOf[outcome.Key] with { Error = outcome.Error });
     }
 
-    // Throws for a group with members. A group that does not exist passes: committed offsets create it.
-    private async Task<bool> ExistsWithoutMembersAsync(string groupId, CancellationToken cancellationToken)
+    // Throws for a group with members. A group that does not exist has no type: committed offsets create it.
+    private async Task<string?> TypeWithoutMembersAsync(string groupId, CancellationToken cancellationToken)
     {
         try
         {
@@ -143,11 +147,11 @@ internal sealed class OffsetReset(KafkaClient client, CommandOutput output, bool
                 throw new NotResettableException($"it has {group.Members.Count} members and is in state {group.State}: stop them first");
             }
 
-            return true;
+            return group.Type;
         }
         catch (KafkaClientException failure) when (failure.Code == ErrorCode.GroupIdNotFound)
         {
-            return false;
+            return null;
         }
     }
 

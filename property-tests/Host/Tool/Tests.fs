@@ -19,6 +19,7 @@ let tests =
                 Logins.tests
                 Topics.tests
                 Groups.tests
+                ShareGroups.tests
                 Layer.slow DailyJobs.tests
                 Configs.tests
                 Users.tests

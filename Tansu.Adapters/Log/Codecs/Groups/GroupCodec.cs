@@ -89,6 +89,9 @@ internal static class GroupCodec
             case GroupEvent.MembersDeparted departed:
                 Write(writer, level, EventType.MembersDeparted, new GroupMembersDepartedEvent { GroupId = groupId, MemberIds = departed.memberIds });
                 break;
+            case GroupEvent.ShareChanged share:
+                ShareCodec.WriteEvent(writer, level, groupId, share.change);
+                break;
             default:
                 if (TransactionCodec.TryWriteGroupEvent(writer, level, groupId, value))
                 {
@@ -148,6 +151,8 @@ internal static class GroupCodec
             case EventType.MembersDeparted:
                 var departed = EventFrame.Read<GroupMembersDepartedEvent>(ref reader);
                 return ShardEvent.NewGroupChanged(departed.GroupId, GroupEvent.NewMembersDeparted(departed.MemberIds));
+            case var _ when ShareCodec.Has(type):
+                return ShareCodec.ReadEvent(type, ref reader);
             default:
                 throw new KafkaFormatException($"it holds an event of unknown type {type}");
         }

@@ -46,13 +46,15 @@ internal static class GroupStateCodec
 
     private static sbyte NumberOf(GroupKind kind) => kind.Tag switch
     {
-        0 => 0,
+        GroupKind.Tags.Classic => 0,
+        GroupKind.Tags.Share => 2,
         _ => throw new InvalidOperationException($"no stored form for the kind of group {kind.Tag}"),
     };
 
     /// <summary>Encodes the state of a kind as its own message. The classic state has fields in the group.</summary>
     private static byte[] StateOf(GroupKind kind) => kind switch
     {
+        GroupKind.Share share => ShareCodec.Encode(share.share),
         _ => [],
     };
 
@@ -60,6 +62,7 @@ internal static class GroupStateCodec
     {
         0 => GroupKind.NewClassic(new ClassicGroup(
             PhaseOf(stored.Phase), stored.PhaseEntry, stored.LastJoinEntry, stored.ProtocolName, stored.Leader)),
+        2 => GroupKind.NewShare(ShareCodec.Decode(stored.KindState)),
         _ => throw new KafkaFormatException($"a group is of unknown kind {stored.Kind}"),
     };
 

@@ -13,6 +13,9 @@ internal sealed class MirroredGroup(string name, bool isActive, IReadOnlyDiction
 
     public IReadOnlyDictionary<TopicPartition, CommittedOffset> Offsets => offsets;
 
+    /// <summary>Whether the offsets are the start offsets of a share group.</summary>
+    public bool IsShare { get; init; }
+
     /// <summary>The outcome in words; null if the group has no offsets of the chosen topics.</summary>
     public string? Result { get; set; }
 }
@@ -40,7 +43,12 @@ internal sealed class GroupMirror(MirrorSide source, MirrorSide target, CommandO
         {
             try
             {
-                if (listed.GroupId != RenumberingCopier.NotesGroup)
+                if (listed.GroupType == KafkaAdmin.ShareType)
+                {
+                    var offsets = await source.Admin.GroupOffsetsAsync(listed.GroupId, isShare: true, CancellationToken.None);
+                    Groups.Add(new(listed.GroupId, isActive: listed.GroupState != "Empty", offsets) { IsShare = true });
+                }
+                else if (listed.GroupId != RenumberingCopier.NotesGroup)
                 {
                     // The last commit of a group without members may still wait for its transaction.
                     var last = listed.GroupState == "Empty" ? await source.Admin.CommittedOffsetsAsync(listed.GroupId, requireStable: true, CancellationToken.None) : null;
@@ -94,7 +102,7 @@ internal sealed class GroupMirror(MirrorSide source, MirrorSide target, CommandO
 
     private async Task<string> WriteAsync(MirroredGroup group, List<MirroredPartition> partitions, IRecordCopier copier)
     {
-        var present = await target.Admin.CommittedOffsetsAsync(group.Name, CancellationToken.None);
+        var present = await target.Admin.GroupOffsetsAsync(group.Name, group.IsShare, CancellationToken.None);
         var commits = new Dictionary<TopicPartition, CommittedOffset>();
         var (isAheadOfCopy, isAheadAtTarget, missesRecords) = (false, false, false);
         foreach (var partition in partitions)
@@ -112,9 +120,12 @@ internal sealed class GroupMirror(MirrorSide source, MirrorSide target, CommandO
             }
         }
 
-        foreach (var (_, error) in await target.Admin.CommitWithMetadataAsync(group.Name, commits, CancellationToken.None))
+        var outcomes = await (group.IsShare
+            ? target.Admin.SetShareOffsetsAsync(group.Name, commits.ToDictionary(one => one.Key, one => one.Value.Offset), CancellationToken.None)
+            : target.Admin.CommitWithMetadataAsync(group.Name, commits, CancellationToken.None));
+        foreach (var (_, error) in outcomes)
         {
-            if (error?.Code is ErrorCode.UnknownMemberId or ErrorCode.IllegalGeneration or ErrorCode.RebalanceInProgress)
+            if (error?.Code is ErrorCode.UnknownMemberId or ErrorCode.IllegalGeneration or ErrorCode.RebalanceInProgress or ErrorCode.NonEmptyGroup)
             {
                 return "active at the target";
             }

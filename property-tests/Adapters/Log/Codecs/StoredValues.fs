@@ -86,6 +86,8 @@ let private mend (value: obj) : obj =
     | :? ShardState as shard -> withObjects shard
     | :? CatalogState as catalog -> withIndexes catalog
     | :? Group as group -> box { group with Members = Map [ for one in group.Members.Values -> one.MemberId, one ] }
+    | :? ShareGroup as share ->
+        box { share with SharedTopics = Map [ for one in share.SharedTopics.Values -> one.SharedName, one ] }
     | :? Topic as topic ->
         box {
             topic with
@@ -156,9 +158,13 @@ let private expectEventsKept (codec: ILogCodec<'State, 'Event>) (level: int) (li
 
         int bytes[0], case
 
-    // The rarest case is about one in 200 events, so all of them occur.
+    // The rarest case is about one in 200 events, so all of them occur. Those of share groups are rarer, and added.
     let found =
-        samples<'Event> 5_000
+        [
+            for change in samples<ShareEvent> 200 -> box (GroupChanged("group", ShareChanged change))
+        ]
+        |> List.choose tryUnbox<'Event>
+        |> List.append (samples<'Event> 5_000)
         |> List.choose (fun event -> tryEncode codec level event |> Option.map (numbered event))
 
     Expect.sequenceEqual (List.sort (List.distinct found)) (List.sort listed) "the numbers that stores hold"
@@ -206,6 +212,8 @@ let private catalogEventsOfLevel2 = [
 let private shardEventsOfLevel2 = [ 11, "ShardLevelRaised" ]
 
 let private groupEventsOfLevel2 = [ 100, "MemberAdmitted"; 101, "EpochRaised"; 102, "MembersDeparted" ]
+
+let private shareEventsOfLevel2 = [ for number in 120..125 -> number, "ShareChanged" ]
 
 let private shardEvents = [
     1, "BatchAppended"
@@ -303,7 +311,11 @@ let tests =
         testCase "a shard's events keep their numbers and fields"
         <| fun () ->
             expectEventsKept shardCodec 1 shardEvents
-            expectEventsKept shardCodec 2 (shardEvents @ shardEventsOfLevel2 @ groupEventsOfLevel2)
+
+            expectEventsKept
+                shardCodec
+                2
+                (shardEvents @ shardEventsOfLevel2 @ groupEventsOfLevel2 @ shareEventsOfLevel2)
 
         testCase "the catalog's events keep their numbers and fields"
         <| fun () ->

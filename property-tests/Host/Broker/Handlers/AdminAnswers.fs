@@ -398,15 +398,10 @@ let private newGroups =
                     "described"
         })
 
-let private shareAndStreamsGroups =
-    deskTest "so are the protocols of share groups and streams groups" (fun desk ->
+let private streamsGroups =
+    deskTest "so is the protocol of streams groups" (fun desk ->
         task {
             let refused = ErrorCode.UnsupportedVersion
-
-            let! share =
-                desk.Ask<_, ShareGroupHeartbeatResponse>(ShareGroupHeartbeatRequest(GroupId = "g", MemberId = "m"), 1)
-
-            Expect.equal share.ErrorCode refused "share groups"
 
             let! streams =
                 desk.Ask<_, StreamsGroupHeartbeatResponse>(
@@ -417,7 +412,7 @@ let private shareAndStreamsGroups =
             Expect.equal streams.ErrorCode refused "streams groups"
 
             let! described =
-                desk.Ask<_, ShareGroupDescribeResponse>(ShareGroupDescribeRequest(GroupIds = [| "g" |]), 1)
+                desk.Ask<_, StreamsGroupDescribeResponse>(StreamsGroupDescribeRequest(GroupIds = [| "g" |]), 1)
 
             Expect.equal
                 [ for group in described.Groups -> group.GroupId, group.ErrorCode ]
@@ -497,7 +492,7 @@ let tests =
         halfChanged
         features
         newGroups
-        shareAndStreamsGroups
+        streamsGroups
         logins
         telemetry
         resources

@@ -47,7 +47,13 @@ let private operationsOf (handler: Handler) =
 
 /// APIs that also tell clients which operations they may do, and so ask about all of them.
 let private tellsOperations =
-    set [ "Metadata"; "DescribeGroups"; "DescribeCluster"; "DescribeTopicPartitions" ]
+    set [
+        "Metadata"
+        "DescribeGroups"
+        "ShareGroupDescribe"
+        "DescribeCluster"
+        "DescribeTopicPartitions"
+    ]
 
 /// Returns everything that requests can change.
 let private stateOf (desk: Desk) : obj list =

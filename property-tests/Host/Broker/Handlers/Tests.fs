@@ -41,6 +41,7 @@ let tests =
         GroupsEverywhere.tests
         GroupTimes.tests
         GroupMarks.tests
+        ShareQueues.tests
         Transacting.tests
         PartialFetches.tests
         TransactionFencing.tests

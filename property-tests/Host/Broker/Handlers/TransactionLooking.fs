@@ -349,6 +349,7 @@ let tests =
                         ]
                         [
                             "metadata.version", 33s
+                            "share.version", 2s
                             "transaction.version", 2s
                             "tansu.format.level", 2s
                             "tansu.shard.count", 1s
@@ -365,6 +366,7 @@ let tests =
                         [
                             "metadata.version", 7s, 33s
                             if version > 3 then
+                                "share.version", 0s, 2s
                                 "transaction.version", 0s, 2s
                             "tansu.format.level", 1s, 2s
                             "tansu.shard.count", 1s, 1024s

@@ -519,6 +519,59 @@ let private openRequests = [
     valid 0 (PushTelemetryRequest(ClientInstanceId = Guid(1, 2s, 3s, Array.zeroCreate 8)))
 ]
 
+let private shareRequests (things: Things) =
+    let queue = "hidden-queue"
+
+    let offset =
+        AlterShareGroupOffsetsRequest.Topic(
+            TopicName = topic,
+            Partitions = [| AlterShareGroupOffsetsRequest.Partition() |]
+        )
+
+    let asked =
+        DescribeShareGroupOffsetsRequest.Topic(TopicName = topic, Partitions = [| 0 |])
+
+    let fetched =
+        ShareFetchRequest.Topic(TopicId = things.TopicId, Partitions = [| ShareFetchRequest.Partition() |])
+
+    let accepted =
+        ShareAcknowledgeRequest.AcknowledgementBatch(AcknowledgeTypes = [| 1y |])
+
+    let partition =
+        ShareAcknowledgeRequest.Partition(AcknowledgementBatches = [| accepted |])
+
+    let acknowledged =
+        ShareAcknowledgeRequest.Topic(TopicId = things.TopicId, Partitions = [| partition |])
+
+    [
+        valid 0 (AlterShareGroupOffsetsRequest(GroupId = queue, Topics = [| offset |]))
+        valid
+            1
+            (DescribeShareGroupOffsetsRequest(
+                Groups = [|
+                    DescribeShareGroupOffsetsRequest.Group(GroupId = queue, Topics = [| asked |])
+                |]
+            ))
+        valid 1 (ShareGroupHeartbeatRequest(GroupId = queue, MemberId = "m", SubscribedTopicNames = [| topic |]))
+        valid 1 (ShareGroupDescribeRequest(GroupIds = [| queue |]))
+        valid 2 (ShareFetchRequest(GroupId = queue, MemberId = "m", MaxRecords = 1, Topics = [| fetched |]))
+        valid
+            2
+            (ShareAcknowledgeRequest(
+                GroupId = queue,
+                MemberId = "m",
+                ShareSessionEpoch = -1,
+                Topics = [| acknowledged |]
+            ))
+        valid 1 (ShareGroupHeartbeatRequest(GroupId = queue, MemberId = "m", MemberEpoch = -1))
+        valid
+            0
+            (DeleteShareGroupOffsetsRequest(
+                GroupId = queue,
+                Topics = [| DeleteShareGroupOffsetsRequest.Topic(TopicName = topic) |]
+            ))
+    ]
+
 let private refusedRequests = [
     erring [ ErrorCode.DelegationTokenRequestNotAllowed ] 3 (CreateDelegationTokenRequest())
     erring [ ErrorCode.DelegationTokenRequestNotAllowed ] 2 (RenewDelegationTokenRequest())
@@ -526,17 +579,8 @@ let private refusedRequests = [
     erring [ ErrorCode.DelegationTokenRequestNotAllowed ] 3 (DescribeDelegationTokenRequest())
     switchedOff 1 (ConsumerGroupHeartbeatRequest(GroupId = group))
     switchedOff 1 (ConsumerGroupDescribeRequest(GroupIds = [| group |]))
-    switchedOff 1 (ShareGroupHeartbeatRequest(GroupId = group))
-    switchedOff 1 (ShareGroupDescribeRequest(GroupIds = [| group |]))
-    switchedOff 1 (ShareFetchRequest(GroupId = group))
-    switchedOff 1 (ShareAcknowledgeRequest(GroupId = group))
     switchedOff 0 (StreamsGroupHeartbeatRequest(GroupId = group))
     switchedOff 0 (StreamsGroupDescribeRequest(GroupIds = [| group |]))
-    switchedOff
-        0
-        (DescribeShareGroupOffsetsRequest(Groups = [| DescribeShareGroupOffsetsRequest.Group(GroupId = group) |]))
-    switchedOff 0 (AlterShareGroupOffsetsRequest(GroupId = group))
-    switchedOff 0 (DeleteShareGroupOffsetsRequest(GroupId = group))
     switchedOff 0 (StreamsGroupTopologyDescriptionUpdateRequest(GroupId = group))
 ]
 
@@ -568,6 +612,7 @@ let private lastRequests things = [
 /// Returns the requests in an order in which all of them succeed.
 let requestsFor (things: Things) =
     List.concat [
+        shareRequests things
         recordRequests things
         topicRequests things
         transactionRequests things

@@ -1,0 +1,123 @@
+using Microsoft.FSharp.Collections;
+using Tansu.Adapters.Links;
+using Tansu.Codec;
+using Tansu.Domain;
+
+namespace Tansu.Adapters.Shares;
+
+/// <summary>
+/// Carries members' requests to the holders of their partitions. Records never travel here, only offsets.
+/// </summary>
+internal sealed class ShareLinks
+{
+    private const string Service = "share";
+
+    private readonly Peers _peers;
+
+    /// <summary>Serves the requests of other brokers from this broker's locks.</summary>
+    public ShareLinks(Peers peers, ShareLockTable table)
+    {
+        _peers = peers;
+        peers.Serve(Service, async (_, request) => Encode(await table.AskAsync(DecodeAsk(request))));
+    }
+
+    /// <summary>Whether a broker is known to have ended.</summary>
+    public bool IsGone(Guid holderId) => _peers.Find(holderId) is null && _peers.IsLinkedOrGone(holderId);
+
+    /// <summary>Asks a holder; null if there is no link with it.</summary>
+    public async Task<ShareAnswer?> TryAskAsync(Guid holderId, ShareAsk ask, TimeSpan timeout)
+    {
+        if (_peers.Find(holderId) is not { } peer)
+        {
+            return null;
+        }
+
+        try
+        {
+            return DecodeAnswer(await _peers.CallAsync(peer, Service, Encode(ask), timeout));
+        }
+        catch (LinkException)
+        {
+            return ShareAnswer.Of(ShareOutcome.Unavailable);
+        }
+    }
+
+    private static byte[] Encode(ShareAsk ask)
+    {
+        using var writer = new KafkaWriter();
+        writer.WriteString(ask.GroupId, compact: true);
+        writer.WriteString(ask.MemberId, compact: true);
+        writer.WriteUuid(ask.Partition.TopicId.Value);
+        writer.WriteInt32(ask.Partition.Partition);
+        writer.WriteBoolean(ask.Wish is not null);
+        if (ask.Wish is { } wish)
+        {
+            writer.WriteInt64(wish.WishedFrom);
+            writer.WriteInt64(wish.WishedBelow);
+            writer.WriteInt32(wish.MostRecords);
+            writer.WriteInt64(wish.BatchRestFrom);
+        }
+
+        writer.WriteInt64(ask.Waited.Ticks);
+        Write(writer, [.. ask.Acknowledgements.Select(static one =>
+            new ShareRange(one.FirstAcknowledged, one.LastAcknowledged, (short)one.Verdict))]);
+        Write(writer, ask.Gaps);
+        writer.WriteBoolean(ask.ReleasesAll);
+        return writer.ToArray();
+    }
+
+    private static ShareAsk DecodeAsk(ReadOnlyMemory<byte> bytes)
+    {
+        var reader = new KafkaReader(bytes);
+        return new ShareAsk(
+            reader.ReadString(compact: true),
+            reader.ReadString(compact: true),
+            new TopicPartition(TopicId.NewTopicId(reader.ReadUuid()), reader.ReadInt32()))
+        {
+            Wish = reader.ReadBoolean()
+                ? new ShareWish(reader.ReadInt64(), reader.ReadInt64(), reader.ReadInt32(), reader.ReadInt64())
+                : null,
+            Waited = TimeSpan.FromTicks(reader.ReadInt64()),
+            Acknowledgements = [.. ReadRanges(ref reader).Select(static one =>
+                new Acknowledgement(one.First, one.Last, (AcknowledgeType)one.Deliveries))],
+            Gaps = ReadRanges(ref reader),
+            ReleasesAll = reader.ReadBoolean(),
+        };
+    }
+
+    private static ReadOnlyMemory<byte> Encode(ShareAnswer answer)
+    {
+        using var writer = new KafkaWriter();
+        writer.WriteInt8((sbyte)answer.Outcome);
+        Write(writer, answer.Acquired);
+        return writer.ToArray();
+    }
+
+    private static ShareAnswer DecodeAnswer(ReadOnlyMemory<byte> bytes)
+    {
+        var reader = new KafkaReader(bytes);
+        return new ShareAnswer((ShareOutcome)reader.ReadInt8(), ReadRanges(ref reader));
+    }
+
+    private static void Write(KafkaWriter writer, FSharpList<ShareRange> ranges)
+    {
+        writer.WriteCount(ranges.Length, compact: true);
+        foreach (var range in ranges)
+        {
+            writer.WriteInt64(range.First);
+            writer.WriteInt64(range.Last);
+            writer.WriteInt16(range.Deliveries);
+        }
+    }
+
+    private static FSharpList<ShareRange> ReadRanges(ref KafkaReader reader)
+    {
+        var ranges = new ShareRange[reader.ReadArrayCount(compact: true, elementBytes: 18)];
+        for (var index = 0; index < ranges.Length; index++)
+        {
+            ranges[index] = new ShareRange(reader.ReadInt64(), reader.ReadInt64(), reader.ReadInt16());
+        }
+
+        return ListModule.OfArray(ranges);
+    }
+}

@@ -1,0 +1,327 @@
+using System.Collections.Concurrent;
+using Microsoft.FSharp.Collections;
+using Tansu.Adapters.Log;
+using Tansu.Adapters.Stores;
+using Tansu.Adapters.Threads;
+using Tansu.Domain;
+
+namespace Tansu.Adapters.Shares;
+
+/// <summary>
+/// The locks of the share partitions that this broker holds. <see cref="ShareLocks"/> has their rules. Everything else
+/// is in the log, so losing this table only has records delivered again. Safe to use from any thread.
+/// </summary>
+internal sealed class ShareLockTable(ShareOptions options)
+{
+    /// <summary>A holder with locks writes an event at least this often, so that no other broker takes over.</summary>
+    public static readonly TimeSpan SignOfLifeEvery = TimeSpan.FromSeconds(4);
+
+    private static readonly TimeSpan Tick = TimeSpan.FromMilliseconds(500);
+
+    /// <summary>The memory of a lock with its member's id, and of a partition without its group's id.</summary>
+    private const int ItemBytes = 192;
+
+    private readonly Lock _lock = new();
+    private readonly Dictionary<(string GroupId, TopicPartition Partition), Hold> _holds = [];
+
+    /// <summary>
+    /// For each replica, the timestamp at which the last stored outcomes were submitted. The replica has had the whole
+    /// log since then, also if another broker wrote the entry.
+    /// </summary>
+    private readonly ConcurrentDictionary<object, long> _storedSince = new();
+    private readonly long _begun = options.TimeProvider.GetTimestamp();
+    private long _skippedMs;
+    private long _bytes;
+    private bool _isTicking;
+
+    private long NowMs => (long)options.TimeProvider.GetElapsedTime(_begun).TotalMilliseconds + _skippedMs;
+
+    /// <summary>Whether a failure means that the store does not answer, or takes no such entry.</summary>
+    public static bool IsAway(Exception failure) =>
+        failure is TimeoutException or StoreUnavailableException or StoreRefusedException or EntryTooLargeException;
+
+    /// <summary>The stored progress in a partition; null if there is none.</summary>
+    public SharePartition? Find(string groupId, TopicPartition key) =>
+        options.ReplicaOf(groupId).Current.State.Groups.TryGetValue(groupId, out var group)
+        && ShareState.partition(key, ShareState.ofGroup(group)) is { IsSome: true } found
+            ? found.Value
+            : null;
+
+    /// <summary>Submits a command, and returns whether this broker is the holder afterwards.</summary>
+    public async Task<bool> SubmitAsync(string groupId, ShareCommand command) =>
+        await options.ReplicaOf(groupId).SubmitAsync(
+            ShardCommand.NewAskGroup(groupId, GroupCommand.NewAskShare(command)), Payload.None, options.StoreTimeout)
+            is ShardReply.GroupAnswered { reply: GroupReply.ShareAnswered { reply: ShareReply.Held { isHolder: true } } };
+
+    /// <summary>Serves a request if this broker is the holder.</summary>
+    public async Task<ShareAnswer> AskAsync(ShareAsk ask) =>
+        ask.Wish is { } wish ? await AcquireAsync(ask, wish) : ShareAnswer.Of(await EndLocksAsync(ask));
+
+    /// <summary>Lets time pass for the locks, and completes when the outcomes are stored.</summary>
+    public Task SkipTimeAsync(TimeSpan time)
+    {
+        lock (_lock)
+        {
+            _skippedMs += (long)time.TotalMilliseconds;
+        }
+
+        return ExpireAsync();
+    }
+
+    private async Task<ShareAnswer> AcquireAsync(ShareAsk ask, ShareWish wish)
+    {
+        var settings = options.SettingsOf(ask.GroupId);
+        Hold? hold;
+        FSharpList<ShareRange> acquired, deleted = [];
+        lock (_lock)
+        {
+            if ((hold = HoldOf(ask.GroupId, ask.Partition, out var partition)) is null)
+            {
+                return ShareAnswer.Of(ShareOutcome.NotHolder);
+            }
+
+            if (_bytes > options.LockBytes)
+            {
+                return ShareAnswer.Of(ShareOutcome.TooManyLocks);
+            }
+
+            (acquired, var locks) = ShareLocks.acquire(settings, NowMs, ask.MemberId, wish, partition!, hold.UnderWay, hold.Locks);
+            SetLocks(hold, locks);
+            if (wish.WishedFrom > partition!.ShareStartOffset && !hold.UnderWay.Exists(static one => one.Head.First == 0))
+            {
+                // Records were deleted before the group had finished them.
+                hold.UnderWay.Add(deleted = [ShareRangeModule.finished(0, wish.WishedFrom - 1)]);
+            }
+        }
+
+        if (!deleted.IsEmpty)
+        {
+            _ = StoreAsync(hold, deleted, []);
+        }
+
+        var replica = options.ReplicaOf(ask.GroupId);
+        if (acquired.IsEmpty || !options.IsShared || !options.ProvesHolding || replica.Age < ask.Waited
+            || (_storedSince.TryGetValue(replica, out var since) && options.TimeProvider.GetElapsedTime(since) < ask.Waited))
+        {
+            return Checked(hold, acquired);
+        }
+
+        // Another broker may have taken over, and its members may have acknowledged these records.
+        try
+        {
+            await replica.CatchUpAsync(options.StoreTimeout);
+            return Checked(hold, acquired);
+        }
+        catch (Exception failure) when (IsAway(failure))
+        {
+            await EndLocksAsync(ask with { Acknowledgements = ShareLocks.deliver(acquired, [], 0).Undelivered });
+            return ShareAnswer.Of(ShareOutcome.Unavailable);
+        }
+    }
+
+    private ShareAnswer Checked(Hold hold, FSharpList<ShareRange> acquired) =>
+        HeldSince(Find(hold.GroupId, hold.Partition)) == hold.SinceEntry
+            ? new ShareAnswer(ShareOutcome.Done, acquired)
+            : ShareAnswer.Of(ShareOutcome.NotHolder);
+
+    private async Task<ShareOutcome> EndLocksAsync(ShareAsk ask)
+    {
+        var settings = options.SettingsOf(ask.GroupId);
+        if (!settings.MayRenew && Array.Exists(ask.Acknowledgements, static one => one.Verdict == AcknowledgeType.Renew))
+        {
+            return ShareOutcome.RenewalForbidden;
+        }
+
+        Hold? hold;
+        LocksEnded ended;
+        FSharpList<ShareRange> outcomes;
+        lock (_lock)
+        {
+            if ((hold = HoldOf(ask.GroupId, ask.Partition, out var partition)) is null)
+            {
+                return ShareOutcome.NotHolder;
+            }
+
+            if (ask.ReleasesAll)
+            {
+                ended = ShareLocks.releaseAll(settings, ask.MemberId, hold.Locks);
+            }
+            else if (ShareLocks.acknowledge(settings, NowMs, ask.MemberId, ask.Acknowledgements, partition!, hold.Locks) is { IsSome: true } judged)
+            {
+                ended = judged.Value;
+            }
+            else
+            {
+                return ShareOutcome.LockLost;
+            }
+
+            outcomes = ShareRangeModule.overlay(ended.Outcomes, ask.Gaps);
+            Begin(hold, ended, outcomes);
+        }
+
+        if (!ask.Gaps.IsEmpty)
+        {
+            _ = StoreAsync(hold, outcomes, ended.DeadLetters);
+        }
+        else if (!outcomes.IsEmpty)
+        {
+            return await StoreAsync(hold, outcomes, ended.DeadLetters);
+        }
+
+        options.Wake(ask.Partition);
+        return ShareOutcome.Done;
+    }
+
+    /// <summary>Ends locks. Their records are not handed out until <see cref="StoreAsync"/> has ended.</summary>
+    private void Begin(Hold hold, LocksEnded ended, FSharpList<ShareRange> outcomes)
+    {
+        SetLocks(hold, ended.RemainingLocks);
+        if (!outcomes.IsEmpty)
+        {
+            hold.UnderWay.Add(outcomes);
+            hold.ToldAtMs = NowMs;
+        }
+    }
+
+    /// <summary>Stores outcomes. If that fails, their records are delivered again.</summary>
+    private async Task<ShareOutcome> StoreAsync(Hold hold, FSharpList<ShareRange> outcomes, FSharpList<DeadLetter> dead)
+    {
+        try
+        {
+            // Write dead letters first: a failure in between repeats them, but loses none.
+            await (dead.IsEmpty ? Task.CompletedTask : options.BuryAsync(hold.GroupId, hold.Partition, dead));
+            var settle = ShareCommand.NewSettle(hold.Partition, options.HolderId, hold.SinceEntry, outcomes);
+            var submittedAt = options.TimeProvider.GetTimestamp();
+            if (!await SubmitAsync(hold.GroupId, settle))
+            {
+                return ShareOutcome.LockLost;
+            }
+
+            _storedSince[options.ReplicaOf(hold.GroupId)] = submittedAt;
+            return ShareOutcome.Done;
+        }
+        catch (Exception failure) when (IsAway(failure))
+        {
+            return ShareOutcome.Unavailable;
+        }
+        finally
+        {
+            lock (_lock)
+            {
+                hold.UnderWay.Remove(outcomes);
+            }
+
+            options.Wake(hold.Partition);
+        }
+    }
+
+    /// <summary>The entry with which this broker took a partition; 0 if it is not the holder.</summary>
+    private long HeldSince(SharePartition? partition) =>
+        partition is { Holder.IsSome: true } && partition.Holder.Value.HolderId == options.HolderId
+            ? partition.Holder.Value.HeldSinceEntry
+            : 0;
+
+    /// <summary>
+    /// The locks of a partition; null if this broker is not its holder. Drops the locks of an earlier hold.
+    /// </summary>
+    private Hold? HoldOf(string groupId, TopicPartition key, out SharePartition? partition)
+    {
+        var since = HeldSince(partition = Find(groupId, key));
+        if (_holds.TryGetValue((groupId, key), out var hold) && hold.SinceEntry != since)
+        {
+            Drop(hold);
+            hold = null;
+        }
+
+        if (hold is null && since > 0)
+        {
+            _holds.Add((groupId, key), hold = new Hold(groupId, key, since) { ToldAtMs = NowMs });
+            _bytes += hold.Bytes;
+            if (!_isTicking)
+            {
+                _isTicking = true;
+                _ = TickAsync();
+            }
+        }
+
+        return hold;
+    }
+
+    private void SetLocks(Hold hold, FSharpList<ShareLock> locks)
+    {
+        _bytes += (locks.Length - hold.Locks.Length) * ItemBytes;
+        hold.Locks = locks;
+    }
+
+    private void Drop(Hold hold)
+    {
+        SetLocks(hold, []);
+        _bytes -= hold.Bytes;
+        _holds.Remove((hold.GroupId, hold.Partition));
+    }
+
+    /// <summary>Runs as long as there are locks. They also run out at a broker that has stopped.</summary>
+    private async Task TickAsync()
+    {
+        while (true)
+        {
+            await Task.Delay(Tick, options.TimeProvider);
+            _ = ExpireAsync();
+            lock (_lock)
+            {
+                if (_holds.Count == 0)
+                {
+                    _isTicking = false;
+                    return;
+                }
+            }
+        }
+    }
+
+    /// <summary>Releases the records whose locks have run out, and gives the signs of life that are due.</summary>
+    private async Task ExpireAsync()
+    {
+        var due = new List<(Hold Hold, LocksEnded Ended)>();
+        lock (_lock)
+        {
+            foreach (var hold in _holds.Values.ToArray())
+            {
+                if ((hold.Locks.IsEmpty && hold.UnderWay.Count == 0) || HeldSince(Find(hold.GroupId, hold.Partition)) != hold.SinceEntry)
+                {
+                    Drop(hold);
+                    continue;
+                }
+
+                var ended = ShareLocks.expire(options.SettingsOf(hold.GroupId), NowMs, hold.Locks);
+                if (!ended.Outcomes.IsEmpty || (options.IsShared && NowMs - hold.ToldAtMs >= SignOfLifeEvery.TotalMilliseconds))
+                {
+                    hold.ToldAtMs = NowMs;
+                    Begin(hold, ended, ended.Outcomes);
+                    due.Add((hold, ended));
+                }
+            }
+        }
+
+        await Task.WhenAll(due.Select(one => StoreAsync(one.Hold, one.Ended.Outcomes, one.Ended.DeadLetters))).Settled();
+    }
+
+    /// <summary>A partition while this broker holds it.</summary>
+    private sealed class Hold(string groupId, TopicPartition partition, long sinceEntry)
+    {
+        public string GroupId => groupId;
+
+        public TopicPartition Partition => partition;
+
+        public long SinceEntry => sinceEntry;
+
+        public long Bytes => ItemBytes + (2 * groupId.Length);
+
+        public FSharpList<ShareLock> Locks { get; set; } = [];
+
+        /// <summary>The outcomes that are being stored.</summary>
+        public List<FSharpList<ShareRange>> UnderWay { get; } = [];
+
+        /// <summary>The time of the last event that this broker has submitted for the partition.</summary>
+        public long ToldAtMs { get; set; }
+    }
+}

@@ -1,0 +1,259 @@
+namespace Tansu.Domain
+
+/// A member's verdict on records. The numbers up to 4 are those of the protocol.
+type AcknowledgeType =
+    /// The offset has no record.
+    | Gap = 0y
+    /// The record was processed.
+    | Accept = 1y
+    /// The record is to be delivered again.
+    | Release = 2y
+    /// The record cannot be processed.
+    | Reject = 3y
+    /// The member needs more time.
+    | Renew = 4y
+    /// The broker has not sent the record after all, so the delivery does not count.
+    | Unsent = 5y
+
+/// A verdict on consecutive offsets.
+[<Struct>]
+type Acknowledgement = {
+    /// The first offset.
+    FirstAcknowledged: int64
+    /// The last offset, included.
+    LastAcknowledged: int64
+    /// The verdict.
+    Verdict: AcknowledgeType
+}
+
+/// Records that one member has acquired.
+type ShareLock = {
+    /// The offsets, with the number of this delivery.
+    Locked: ShareRange
+    /// The member's id.
+    LockOwner: string
+    /// The end of the lock by the holder's clock, in milliseconds.
+    LockedUntilMs: int64
+}
+
+/// The records that a member asks for.
+[<Struct>]
+type ShareWish = {
+    /// The partition's log start offset.
+    WishedFrom: int64
+    /// The end of the log as the member's broker knows it, exclusive.
+    WishedBelow: int64
+    /// The most records.
+    MostRecords: int
+    /// The offset after records that the member has just acquired, if it asks for the rest of their batch; else -1.
+    BatchRestFrom: int64
+}
+
+/// Records that the group has given up.
+[<Struct>]
+type DeadLetter = {
+    /// The offsets, with the number of their deliveries.
+    Dead: ShareRange
+    /// Whether a member has rejected the records. Otherwise they were delivered too often.
+    IsRejected: bool
+}
+
+/// The result of ending or renewing locks.
+type LocksEnded = {
+    /// The locks that remain.
+    RemainingLocks: ShareLock list
+    /// The outcomes that the holder has to store.
+    Outcomes: ShareRange list
+    /// The records among the outcomes that go to the dead-letter topic.
+    DeadLetters: DeadLetter list
+}
+
+/// Acquired records, compared with the batches that the log has there.
+type ShareDelivery = {
+    /// The acquired records that are in the batches.
+    Delivered: ShareRange list
+    /// The acknowledgements that give the other acquired offsets back.
+    Undelivered: Acknowledgement[]
+    /// The offsets that have no record for the group.
+    GapsFound: ShareRange list
+}
+
+/// The rules for the locks of one share partition. Only the partition's holder has them, ordered by offset.
+[<RequireQualifiedAccess>]
+module ShareLocks =
+    /// The most records of a range for one delivery; none if there is no such limit. Records that came back
+    /// often come in ever smaller numbers, and the last time alone. So a record that kills its consumer takes no others
+    /// with it.
+    let private suspicionLimit (settings: ShareSettings) (range: ShareRange) =
+        let limit, count = int settings.DeliveryLimit, int range.Deliveries
+        let suspectFrom = max 2 ((limit + 1) / 2)
+
+        if count < suspectFrom then
+            ValueNone
+        elif count + 1 >= limit then
+            ValueSome 1L
+        else
+            ValueSome(max 1L (ShareRange.length range >>> (count - suspectFrom + 1)))
+
+    let rec private choose (settings: ShareSettings) (room: int64) (free: ShareRange list) (chosen: ShareRange list) =
+        let take (count: int64) (range: ShareRange) = {
+            range with
+                Last = min range.Last (range.First + count - 1L)
+                Deliveries = range.Deliveries + 1s
+        }
+
+        match free with
+        | range :: rest when room > 0L ->
+            match suspicionLimit settings range with
+            | ValueNone -> choose settings (room - ShareRange.length range) rest (take room range :: chosen)
+            | ValueSome most when chosen.IsEmpty -> [ take (min room most) range ]
+            | ValueSome _ -> List.rev chosen
+        | _ -> List.rev chosen
+
+    /// Locks the first free records for a member. Returns them with the number of this delivery, and all locks.
+    /// `underWay` has the outcomes that are not stored yet; their records are not free.
+    let acquire
+        (settings: ShareSettings)
+        (nowMs: int64)
+        (memberId: string)
+        (wish: ShareWish)
+        (partition: SharePartition)
+        (underWay: ShareRange list seq)
+        (locks: ShareLock list)
+        =
+        let free =
+            match SharePartition.unfinished wish.WishedFrom wish.WishedBelow partition with
+            | [] -> []
+            | oldest :: _ as unfinished ->
+                let windowEnd = oldest.First + int64 settings.MaxLocks
+
+                (ShareRange.between wish.BatchRestFrom windowEnd unfinished, underWay)
+                ||> Seq.fold (fun free outcomes -> ShareRange.without outcomes free)
+                |> ShareRange.without (locks |> List.map _.Locked)
+                |> List.filter (fun range -> wish.BatchRestFrom < 0L || range.Deliveries = 0s)
+
+        match choose settings (int64 wish.MostRecords) free [] with
+        | [] -> struct ([], locks)
+        | acquired ->
+            let untilMs = nowMs + int64 settings.LockMs
+
+            let added = [
+                for range in acquired -> { Locked = range; LockOwner = memberId; LockedUntilMs = untilMs }
+            ]
+
+            struct (acquired, locks @ added |> List.sortBy _.Locked.First)
+
+    let private conclude
+        (settings: ShareSettings)
+        nowMs
+        (kept: ShareLock list)
+        (judged: (ShareLock * AcknowledgeType) list)
+        =
+        let isGivenUp (held: ShareLock) verdict =
+            verdict = AcknowledgeType.Reject
+            || (verdict = AcknowledgeType.Release
+                && held.Locked.Deliveries >= settings.DeliveryLimit)
+
+        let renewed = [
+            for held, verdict in judged do
+                if verdict = AcknowledgeType.Renew then
+                    { held with LockedUntilMs = nowMs + int64 settings.LockMs }
+        ]
+
+        let outcomes = [
+            for held, verdict in judged do
+                if verdict = AcknowledgeType.Release && not (isGivenUp held verdict) then
+                    held.Locked
+                elif verdict <> AcknowledgeType.Renew && verdict <> AcknowledgeType.Unsent then
+                    ShareRange.finished held.Locked.First held.Locked.Last
+        ]
+
+        {
+            RemainingLocks = kept @ renewed |> List.sortBy _.Locked.First
+            Outcomes = ShareRange.overlay [] outcomes
+            DeadLetters = [
+                for held, verdict in judged do
+                    if isGivenUp held verdict then
+                        { Dead = held.Locked; IsRejected = (verdict = AcknowledgeType.Reject) }
+            ]
+        }
+
+    let private part (first: int64) (last: int64) (held: ShareLock) = {
+        held with
+            Locked = { held.Locked with First = first; Last = last }
+    }
+
+    /// Applies a member's acknowledgements, which are ordered and do not overlap: all of them, or none if the member
+    /// lacks a lock. Offsets below the start offset need no lock, as in Kafka.
+    let acknowledge
+        (settings: ShareSettings)
+        (nowMs: int64)
+        (memberId: string)
+        (acknowledgements: Acknowledgement[])
+        (partition: SharePartition)
+        (locks: ShareLock list)
+        =
+        let rec walk index (offset: int64) (locks: ShareLock list) kept judged =
+            if index = acknowledgements.Length then
+                ValueSome(conclude settings nowMs (kept @ locks) (List.rev judged))
+            else
+                let wanted = acknowledgements[index]
+                let first = max offset wanted.FirstAcknowledged
+
+                match locks with
+                | _ when first > wanted.LastAcknowledged -> walk (index + 1) offset locks kept judged
+                | held :: rest when held.Locked.Last < first -> walk index offset rest (held :: kept) judged
+                | held :: rest when held.Locked.First < first ->
+                    let before = part held.Locked.First (first - 1L) held
+                    walk index offset (part first held.Locked.Last held :: rest) (before :: kept) judged
+                | held :: rest when
+                    held.Locked.First = first
+                    && held.LockOwner = memberId
+                    && held.LockedUntilMs > nowMs
+                    ->
+                    let last = min held.Locked.Last wanted.LastAcknowledged
+
+                    let rest =
+                        if last < held.Locked.Last then
+                            part (last + 1L) held.Locked.Last held :: rest
+                        else
+                            rest
+
+                    walk index (last + 1L) rest kept ((part first last held, wanted.Verdict) :: judged)
+                | _ -> ValueNone
+
+        walk 0 partition.ShareStartOffset locks [] []
+
+    let private releaseWhere settings (isEnded: ShareLock -> bool) (locks: ShareLock list) =
+        let ended, kept = List.partition isEnded locks
+        conclude settings 0L kept [ for held in ended -> held, AcknowledgeType.Release ]
+
+    /// Releases the records whose locks have run out.
+    let expire (settings: ShareSettings) (nowMs: int64) (locks: ShareLock list) =
+        releaseWhere settings (fun held -> held.LockedUntilMs <= nowMs) locks
+
+    /// Releases the records of a member whose share session has ended.
+    let releaseAll (settings: ShareSettings) (memberId: string) (locks: ShareLock list) =
+        releaseWhere settings (fun held -> held.LockOwner = memberId) locks
+
+    /// Compares acquired records with the log. The broker has read from the first of them up to `readBelow`
+    /// (exclusive), and `batches` has the offsets of the batches there that the group may see.
+    let deliver (acquired: ShareRange list) (batches: ShareRange list) (readBelow: int64) : ShareDelivery =
+        let undelivered = ShareRange.without batches acquired
+
+        let read = [
+            for range in List.truncate 1 acquired do
+                if range.First < readBelow then
+                    { range with Last = readBelow - 1L }
+        ]
+
+        {
+            Delivered = ShareRange.without undelivered acquired
+            Undelivered = [|
+                for range in undelivered ->
+                    { FirstAcknowledged = range.First; LastAcknowledged = range.Last; Verdict = AcknowledgeType.Unsent }
+            |]
+            GapsFound = [
+                for gap in ShareRange.without batches read -> ShareRange.finished gap.First gap.Last
+            ]
+        }

@@ -1,0 +1,223 @@
+namespace Tansu.Domain
+
+open System
+
+/// Decides the commands of share groups (KIP-932).
+[<RequireQualifiedAccess>]
+module ShareRules =
+    /// The most members of a share group (`group.share.max.size`).
+    [<Literal>]
+    let MaxSize = 200
+
+    /// The refusal for a group of another kind.
+    let otherKind = WrongGroupType "The group is not a share group."
+
+    /// The refusal of share groups at a format level; none if it allows them.
+    let levelProblem (level: int) =
+        FormatLevel.require 2 "A share group" level
+
+    let private refuse refusal =
+        GroupChange.refused (GroupRefused refusal)
+
+    let private answer reply change =
+        GroupChange.decided (ShareAnswered reply) change
+
+    let private add event change =
+        GroupChange.add (ShareChanged event) change
+
+    /// The partitions of all members in these topics, which are ordered by name.
+    let private assignments (topics: ShareTopic[]) (share: ShareGroup) =
+        let subscribers =
+            [|
+                for KeyValue(id, sharer) in share.Sharers do
+                    for name in sharer.ShareSubscription -> name, (id, sharer)
+            |]
+            |> Array.groupBy fst
+            |> Map.ofArray
+
+        let mutable assigned = share.Sharers |> Map.map (fun _ _ -> Map.empty<Guid, int[]>)
+
+        for number in 0 .. topics.Length - 1 do
+            let topic = topics[number]
+            let readers = Array.map snd subscribers[topic.SharedName]
+
+            let partitions =
+                readers
+                |> Array.map (fun (_, sharer) -> defaultArg (sharer.ShareAssignment.TryFind topic.SharedId) [||])
+                |> ShareAssignor.assign number topic.SharedPartitions
+
+            for index in 0 .. readers.Length - 1 do
+                let id = fst readers[index]
+                assigned <- assigned.Add(id, assigned[id].Add(topic.SharedId, partitions[index]))
+
+        assigned
+
+    /// The group's topics after a heartbeat, which brings news of the member's own topics only.
+    let private topicsAfter (beat: ShareHeartbeat) (share: ShareGroup) =
+        (GroupMember.without beat.BeatSubscription share.SharedTopics, beat.BeatTopics)
+        ||> Array.fold (fun topics topic -> Map.add topic.SharedName topic topics)
+
+    /// Whether the assignment was made for the topics as the heartbeat's broker knows them.
+    let knowsTopics (beat: ShareHeartbeat) (share: ShareGroup) =
+        Array.choose share.SharedTopics.TryFind beat.BeatSubscription = beat.BeatTopics
+
+    let private reassign (beat: ShareHeartbeat) (change: GroupChange) =
+        let share = ShareState.ofGroup change.Group
+        let names = share.Sharers.Values |> Seq.collect _.ShareSubscription |> Set.ofSeq
+
+        let topics =
+            (topicsAfter beat share).Values
+            |> Seq.filter (_.SharedName >> names.Contains)
+            |> Seq.toArray
+
+        let changed =
+            assignments topics share
+            |> Map.filter (fun id assignment -> assignment <> share.Sharers[id].ShareAssignment)
+
+        add (ShareEvent.Assigned(change.Group.Generation, topics, changed)) change
+
+    let private stay (beat: ShareHeartbeat) (group: Group) =
+        let session = beat.Beating
+        let known = (ShareState.ofGroup group).Sharers.TryFind session.MemberId
+
+        let rackId, subscription =
+            match known with
+            | Some sharer ->
+                (if isNull beat.BeatRackId then
+                     sharer.ShareRackId
+                 else
+                     beat.BeatRackId),
+                (if beat.NamesTopics then
+                     beat.BeatSubscription
+                 else
+                     sharer.ShareSubscription)
+            | None -> beat.BeatRackId, beat.BeatSubscription
+
+        let mutable change = GroupChange.unchanged group
+
+        match group.Members.TryFind session.MemberId with
+        | Some present when beat.BeatEpoch > 0 && present.SessionTimeoutMs = session.SessionTimeoutMs -> ()
+        | Some _
+        | None -> change <- GroupChange.add (MemberAdmitted session) change
+
+        let hasOtherTopics =
+            known |> Option.forall (fun sharer -> sharer.ShareSubscription <> subscription)
+
+        if
+            hasOtherTopics
+            || known |> Option.exists (fun sharer -> sharer.ShareRackId <> rackId)
+        then
+            change <- add (ShareEvent.Subscribed(session.MemberId, rackId, subscription)) change
+
+        // A broker that was behind may have looked up other topics than the member's. Such news is left out.
+        let news =
+            if subscription = beat.BeatSubscription then
+                beat
+            else
+                { beat with BeatSubscription = [||]; BeatTopics = [||] }
+
+        if hasOtherTopics || not (knowsTopics news (ShareState.ofGroup group)) then
+            change <- GroupChange.raiseEpoch change
+
+        if (ShareState.ofGroup change.Group).SharedAtEpoch < change.Group.Generation then
+            change <- reassign news change
+
+        let share = ShareState.ofGroup change.Group
+
+        let assignment =
+            if beat.NamesTopics || beat.BeatEpoch <> share.SharedAtEpoch then
+                ValueSome share.Sharers[session.MemberId].ShareAssignment
+            else
+                ValueNone
+
+        answer (ShareReply.Beaten(share.SharedAtEpoch, assignment)) change
+
+    /// An older epoch is accepted: the reply with the newer one may have been lost, and members own nothing to fence.
+    let private heartbeat (maxSize: int) (beat: ShareHeartbeat) (group: Group) =
+        let memberId = beat.Beating.MemberId
+        let isMember = group.Members.ContainsKey memberId
+
+        if beat.BeatEpoch <> 0 && not isMember then
+            refuse UnknownMemberId
+        elif beat.BeatEpoch < 0 then
+            GroupChange.unchanged group
+            |> GroupChange.remove [| memberId |]
+            |> answer (ShareReply.Beaten(beat.BeatEpoch, ValueNone))
+        elif beat.BeatEpoch > (ShareState.ofGroup group).SharedAtEpoch then
+            refuse (FencedMemberEpoch "The member has a greater epoch than its group. It must join again with epoch 0.")
+        elif not isMember && group.Members.Count >= maxSize then
+            refuse GroupMaxSizeReached
+        else
+            stay beat group
+
+    /// Answers a heartbeat that changes nothing; the end of the log has to decide any other.
+    let judge (beat: ShareHeartbeat) (group: Group) =
+        let submitted = GroupHeartbeat.Submits(AskShare(ShareCommand.Heartbeat beat))
+
+        if group.Kind.IsShare && beat.BeatEpoch > 0 then
+            match heartbeat MaxSize beat group with
+            | { Events = [||]; Reply = ShareAnswered _ as reply } -> GroupHeartbeat.Answered reply
+            | _ -> submitted
+        else
+            submitted
+
+    let private take (key: TopicPartition) holderId nodeId heardAtEntry (startOffset: int64) (group: Group) =
+        let unchanged = GroupChange.unchanged group
+
+        match ShareState.partition key (ShareState.ofGroup group) with
+        | ValueNone when startOffset < 0L -> answer (ShareReply.Held false) unchanged
+        | ValueSome { Holder = ValueSome holder } when holder.HolderId = holderId || holder.HeardAtEntry <> heardAtEntry ->
+            answer (ShareReply.Held(holder.HolderId = holderId)) unchanged
+        | ValueSome _
+        | ValueNone ->
+            unchanged
+            |> add (ShareEvent.Taken(key, holderId, nodeId, startOffset))
+            |> answer (ShareReply.Held true)
+
+    /// Every acknowledgement comes here, so the event is not applied on trial.
+    let private settle key holderId heldSinceEntry outcomes (group: Group) : Decision<GroupEvent, GroupReply> =
+        match ShareState.partition key (ShareState.ofGroup group) with
+        | ValueSome { Holder = ValueSome holder } when
+            holder.HolderId = holderId && holder.HeldSinceEntry = heldSinceEntry
+              ->
+              {
+                  Events = [| ShareChanged(ShareEvent.Settled(key, outcomes)) |]
+                  Reply = ShareAnswered(ShareReply.Held true)
+              }
+        | ValueSome _
+        | ValueNone -> GroupChange.refused (ShareAnswered(ShareReply.Held false))
+
+    let private dropTopics (topicIds: Guid[]) (group: Group) =
+        let isKnown = (ShareState.ofGroup group).Progress.ContainsKey
+
+        match Array.filter isKnown topicIds with
+        | [||] -> GroupChange.unchanged group
+        | known -> GroupChange.unchanged group |> add (ShareEvent.TopicsDropped known)
+        |> answer (ShareReply.Dropped(Array.map isKnown topicIds))
+
+    /// Decides one command.
+    let decide (context: GroupContext) (group: Group) (command: ShareCommand) =
+        let isNew = Group.isForgotten group
+
+        match levelProblem context.Level, command with
+        | ValueSome refusal, _ -> refuse refusal
+        | _ when not isNew && not group.Kind.IsShare -> refuse otherKind
+        | _, ShareCommand.Heartbeat beat when isNew && beat.BeatEpoch <> 0 -> refuse GroupIdNotFound
+        | _, ShareCommand.Heartbeat beat -> heartbeat (min MaxSize context.Settings.MaxSize) beat group
+        | _, (ShareCommand.SetOffsets _ | ShareCommand.DropTopics _) when not group.Members.IsEmpty ->
+            refuse NonEmptyGroup
+        | _, ShareCommand.SetOffsets offsets ->
+            let kept =
+                offsets
+                |> Array.filter (fun one -> not (context.IsDeleted one.OffsetOf.TopicId))
+
+            GroupChange.unchanged group
+            |> add (ShareEvent.OffsetsSet kept)
+            |> GroupChange.decided GroupDone
+        | _ when isNew -> refuse GroupIdNotFound
+        | _, ShareCommand.DropTopics topicIds -> dropTopics topicIds group
+        | _, ShareCommand.Take(key, _, _, _, _) when context.IsDeleted key.TopicId -> refuse UnknownTopicId
+        | _, ShareCommand.Take(key, holderId, nodeId, heardAtEntry, startOffset) ->
+            take key holderId nodeId heardAtEntry startOffset group
+        | _, ShareCommand.Settle(key, holderId, heldSinceEntry, outcomes) ->
+            settle key holderId heldSinceEntry outcomes group

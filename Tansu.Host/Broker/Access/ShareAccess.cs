@@ -1,0 +1,44 @@
+using Tansu.Adapters;
+using Tansu.Adapters.Groups;
+using Tansu.Adapters.Shares;
+using Tansu.Codec;
+using Tansu.Domain;
+using Tansu.Host.Requests;
+using Tansu.Host.Shares;
+
+namespace Tansu.Host.Access;
+
+/// <summary>Finds the topics, locks and sessions of share groups for a request.</summary>
+internal sealed class ShareAccess(Broker broker) : TopicAccess(broker)
+{
+    /// <summary>The share sessions of this broker's clients.</summary>
+    public ShareSessions Sessions { get; } = new(broker.Cluster.Shares, broker.Settings.MaxFetchSessionPartitions / 4);
+
+    /// <summary>The refusal of share groups at the cluster's format level; null if it allows them.</summary>
+    public Refusal? LevelRefusal =>
+        ShareRules.levelProblem(Broker.Cluster.Catalog.Level) is { IsSome: true } refusal ? refusal.Value : null;
+
+    /// <summary>The settings of a group, which need not exist.</summary>
+    public ShareSettings SettingsOf(string groupId) => Broker.Cluster.Shares.SettingsOf(groupId);
+
+    /// <summary>The shard of a session's group. A request was allowed to use the session before.</summary>
+    public ClusterShard ShardOf(ShareSession session) => Broker.Cluster.ShardOf(session.GroupId);
+
+    /// <summary>Finds the topic of a partition, if the client may read it and a share group can.</summary>
+    public (Topic? Topic, ErrorCode Error) FindPartition(RequestContext context, TopicPartition key) =>
+        FindTopic(context, Operation.Read, byId: true, key.TopicId.Value, name: null) switch
+        {
+            (null, var error) => (null, error),
+            var (topic, _) when topic.Has(key.Partition) && !InternalTopics.IsInternal(topic.Name) => (topic, ErrorCode.None),
+            _ => (null, ErrorCode.UnknownTopicOrPartition),
+        };
+
+    /// <summary>The topics of a subscription that exist. A request was allowed to subscribe to them before.</summary>
+    public ShareTopic[] TopicsOf(string[] subscription) =>
+    [
+        .. from name in subscription
+           let topic = Broker.FindTopic(byId: false, default, name)
+           where topic is not null && !InternalTopics.IsInternal(name)
+           select new ShareTopic(name, topic.Id.Value, topic.PartitionCount),
+    ];
+}

@@ -1,0 +1,81 @@
+using Tansu.Codec;
+using Tansu.Codec.Messages;
+using Tansu.Domain;
+using Tansu.Host.Access;
+using Tansu.Host.Requests;
+using Tansu.Host.Shares;
+
+namespace Tansu.Host.Handlers;
+
+/// <summary>ShareGroupDescribe (API key 77, KIP-932).</summary>
+internal sealed class ShareGroupDescribeHandler(GroupAccess broker) : Handler<ShareGroupDescribeRequest, ShareGroupDescribeResponse>
+{
+    public override async ValueTask<ShareGroupDescribeResponse?> HandleAsync(
+        RequestContext context,
+        ShareGroupDescribeRequest request,
+        CancellationToken cancellationToken)
+    {
+        var error = await broker.CatchUpCoordinatorsAsync(request.GroupIds);
+        await broker.Messages.HoldResponseAsync(
+            context, request.GroupIds.Select(groupId => BytesOf(Describe(context, request, groupId, error))), cancellationToken);
+        return new ShareGroupDescribeResponse { Groups = Array.ConvertAll(request.GroupIds, groupId => Describe(context, request, groupId, error)) };
+    }
+
+    private static long BytesOf(ShareGroupDescribeResponse.Group group) => group.Members.Sum(static member =>
+        MessageBudget.ItemBytes + MessageBudget.BytesOf(member.ClientId) + MessageBudget.BytesOf(member.RackId)
+        + member.SubscribedTopicNames.Sum(static name => MessageBudget.ItemBytes + (2 * MessageBudget.BytesOf(name)))
+        + member.Assignment.TopicPartitions.Sum(static topic => 4L * topic.Partitions.Length));
+
+    private static ShareGroupDescribeResponse.Member Describe(ShareGroup share, GroupMember session, ShareMember member) => new()
+    {
+        MemberId = session.MemberId,
+        RackId = member.ShareRackId,
+        MemberEpoch = share.SharedAtEpoch,
+        ClientId = session.ClientId,
+        ClientHost = session.ClientHost,
+        SubscribedTopicNames = member.ShareSubscription,
+        Assignment = new()
+        {
+            TopicPartitions =
+            [
+                .. from topic in share.SharedTopics.Values
+                   where member.ShareAssignment.ContainsKey(topic.SharedId)
+                   select new ShareGroupDescribeResponse.TopicPartition
+                   {
+                       TopicId = topic.SharedId,
+                       TopicName = topic.SharedName,
+                       Partitions = member.ShareAssignment[topic.SharedId],
+                   },
+            ],
+        },
+    };
+
+    private ShareGroupDescribeResponse.Group Describe(RequestContext context, ShareGroupDescribeRequest request, string groupId, ErrorCode code)
+    {
+        var (shard, denied) = broker.FindGroup(context, Operation.Describe, groupId);
+        var group = shard?.Groups.Find(groupId);
+        var share = ShareState.ofGroup(group ?? GroupModule.initial);
+        var error = shard is null ? new ShareError(denied)
+            : code != ErrorCode.None ? new ShareError(code)
+            : groupId.Length == 0 ? new ShareError(ErrorCode.InvalidGroupId)
+            : group is not { Kind.IsShare: true } ? ShareRequests.ErrorOf(group is null ? Refusal.GroupIdNotFound : ShareRules.otherKind, groupId)
+            : share.Sharers.Count > 0
+                && share.SharedTopics.Keys.Any(name => broker.Check(context, Operation.Describe, ResourceType.Topic, name) != ErrorCode.None)
+                ? new ShareError(ErrorCode.TopicAuthorizationFailed, "The group has described topic(s) that the client is not authorized to describe.")
+            : default;
+        return group is null || error.Code != ErrorCode.None
+            ? new ShareGroupDescribeResponse.Group { GroupId = groupId, ErrorCode = error.Code, ErrorMessage = error.Message }
+            : new ShareGroupDescribeResponse.Group
+            {
+                GroupId = groupId,
+                GroupState = GroupKinds.stateName(group),
+                GroupEpoch = group.Generation,
+                AssignmentEpoch = share.SharedAtEpoch,
+                AssignorName = "simple",
+                Members = [.. share.Sharers.Select(member => Describe(share, group.Members[member.Key], member.Value))],
+                AuthorizedOperations = request.IncludeAuthorizedOperations
+                    ? broker.AllowedOperations(context, ResourceType.Group, groupId)
+                    : AuthorizedOperations.NotAsked,
+            };
+    }
+}

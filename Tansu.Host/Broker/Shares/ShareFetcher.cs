@@ -1,0 +1,303 @@
+using System.Diagnostics;
+using Tansu.Adapters;
+using Tansu.Adapters.Reading;
+using Tansu.Adapters.Shares;
+using Tansu.Adapters.Stores;
+using Tansu.Codec;
+using Tansu.Codec.Messages;
+using Tansu.Domain;
+using Tansu.Host.Access;
+using Tansu.Host.Fetching;
+using Tansu.Host.Handlers;
+using Tansu.Host.Requests;
+
+namespace Tansu.Host.Shares;
+
+/// <summary>
+/// Waits for records of a share session's partitions, acquires them and reads them, for one ShareFetch.
+/// </summary>
+/// <param name="broker">The topics and settings.</param>
+/// <param name="records">The budget, the waiters and the counters of fetches.</param>
+/// <param name="context">The request's context.</param>
+/// <param name="session">The member's session.</param>
+/// <param name="request">The request.</param>
+/// <param name="answerOf">Finds or adds a partition in the response.</param>
+internal sealed class ShareFetcher(
+    ShareAccess broker,
+    RecordAccess records,
+    RequestContext context,
+    ShareSession session,
+    ShareFetchRequest request,
+    Func<TopicPartition, ShareFetchResponse.Partition> answerOf)
+{
+    private const sbyte WholeBatches = 0;
+
+    /// <summary>The longest wait for records. The broker cannot notice the end of every client meanwhile.</summary>
+    private static readonly TimeSpan LongestWait = TimeSpan.FromMinutes(1);
+
+    /// <summary>No event says that a holder is lost, or that other requests want this one's memory.</summary>
+    private static readonly TimeSpan NextLook = TimeSpan.FromMilliseconds(500);
+
+    /// <summary>The greatest age of what a fetch without a wait knows of other brokers' records.</summary>
+    private static readonly TimeSpan NewEnough = TimeSpan.FromMilliseconds(50);
+
+    /// <summary>The longest wait for memory, during which the records are locked already.</summary>
+    private static readonly TimeSpan MemoryPatience = TimeSpan.FromSeconds(2);
+
+    private readonly ShareSettings _settings = broker.SettingsOf(session.GroupId);
+    private readonly int _maxBytes = Math.Min(
+        request.MaxBytes, Math.Min(broker.Settings.FetchMaxBytes, context.Quotas?.Fetched?.MostAtOnce ?? int.MaxValue));
+
+    private long _askedAt;
+    private long _recordCount;
+    private long _bytes;
+    private bool _hasErrors;
+
+    /// <summary>
+    /// Adds records and errors to the response. Any record ends the wait, whatever the request's MinBytes.
+    /// </summary>
+    /// <param name="askedAt">The timestamp at which the request began.</param>
+    /// <param name="cancellationToken">Is cancelled when the client has gone.</param>
+    public async Task FetchAsync(long askedAt, CancellationToken cancellationToken)
+    {
+        _askedAt = askedAt;
+        var partitions = session.Partitions;
+        if (Array.Exists(partitions, key => !broker.Knows(byId: true, key.TopicId.Value, name: null)))
+        {
+            await broker.CatchUpCatalogAsync();
+        }
+
+        var found = Find(partitions);
+        await BeginAsync(found.FindAll(one => session.Shares.Find(session.GroupId, one.Key) is null), cancellationToken);
+        ClusterShard[] shards = [.. found.Select(static one => one.Shard).Append(broker.ShardOf(session)).Distinct()];
+        if (request.MaxWaitMs <= 0)
+        {
+            await broker.CatchUpAsync(NewEnough, shards);
+        }
+
+        var lease = new RecordLease();
+        context.DisposeAfterReply(lease);
+        await ReadAllAsync(found, lease, cancellationToken);
+        if (_recordCount == 0 && !_hasErrors && found.Count > 0 && request.MaxWaitMs > 0)
+        {
+            await WaitAsync(partitions, shards, lease, cancellationToken);
+        }
+
+        context.Use(context.Quotas?.Fetched, _bytes);
+        records.Fetched.Add(_recordCount, _bytes);
+    }
+
+    private async Task WaitAsync(TopicPartition[] partitions, ClusterShard[] shards, RecordLease lease, CancellationToken cancellationToken)
+    {
+        var time = broker.TimeProvider;
+        var maxWait = TimeSpan.FromMilliseconds(Math.Min(request.MaxWaitMs, LongestWait.TotalMilliseconds));
+        var begun = time.GetTimestamp();
+        using var waiter = records.Waiters.Register(partitions);
+        using var ended = CancellationTokenSource.CreateLinkedTokenSource(context.Stopping, cancellationToken);
+        var following = Array.ConvertAll(shards, static shard => shard.Replica.Follow());
+        try
+        {
+            while (!ended.IsCancellationRequested)
+            {
+                // Rearm before the look, so that no commit is missed. The client may have lost its permission.
+                waiter.Rearm();
+                await broker.RenewConfigsAndAclsAsync();
+                await ReadAllAsync(Find(partitions), lease, cancellationToken);
+                var left = maxWait - time.GetElapsedTime(begun);
+                if (_recordCount > 0 || _hasErrors || left <= TimeSpan.Zero
+                    || (maxWait - left >= NextLook / 2 && context.RequestMemory is { IsWanted: true }))
+                {
+                    break;
+                }
+
+                var waitingSince = Stopwatch.GetTimestamp();
+                using (time.CreateTimer(_ => waiter.Signal(), null, left < NextLook ? left : NextLook, Timeout.InfiniteTimeSpan))
+                using (ended.Token.Register(waiter.Signal))
+                {
+                    await waiter.Changed;
+                }
+
+                context.Clock?.AddIntendedWait(waitingSince);
+                _askedAt = time.GetTimestamp();
+            }
+        }
+        finally
+        {
+            Array.ForEach(following, static one => one.Dispose());
+        }
+    }
+
+    /// <summary>
+    /// The readable partitions. Each request of a session begins with another one, so that none starves.
+    /// </summary>
+    private List<Source> Find(TopicPartition[] partitions)
+    {
+        var found = new List<Source>(partitions.Length);
+        for (var index = 0; index < partitions.Length; index++)
+        {
+            var key = partitions[(index + (long)request.ShareSessionEpoch) % partitions.Length];
+            var (topic, error) = broker.FindPartition(context, key);
+            if (topic is null)
+            {
+                Fail(key, new ShareError(error));
+            }
+            else
+            {
+                found.Add(new Source(key, topic.Name, broker.ShardOf(topic, key.Partition)));
+            }
+        }
+
+        return found;
+    }
+
+    /// <summary>Begins the partitions that are new to the group, where <c>share.auto.offset.reset</c> says.</summary>
+    private async Task BeginAsync(List<Source> sources, CancellationToken cancellationToken)
+    {
+        if (sources.Count == 0 || !await broker.CatchUpAsync(TimeSpan.Zero, sources.Select(static one => one.Shard)))
+        {
+            return;
+        }
+
+        foreach (var some in sources.Chunk(1000))
+        {
+            var begun = new List<Task>();
+            foreach (var source in some)
+            {
+                try
+                {
+                    var offset = await StartOffsetAsync(source, cancellationToken);
+                    begun.Add(session.Shares.BeginAsync(session.GroupId, source.Key, offset));
+                }
+                catch (Exception failure) when (RecordsReader.IsFailure(failure) || failure is Codec.Records.RecordFormatException)
+                {
+                    await FailAsync(source, failure);
+                }
+            }
+
+            await Task.WhenAll(begun);
+        }
+    }
+
+    private async ValueTask<long> StartOffsetAsync(Source source, CancellationToken cancellationToken)
+    {
+        var log = source.Shard.Partition(source.Key);
+        return _settings.StartAgeMs is not { IsSome: true, Value: var ageMs } ? log.HighWatermark
+            : ageMs >= broker.NowMs ? log.LogStartOffset
+            : await OffsetLookup.FirstAtOrAfterAsync(source.Shard, log, broker.NowMs - ageMs, cancellationToken) is { Offset: >= 0 } found
+                ? found.Offset
+            : log.HighWatermark;
+    }
+
+    private async Task ReadAllAsync(List<Source> sources, RecordLease lease, CancellationToken cancellationToken)
+    {
+        foreach (var source in sources)
+        {
+            if (_recordCount >= request.MaxRecords || (_recordCount > 0 && _bytes >= _maxBytes))
+            {
+                return;
+            }
+
+            var reader = new ShareReader(
+                session.Shares, session.Ask(source.Key), source.Shard.Reader, source.Shard.Partition(source.Key), _settings.ReadsCommitted);
+            var outcome = await reader.AcquireAsync((int)(request.MaxRecords - _recordCount), Waited());
+            if (outcome is ShareOutcome.Unavailable or ShareOutcome.TooManyLocks)
+            {
+                Fail(source.Key, ShareRequests.ErrorOf(outcome));
+                return;
+            }
+
+            if (!reader.Acquired.IsEmpty && !await TryReadAsync(source, reader, lease, cancellationToken))
+            {
+                await reader.GiveBackAsync();
+                cancellationToken.ThrowIfCancellationRequested();
+            }
+        }
+    }
+
+    private async Task<bool> TryReadAsync(Source source, ShareReader reader, RecordLease lease, CancellationToken cancellationToken)
+    {
+        // Hold the memory until the client has taken the reply. Wait for it only as long as no other is held.
+        var limits = new ReadLimits((int)Math.Max(0, _maxBytes - _bytes), AtLeastOneBatch: _recordCount == 0);
+        var memory = new FetchMemory(records.FetchBudget);
+        var isSent = false;
+        try
+        {
+            await memory.TryHoldAsync(
+                reader.BytesToHold(limits.MaxBytes),
+                _recordCount == 0 ? MemoryPatience : TimeSpan.Zero,
+                broker.TimeProvider,
+                context.Stopping,
+                cancellationToken);
+            if (memory.HeldBytes == 0)
+            {
+                return false;
+            }
+
+            var read = await reader.ReadAsync(limits, request.ShareAcquireMode == WholeBatches ? Waited : null, lease, cancellationToken);
+            isSent = !reader.Acquired.IsEmpty && !cancellationToken.IsCancellationRequested;
+            if (isSent)
+            {
+                Add(answerOf(source.Key), reader, read);
+            }
+
+            return isSent;
+        }
+        catch (OperationCanceledException)
+        {
+            return false;
+        }
+        catch (Exception failure) when (RecordsReader.IsFailure(failure))
+        {
+            await FailAsync(source, failure);
+            return false;
+        }
+        finally
+        {
+            if (isSent)
+            {
+                context.DisposeAfterReply(memory);
+            }
+            else
+            {
+                memory.Dispose();
+            }
+        }
+    }
+
+    private void Add(ShareFetchResponse.Partition answer, ShareReader reader, RecordBytes read)
+    {
+        answer.Records = read;
+        answer.AcquiredRecords = [.. reader.Acquired.Select(static range => new ShareFetchResponse.AcquiredRecord
+        {
+            FirstOffset = range.First,
+            LastOffset = range.Last,
+            DeliveryCount = range.Deliveries,
+        })];
+        _recordCount += reader.Acquired.Sum(ShareRangeModule.length);
+        _bytes += read.Length;
+    }
+
+    private async Task FailAsync(Source source, Exception failure)
+    {
+        broker.Log.Warning("Cannot read {Topic}-{Partition} for a share group: {Reason:l}", source.Topic, source.Key.Partition, failure.Message);
+        if (failure is EntryMissingException or BlobMissingException)
+        {
+            // The state was old. The next fetch finds the objects that have replaced these.
+            await broker.CatchUpAsync(TimeSpan.Zero, [source.Shard]);
+        }
+
+        // Consumers report CORRUPT_MESSAGE to their application. After KAFKA_STORAGE_ERROR they only ask again.
+        Fail(source.Key, new ShareError(failure is StoreRefusedException { IsDamage: true } ? ErrorCode.CorruptMessage : ErrorCode.KafkaStorageError));
+    }
+
+    private void Fail(TopicPartition key, ShareError error)
+    {
+        var answer = answerOf(key);
+        (answer.ErrorCode, answer.ErrorMessage, _hasErrors) = (error.Code, error.Message, true);
+    }
+
+    private TimeSpan Waited() => broker.TimeProvider.GetElapsedTime(_askedAt);
+
+    /// <summary>A partition that the member may read.</summary>
+    private readonly record struct Source(TopicPartition Key, string Topic, ClusterShard Shard);
+}

@@ -1,0 +1,93 @@
+using Tansu.Adapters.Shares;
+using Tansu.Codec;
+using Tansu.Domain;
+using Tansu.Host.Requests;
+
+namespace Tansu.Host.Shares;
+
+/// <summary>
+/// The share sessions of a broker's clients (KIP-932). A session ends with its last request or with its connection, and
+/// then releases its records. Safe to use from any thread.
+/// </summary>
+/// <param name="shares">The coordinator of locks.</param>
+/// <param name="maxPartitions">The most partitions of all sessions together.</param>
+internal sealed class ShareSessions(ShareCoordinator shares, long maxPartitions)
+{
+    /// <summary>The epoch of the request that opens a session.</summary>
+    public const int FirstEpoch = 0;
+
+    /// <summary>The epoch of the request that closes a session.</summary>
+    public const int LastEpoch = -1;
+
+    /// <summary>The most sessions (<c>group.share.max.share.sessions</c>).</summary>
+    private const int MaxSessions = 2000;
+
+    private readonly Lock _lock = new();
+    private readonly Dictionary<(string GroupId, string MemberId), ShareSession> _sessions = [];
+    private long _weight;
+
+    /// <summary>Opens or finds the session of a request, and changes its partitions.</summary>
+    /// <param name="groupId">The group.</param>
+    /// <param name="memberId">The member.</param>
+    /// <param name="epoch">The request's epoch. After <see cref="LastEpoch"/> the caller closes the session.</param>
+    /// <param name="added">The partitions that the request names.</param>
+    /// <param name="forgotten">The partitions that the member no longer fetches.</param>
+    /// <param name="connection">Is cancelled when the request's connection closes.</param>
+    public (ShareSession? Session, ErrorCode Error) Enter(
+        string groupId, string memberId, int epoch, TopicPartition[] added, TopicPartition[] forgotten, CancellationToken connection)
+    {
+        ShareSession? session;
+        lock (_lock)
+        {
+            var isKnown = _sessions.TryGetValue((groupId, memberId), out session);
+            if (epoch != FirstEpoch && (session is null || (epoch != LastEpoch && epoch != session.NextEpoch)))
+            {
+                return (null, isKnown ? ErrorCode.InvalidShareSessionEpoch : ErrorCode.ShareSessionNotFound);
+            }
+
+            session ??= new ShareSession(shares, groupId, memberId);
+            var before = isKnown ? session.Weight : 0;
+            var growth = session.Weight - before + added.Count(partition => !session.Used.Contains(partition));
+            if (epoch != LastEpoch && growth > 0 && (_weight + growth > maxPartitions || (!isKnown && _sessions.Count >= MaxSessions)))
+            {
+                return (null, ErrorCode.ShareSessionLimitReached);
+            }
+
+            // A session that is opened again keeps its locks, since the member may still work on their records.
+            if (epoch == FirstEpoch || forgotten.Length > 0 || added.Length > 0)
+            {
+                session.Partitions = [.. (epoch == FirstEpoch ? [] : session.Partitions).Union(added).Except(forgotten)];
+                session.Used.UnionWith(epoch == LastEpoch ? [] : added);
+            }
+
+            session.NextEpoch = epoch == int.MaxValue ? 1 : epoch + 1;
+            _sessions[(groupId, memberId)] = session;
+            _weight += session.Weight - before;
+            if (session.Connection.Token != connection)
+            {
+                session.Connection.Unregister();
+                session.Connection = connection.UnsafeRegister(state => _ = CloseAsync((ShareSession)state!), session);
+            }
+        }
+
+        return (session, ErrorCode.None);
+    }
+
+    /// <summary>Ends a session, and releases the records that its member has not acknowledged.</summary>
+    public async Task CloseAsync(ShareSession session)
+    {
+        lock (_lock)
+        {
+            if (_sessions.GetValueOrDefault((session.GroupId, session.MemberId)) != session)
+            {
+                return;
+            }
+
+            _sessions.Remove((session.GroupId, session.MemberId));
+            _weight -= session.Weight;
+            session.Connection.Unregister();
+        }
+
+        await SideBySide.RunAsync(session.Used, partition => shares.AskAsync(session.Ask(partition) with { ReleasesAll = true }));
+    }
+}
