@@ -9,6 +9,7 @@ let commands () =
         "capture-frames", EndToEnd.Capture.run
         "consume-in-group", EndToEnd.GroupMembers.consume
         "copy-exactly-once", EndToEnd.PipelineWorker.copy
+        "disturb-fleet", EndToEnd.FleetFaults.disturb
         "pipeline", EndToEnd.Pipeline.pipeline
         "soak", EndToEnd.Soak.soak
     ]

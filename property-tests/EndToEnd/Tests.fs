@@ -46,6 +46,7 @@ let tests =
             Layer.quick (Lane.clients Transactions.tests)
             Lane.clients TransactionReaders.tests
             Pipeline.tests
+            Lane.clients FleetFaults.tests
             Lane.file Compacting.tests
             Compacting.highlyCompressed
             Soak.tests

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Installs a server or a client for the tests, unless it is there, and says so first.
-#   `install.sh kcat|openssl|postgres|pgbouncer|ceph|kafkajs|azurite|chromium|eslint|shellcheck`.
+#   `install.sh kcat|openssl|iproute2|java|postgres|pgbouncer|ceph|kafkajs|azurite|chromium|eslint|shellcheck`.
 # Packages come from apt-get, which needs root or sudo without a password, and from npm into this repository.
 set -euo pipefail
 script="$(readlink -f "${BASH_SOURCE[0]}")"
@@ -39,6 +39,8 @@ modules() {
 
 case "${1:-}" in
 kcat | openssl | shellcheck) packages "$1" "$1" ;;
+iproute2) packages ip iproute2 ;;
+java) packages javac openjdk-17-jdk-headless ;;
 postgres) packages /usr/lib/postgresql/15/bin/initdb postgresql-15 ;;
 pgbouncer) packages pgbouncer pgbouncer ;;
 ceph) packages "ceph ceph-mon ceph-osd monmaptool radosgw radosgw-admin curl" ceph-mon ceph-osd ceph-common radosgw curl ;;

@@ -7,8 +7,8 @@ open System.Net.Sockets
 open System.Threading.Tasks
 open Tansu.PropertyTests
 
-/// Relay to the port `target`. Refuses all connections until it is opened.
-type Relay(target: int) =
+/// Relay to the port `target`. Listens at `host`, or on loopback. Refuses all connections until it is opened.
+type Relay(target: int, ?host: IPAddress) =
     let port = Machine.freePort ()
     let mutable listener: TcpListener | null = null
 
@@ -25,7 +25,8 @@ type Relay(target: int) =
 
     let serve (client: TcpClient) =
         task {
-            let server = new TcpClient()
+            let server = new TcpClient(NoDelay = true)
+            client.NoDelay <- true
             do! server.ConnectAsync(IPAddress.Loopback, target)
             copy client server |> ignore
             copy server client |> ignore
@@ -50,7 +51,7 @@ type Relay(target: int) =
 
     /// Accepts connections from now on, and drops those for which `loses` returns true.
     member _.Open(loses: unit -> bool) =
-        let opened = new TcpListener(IPAddress.Loopback, port)
+        let opened = new TcpListener(defaultArg host IPAddress.Loopback, port)
         opened.Start()
         listener <- opened
         accept opened loses |> ignore

@@ -1,0 +1,130 @@
+/// Brokers in network namespaces of their own, around a bridge with the store and the clients. The process that uses
+/// this module has a namespace of its own too, so the machine's network stays as it is.
+module Tansu.PropertyTests.EndToEnd.FleetNetwork
+
+open System
+open System.Diagnostics
+open System.IO
+open System.Net
+open System.Threading
+open Tansu.PropertyTests.EndToEnd.RealBroker
+open Tansu.PropertyTests.Stores
+open Tansu.PropertyTests.Stores.S3Mock
+
+let private hub = "10.0.0.1"
+
+let private execute (command: string list) =
+    let ended = (runBy command "/" [] []).Result
+
+    if ended.exitCode <> 0 then
+        failwith $"{String.Join(' ', command)} has failed: {ended.error}"
+
+let private ip (arguments: string) =
+    "ip" :: List.ofArray (arguments.Split ' ')
+
+let private namespaceOf (processId: int) =
+    FileInfo($"/proc/{processId}/ns/net").LinkTarget
+
+/// Broker in a namespace, which ends with this process at the latest.
+type Member(number: int, directory: string, environment: (string * string) list) =
+    let address = $"10.0.0.{10 + number}"
+
+    let holder =
+        Process.Start(ProcessStartInfo("unshare", "--net cat", RedirectStandardInput = true))
+
+    let enter = [ "nsenter"; $"--net=/proc/{holder.Id}/ns/net" ]
+    let inside arguments = execute (enter @ ip arguments)
+    let repairs = ResizeArray<string>()
+
+    do
+        while namespaceOf holder.Id = namespaceOf Environment.ProcessId do
+            Thread.Sleep 5
+
+        execute (ip $"link add name port{number} up master hub type veth peer name eth0 netns {holder.Id}")
+        inside $"address add {address}/24 dev eth0"
+        inside "link set eth0 up"
+        inside "link set lo up"
+
+    let start () =
+        let arguments = [
+            "--listener-url"
+            $"tcp://{address}:9092"
+            "--advertised-listener-url"
+            $"tcp://{address}:9092"
+            "--metrics-listener-url"
+            $"tcp://{address}:9100"
+            "--node-lease-ms"
+            "2000"
+        ]
+
+        RealBroker.Start(directory, arguments, environment, enter @ tansu)
+
+    let mutable broker = start ()
+
+    member _.Address = address
+    member _.Broker = broker
+
+    /// Starts the broker again after it was killed.
+    member _.Restart() =
+        (broker :> IDisposable).Dispose()
+        broker <- start ()
+
+    /// Loses this broker's packets to the other one without an error. Packets in the other direction still arrive.
+    member _.LosePacketsTo(other: Member) =
+        inside $"neighbour replace {other.Address} lladdr 02:00:00:00:00:01 nud permanent dev eth0"
+        repairs.Add $"neighbour delete {other.Address} dev eth0"
+
+    /// Blocks this broker's connections to the other one's port for links. The other one can still connect.
+    member _.BlockConnectionsTo(other: Member) =
+        let rule = $"to {other.Address} ipproto 6 dport 9096 blackhole"
+        inside $"rule add {rule}"
+        repairs.Add $"rule delete {rule}"
+
+    /// Lets all packets pass again.
+    member _.Repair() =
+        Seq.iter inside repairs
+        repairs.Clear()
+
+    interface IDisposable with
+        member _.Dispose() =
+            (broker :> IDisposable).Dispose()
+            holder.Kill()
+            holder.Dispose()
+
+/// Three brokers on an S3 mock, with one shard.
+type Fleet() =
+    do
+        // Refuse to change a network that is in use.
+        if File.ReadAllLines "/proc/net/route" |> Array.length > 1 then
+            failwith "the fleet needs a new network namespace"
+
+        execute (ip "link set lo up")
+        execute (ip "link add name hub address 02:00:00:00:00:02 up type bridge")
+        execute (ip $"address add {hub}/24 dev hub")
+
+    let scratch = new Scratch()
+    let mock = new S3Mock({ ordinary with delay = TimeSpan.FromMilliseconds 15.0 })
+    let relay = new Relay.Relay(Uri(mock.Endpoint 0).Port, IPAddress.Parse hub)
+    do relay.Open(fun () -> false)
+
+    let environment =
+        ("STORAGE_ENGINE", "s3://test/fleet")
+        :: ("AWS_ALLOW_HTTP", "true")
+        :: Map.toList (S3Server.environment $"http://{hub}:{relay.Port}")
+
+    let members = [ for number in 0..2 -> new Member(number, scratch.Path, environment) ]
+
+    member _.Members = members
+
+    member _.Bootstrap =
+        String.Join(",", members |> List.map (fun one -> $"{one.Address}:9092"))
+
+    member _.Log = String.Join("\n--\n", members |> List.map _.Broker.Log)
+
+    interface IDisposable with
+        member _.Dispose() =
+            for one in members do
+                (one :> IDisposable).Dispose()
+
+            for part in [ relay :> IDisposable; mock; scratch ] do
+                part.Dispose()
