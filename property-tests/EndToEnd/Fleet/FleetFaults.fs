@@ -43,8 +43,24 @@ let private faults = [
     Other, Suspend
 ]
 
-/// Returns the writer. Brokers race for every entry, so each of them is one.
-let private writerOf (fleet: Fleet) (random: Random) = fleet.Members[random.Next 3]
+/// Waits until all brokers are linked, commands are forwarded, and one broker alone writes. Returns that broker.
+let private writerOf (fleet: Fleet) (until: string -> (unit -> bool) -> unit) =
+    let forwarded () =
+        fleet.Members |> List.sumBy _.Metric("tansu_forwarded_commands_total")
+
+    until "all are linked" (fun () -> fleet.Members |> List.forall (fun one -> one.Metric "tansu_link_peers" = 2.0))
+    let before = forwarded ()
+    until "commands are forwarded" (fun () -> forwarded () > before)
+    let writers = ref []
+
+    until "there is one writer" (fun () ->
+        writers.Value <-
+            fleet.Members
+            |> List.filter (fun one -> one.Metric "tansu_log_writer{log=\"shard-0\"" = 1.0)
+
+        writers.Value.Length = 1)
+
+    writers.Value.Head
 
 /// Lets a fault last for a time. Clients reach all brokers while links are cut, so records must go on meanwhile.
 let private strike (struck: Member) (others: Member list) (untilProgress: unit -> unit) fault =
@@ -109,7 +125,7 @@ let private survive (fleet: Fleet) (flows: Flow list) (readers: Reader list) (ra
     untilProgress ()
 
     for target, fault in faults do
-        let writer = writerOf fleet random
+        let writer = writerOf fleet until
 
         let struck =
             match target with

@@ -53,6 +53,8 @@ type Member(number: int, directory: string, environment: (string * string) list)
             $"tcp://{address}:9092"
             "--metrics-listener-url"
             $"tcp://{address}:9100"
+            "--link-url"
+            $"tcp://{address}:9096"
             "--node-lease-ms"
             "2000"
         ]
@@ -63,6 +65,14 @@ type Member(number: int, directory: string, environment: (string * string) list)
 
     member _.Address = address
     member _.Broker = broker
+
+    /// Returns the sum of the broker's samples that begin with this text.
+    member _.Metric(beginning: string) =
+        use http = new Http.HttpClient(new Http.SocketsHttpHandler(UseProxy = false))
+
+        http.GetStringAsync($"http://{address}:9100/metrics").Result.Split '\n'
+        |> Array.filter (fun line -> line.StartsWith(beginning, StringComparison.Ordinal))
+        |> Array.sumBy (fun line -> float (line.Substring(line.LastIndexOf ' ' + 1)))
 
     /// Starts the broker again after it was killed.
     member _.Restart() =
