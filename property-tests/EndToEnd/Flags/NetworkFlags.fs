@@ -8,6 +8,8 @@ open Tansu.Codec
 open Tansu.Codec.Messages
 open Tansu.PropertyTests
 open Tansu.PropertyTests.EndToEnd.FlagRig
+open Tansu.PropertyTests.EndToEnd.RealBroker
+open Tansu.PropertyTests.Stores
 
 /// Connects from each of these addresses in turn. Returns which connections are served.
 let private served (broker: FlaggedBroker) (sources: string list) = [
