@@ -52,6 +52,8 @@ type Connection(cluster: Cluster, client: Process, broker: Broker) =
                     let! answer = request broker
                     scheduler.After(client, latency (), (fun () -> reply.TrySetResult answer |> ignore))
                 with failure ->
+                    // A real broker holds later requests back while it opens a shard, so none may overtake this one.
+                    isRefused <- isRefused || failure :? NotThereException
                     scheduler.After(client, latency (), (fun () -> reply.TrySetException failure |> ignore))
             }
 

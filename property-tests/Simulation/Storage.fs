@@ -279,8 +279,9 @@ type StorageChecks(cleanupOf: TopicId -> Cleanup voption, tryGetObject: string -
 
             for chunk in chunks do
                 if chunk.BaseOffset < offset then
+                    // The compactor goes by its own clock, and the entry has the time of the log's writer.
                     let isOld (record: SimulatedRecord) =
-                        record.TimestampMs < timeMs - rules.RetentionMs
+                        record.TimestampMs < timeMs + skewMs - rules.RetentionMs
 
                     let areOld =
                         rules.RetentionMs >= 0L
