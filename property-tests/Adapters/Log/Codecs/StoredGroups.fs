@@ -104,6 +104,7 @@ let private kinds: (Random -> GroupEvent) list = [
     fun random -> MembersAssigned(several random (fun random -> struct (text random, bytes random)))
     fun random -> MembersRemoved(several random text)
     fun random -> MembersSeen(several random text)
+    fun random -> ShareChanged(ShareEvent.TopicsDropped [| (partition random).TopicId.Value |])
     fun random -> MemberAdmitted(groupMember random)
     fun random -> EpochRaised(number random)
     fun random -> MembersDeparted(several random text)
