@@ -34,6 +34,12 @@ internal sealed class Broker(Cluster cluster, BrokerSettings settings, ILogger l
     /// </summary>
     private static readonly TimeSpan LeastTrimGrace = TimeSpan.FromMinutes(1);
 
+    /// <summary>
+    /// The longest time that a start waits for the check between racks, which then goes on beside the clients. A broker
+    /// of the other rack that writes answers sooner. The others may be asleep for hours.
+    /// </summary>
+    private static readonly TimeSpan RegionPatience = TimeSpan.FromSeconds(5);
+
     /// <summary>Parsed configurations by topic. A changed topic is a new object, and so is not found here.</summary>
     private readonly ConditionalWeakTable<Topic, TopicSettings> _settings = [];
 
@@ -41,6 +47,7 @@ internal sealed class Broker(Cluster cluster, BrokerSettings settings, ILogger l
     private static readonly TimeSpan FirstStoreTrimGrace = TimeSpan.FromMinutes(5);
 
     private IStore? _store;
+    private Task? _unsafeStore;
 
     /// <summary>The store with its data store, if any, as the cluster uses them.</summary>
     private IStore? _stores;
@@ -52,7 +59,9 @@ internal sealed class Broker(Cluster cluster, BrokerSettings settings, ILogger l
     /// Faults when a log can no longer be used, or when another broker has taken the store's directory: this broker
     /// must end.
     /// </summary>
-    public Task Completion => Task.WhenAny(cluster.Completion, (_store as FileStore)?.Lost ?? cluster.Completion).Unwrap();
+    public Task Completion =>
+        Task.WhenAny(_unsafeStore ?? cluster.Completion, (_store as FileStore)?.Lost ?? cluster.Completion, cluster.Completion)
+            .Unwrap();
 
     /// <summary>The broker's settings.</summary>
     public BrokerSettings Settings => settings;
@@ -210,7 +219,7 @@ internal sealed class Broker(Cluster cluster, BrokerSettings settings, ILogger l
                 await await Task.WhenAny(opening, verifying);
                 await verifying;
                 var opened = await opening;
-                await meeting;
+                await await Task.WhenAny(meeting, Task.Delay(RegionPatience, timeProvider, cancellationToken));
                 var authorizer = new AclAuthorizer(settings.Acls, () => opened.Catalog);
                 if (authorizer.IsClosedToAll)
                 {
@@ -223,6 +232,7 @@ internal sealed class Broker(Cluster cluster, BrokerSettings settings, ILogger l
                 {
                     _store = store,
                     _stores = stores,
+                    _unsafeStore = RefusalOfAsync(meeting, opened.Completion),
                     StoreMeasures = measures,
                     Authorizer = authorizer,
                 };
@@ -240,6 +250,13 @@ internal sealed class Broker(Cluster cluster, BrokerSettings settings, ILogger l
             await stores.DisposeAsync();
             throw;
         }
+    }
+
+    /// <summary>Faults if the check between racks refuses the store. Otherwise ends with the cluster.</summary>
+    private static async Task RefusalOfAsync(Task meeting, Task cluster)
+    {
+        await meeting.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await (meeting.Exception?.InnerException is StoreRefusedException ? meeting : cluster);
     }
 
     private static async Task StopOpenedAsync(Task<Cluster> opening)
