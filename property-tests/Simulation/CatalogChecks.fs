@@ -22,15 +22,12 @@ type CatalogJudge(settings: CatalogSettings, judge: Judge) =
 
     /// The shards of each topic's partitions. They stay known after the topic is deleted.
     let placed = Dictionary<TopicId, int list>()
-    let present = HashSet<TopicId>()
 
     /// Checks that no partition has moved, or is on a shard that the cluster lacks.
     let expectPlaced (number: int64) (state: CatalogState) =
         for topic in state.TopicsById.Values do
             let shards = List.init topic.PartitionCount (Catalog.shardOf settings topic)
-
-            // A late repetition of a request may create a deleted topic again, since simulated ids are fixed.
-            let before = if present.Contains topic.Id then placed[topic.Id] else []
+            let before = placed.GetValueOrDefault(topic.Id, [])
 
             if
                 List.truncate before.Length shards <> before
@@ -39,9 +36,6 @@ type CatalogJudge(settings: CatalogSettings, judge: Judge) =
                 findings.Violation $"entry {number} of the catalog misplaces partitions of {topic.Name}"
 
             placed[topic.Id] <- shards
-
-        present.Clear()
-        present.UnionWith state.TopicsById.Keys
 
     let producerIds = HashSet<int64>()
 
@@ -92,6 +86,11 @@ type CatalogJudge(settings: CatalogSettings, judge: Judge) =
         for event in entry.Events do
             check number state event
             state <- Catalog.evolve settings state event
+
+            // A late repetition of a request may create a deleted topic again, since simulated ids are fixed.
+            match event with
+            | TopicCreated topic -> placed[topic.Id] <- []
+            | _ -> ()
 
         expectPlaced number state
         states.Add state

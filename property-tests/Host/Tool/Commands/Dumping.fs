@@ -257,8 +257,8 @@ let private everyType =
             for eventType in types codec do
                 Expect.isTrue (knows readShard eventType) $"{codec} {eventType}"
 
-        Expect.isFalse (knows readCatalog 100y) "an unknown one of the catalog"
-        Expect.isFalse (knows readShard 100y) "an unknown one of a shard"
+        Expect.isFalse (knows readCatalog 127y) "an unknown one of the catalog"
+        Expect.isFalse (knows readShard 127y) "an unknown one of a shard"
 
 let private tidying =
     testCaseTask "verify-store leaves a directory as it was" (fun () ->
