@@ -46,13 +46,17 @@ internal sealed class DescribeShareGroupOffsetsHandler(GroupAccess groups, Topic
         ShareState.ofGroup(groups.FindGroup(context, Operation.Describe, groupId).Shard?.Groups.Find(groupId) ?? GroupModule.initial);
 
     /// <summary>The partitions that the request names, or else all of the group that the client may see.</summary>
-    private IEnumerable<DescribeShareGroupOffsetsRequest.Topic> Wanted(
+    private DescribeShareGroupOffsetsRequest.Topic[] Wanted(
         RequestContext context, DescribeShareGroupOffsetsRequest.Group asked) =>
         asked.Topics ?? (
             from known in ShareOf(context, asked.GroupId).Progress
             let topic = topics.FindTopic(context, Operation.Describe, byId: true, known.Key, name: null).Topic
             where topic is not null
-            select new DescribeShareGroupOffsetsRequest.Topic { TopicName = topic.Name, Partitions = [.. known.Value.Keys] });
+            select new DescribeShareGroupOffsetsRequest.Topic
+            {
+                TopicName = topic.Name,
+                Partitions = [.. known.Value.Keys],
+            }).ToArray();
 
     private DescribeShareGroupOffsetsResponse.Topic Describe(RequestContext context, ShareGroup share, DescribeShareGroupOffsetsRequest.Topic wanted)
     {
