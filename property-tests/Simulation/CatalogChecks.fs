@@ -89,7 +89,10 @@ type CatalogJudge(settings: CatalogSettings, judge: Judge) =
 
             // A late repetition of a request may create a deleted topic again, since simulated ids are fixed.
             match event with
-            | TopicCreated topic -> placed[topic.Id] <- []
+            | TopicCreated { Id = topicId }
+            | PartitionsSpread(topicId, { FromPartition = 0 }) ->
+                let topic = state.TopicsById[topicId]
+                placed[topicId] <- List.init topic.PartitionCount (Catalog.shardOf settings topic)
             | _ -> ()
 
         expectPlaced number state
