@@ -20,7 +20,7 @@ module FormatLevel =
 
     /// The highest level that this program reads and writes. New clusters start with it.
     [<Literal>]
-    let Highest = 2
+    let Highest = 3
 
     /// The name of the level among the cluster's features (KIP-584).
     [<Literal>]
@@ -44,6 +44,13 @@ module FormatLevel =
                 "a stored mark that the cluster is closed, also if only client certificates or super users close it"
                 "a checksum for each entry, which PostgreSQL lacks at level 1"
                 "events of their own for ACLs, users, quotas, listeners, broker configs and replication factors"
+            |]
+        }
+        {
+            LevelNumber = 3
+            FirstVersion = "0.3.0"
+            Brings = [|
+                "a fence, so that no broker destroys records by a setting that has been changed"
             |]
         }
     |]
