@@ -114,7 +114,7 @@ module Catalog =
             TopicsByName = state.TopicsByName.Remove topic.Name
             TopicsById = state.TopicsById.Remove topic.Id
             NamesByCollisionKey = state.NamesByCollisionKey.Remove(TopicName.collisionKey topic.Name)
-            Lake = LakeRules.forget topic.Id state.Lake
+            Lake = LakeRules.forgetTopic topic.Id state.Lake
             // Every shard drops the topic, so its spreads are not needed.
             TopicsBeingRemoved = state.TopicsBeingRemoved.SetItem(topic.Id, { topic with Spreads = [||] })
     }
@@ -326,16 +326,17 @@ module Catalog =
         | ValueNone, (_, TopicRefused refusal) -> Error refusal
         | ValueNone, (_, TopicChanged _) -> Ok(List.toArray events)
 
-    let private finishRestore settings (state: CatalogState) (topic: Topic) sourceId =
+    let private finishRestore settings (state: CatalogState) (topic: Topic) sourceId origins lakeUrl =
         if state.History.PendingRestores.ContainsKey topic.Id.Value then
             judgeRestored settings state topic [
                 TopicCreated { topic with Spreads = [||] }
                 for spread in topic.Spreads do
                     PartitionsSpread(topic.Id, spread)
+                yield! List.map LakeChanged (LakeRules.ofRestored state.Level topic.Id origins lakeUrl)
                 HistoryChanged(RestoreFinished(topic.Id, sourceId))
             ]
         else
-            Error(InvalidRequest "The restore has taken more than an hour, and was given up.")
+            Error(InvalidRequest "The restore was given up: it has taken too long, or `tansu erase` has ended it.")
 
     let private judgeNewPartitions settings (state: CatalogState) (request: PartitionsToAdd) =
         match state.TopicsByName.TryGetValue request.Topic with
@@ -645,7 +646,8 @@ module Catalog =
 
             judgeRestored settings state topic [ HistoryChanged(RestoreBegun(topic.Id, restore)) ]
             |> judged validateOnly
-        | FinishRestore(topic, sourceId) -> finishRestore settings state topic sourceId |> judged false
+        | FinishRestore(topic, sourceId, origins, lakeUrl) ->
+            finishRestore settings state topic sourceId origins lakeUrl |> judged false
         | AbandonRestore topicId when state.History.PendingRestores.ContainsKey topicId.Value -> {
             Events = [| HistoryChanged(RestoreAbandoned topicId) |]
             Reply = CatalogDone

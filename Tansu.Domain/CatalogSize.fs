@@ -27,6 +27,13 @@ let private ofTopic (topic: Topic) =
     + ofTable topic
     + int64 topic.PartitionCount * ofPartition topic
 
+let private ofOrigins (state: CatalogState) (topicId: TopicId) =
+    LakeRules.originsOf state topicId
+    |> Array.sumBy (fun origin ->
+        2L * HeapBytes.MapEntry
+        + HeapBytes.ofText origin.OriginName
+        + 8L * int64 origin.OriginEnds.Length)
+
 let private ofOwner (state: CatalogState) (owner: ConfigOwner) =
     match ofConfigs (Catalog.ownerConfigs state owner), owner with
     | 0L, _ -> 0L
@@ -88,6 +95,7 @@ let whole (state: CatalogState) =
         }
 
     Seq.sumBy ofTopic state.TopicsById.Values
+    + Seq.sumBy (TopicId >> ofOrigins state) state.Lake.RecordOrigins.Keys
     + Seq.sumBy (ofOwner state) owners
     + Seq.sumBy (ofSecurity state.Security) (Security.events state.Security)
 
@@ -99,9 +107,12 @@ let growth (event: CatalogEvent) (before: CatalogState) (after: CatalogState) =
     | PartitionsAdded(topicId, _)
     | PartitionsSpread(topicId, _)
     | ReplicationFactorChanged(topicId, _)
+    | LakeChanged(OriginsNoted(topicId, _))
     | TopicConfigsChanged(topicId, _) ->
         HeapBytes.ofFound ofTopic (after.TopicsById.TryGetValue topicId)
         - HeapBytes.ofFound ofTopic (before.TopicsById.TryGetValue topicId)
+        + ofOrigins after topicId
+        - ofOrigins before topicId
     | OwnerConfigsChanged(owner, _) -> ofOwner after owner - ofOwner before owner
     | SecurityChanged event -> ofSecurity after.Security event - ofSecurity before.Security event
     | ListenersChanged _

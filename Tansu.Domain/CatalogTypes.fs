@@ -234,7 +234,8 @@ type CatalogCommand =
     /// Announce a topic that shards will get from the history. `source` names its topic and moment for the audit trail.
     | BeginRestore of topic: Topic * source: string * validateOnly: bool
     /// Create the topic of a restore, after all shards have got their parts. `sourceId` is zero but for an undelete.
-    | FinishRestore of topic: Topic * sourceId: TopicId
+    /// `lakeUrl` names the lake of a table that goes on, and is otherwise empty.
+    | FinishRestore of topic: Topic * sourceId: TopicId * origins: RecordOrigin[] * lakeUrl: string
     /// Give a restore up, unless it has finished.
     | AbandonRestore of topicId: TopicId
     /// Decide a command, and record its changes with their author in the same entry.

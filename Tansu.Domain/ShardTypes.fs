@@ -104,6 +104,8 @@ type GroupPositions = {
     CommittedPositions: OffsetToCommit[]
     /// The start offsets, for a share group.
     SharedPositions: ShareOffset[]
+    /// The finished records and the delivery counts after these start offsets.
+    SettledPositions: (TopicPartition * ShareRange list)[]
 }
 
 /// Commands to a shard.

@@ -1,4 +1,3 @@
-using System.Globalization;
 using System.Text.Json;
 using Tansu.Lake.Delta;
 using Tansu.Lake.Iceberg;
@@ -13,8 +12,6 @@ namespace Tansu.Lake;
 /// </remarks>
 public sealed class Table
 {
-    private const string OffsetMark = "offset.";
-
     /// <summary>The commits after which upkeep is due before its time.</summary>
     private const int CommitsPerUpkeep = 16;
 
@@ -25,7 +22,7 @@ public sealed class Table
     private readonly TableSettings _settings;
     private readonly TimeProvider _clock;
     private readonly Func<CancellationToken, Task<TableLog>> _openDeadLetters;
-    private readonly string _topicMark;
+    private readonly OffsetMarks _offsets;
     private DateTimeOffset? _lastSweep;
     private int _commitsSinceUpkeep;
     private bool _hasUpkeepLeft;
@@ -36,7 +33,7 @@ public sealed class Table
         TableLog log, TableSettings settings, TimeProvider clock, Func<CancellationToken, Task<TableLog>> dead)
     {
         (_log, _settings, _clock, _openDeadLetters) = (log, settings, clock, dead);
-        _topicMark = $"{OffsetMark}{settings.TopicId:N}.";
+        _offsets = new(settings);
         Publish();
     }
 
@@ -125,7 +122,7 @@ public sealed class Table
                 var change = await finish();
                 foreach (var (partition, offset) in nextOffsets)
                 {
-                    change.Marks[_topicMark + partition.ToString(CultureInfo.InvariantCulture)] = offset;
+                    _offsets.Write(_log.Marks, change, partition, offset);
                 }
 
                 change.Time = _clock.GetUtcNow();
@@ -244,10 +241,6 @@ public sealed class Table
     private void Publish()
     {
         Status = _log.Status with { DeadLetters = _log.Marks.GetValueOrDefault(DeadLetters.CountMark) };
-        NextOffsets = _log.Marks
-            .Where(mark => mark.Key.StartsWith(_topicMark, StringComparison.Ordinal))
-            .ToDictionary(
-                mark => int.Parse(mark.Key.AsSpan(_topicMark.Length), CultureInfo.InvariantCulture),
-                mark => mark.Value);
+        NextOffsets = _offsets.Read(_log.Marks);
     }
 }

@@ -13,12 +13,20 @@ public enum TableFormat
     Parquet,
 }
 
+/// <summary>An earlier topic with whose records a restored topic begins.</summary>
+/// <param name="TopicId">The id of the earlier topic.</param>
+/// <param name="Ends">For each partition, the offset after the records that both topics have.</param>
+public sealed record TableOrigin(Guid TopicId, IReadOnlyList<long> Ends);
+
 /// <summary>The settings of a topic's table.</summary>
 /// <param name="Name">The topic's name, which is the table's folder in the lake.</param>
 /// <param name="TopicId">The topic's id. The table keeps the offsets of each id apart.</param>
 /// <param name="Format">The format. A folder that holds a table of another format is refused.</param>
 public sealed record TableSettings(string Name, Guid TopicId, TableFormat Format)
 {
+    /// <summary>The origins of a restored topic. A record that the table has from one of them is left out.</summary>
+    public IReadOnlyList<TableOrigin> Origins { get; init; } = [];
+
     /// <summary>Whether the table has only the newest row of each key in each partition of the topic.</summary>
     public bool IsUpsert { get; init; }
 

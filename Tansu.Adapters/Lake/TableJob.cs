@@ -28,6 +28,7 @@ internal sealed class TableJob
     private readonly TableThreads _threads;
     private readonly TableFeed _feed;
     private readonly long _memoryBytes;
+    private readonly TableOrigin[] _origins;
     private Topic _topic;
     private Table? _table;
     private TableSettings? _settings;
@@ -41,6 +42,7 @@ internal sealed class TableJob
     public TableJob(Cluster cluster, ClusterOptions options, TableThreads threads, Topic topic, long memoryBytes)
     {
         (_cluster, _options, _threads, _topic, _memoryBytes) = (cluster, options, threads, topic, memoryBytes);
+        _origins = OriginsOf(LakeRules.originsOf(cluster.Catalog, topic.Id));
         _fedMs = LakeRules.reportOf(cluster.Catalog, topic).TableCommitMs;
         _feed = new TableFeed(index => (StateOf(index), cluster.ShardOf(_topic, index).Reader), (int)(memoryBytes / 2));
     }
@@ -77,6 +79,52 @@ internal sealed class TableJob
     /// <summary>Begins a turn, which never fails.</summary>
     public void Start(TableConfig config, bool mayStayOpen, CancellationToken cancellationToken) =>
         Turn = TakeTurnAsync(config, mayStayOpen, cancellationToken);
+
+    /// <summary>
+    /// Gives a restored topic its offsets in the table of its origins, with a commit that has no rows. Below format
+    /// level 3 the catalog cannot tell the table's writer of origins.
+    /// </summary>
+    /// <exception cref="LakeException">The table cannot be written.</exception>
+    public static async Task HandOverAsync(
+        ClusterOptions options, Topic topic, RecordOrigin[] origins, CancellationToken cancellationToken)
+    {
+        var settings = SettingsOf(topic, LakeRules.configOf(topic.Configs)) with { Origins = OriginsOf(origins) };
+        var lake = options.Lake!;
+        while (true)
+        {
+            var table = await Table.OpenAsync(
+                lake.Files, settings, options.TimeProvider, lake.Catalog, cancellationToken);
+            using var writer = table.StartCommit();
+            if (table.NextOffsets.Count == 0 || await writer.CommitAsync(table.NextOffsets, cancellationToken))
+            {
+                return;
+            }
+
+            await Task.Delay(TimeSpan.FromMilliseconds(FirstPauseMs), options.TimeProvider, cancellationToken);
+        }
+    }
+
+    private static TableOrigin[] OriginsOf(RecordOrigin[] origins) =>
+        Array.ConvertAll(origins, static one => new TableOrigin(one.OriginId.Value, one.OriginEnds));
+
+    private static TableSettings SettingsOf(Topic topic, TableConfig config)
+    {
+        static TimeSpan Time(long ms) => TimeSpan.FromMilliseconds(Math.Min(ms, 1000 * 365 * 86_400_000L));
+        var format = config.LakeFormat switch
+        {
+            "iceberg" => TableFormat.Iceberg,
+            "delta" => TableFormat.Delta,
+            _ => TableFormat.Parquet,
+        };
+        return new TableSettings(topic.Name, topic.Id.Value, format)
+        {
+            IsUpsert = config.LakeUpserts,
+            PartitionBy = config.LakePartitionBy,
+            Retention = config.LakeRetentionMs < 0 ? null : Time(config.LakeRetentionMs),
+            History = Time(config.LakeHistoryMs),
+            ValuesAreBytes = config.LakeSchema == "none",
+        };
+    }
 
     private static long[] OffsetsOf(Table table, Topic topic) =>
         [.. Enumerable.Range(0, topic.PartitionCount).Select(index => table.NextOffsets.GetValueOrDefault(index))];
@@ -128,7 +176,9 @@ internal sealed class TableJob
         {
             var begunMs = NowMs;
             long[] ends = [.. Enumerable.Range(0, _topic.PartitionCount).Select(index => PartitionModule.lastStableOffset(StateOf(index)))];
-            var schemas = await ValueSchemas.ReadAsync(_cluster.Schemas, _topic, config).WaitAsync(cancellationToken);
+            var origins = LakeRules.originsOf(_cluster.Catalog, _topic.Id);
+            var schemas = await ValueSchemas.ReadAsync(_cluster.Schemas, _topic, origins, config)
+                .WaitAsync(cancellationToken);
             outcome = await _threads.RunAsync(() => _feed.CommitAsync(table, ends, schemas, cancellationToken));
             _fedMs = outcome == FeedOutcome.Complete ? begunMs : 0;
             _missedOffsets += _feed.MissedOffsets;
@@ -150,22 +200,7 @@ internal sealed class TableJob
 
     private async Task<Table> OpenAsync(TableConfig config, CancellationToken cancellationToken)
     {
-        static TimeSpan Time(long ms) => TimeSpan.FromMilliseconds(Math.Min(ms, 1000 * 365 * 86_400_000L));
-        var format = config.LakeFormat switch
-        {
-            "iceberg" => TableFormat.Iceberg,
-            "delta" => TableFormat.Delta,
-            _ => TableFormat.Parquet,
-        };
-        var settings = new TableSettings(_topic.Name, _topic.Id.Value, format)
-        {
-            IsUpsert = config.LakeUpserts,
-            PartitionBy = config.LakePartitionBy,
-            Retention = config.LakeRetentionMs < 0 ? null : Time(config.LakeRetentionMs),
-            History = Time(config.LakeHistoryMs),
-            ValuesAreBytes = config.LakeSchema == "none",
-            MemoryBytes = _memoryBytes,
-        };
+        var settings = SettingsOf(_topic, config) with { Origins = _origins, MemoryBytes = _memoryBytes };
         var report = LakeRules.reportOf(_cluster.Catalog, _topic);
         if (_table is not null && settings == _settings && OffsetsOf(_table, _topic).SequenceEqual(report.TableOffsets))
         {

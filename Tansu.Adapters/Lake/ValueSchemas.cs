@@ -29,7 +29,8 @@ internal sealed class ValueSchemas
     /// Reads the registry, which then has the schemas of all records that were stored before. Returns null if the
     /// topic's values have no schemas.
     /// </summary>
-    public static async Task<ValueSchemas?> ReadAsync(SchemaRegistry registry, Topic topic, TableConfig config)
+    public static async Task<ValueSchemas?> ReadAsync(
+        SchemaRegistry registry, Topic topic, RecordOrigin[] origins, TableConfig config)
     {
         if (config.LakeSchema == "none")
         {
@@ -37,8 +38,13 @@ internal sealed class ValueSchemas
         }
 
         var rule = Array.Find(SchemaRules.ofTopic(topic.Name, topic.Configs), static rule => !rule.IsAboutKeys);
-        var found = new ValueSchemas(
-            registry, await registry.ReadAsync(), rule?.RuleSubject ?? $"{topic.Name}-value", rule?.NamesSchema ?? true);
+        var state = await registry.ReadAsync();
+
+        // The schemas of a topic that was restored under another name stay under the old name's subject.
+        var subject = rule?.RuleSubject ?? origins.Select(static one => one.OriginName).Append(topic.Name)
+            .Select(static name => $"{name}-value")
+            .LastOrDefault(name => Registry.versions(name, true, state).Length > 0, $"{topic.Name}-value");
+        var found = new ValueSchemas(registry, state, subject, rule?.NamesSchema ?? true);
 
         // Without this proof, any bytes that begin with a zero would count as the name of a schema.
         return rule is not null || config.LakeSchema == "id" || found._versions.Length > 0 ? found : null;

@@ -46,6 +46,9 @@ public sealed class ClusterHistory
     /// <summary>The holds of forks and running restores.</summary>
     public HoldKeeper Holds { get; }
 
+    /// <summary>The time for which the cluster keeps its past, by the known catalog.</summary>
+    public TimeSpan Length => LengthOf(_cluster.Catalog, _store, _options);
+
     /// <summary>The length of the history unless one is set.</summary>
     public TimeSpan DefaultLength => _options.UsualHistory;
 
@@ -153,9 +156,14 @@ public sealed class ClusterHistory
     }
 
     /// <summary>Gives up restores whose brokers are gone.</summary>
-    internal Task AbandonOverdueAsync() => Task.WhenAll(HistoryRules
-        .overdue(_options.TimeProvider.GetUtcNow().ToUnixTimeMilliseconds(), _cluster.Catalog.History)
-        .Select(id => _cluster.SubmitAsync(CatalogCommand.NewAbandonRestore(id), _options.StoreTimeout)));
+    internal Task AbandonOverdueAsync() => AbandonAsync(HistoryRules.overdue(
+        _options.TimeProvider.GetUtcNow().ToUnixTimeMilliseconds(),
+        (long)_options.MostHistory.TotalMilliseconds,
+        _cluster.Catalog.History));
+
+    /// <summary>Gives up restores. The shards keep their partitions until the removals are finished.</summary>
+    internal Task AbandonAsync(IEnumerable<TopicId> ids) => Task.WhenAll(
+        ids.Select(id => _cluster.SubmitAsync(CatalogCommand.NewAbandonRestore(id), _options.StoreTimeout)));
 
     private static TimeSpan WantedOf(CatalogState catalog, IStore store, ClusterOptions options) =>
         catalog.Level < HistoryRules.Level || store.Limits.Forgets ? TimeSpan.Zero

@@ -1,8 +1,11 @@
 using Tansu.Adapters.Compaction;
+using Tansu.Adapters.Lake;
 using Tansu.Adapters.Log;
 using Tansu.Adapters.Stores;
 using Tansu.Adapters.Threads;
 using Tansu.Domain;
+using Tansu.Domain.Schemas;
+using Tansu.Lake;
 
 namespace Tansu.Adapters.Restoring;
 
@@ -13,12 +16,20 @@ namespace Tansu.Adapters.Restoring;
 /// <param name="Bytes">The stored size of the records.</param>
 /// <param name="CopiedBytes">The part of them that is still in entries of the log, and so is copied.</param>
 /// <param name="Groups">The groups that get offsets in the new topic.</param>
+/// <param name="Warnings">The differences to the source that the operator has to know, as sentences.</param>
 public sealed record TopicRestorePlan(
-    Topic Topic, long MomentMs, long Offsets, long Bytes, long CopiedBytes, IReadOnlyList<string> Groups);
+    Topic Topic,
+    long MomentMs,
+    long Offsets,
+    long Bytes,
+    long CopiedBytes,
+    IReadOnlyList<string> Groups,
+    IReadOnlyList<string> Warnings);
 
 /// <summary>
 /// Makes a new topic from the past of another one. The new partitions refer to the old objects, so only records that
-/// were still in entries are copied. Clients see the topic once all shards have their parts.
+/// were still in entries are copied. <see cref="TopicParts"/> plans all other state. Clients see the topic once all
+/// shards have their parts.
 /// </summary>
 internal sealed class TopicRestore
 {
@@ -31,35 +42,61 @@ internal sealed class TopicRestore
     private readonly Topic _source;
     private readonly Published<ShardState>[] _shards;
     private readonly TransactionEnds _ends;
+    private readonly ReturnStep[] _steps;
+
+    /// <summary>Whether the restore undoes a deletion. An earlier moment of a deleted topic does not.</summary>
+    private readonly bool _isUndelete;
+
+    /// <summary>Whether this broker has to commit to the table, because the format level stores no origins.</summary>
+    private readonly bool _handsTableOver;
 
     private TopicRestore(
         Cluster cluster,
         PastCluster past,
         ClusterOptions options,
-        Topic source,
-        string name,
-        long momentMs,
-        Published<ShardState>[] shards)
+        (Topic Topic, CatalogState Catalog, Published<ShardState>[] Shards, bool IsUndelete) source,
+        (string Name, long MomentMs) wanted,
+        RegistryState registry)
     {
-        (_cluster, _past, _options, _source, _shards) = (cluster, past, options, source, shards);
-        _ends = Cut.ends(shards.Select(static one => one.State));
-        var topic = Restoration.renamed(TopicId.NewTopicId(Guid.NewGuid()), name, source);
-        var partitions = shards.SelectMany(static one => one.State.Partitions.Values).ToArray();
+        (_cluster, _past, _options) = (cluster, past, options);
+        (_source, _, _shards, _isUndelete) = source;
+        _ends = Cut.ends(_shards.Select(static one => one.State));
+        var topic = Restoration.renamed(TopicId.NewTopicId(Guid.NewGuid()), wanted.Name, _source);
+        var partitions = _shards.SelectMany(static one => one.State.Partitions)
+            .ToDictionary(static item => item.Key.Partition, static item => item.Value);
         var ended = Array.ConvertAll(
-            shards, one => Restoration.endTransactions(_ends, static (_, _, _) => ("", 0, 0), 0, one.State));
-        Plan = new TopicRestorePlan(
+            _shards, one => Restoration.endTransactions(_ends, static (_, _, _) => ("", 0, 0), 0, one.State));
+        _steps = TopicParts.steps(new TopicReturn(
+            _source,
             topic,
-            momentMs,
-            partitions.Sum(static one => one.HighWatermark - one.LogStartOffset),
-            partitions.Sum(PartitionModule.sizeBytes),
-            shards.Sum(static one => PastRecords.BytesInEntries(one.State)),
-            Array.ConvertAll(Restoration.positions(topic, ended), static one => one.PositionsOf));
+            _isUndelete,
+            [.. Enumerable.Range(0, topic.PartitionCount)
+                .Select(n => partitions.GetValueOrDefault(n)?.HighWatermark ?? 0)],
+            Restoration.positions(topic, ended),
+            id => cluster.ShardOf(id).Replica.Current.State.Groups.GetValueOrDefault(id) ?? GroupModule.initial,
+            source.Catalog,
+            cluster.Catalog,
+            registry));
+        _handsTableOver = cluster.Catalog.Level < LakeRules.OriginsLevel && TableLake is not null;
+        Plan = new TopicRestorePlan(
+            TopicParts.topicAfter(_steps, topic),
+            wanted.MomentMs,
+            partitions.Values.Sum(static one => one.HighWatermark - one.LogStartOffset),
+            partitions.Values.Sum(PartitionModule.sizeBytes),
+            _shards.Sum(static one => PastRecords.BytesInEntries(one.State)),
+            [.. Positions.Select(static one => one.PositionsOf).Order(StringComparer.Ordinal)],
+            [.. _steps.OfType<ReturnStep.Warn>().Select(static step => step.text)]);
     }
 
     public TopicRestorePlan Plan { get; }
 
-    /// <summary>Whether the restore undoes a deletion. An earlier moment of a deleted topic does not.</summary>
-    private bool IsUndelete { get; init; }
+    private IEnumerable<GroupPositions> Positions =>
+        _steps.OfType<ReturnStep.GivePositions>().Select(static step => step.positions);
+
+    private RecordOrigin[] Origins => _steps.OfType<ReturnStep.NoteOrigins>().Single().origins;
+
+    /// <summary>The lake of the source's table, or empty; null unless the new topic goes on with that table.</summary>
+    private string? TableLake => _steps.OfType<ReturnStep.ContinueTable>().SingleOrDefault()?.lakeUrl;
 
     /// <summary>Reads the topic that had a name at a moment.</summary>
     public static async Task<TopicRestore> OfMomentAsync(
@@ -80,7 +117,9 @@ internal sealed class TopicRestore
 
         // A quiet shard's state lasts from its last entry up to the moment.
         var lasting = Array.ConvertAll(shards, one => one with { TimeMs = Math.Max(one.TimeMs, wanted.MomentMs) });
-        return new TopicRestore(cluster, past, options, source, wanted.Name, wanted.MomentMs, lasting);
+        var registry = await cluster.Schemas.ReadAsync();
+        return new TopicRestore(
+            cluster, past, options, (source, catalog.State, lasting, false), (wanted.Name, wanted.MomentMs), registry);
     }
 
     /// <summary>Reads a deleted topic as each log had it last, so with every record that was acknowledged.</summary>
@@ -111,15 +150,26 @@ internal sealed class TopicRestore
             shards[index] = read with { State = Restoration.only(id, read.State) };
         }
 
-        return new TopicRestore(cluster, past, options, source, name, atMs, shards) { IsUndelete = true };
+        var registry = await cluster.Schemas.ReadAsync();
+        return new TopicRestore(cluster, past, options, (source, catalog.State, shards, true), (name, atMs), registry);
     }
 
     /// <summary>Checks that the objects still exist, and that the catalog takes the topic. Changes nothing.</summary>
-    public Task ValidateAsync() =>
-        _cluster.Shards.Zip(_shards).Any(static pair => pair.Second.State.Partitions.Count > 0
-            && pair.First.Replica.Current.State.ObjectsCollectedBeforeMs > pair.Second.TimeMs)
-            ? throw PastCluster.Unreachable(Plan.MomentMs)
-            : BeginAsync(validateOnly: true);
+    public async Task ValidateAsync()
+    {
+        if (_cluster.Shards.Zip(_shards).Any(static pair => pair.Second.State.Partitions.Count > 0
+            && pair.First.Replica.Current.State.ObjectsCollectedBeforeMs > pair.Second.TimeMs))
+        {
+            throw PastCluster.Unreachable(Plan.MomentMs);
+        }
+
+        await BeginAsync(validateOnly: true);
+        if (_handsTableOver
+            && (_options.Lake is not { } lake || (TableLake!.Length > 0 && TableLake != lake.Files.Url)))
+        {
+            throw TableUnreachable("this broker does not have its lake");
+        }
+    }
 
     /// <summary>Makes the topic.</summary>
     /// <param name="blobs">The store's objects.</param>
@@ -135,22 +185,28 @@ internal sealed class TopicRestore
         await BeginAsync(validateOnly: false);
         try
         {
-            var states = new ShardState[_shards.Length];
-            foreach (var shard in _cluster.Shards.Take(states.Length))
+            foreach (var shard in _cluster.Shards.Take(_shards.Length))
             {
-                onStep($"restoring shard {shard.Index + 1} of {states.Length}");
-                states[shard.Index] = await RestoreAsync(shard, blobs, cancellationToken);
+                onStep($"restoring shard {shard.Index + 1} of {_shards.Length}");
+                await RestoreAsync(shard, blobs, cancellationToken);
             }
 
             onStep("restoring the offsets of groups");
-            foreach (var some in Restoration.positions(Plan.Topic, states).Chunk(PagesAtOnce))
+            foreach (var some in Positions.Chunk(PagesAtOnce))
             {
                 await Task.WhenAll(some.Select(positions => _cluster.ShardOf(positions.PositionsOf).Replica.SubmitAsync(
                     ShardCommand.NewRestorePositions(positions), Payload.None, _options.StoreTimeout)));
             }
 
-            var undeleted = IsUndelete ? _source.Id : TopicId.NewTopicId(Guid.Empty);
-            Require(await submit(CatalogCommand.NewFinishRestore(Plan.Topic, undeleted), _options.StoreTimeout));
+            if (_handsTableOver)
+            {
+                onStep("handing the table over");
+                await HandTableOverAsync(cancellationToken);
+            }
+
+            var undeleted = _isUndelete ? _source.Id : TopicId.NewTopicId(Guid.Empty);
+            var finish = CatalogCommand.NewFinishRestore(Plan.Topic, undeleted, Origins, TableLake ?? "");
+            Require(await submit(finish, _options.StoreTimeout));
         }
         catch
         {
@@ -178,6 +234,22 @@ internal sealed class TopicRestore
         }
     }
 
+    private static RestoreException TableUnreachable(string reason) => new(
+        $"the topic has a table, and {reason}. Below format level {LakeRules.OriginsLevel} the restore must commit to "
+        + "the table. Ask a broker that can, run `tansu cluster upgrade`, or choose another name with --as.");
+
+    private async Task HandTableOverAsync(CancellationToken cancellationToken)
+    {
+        try
+        {
+            await TableJob.HandOverAsync(_options, Plan.Topic, Origins, cancellationToken);
+        }
+        catch (LakeException failure)
+        {
+            throw TableUnreachable(failure.Message.TrimEnd('.'));
+        }
+    }
+
     private async Task BeginAsync(bool validateOnly)
     {
         var source = $"from {_source.Name} as of {HistoryRules.momentText(Plan.MomentMs)}";
@@ -185,9 +257,8 @@ internal sealed class TopicRestore
         Require(await _cluster.SubmitAsync(command, _options.StoreTimeout));
     }
 
-    /// <summary>Gives a shard its partitions. Returns the past state, with its transactions ended.</summary>
-    private async Task<ShardState> RestoreAsync(
-        ClusterShard shard, IBlobStore blobs, CancellationToken cancellationToken)
+    /// <summary>Gives a shard its partitions.</summary>
+    private async Task RestoreAsync(ClusterShard shard, IBlobStore blobs, CancellationToken cancellationToken)
     {
         var past = _shards[shard.Index];
         var log = (await _past.ShardAsync(shard.Index, cancellationToken)).Log;
@@ -221,7 +292,6 @@ internal sealed class TopicRestore
         }
 
         await SubmitAsync(PagesAtOnce * PagesAtOnce);
-        return state;
 
         async Task SubmitAsync(int more)
         {
@@ -234,7 +304,10 @@ internal sealed class TopicRestore
             if (await shard.Replica.SubmitAsync(command, Payload.None, _options.StoreTimeout)
                 is not ShardReply.ReplacementsJudged { areMade: [true] })
             {
-                throw PastCluster.Unreachable(Plan.MomentMs);
+                throw shard.Replica.Current.State.RemovedTopics.ContainsKey(Plan.Topic.Id)
+                    ? new RestoreException(
+                        "the restore was given up: it has taken too long, or `tansu erase` has ended it.")
+                    : PastCluster.Unreachable(Plan.MomentMs);
             }
 
             (bounds, contents, weight) = ([], [], 0);

@@ -142,10 +142,10 @@ module HistoryRules =
         | ValueNone when keptMs = state.KeptMs -> Ok [||]
         | ValueNone -> Ok [| HistorySet keptMs |]
 
-    /// The restores whose brokers are gone.
-    let overdue (nowMs: int64) (state: HistoryState) = [|
+    /// The restores whose brokers are gone, or that have kept deleted records for as long as an erasure allows.
+    let overdue (nowMs: int64) (allowedMs: int64) (state: HistoryState) = [|
         for KeyValue(id, restore) in state.PendingRestores do
-            if nowMs - restore.RestoreBegunAtMs >= RestoreTimeoutMs then
+            if nowMs - restore.RestoreBegunAtMs >= min allowedMs RestoreTimeoutMs then
                 TopicId id
     |]
 

@@ -151,6 +151,12 @@ let positions (topic: Topic) (states: ShardState[]) : GroupPositions[] =
                     if topic.Has number then
                         { OffsetOf = keyOf number; StartsAt = one.ShareStartOffset }
         |]
+        SettledPositions = [|
+            for partitions in (ShareState.ofGroup group).Progress.Values do
+                for KeyValue(number, one) in partitions do
+                    if topic.Has number && not one.Settled.IsEmpty then
+                        keyOf number, one.Settled
+        |]
     }
 
     states
@@ -228,7 +234,7 @@ let catalogOfCopy settings (isFork: bool) (record: AuditRecord) (latest: Catalog
             Listeners = Map.empty
             BrokerConfigs = Map.empty
             DataStore = ValueNone
-            Lake = LakeRules.initial
+            Lake = { LakeRules.initial with RecordOrigins = past.Lake.RecordOrigins }
             // With its source's secret, a reader of the copy could make logins for the source's console.
             Security = {
                 past.Security with

@@ -47,6 +47,9 @@ let positions (state: ShardState) (restored: GroupPositions) =
             GroupChanged(restored.PositionsOf, OffsetsCommitted("", 0L, committed))
         elif shared.Length > 0 && (isShare || isNew) && state.Level >= Ledger.Level then
             GroupChanged(restored.PositionsOf, ShareChanged(ShareEvent.OffsetsSet shared))
+
+            for key, ranges in restored.SettledPositions do
+                GroupChanged(restored.PositionsOf, ShareChanged(ShareEvent.Settled(key, ranges)))
     |]
 
     { Events = events; Reply = Done }

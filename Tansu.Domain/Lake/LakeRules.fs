@@ -6,7 +6,16 @@ open System
 open System.Globalization
 
 /// The state of a cluster without a lake.
-let initial = { NodeLakes = Map.empty; TableReports = Map.empty; TableBacklogs = Map.empty }
+let initial = {
+    NodeLakes = Map.empty
+    TableReports = Map.empty
+    TableBacklogs = Map.empty
+    RecordOrigins = Map.empty
+}
+
+/// The format level that stores the origins of restored topics.
+[<Literal>]
+let OriginsLevel = 3
 
 /// The report of a table that nobody has written yet.
 let noReport = {
@@ -54,6 +63,10 @@ let configOf (configs: Map<string, string>) =
 /// The last report on a topic's table.
 let reportOf (state: CatalogState) (topic: Topic) =
     defaultArg (state.Lake.TableReports.TryFind topic.Id.Value) noReport
+
+/// The earlier topics from which a topic has records, the oldest first.
+let originsOf (state: CatalogState) (topicId: TopicId) =
+    defaultArg (state.Lake.RecordOrigins.TryFind topicId.Value) [||]
 
 /// The first offset of a partition that a table does not have yet.
 let nextOffset (report: TableReport) (partition: int) =
@@ -167,6 +180,7 @@ let evolve (state: LakeState) (event: LakeEvent) =
             TableBacklogs = state.TableBacklogs.Change(topicId.Value, Option.filter (lacks report))
       }
     | BacklogNoted(topicId, backlog) -> { state with TableBacklogs = state.TableBacklogs.Add(topicId.Value, backlog) }
+    | OriginsNoted(topicId, origins) -> { state with RecordOrigins = state.RecordOrigins.Add(topicId.Value, origins) }
 
 /// Forgets a table, because its topic is deleted or has another format.
 let forget (topicId: TopicId) (state: LakeState) = {
@@ -175,9 +189,24 @@ let forget (topicId: TopicId) (state: LakeState) = {
         TableBacklogs = state.TableBacklogs.Remove topicId.Value
 }
 
+/// Forgets the table and the origins of a deleted topic.
+let forgetTopic (topicId: TopicId) (state: LakeState) = {
+    forget topicId state with
+        RecordOrigins = state.RecordOrigins.Remove topicId.Value
+}
+
+/// The events that give a restored topic its origins, and tie its table to a lake unless the URL is empty.
+let ofRestored (level: int) (topicId: TopicId) (origins: RecordOrigin[]) (lakeUrl: string) = [
+    if level >= OriginsLevel && origins.Length > 0 then
+        OriginsNoted(topicId, origins)
+    if lakeUrl <> "" then
+        TableReported(topicId, { noReport with TableLake = lakeUrl })
+]
+
 /// The events that make a state.
 let events (state: LakeState) = [
     for KeyValue(nodeId, url) in state.NodeLakes -> NodeLakeChanged(nodeId, ValueSome url)
     for KeyValue(id, report) in state.TableReports -> TableReported(TopicId id, report)
     for KeyValue(id, backlog) in state.TableBacklogs -> BacklogNoted(TopicId id, backlog)
+    for KeyValue(id, origins) in state.RecordOrigins -> OriginsNoted(TopicId id, origins)
 ]

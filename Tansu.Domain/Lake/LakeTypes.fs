@@ -38,6 +38,17 @@ type TableBacklog = {
     BacklogSinceMs: int64
 }
 
+/// An earlier topic from which a restored topic has records. A table knows a record by the id under which it was
+/// produced, so that no restore makes it a second row.
+type RecordOrigin = {
+    /// The id of the earlier topic.
+    OriginId: TopicId
+    /// The name of the earlier topic.
+    OriginName: string
+    /// For each partition, the offset after the records that both topics have.
+    OriginEnds: int64[]
+}
+
 /// The lakes of the nodes, and the tables of the topics.
 type LakeState = {
     /// The URL of each node's lake. Nodes without a lake are left out.
@@ -46,6 +57,8 @@ type LakeState = {
     TableReports: Map<Guid, TableReport>
     /// The oldest known backlog of each table that has one, by the topic's id.
     TableBacklogs: Map<Guid, TableBacklog>
+    /// The origins of each restored topic, the oldest first, by the topic's id. A topic may get its table later.
+    RecordOrigins: Map<Guid, RecordOrigin[]>
 }
 
 /// Commands about lakes and tables. None is refused: one that no longer applies has no events.
@@ -65,6 +78,8 @@ type LakeEvent =
     | TableReported of topicId: TopicId * report: TableReport
     /// A table lacks records.
     | BacklogNoted of topicId: TopicId * backlog: TableBacklog
+    /// A restored topic begins with the records of earlier topics.
+    | OriginsNoted of topicId: TopicId * origins: RecordOrigin[]
 
 /// The settings of a topic's table (`tansu.lake*`).
 type TableConfig = {

@@ -16,6 +16,12 @@ public sealed class Erasure
     /// <summary>The forks and restores that the erasure has ended. Their stores may have copies of records.</summary>
     public IReadOnlyList<Hold> EndedHolds { get; internal set; } = [];
 
+    /// <summary>The unfinished restores of topics that the erasure has given up, in words.</summary>
+    public IReadOnlyList<string> EndedRestores { get; internal set; } = [];
+
+    /// <summary>The places that may still have deleted records. Set at the end.</summary>
+    public IReadOnlyList<Remain> Remains { get; internal set; } = [];
+
     /// <summary>Completes at the end, with true if all deleted records are gone. Never fails.</summary>
     public Task<bool> Completion { get; internal set; } = Task.FromResult(false);
 }
@@ -80,6 +86,9 @@ public sealed class Erasures
         }
     }
 
+    /// <summary>Finds the places that an erasure does not reach. Changes nothing.</summary>
+    public Task<Remain[]> FindRemainsAsync() => new RemainSearch(_cluster, _options).FindAsync(_stopping);
+
     /// <summary>Completes when the erasures under way have ended.</summary>
     internal Task WaitAsync()
     {
@@ -101,7 +110,8 @@ public sealed class Erasures
         {
             _options.OnCompacted?.Invoke(
                 $"erased all deleted records on request: {erasure.Counts.WrittenBytes} bytes written, "
-                + $"{erasure.Counts.ObjectsDeleted} objects deleted");
+                + $"{erasure.Counts.ObjectsDeleted} objects deleted"
+                + (erasure.Remains.Count > 0 ? $"; {erasure.Remains.Count} other places may still have some" : ""));
         }
         else
         {
@@ -114,9 +124,41 @@ public sealed class Erasures
     /// <summary>Returns the reason why deleted records remain; null if none do.</summary>
     private async Task<string?> EraseAsync(Erasure erasure)
     {
+        for (var tries = 0; tries < MostTries; tries++)
+        {
+            // A restore keeps the records that it has got so far, whether its broker lives or not.
+            await _cluster.CatchUpAsync(_options.StoreTimeout);
+            var pending = _cluster.Catalog.History.PendingRestores;
+            await _cluster.History.AbandonAsync(pending.Keys.Select(TopicId.NewTopicId));
+            erasure.EndedRestores =
+                [.. erasure.EndedRestores, .. pending.Values.Select(static one => one.RestoreSource)];
+            var (before, beforeMs) = (_cluster.Catalog, _options.TimeProvider.GetUtcNow().ToUnixTimeMilliseconds());
+            await _cluster.FinishRemovalsAsync(_options.StoreTimeout);
+            var removed = RemovedTopics();
+            if (await EraseShardsAsync(erasure) is { } problem)
+            {
+                return problem;
+            }
+
+            await _cluster.CatchUpAsync(_options.StoreTimeout);
+            if (!Remains.isRestoredSince(before, beforeMs, RemovedTopics().Except(removed), _cluster.Catalog))
+            {
+                erasure.Step = "looking for copies of deleted records";
+                erasure.Remains = await FindRemainsAsync();
+                return null;
+            }
+        }
+
+        return "topics were restored meanwhile, again and again; run tansu erase when no restore runs";
+
+        HashSet<TopicId> RemovedTopics() =>
+            [.. _cluster.Shards.SelectMany(static shard => shard.Replica.Current.State.RemovedTopics.Keys)];
+    }
+
+    /// <summary>Erases all shards once. Returns the reason why deleted records remain; null if none do.</summary>
+    private async Task<string?> EraseShardsAsync(Erasure erasure)
+    {
         void Count(CompactionCounts more) => erasure.Counts += more;
-        await _cluster.CatchUpAsync(_options.StoreTimeout);
-        await _cluster.FinishRemovalsAsync(_options.StoreTimeout);
         var shards = _cluster.Shards;
         var ends = new long?[shards.Count];
         foreach (var shard in shards)

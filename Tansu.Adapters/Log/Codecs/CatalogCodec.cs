@@ -40,6 +40,7 @@ public sealed class CatalogCodec(CatalogSettings settings) : ILogCodec<CatalogSt
         NodeLakeChanged = 93,
         TableReported = 94,
         BacklogNoted = 95,
+        OriginsNoted = 112,
     }
 
     /// <inheritdoc/>
@@ -256,6 +257,8 @@ public sealed class CatalogCodec(CatalogSettings settings) : ILogCodec<CatalogSt
                 return LakeCodec.FromStored(EventFrame.Read<NodeLakeChangedEvent>(ref reader));
             case EventType.TableReported:
                 return LakeCodec.FromStored(EventFrame.Read<TableReportedEvent>(ref reader));
+            case EventType.OriginsNoted:
+                return LakeCodec.FromStored(EventFrame.Read<OriginsNotedEvent>(ref reader));
             case EventType.BacklogNoted:
                 return LakeCodec.FromStored(EventFrame.Read<BacklogNotedEvent>(ref reader));
             case EventType.FormatLevelRaised:

@@ -43,6 +43,18 @@ internal static class LakeCodec
                     SinceMs = backlog.BacklogSinceMs,
                 });
                 break;
+            case LakeEvent.OriginsNoted noted:
+                EventFrame.Write(writer, level, (sbyte)CatalogCodec.EventType.OriginsNoted, new OriginsNotedEvent
+                {
+                    TopicId = noted.topicId.Value,
+                    Origins = Array.ConvertAll(noted.origins, static one => new OriginsNotedEvent.Origin
+                    {
+                        TopicId = one.OriginId.Value,
+                        Name = one.OriginName,
+                        EndOffsets = one.OriginEnds,
+                    }),
+                });
+                break;
             default:
                 throw new InvalidOperationException($"no stored form for lake event {value.Tag}");
         }
@@ -64,6 +76,12 @@ internal static class LakeCodec
             stored.CommitMs,
             stored.UpkeepMs,
             stored.Problem)));
+
+    public static CatalogEvent FromStored(OriginsNotedEvent stored) =>
+        CatalogEvent.NewLakeChanged(LakeEvent.NewOriginsNoted(
+            TopicId.NewTopicId(stored.TopicId),
+            Array.ConvertAll(stored.Origins, static one =>
+                new RecordOrigin(TopicId.NewTopicId(one.TopicId), one.Name, one.EndOffsets))));
 
     public static CatalogEvent FromStored(BacklogNotedEvent stored) =>
         CatalogEvent.NewLakeChanged(LakeEvent.NewBacklogNoted(

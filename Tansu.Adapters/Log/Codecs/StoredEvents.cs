@@ -34,6 +34,7 @@ internal static class StoredEvents
         CatalogCodec.EventType.PartitionsSpread => Read<PartitionsSpreadEvent>(ref reader),
         CatalogCodec.EventType.DataStoreAttached => Read<DataStoreAttachedEvent>(ref reader),
         CatalogCodec.EventType.NodeLakeChanged => Read<NodeLakeChangedEvent>(ref reader),
+        CatalogCodec.EventType.OriginsNoted => Read<OriginsNotedEvent>(ref reader),
         CatalogCodec.EventType.TableReported => Read<TableReportedEvent>(ref reader),
         CatalogCodec.EventType.BacklogNoted => Read<BacklogNotedEvent>(ref reader),
         var other => ReadSecurity((sbyte)other, ref reader),

@@ -161,11 +161,15 @@ internal sealed class CopyTarget : IAsyncDisposable
     public async Task DeleteUnheldAsync(List<string> names, CancellationToken cancellationToken)
     {
         var now = _request.TimeProvider.GetUtcNow();
-        var heldUpToMs = (await new HoldStore(Store.Blobs).ListAsync(null, cancellationToken))
-            .Where(stored => stored.IsLiveAt(now))
-            .Max(static stored => (long?)stored.Hold.NewestHeldMs);
+        var keeping = (await new HoldStore(Store.Blobs).ListAsync(null, cancellationToken))
+            .FindAll(stored => stored.IsLiveAt(now) && names.Exists(name => Keeps(stored, name)));
         await Store.Blobs.DeleteAsync(
-            names.FindAll(name => heldUpToMs is null || DataObjectName.TimeOf(name) > heldUpToMs), cancellationToken);
+            names.FindAll(name => !keeping.Exists(stored => Keeps(stored, name))), cancellationToken);
+        keeping.ForEach(stored => _request.OnNotice?.Invoke(
+            $"the backup keeps older records, also erased ones, for its copy in {stored.Hold.HeldFor}. To remove them, "
+            + $"run `tansu fork release` with the backup and {stored.Hold.HoldId}, and then this command again"));
+
+        static bool Keeps(StoredHold stored, string name) => !(DataObjectName.TimeOf(name) > stored.Hold.NewestHeldMs);
     }
 
     public ValueTask DisposeAsync() => Store.DisposeAsync();

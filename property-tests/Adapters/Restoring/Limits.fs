@@ -428,4 +428,4 @@ let private copying = [
 ]
 
 let tests =
-    testList "restoring" [ Histories.tests; yield! erasing @ keeping @ copying ]
+    testList "restoring" [ Histories.tests; Returning.tests; yield! erasing @ keeping @ copying ]

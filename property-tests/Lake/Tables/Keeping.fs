@@ -2,6 +2,7 @@
 module Tansu.PropertyTests.Lake.Keeping
 
 open System
+open System.Collections.Generic
 open Expecto
 open Tansu.Lake
 open Tansu.Lake.Columns
@@ -149,6 +150,28 @@ let tests =
 
             writer.Step(1, 0.0)
             Expect.equal (offsetsOf lake kind "orders") [ 0L; 0L; 0L; 0L; 1L; 1L ] "the rows")
+
+        forKinds "topics that share records make one row of each, whichever of them writes" (fun kind ->
+            let lake, first = Lake(), settingsOf kind false
+
+            let restored () =
+                let origins = [| TableOrigin(first.TopicId, [| 3L; 3L |]) |]
+                Writer(lake, kind, TableSettings("orders", Guid.NewGuid(), first.Format, Origins = origins))
+
+            let upTo (endOffset: int64) (writer: Writer) =
+                let next = writer.Table.NextOffsets.GetValueOrDefault 0
+
+                writer.Commit [
+                    for offset in next .. endOffset - 1L -> order 0 offset lake.Clock.Now "key" None, null
+                ]
+                |> ignore
+
+            upTo 1L (Writer(lake, kind, first))
+            upTo 2L (restored ())
+            // The writer of the first topic wakes, and has records that the others lack.
+            upTo 4L (Writer(lake, kind, first))
+            upTo 5L (restored ())
+            Expect.equal (offsetsOf lake kind "orders") [ 0L; 1L; 2L; 3L; 3L; 4L ] "two records have offset 3")
 
         forKinds "a folder with a table of another format is refused until that table is deleted" (fun kind ->
             let lake = Lake()

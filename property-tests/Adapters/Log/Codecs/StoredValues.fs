@@ -55,8 +55,10 @@ let private withIndexes (catalog: CatalogState) =
 
 /// Leaves out the parts of a catalog that a level does not have.
 let private catalogAt (level: int) (catalog: CatalogState) =
-    if level > 1 then
+    if level > 2 then
         { catalog with Level = level }
+    elif level > 1 then
+        { catalog with Level = level; Lake = { catalog.Lake with RecordOrigins = Map.empty } }
     else
         let topics = [| for topic in catalog.TopicsById.Values -> topic.Id, withoutSpreads topic |]
 
@@ -242,6 +244,8 @@ let private catalogEventsOfLevel2 = [
     95, "BacklogNoted"
 ]
 
+let private catalogEventsOfLevel3 = [ 112, "OriginsNoted" ]
+
 let private shardEventsOfLevel2 = [ 11, "ShardLevelRaised"; 75, "LedgerChanged"; 76, "PartitionRestored" ]
 
 let private groupEventsOfLevel2 = [
@@ -363,6 +367,7 @@ let tests =
         <| fun () ->
             expectEventsKept catalogCodec 1 (catalogEvents @ catalogEventsOnlyOfLevel1)
             expectEventsKept catalogCodec 2 (catalogEvents @ catalogEventsOfLevel2)
+            expectEventsKept catalogCodec 3 (catalogEvents @ catalogEventsOfLevel2 @ catalogEventsOfLevel3)
 
         testCase "phases of groups and states of transactions keep their numbers"
         <| fun () ->

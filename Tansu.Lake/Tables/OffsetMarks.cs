@@ -1,0 +1,51 @@
+using System.Globalization;
+
+namespace Tansu.Lake.Tables;
+
+/// <summary>Reads and writes the marks that say which records of a topic a table has.</summary>
+/// <remarks>
+/// A restored topic begins with the records of its origins. Their marks count for these records, and move with them.
+/// So the writers of all topics that share a record agree on whether it is a row.
+/// </remarks>
+internal sealed class OffsetMarks(TableSettings settings)
+{
+    /// <summary>The offset at which each partition goes on. A partition without a mark is left out.</summary>
+    public Dictionary<int, long> Read(Dictionary<string, long> marks)
+    {
+        var prefixes = settings.Origins.Select(static one => one.TopicId).Append(settings.TopicId).Select(PrefixOf);
+        return prefixes
+            .SelectMany(prefix => marks.Keys
+                .Where(name => name.StartsWith(prefix, StringComparison.Ordinal))
+                .Select(name => int.Parse(name.AsSpan(prefix.Length), CultureInfo.InvariantCulture)))
+            .Distinct()
+            .ToDictionary(static partition => partition, partition => NextOffset(marks, partition));
+    }
+
+    /// <summary>Adds the marks for a partition's next offset to a commit.</summary>
+    public void Write(Dictionary<string, long> marks, TableChange change, int partition, long offset)
+    {
+        change.Marks[NameOf(settings.TopicId, partition)] = offset;
+        foreach (var origin in settings.Origins)
+        {
+            var (name, shared) = (NameOf(origin.TopicId, partition), Math.Min(offset, EndOf(origin, partition)));
+            if (shared > marks.GetValueOrDefault(name))
+            {
+                change.Marks[name] = shared;
+            }
+        }
+    }
+
+    private static string PrefixOf(Guid topicId) => $"offset.{topicId:N}.";
+
+    private static string NameOf(Guid topicId, int partition) =>
+        PrefixOf(topicId) + partition.ToString(CultureInfo.InvariantCulture);
+
+    private static long EndOf(TableOrigin origin, int partition) => origin.Ends.ElementAtOrDefault(partition);
+
+    /// <summary>A mark vouches for all records of its topic before it, also for those of older origins.</summary>
+    private long NextOffset(Dictionary<string, long> marks, int partition) => settings.Origins
+        .Select(origin =>
+            Math.Min(marks.GetValueOrDefault(NameOf(origin.TopicId, partition)), EndOf(origin, partition)))
+        .Append(marks.GetValueOrDefault(NameOf(settings.TopicId, partition)))
+        .Max();
+}
