@@ -55,7 +55,10 @@ switch (command)
         return await Interruption.RunUntilStoppedAsync(
             stop => PerfCommand.RunAsync(perf.settings, measure.Item, version, Console.Out, Console.Error, stop)).ConfigureAwait(false);
     case Command.UseCluster use:
-        return await ClusterCommand.RunAsync(use.settings, use.task, version, Console.Out, Console.Error).ConfigureAwait(false);
+        // A script that has only redirected its errors must not wait at a question that nobody sees.
+        return await ClusterCommand.RunAsync(
+            use.settings, use.task, version, Console.Out, Console.Error, Console.IsErrorRedirected ? null : Terminal())
+            .ConfigureAwait(false);
     default:
         return 2;
 }

@@ -158,6 +158,8 @@ let tests =
                 "--timeout-ms"
                 "--json"
                 "--profile"
+                "--dry-run"
+                "--yes"
             ]
 
             let flags = [
@@ -167,7 +169,10 @@ let tests =
                             command, flag
             ]
 
-            Expect.equal (List.sortBy fst (explained ())) (List.sortBy fst flags) "flags"
+            let explained =
+                explained () |> List.filter (fun (_, flag) -> not (List.contains flag common))
+
+            Expect.equal (List.sortBy fst explained) (List.sortBy fst flags) "flags"
             let text = read "docs/command-line.md"
 
             for part in common @ CommandLine.Parsing.commands () do

@@ -24,6 +24,7 @@ internal sealed record HistoryQuery(
     public const string ReportName = "report";
 
     public const string Describe = "describe";
+    public const string GetLength = "kept";
     public const string ListDeleted = "deleted";
     public const string PastOffsets = "offsets";
     public const string RestoreTopic = "restore";
@@ -39,7 +40,7 @@ internal sealed record HistoryQuery(
     {
         if (key.Split(' ', 5) is not
             [
-                (Describe or ListDeleted or PastOffsets or RestoreTopic or SetLength) and var action,
+                (Describe or GetLength or ListDeleted or PastOffsets or RestoreTopic or SetLength) and var action,
                 ("execute" or "plan") and var mode, var time, var name, var subject
             ])
         {

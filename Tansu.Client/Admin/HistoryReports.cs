@@ -43,6 +43,31 @@ internal sealed record HistoryReport(
     }
 }
 
+/// <summary>The time for which a cluster keeps its past.</summary>
+internal sealed record HistoryLengthReport(long LengthMs) : IHistoryReport
+{
+    public static HistoryLengthReport Read(JsonElement json) => new(json.Number("lengthMs"));
+
+    public void Write(Utf8JsonWriter json) => json.WriteNumber("lengthMs", LengthMs);
+}
+
+/// <summary>A place that may have deleted records, and that an erasure does not reach.</summary>
+/// <param name="Kind">The kind of the place: table, topic, backup, fork or source.</param>
+/// <param name="Place">The name of the topic, or the place of the table or the store.</param>
+/// <param name="Advice">The way to remove the records there.</param>
+internal sealed record RemainReport(string Kind, string Place, string Advice) : IHistoryReport
+{
+    public static RemainReport Read(JsonElement json) =>
+        new(json.Text("kind"), json.Text("place"), json.Text("advice"));
+
+    public void Write(Utf8JsonWriter json)
+    {
+        json.WriteString("kind", Kind);
+        json.WriteString("place", Place);
+        json.WriteString("advice", Advice);
+    }
+}
+
 /// <summary>A fork, or a restore of the cluster that is running.</summary>
 /// <param name="Id">The id for <c>tansu fork release</c>.</param>
 /// <param name="IsFork">Whether a fork holds; otherwise a restore does.</param>
@@ -123,6 +148,7 @@ internal sealed record DeletedTopicReport(string Name, string Id, long Partition
 /// <param name="CopiedBytes">The part of them that has to be copied.</param>
 /// <param name="Configs">The configurations that the topic had, and gets again.</param>
 /// <param name="Groups">The groups that get offsets in the new topic.</param>
+/// <param name="Warnings">The differences to the source, as sentences. A broker of Tansu 0.2.0 tells none.</param>
 internal sealed record RestoredTopicReport(
     string Name,
     long Partitions,
@@ -131,7 +157,8 @@ internal sealed record RestoredTopicReport(
     long Bytes,
     long CopiedBytes,
     KeyValuePair<string, string>[] Configs,
-    string[] Groups) : IHistoryReport
+    string[] Groups,
+    string[] Warnings) : IHistoryReport
 {
     public static RestoredTopicReport Read(JsonElement json) => new(
         json.Text("name"),
@@ -142,7 +169,8 @@ internal sealed record RestoredTopicReport(
         json.Number("copiedBytes"),
         [.. json.GetProperty("configs").EnumerateObject()
             .Select(static one => KeyValuePair.Create(one.Name, $"{one.Value}"))],
-        [.. json.GetProperty("groups").EnumerateArray().Select(static one => $"{one}")]);
+        [.. json.GetProperty("groups").EnumerateArray().Select(static one => $"{one}")],
+        json.TryGetProperty("warnings", out var all) ? [.. all.EnumerateArray().Select(static one => $"{one}")] : []);
 
     public void Write(Utf8JsonWriter json)
     {
@@ -157,6 +185,9 @@ internal sealed record RestoredTopicReport(
         json.WriteEndObject();
         json.WriteStartArray("groups");
         Array.ForEach(Groups, json.WriteStringValue);
+        json.WriteEndArray();
+        json.WriteStartArray("warnings");
+        Array.ForEach(Warnings, json.WriteStringValue);
         json.WriteEndArray();
     }
 }

@@ -21,6 +21,20 @@ internal sealed partial class KafkaAdmin
     public async Task<HistoryReport> DescribeHistoryAsync(CancellationToken cancellationToken) =>
         Only(await AskHistoryAsync(new(HistoryQuery.Describe), HistoryReport.Read, cancellationToken));
 
+    /// <summary>Finds the length of the history. Since Tansu 0.3.0 that needs no ACL.</summary>
+    public async Task<HistoryLengthReport> HistoryLengthAsync(CancellationToken cancellationToken)
+    {
+        try
+        {
+            return Only(await AskHistoryAsync(
+                new(HistoryQuery.GetLength), HistoryLengthReport.Read, cancellationToken));
+        }
+        catch (KafkaClientException failure) when (failure.Code == ErrorCode.UnsupportedVersion)
+        {
+            return new((await DescribeHistoryAsync(cancellationToken)).LengthMs);
+        }
+    }
+
     /// <summary>Lists the deleted topics that can come back, the newest first.</summary>
     public Task<DeletedTopicReport[]> ListDeletedTopicsAsync(CancellationToken cancellationToken) =>
         AskHistoryAsync(new(HistoryQuery.ListDeleted), DeletedTopicReport.Read, cancellationToken);

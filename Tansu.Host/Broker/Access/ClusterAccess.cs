@@ -20,6 +20,9 @@ internal sealed class ClusterAccess(Broker broker) : CatalogAccess(broker)
     /// <inheritdoc cref="Cluster.ClusterId"/>
     public string ClusterId => Broker.Cluster.ClusterId;
 
+    /// <summary>The time for which the cluster keeps its past.</summary>
+    public TimeSpan HistoryLength => Broker.Cluster.History.Length;
+
     /// <inheritdoc cref="Cluster.Self"/>
     public Node Self => Broker.Cluster.Self;
 

@@ -5,6 +5,8 @@ using Tansu.Codec.Messages;
 using Tansu.Host.Access;
 using Tansu.Host.History;
 using Tansu.Host.Requests;
+using Item = Tansu.Codec.Messages.DescribeConfigsResponse.DescribeConfigsResourceResult;
+using Remain = Tansu.Domain.Remain;
 using Result = Tansu.Codec.Messages.DescribeConfigsResponse.DescribeConfigsResult;
 
 namespace Tansu.Host.Erasing;
@@ -30,6 +32,18 @@ internal static class EraseAnswer
     /// <summary>The configurations with the forks and restores that the erasure has ended, each in JSON.</summary>
     public const string EndedName = "ended.hold";
 
+    /// <summary>The configurations with the unfinished restores of topics that an erasure gives up, in words.</summary>
+    public const string RestoreName = "ended.restore";
+
+    /// <summary>The configurations with the places that may still have deleted records, each in JSON.</summary>
+    public const string RemainName = "remain";
+
+    /// <summary>The resource that only lists restores and places. An older broker refuses its name as no id.</summary>
+    public const string PlanName = "plan";
+
+    /// <summary>The most restores, and the most places of one kind, that a response names.</summary>
+    private const int MostNamed = 100;
+
     /// <summary>Makes the report, or the error to answer.</summary>
     public static async Task<Result> MakeAsync(ClusterAccess access, RequestContext context, string name)
     {
@@ -37,6 +51,20 @@ internal static class EraseAnswer
         if (broker is null)
         {
             return Answer(denied, "an erasure needs an ACL for Alter on the cluster");
+        }
+
+        if (name == PlanName)
+        {
+            var finding = broker.Cluster.Erasures.FindRemainsAsync();
+            await ((Task)finding).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            if (!finding.IsCompletedSuccessfully)
+            {
+                return Answer(ErrorCode.PolicyViolation, "the broker cannot read the store");
+            }
+
+            var (plan, pending) = (Answer(ErrorCode.None, null), broker.Cluster.Catalog.History.PendingRestores.Values);
+            plan.Configs = [.. ItemsOf(pending.Select(static one => one.RestoreSource), await finding)];
+            return plan;
         }
 
         if (!Guid.TryParse(name, out var id))
@@ -67,15 +95,20 @@ internal static class EraseAnswer
             new() { Name = StepName, Value = isDone ? null : erasure.Step },
             new() { Name = WrittenName, Value = erasure.Counts.WrittenBytes.ToString(CultureInfo.InvariantCulture) },
             new() { Name = DeletedName, Value = erasure.Counts.ObjectsDeleted.ToString(CultureInfo.InvariantCulture) },
-            .. erasure.EndedHolds.Select(static hold => new DescribeConfigsResponse.DescribeConfigsResourceResult
-            {
-                Name = EndedName,
-                Value = HistoryWork.ReportOf(hold).ToJson(),
-            }),
+            .. erasure.EndedHolds.Select(static hold =>
+                new Item { Name = EndedName, Value = HistoryWork.ReportOf(hold).ToJson() }),
+            .. ItemsOf(erasure.EndedRestores, erasure.Remains),
         ];
         return result;
 
         Result Answer(ErrorCode error, string? message) =>
             new() { ErrorCode = error, ErrorMessage = message, ResourceType = ResourceType, ResourceName = name };
     }
+
+    private static IEnumerable<Item> ItemsOf(IEnumerable<string> restores, IEnumerable<Remain> remains) => remains
+        .GroupBy(static one => one.RemainKind)
+        .SelectMany(static all => all.Take(MostNamed + 1).Select((one, index) => new RemainReport(
+            all.Key, index < MostNamed ? one.RemainPlace : $"and {all.Count() - MostNamed} more", one.RemainAdvice)))
+        .Select(static report => new Item { Name = RemainName, Value = report.ToJson() })
+        .Concat(restores.Take(MostNamed).Select(static one => new Item { Name = RestoreName, Value = one }));
 }

@@ -23,6 +23,14 @@ internal static class HistoryAnswer
         DescribeConfigsRequest.DescribeConfigsResource resource,
         CancellationToken cancellationToken)
     {
+        // A client that may delete a topic has to know whether that can be undone.
+        if (resource.ConfigurationKeys is [var asked]
+            && HistoryQuery.Parse(asked) is { Action: HistoryQuery.GetLength })
+        {
+            var length = new HistoryLengthReport((long)access.HistoryLength.TotalMilliseconds);
+            return Answer(ErrorCode.None, null, new Item { Name = HistoryQuery.ReportName, Value = length.ToJson() });
+        }
+
         // The past has all topics and groups. A client with this permission can give itself any other.
         var (broker, denied) = access.EnterCluster(context, Operation.Alter);
         if (broker is null)

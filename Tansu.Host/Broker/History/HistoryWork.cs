@@ -108,6 +108,7 @@ internal sealed class HistoryWork(
             plan.Bytes,
             plan.CopiedBytes,
             [.. plan.Topic.Configs],
-            [.. plan.Groups]);
+            [.. plan.Groups],
+            [.. plan.Warnings]);
     }
 }

@@ -440,6 +440,7 @@ module internal ClientCommands =
         command
             "erase"
             "Erase the bytes of deleted topics and records from Tansu's store now, and wait until they are gone. \
+             This also gives up the history and ends all forks. \
              The user must be authorized to ALTER the cluster."
             []
 
@@ -453,11 +454,6 @@ module internal ClientCommands =
         let json = flag "--json" "" "Print one JSON document."
 
         let command name purpose flags : ClientCommand = { Name = name; Purpose = purpose; Flags = flags @ [ json ] }
-
-        let consent = [
-            flag "--yes" "" "Carry the plan out without asking."
-            flag "--dry-run" "" "Only show the plan."
-        ]
 
         let stores (target: string) = [
             flag "" "from" "The store of the cluster: a URL as for --storage-engine, or a directory. Brokers may run."
@@ -477,18 +473,15 @@ module internal ClientCommands =
                         stores
                             "The store of the copy: an empty one, or an earlier copy on which no broker has run. Only new objects are copied then."
                     flag "--no-check" "" "Do not read the whole copy back at the end."
-                    yield! consent
                 ]
             command "fork" "Make a new Tansu cluster that reads the records of another one, without copying them." [
                 yield! stores "The store of the fork, which must be empty."
                 flag "--keep" "duration" $"The fork ends after this time. [default: {DefaultForkKeep}]"
-                yield! consent
             ]
             command "fork list" "List the forks of a cluster, and its restores that are running." [ parent ]
             command "fork release" "End a fork, so that its parent may delete the records that only the fork needs." [
                 parent
                 flag "" "id" "The fork, as `tansu fork list` shows it."
-                yield! consent
             ]
         ]
 
@@ -518,6 +511,43 @@ module internal ClientCommands =
           ]
         | _ -> []
 
+    /// The commands whose change may be for good. `Consequences.cs` says when it is, and what is lost.
+    let private irreversible = [
+        "cluster upgrade"
+        "cluster add-shards"
+        "cluster set-history"
+        "topic alter"
+        "topic delete"
+        "topic delete-records"
+        "group reset-offsets"
+        "group delete"
+        "group delete-offsets"
+        "transaction abort"
+        "config set"
+        "user delete"
+        "acl delete"
+        "schema delete"
+        "profile delete"
+        "erase"
+        "check"
+        "restore"
+        "fork"
+        "fork release"
+    ]
+
+    let private withConsent (command: ClientCommand) =
+        let missing =
+            [
+                flag "--dry-run" "" "Only show the plan, and change nothing."
+                flag "--yes" "" "Do not ask before a change that cannot be undone."
+            ]
+            |> List.filter (fun wanted -> command.Flags |> List.forall (fun known -> known.Flag <> wanted.Flag))
+
+        if List.contains command.Name irreversible then
+            { command with Flags = command.Flags @ missing }
+        else
+            command
+
     /// All commands, in the order of the help.
     let all: ClientCommand list =
         cluster
@@ -533,6 +563,7 @@ module internal ClientCommands =
         @ [ lake; erase; mirror; dump; RecordCommands.check ]
         |> List.map withProfile
         |> List.append (profiles @ copies)
+        |> List.map withConsent
 
     /// Finds a command by its name.
     let tryFind (name: string) =

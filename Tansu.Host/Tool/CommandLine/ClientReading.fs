@@ -56,6 +56,15 @@ module internal ClientReading =
         | [| name |] -> name
         | _ -> refuse $"more than one {what} is given"
 
+    /// Reads `--yes` and `--dry-run`.
+    let consent typed =
+        match has "--yes" typed, has "--dry-run" typed with
+        | true, true -> refuse "either --yes or --dry-run may be given"
+        | false, true when has "--execute" typed -> refuse "either --execute or --dry-run may be given"
+        | true, false -> Consent.Given
+        | false, true -> Consent.Withheld
+        | false, false -> Consent.Asked
+
     // The schemes of listener URLs, and Kafka's own names of the protocols.
     let private protocols =
         Map.ofList [
@@ -172,6 +181,7 @@ module internal ClientReading =
             HasBootstrapServers = given.IsSome
             TimeoutMs = milliseconds "--timeout-ms" 1 Int32.MaxValue ClientCommands.DefaultTimeoutMs typed
             Json = has "--json" typed
+            Consent = consent typed
             Security = security prefix fileFlag variable protocol typed
             Registry = registry prefix variable typed
         }
@@ -383,9 +393,6 @@ module internal ClientReading =
 
         if (topics.Length > 0) = has "--all-topics" typed then
             refuse "either --topic or --all-topics is needed"
-
-        if has "--execute" typed && has "--dry-run" typed then
-            refuse "either --execute or --dry-run may be given"
 
         ResetOffsets(groups, topics, target typed, has "--execute" typed)
 

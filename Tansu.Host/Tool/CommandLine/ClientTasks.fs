@@ -48,6 +48,8 @@ type ClientSettings = {
     TimeoutMs: int
     /// Whether to print a JSON document instead of tables.
     Json: bool
+    /// The way to a change that cannot be undone.
+    Consent: Consent
     Security: ClientSecurity
     Registry: RegistrySettings
 }

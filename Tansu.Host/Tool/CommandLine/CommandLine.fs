@@ -304,11 +304,14 @@ type CommandLine private () =
 
             if has "--yes" && not (has "--repair") then
                 refuse "tansu check" "--yes needs --repair"
+            elif has "--yes" && has "--dry-run" then
+                refuse "tansu check" "either --yes or --dry-run may be given"
             else
                 withStore (Map typed).TryFind (fun options ->
                     let task = {
                         Repair = has "--repair"
                         IsConfirmed = has "--yes"
+                        OnlyPlansRepair = has "--dry-run"
                         Json = has "--json"
                         DataStoreUrl = options.Get BrokerFlags.DataStore
                     }

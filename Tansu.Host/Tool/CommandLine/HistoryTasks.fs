@@ -29,7 +29,7 @@ type HistoryTask =
 /// The way from a plan to its change.
 [<RequireQualifiedAccess>]
 type Consent =
-    /// Ask on the terminal. Without one, change nothing and fail.
+    /// Ask on the terminal. Without one, a command for stores fails, and a command for a cluster warns and goes on.
     | Asked
     /// Do not ask (`--yes`).
     | Given

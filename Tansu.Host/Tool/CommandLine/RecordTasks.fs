@@ -148,6 +148,8 @@ type CheckTask = {
     Repair: bool
     /// Whether to repair without asking.
     IsConfirmed: bool
+    /// Whether to show the plan of the repair, and change nothing.
+    OnlyPlansRepair: bool
     /// The URL of the cluster's data store, if one is given.
     DataStoreUrl: string | null
     /// Whether to print a JSON document instead of text.

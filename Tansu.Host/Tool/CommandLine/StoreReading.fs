@@ -26,13 +26,6 @@ module internal StoreReading =
             refuse
                 $"{name} is no store: expected a directory, file:///directory, s3://bucket/prefix, azure://account/container/prefix or postgres://user@host/database"
 
-    let private consent typed =
-        match has "--yes" typed, has "--dry-run" typed with
-        | true, true -> refuse "either --yes or --dry-run may be given"
-        | true, false -> Consent.Given
-        | false, true -> Consent.Withheld
-        | false, false -> Consent.Asked
-
     let private keep (text: string) =
         match historyLength text with
         | Ok keptMs when keptMs >= 1000L -> Ok keptMs

@@ -18,15 +18,28 @@ public static class ClusterCommand
     /// <param name="version">The program's version, which it tells the brokers.</param>
     /// <param name="output">Gets the result.</param>
     /// <param name="errors">Gets a line for each failure.</param>
+    /// <param name="answers">The user's terminal, for a change that cannot be undone; null in a script.</param>
     /// <returns>The exit code: 0 for success, 1 if anything failed.</returns>
     public static async Task<int> RunAsync(
-        ClientSettings settings, ClientTask task, string version, TextWriter output, TextWriter errors)
+        ClientSettings settings,
+        ClientTask task,
+        string version,
+        TextWriter output,
+        TextWriter errors,
+        TextReader? answers = null)
     {
         ArgumentNullException.ThrowIfNull(settings);
         ArgumentNullException.ThrowIfNull(task);
         var answer = new CommandOutput(output, errors, settings.Json);
+        var confirmation = new Confirmation(settings.Consent, answers, answer, errors);
         try
         {
+            if (task is ClientTask.OnProfiles or ClientTask.OnSchemas
+                && !await GoesOnAsync(() => Task.FromResult(Consequences.WithoutCluster(task))).ConfigureAwait(false))
+            {
+                return answer.HasFailed ? 1 : 0;
+            }
+
             if (task is ClientTask.MirrorTo mirror)
             {
                 await MirrorCommand.RunAsync(settings, mirror.Item, version, answer).ConfigureAwait(false);
@@ -44,7 +57,12 @@ public static class ClusterCommand
             {
                 var client = ClientOf(settings, version);
                 await using var _ = client.ConfigureAwait(false);
-                await RunAsync(client, task, answer, CancellationToken.None).ConfigureAwait(false);
+                var consequences = new Consequences(client, CancellationToken.None);
+                if (Consequences.IsDryRun(task)
+                    || await GoesOnAsync(() => consequences.OfAsync(task)).ConfigureAwait(false))
+                {
+                    await RunAsync(client, task, answer, CancellationToken.None).ConfigureAwait(false);
+                }
             }
         }
         catch (KafkaClientException failure)
@@ -53,6 +71,9 @@ public static class ClusterCommand
         }
 
         return answer.HasFailed ? 1 : 0;
+
+        Task<bool> GoesOnAsync(Func<Task<ChangePlan?>> planAsync) =>
+            confirmation.GoesOnAsync(planAsync, CancellationToken.None);
     }
 
     /// <summary>Creates a client for the cluster in the settings.</summary>

@@ -20,11 +20,17 @@ let parse arguments = parseIn [] arguments
 /// Outcome of a command.
 type Ran = { ExitCode: int; Output: string; Error: string }
 
-/// Runs a command with these environment variables.
+/// Runs a command with these environment variables, as with `--yes`. Asking.fs tests the warnings and questions.
 let runIn (environment: (string * string) list) (arguments: string list) =
     task {
         match parseIn environment arguments with
         | UseCluster(settings, asked) ->
+            let settings =
+                if settings.Consent.IsAsked then
+                    { settings with Consent = Consent.Given }
+                else
+                    settings
+
             use output = new StringWriter()
             use error = new StringWriter()
             let! exitCode = ClusterCommand.RunAsync(settings, asked, "1.2.3", output, error)

@@ -41,6 +41,8 @@ let tests =
                 Erasing.tests
                 DataStoreJobs.tests
                 Undoing.tests
+                Layer.slow ReturningTables.tests
+                Asking.tests
                 Copying.tests
             ]
         )

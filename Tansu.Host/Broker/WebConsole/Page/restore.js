@@ -27,6 +27,7 @@ function confirmPlan(action, parameters, plan) {
             fact('Settings', listed(Object.entries(plan.configs).map(pair => pair.join('=')))),
             fact('Groups that get their offsets', listed(plan.groups))),
         element('p.banner.warning', 'The topic gets a new id, and its retention applies at once.'),
+        ...plan.warnings.map(warning => element('p.banner.warning', warning)),
         work,
     ], action, async () => {
         await work.post('restore', parameters);

@@ -138,8 +138,9 @@ public static class CheckCommand
             answer.Line($"  {Subject(finding)}: {finding.Repair}");
         }
 
-        return task.IsConfirmed
-            || await Confirmation.AskAsync(answers, answer, errors, CancellationToken.None).ConfigureAwait(false);
+        var consent = task.OnlyPlansRepair ? Consent.Withheld : task.IsConfirmed ? Consent.Given : Consent.Asked;
+        return await new Confirmation(consent, answers, answer, errors).AgreesAsync(CancellationToken.None)
+            .ConfigureAwait(false);
     }
 
     private static string Subject(Finding finding) =>

@@ -82,6 +82,7 @@ internal sealed class HistoryCommands(KafkaClient client, CommandOutput output)
         output.Line($"  configs: {Listed([.. topic.Configs.Select(static config => $"{config.Key}={config.Value}")])}");
         output.Line($"  committed offsets of groups: {Listed(topic.Groups)}");
         output.Line("The topic has a new id, and its retention applies at once.");
+        Array.ForEach(topic.Warnings, warning => output.Line($"Warning: {warning}"));
         End(topic, execute, time is { IsTimeAgo: true } ? $"--at {Moment(topic.MomentMs + 1)} --execute" : "--execute");
 
         static string Listed(string[] items) => items.Length == 0 ? "none" : string.Join(", ", items);

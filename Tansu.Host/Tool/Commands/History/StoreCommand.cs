@@ -40,15 +40,7 @@ public static class StoreCommand
 
         return answer.HasFailed ? 1 : 0;
 
-        async Task<bool> AgreesAsync(Consent consent)
-        {
-            if (consent.IsWithheld)
-            {
-                answer.Line("Nothing was changed: do it without --dry-run.");
-            }
-
-            return consent.IsGiven || (consent.IsAsked && await Confirmation.AskAsync(answers, answer, errors, stop));
-        }
+        Task<bool> AgreesAsync(Consent consent) => new Confirmation(consent, answers, answer, errors).AgreesAsync(stop);
     }
 
     /// <summary>The line for a failure that is no fault of the program; otherwise null.</summary>

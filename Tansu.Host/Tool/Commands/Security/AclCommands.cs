@@ -69,9 +69,31 @@ internal sealed class AclCommands(KafkaClient client, CommandOutput output)
         }
     }
 
-    private async Task DeleteAsync(AclChoice choice, CancellationToken cancellationToken)
+    /// <summary>Finds the ACLs that a deletion would delete.</summary>
+    public static async Task<Acl[]> FindDeletedAsync(
+        KafkaAdmin admin, AclChoice choice, CancellationToken cancellationToken)
     {
-        DeleteAclsRequest.DeleteAclsFilter[] filters =
+        var found = new HashSet<AclBinding>();
+        foreach (var filter in FiltersOf(choice))
+        {
+            found.UnionWith(await admin.DescribeAclsAsync(
+                new DescribeAclsRequest
+                {
+                    ResourceTypeFilter = filter.ResourceTypeFilter,
+                    ResourceNameFilter = filter.ResourceNameFilter,
+                    PatternTypeFilter = filter.PatternTypeFilter,
+                    PrincipalFilter = filter.PrincipalFilter,
+                    HostFilter = filter.HostFilter,
+                    Operation = filter.Operation,
+                    PermissionType = filter.PermissionType,
+                },
+                cancellationToken));
+        }
+
+        return [.. found.Select(ClientValues.ToAcl).Order()];
+    }
+
+    private static DeleteAclsRequest.DeleteAclsFilter[] FiltersOf(AclChoice choice) =>
         [
             .. from principal in OrAny(choice.Principals)
                from grant in OrAny(choice.Grants)
@@ -87,6 +109,10 @@ internal sealed class AclCommands(KafkaClient client, CommandOutput output)
                    PermissionType = choice.IsDenied ? (sbyte)PermissionType.Deny : AnyNumber,
                },
         ];
+
+    private async Task DeleteAsync(AclChoice choice, CancellationToken cancellationToken)
+    {
+        var filters = FiltersOf(choice);
         var deleted = await _admin.DeleteAclsAsync(filters, cancellationToken);
         if (deleted.Length == 0)
         {

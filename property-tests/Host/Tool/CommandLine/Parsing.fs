@@ -381,6 +381,11 @@ let private common =
                     HasBootstrapServers = true
                     TimeoutMs = 5
                     Json = true
+                    Consent =
+                        if line.Contains "--dry-run" then
+                            Consent.Withheld
+                        else
+                            Consent.Asked
                     Security = { unprotected with PropertiesFile = "f" }
                     Registry = (settingsOf [] (words line)).Registry
                 }

@@ -134,8 +134,8 @@ let private repairing =
             do! writeAndDamage scratch
             do! whileDamaged scratch
 
-            for answer in [ null; "no" ] do
-                let! declined = check scratch.Store answer [ "--repair" ]
+            for answer, flags in [ null, []; "no", []; "yes", [ "--dry-run" ] ] do
+                let! declined = check scratch.Store answer ("--repair" :: flags)
                 Expect.equal declined.ExitCode 1 "without a confirmation"
                 Expect.stringContains declined.Output "topic t, partition 0: Give up the offsets 3 to 3." "the plan"
 

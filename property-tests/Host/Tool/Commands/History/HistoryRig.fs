@@ -4,6 +4,8 @@ module Tansu.PropertyTests.CommandLine.HistoryRig
 open System.IO
 open System.Threading
 open Expecto
+open Tansu.Adapters
+open Tansu.Adapters.Stores
 open Tansu.Host.CommandLine
 open Tansu.Host.Commands
 open Tansu.PropertyTests.EndToEnd.RealBroker
@@ -19,6 +21,17 @@ let settings (store: string) = [
     "SHARDS", "2"
     "DEFAULT_PARTITIONS", "4"
 ]
+
+/// Makes the store of a new cluster with two shards at a format level.
+let createAt (level: int) (url: string) =
+    let store =
+        StoreUrl.OpenAsync(url, StoreOptions.Default, CancellationToken.None).Result
+
+    let identity =
+        ClusterIdentity.Encode(ClusterIdentity.Propose(null, 2, level, System.TimeProvider.System))
+
+    store.GetOrCreateClusterAsync(identity, CancellationToken.None).AsTask().Wait()
+    store.DisposeAsync().AsTask().Wait()
 
 let startOn (scratch: Scratch) (store: string) (more: (string * string) list) =
     RealBroker.Start(scratch.Path, [], settings store @ more)
