@@ -19,6 +19,7 @@ internal class DeltaLog(TableFolder folder, string below = "_delta_log", string 
     /// <summary>The longest value in a folder's name. File systems allow 255 bytes, and a column takes 100.</summary>
     private const int MaxValueLength = 150;
 
+    private readonly DeltaStatistics _statistics = new();
     private JsonNode? _metadata;
 
     public override long Epoch => Actions.Versions.Head + 1;
@@ -41,7 +42,9 @@ internal class DeltaLog(TableFolder folder, string below = "_delta_log", string 
             Take(action);
             if (action["add"] is { } add)
             {
-                (rows, files, bytes) = (rows + RowsOf(StatisticsOf(add)), files + 1, bytes + add.Number("size"));
+                var statistics = StatisticsOf(add);
+                _statistics.Add(statistics);
+                (rows, files, bytes) = (rows + RowsOf(statistics), files + 1, bytes + add.Number("size"));
             }
         }
 
@@ -89,7 +92,7 @@ internal class DeltaLog(TableFolder folder, string below = "_delta_log", string 
                 yield return new(PathOf(add), RowsOf(statistics), add.Number("size"), new DeltaPartition(values))
                 {
                     Url = add.Text("path"),
-                    Times = DeltaSchema.TimesOf(statistics),
+                    Times = DeltaStatistics.TimesOf(statistics),
                 };
             }
         }
@@ -104,6 +107,7 @@ internal class DeltaLog(TableFolder folder, string below = "_delta_log", string 
                 $"upserts and retention delete rows: unset delta.appendOnly of the table at {Folder.Url}");
         }
 
+        change.Added.ForEach(file => _statistics.Add(DeltaStatistics.Of(file)));
         var head = HeadOf(change);
         if (!await Actions.Versions.CreateNextAsync(DeltaActions.ToLines(head.Concat(FileActionsOf(change))), token))
         {
@@ -128,7 +132,10 @@ internal class DeltaLog(TableFolder folder, string below = "_delta_log", string 
     public override async Task<bool> ExpireAsync(DateTimeOffset before, DateTimeOffset now, CancellationToken token)
     {
         await Actions.ExpireAsync(before, token);
-        return true;
+
+        // Version 0.2.0 and other programs do not keep the property right, and the table may get no further rows.
+        return NewSkippingColumns(Columns!) is null
+            || await CommitAsync(new(Columns!, PartitionBy("none")) { Time = now }, token);
     }
 
     public override async IAsyncEnumerable<string> NeededAsync(
@@ -215,6 +222,12 @@ internal class DeltaLog(TableFolder folder, string below = "_delta_log", string 
         }
     }
 
+    /// <summary>The columns by which readers may skip files; null if the table names just these already.</summary>
+    private string? NewSkippingColumns(TableColumns columns) => _statistics.SkippingColumns(columns) is var names
+        && names != _metadata?["configuration"].TextOrNull(DeltaStatistics.ColumnsProperty)
+            ? names
+            : null;
+
     /// <summary>The actions of a commit that are not about files.</summary>
     private List<JsonObject> HeadOf(TableChange change)
     {
@@ -225,6 +238,7 @@ internal class DeltaLog(TableFolder folder, string below = "_delta_log", string 
             {
                 ["timestamp"] = nowMs,
                 ["operation"] = change.IsMerge ? "OPTIMIZE"
+                    : change is { Added: [], Removed: [], Marks.Count: 0 } ? "SET TBLPROPERTIES"
                     : change.Removed.Count == 0 ? "STREAMING UPDATE"
                     : change.Marks.Count == 0 ? "DELETE"
                     : "MERGE",
@@ -238,7 +252,8 @@ internal class DeltaLog(TableFolder folder, string below = "_delta_log", string 
         }
 
         var schema = DeltaSchema.Write(change.Columns, Terms);
-        if (Columns is null || schema != DeltaSchema.Write(Columns, Terms))
+        var skipping = NewSkippingColumns(change.Columns);
+        if (Columns is null || schema != DeltaSchema.Write(Columns, Terms) || skipping is not null)
         {
             var metadata = _metadata?.DeepClone() ?? new JsonObject
             {
@@ -249,6 +264,11 @@ internal class DeltaLog(TableFolder folder, string below = "_delta_log", string 
                 ["createdTime"] = nowMs,
             };
             metadata["schemaString"] = schema;
+            if (skipping is not null)
+            {
+                (metadata["configuration"] ??= new JsonObject())[DeltaStatistics.ColumnsProperty] = skipping;
+            }
+
             actions.Add(Action("metaData", metadata));
         }
 
@@ -273,6 +293,6 @@ internal class DeltaLog(TableFolder folder, string below = "_delta_log", string 
             ["size"] = file.Bytes,
             ["modificationTime"] = change.Time.ToUnixTimeMilliseconds(),
             ["dataChange"] = !change.IsMerge,
-            ["stats"] = DeltaSchema.StatisticsOf(file),
+            ["stats"] = DeltaStatistics.Of(file).ToText(),
         })));
 }

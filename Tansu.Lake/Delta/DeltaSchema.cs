@@ -1,17 +1,13 @@
-using System.Globalization;
 using System.Text.Json.Nodes;
 using Tansu.Lake.Columns;
-using Tansu.Lake.Parquet;
 using Tansu.Lake.Tables;
 using Tansu.Schemas.Values;
 
 namespace Tansu.Lake.Delta;
 
-/// <summary>Columns and the statistics of files as Delta's JSON.</summary>
+/// <summary>Columns as Delta's JSON.</summary>
 internal static class DeltaSchema
 {
-    private const string TimestampName = "kafka_timestamp";
-
     private static readonly (DataKind Kind, string Name)[] Names =
     [
         (DataKind.Boolean, "boolean"), (DataKind.Int, "integer"), (DataKind.Long, "long"), (DataKind.Float, "float"),
@@ -66,60 +62,6 @@ internal static class DeltaSchema
             return column with { IsRequired = !isNullable };
         }
     }
-
-    /// <summary>The <c>stats</c> of a new file.</summary>
-    public static string StatisticsOf(DataFile file)
-    {
-        var statistics = new JsonObject { ["numRecords"] = file.Rows };
-        foreach (var column in file.Statistics!)
-        {
-            Set("nullCount", column, column.Nulls);
-            if (column.NaNs == 0
-                && BoundOf(column.Column, column.Lower, 0) is { } lower
-                && BoundOf(column.Column, column.Upper, 999) is { } upper)
-            {
-                Set("minValues", column, lower);
-                Set("maxValues", column, upper);
-            }
-        }
-
-        return statistics.ToText();
-
-        void Set(string name, ColumnStatistics column, JsonNode value)
-        {
-            var outer = column.Path.SkipLast(1).Prepend(name)
-                .Aggregate((JsonNode)statistics, (node, part) => node[part] ??= new JsonObject());
-            outer[column.Path[^1]] = value;
-        }
-    }
-
-    /// <summary>The bounds of <c>kafka_timestamp</c> in a file's statistics, in microseconds.</summary>
-    public static (long? Lower, long? Upper) TimesOf(JsonNode statistics)
-    {
-        return (TimeOf("minValues"), TimeOf("maxValues"));
-
-        long? TimeOf(string name) => DateTimeOffset.TryParse(
-            statistics[name].TextOrNull(TimestampName), CultureInfo.InvariantCulture,
-            DateTimeStyles.AssumeUniversal, out var time)
-            ? time.ToUnixTimeMilliseconds() * 1000
-            : null;
-    }
-
-    /// <summary>A bound as JSON. Decimals get none, as some readers would round them.</summary>
-    private static JsonNode? BoundOf(Column column, object? value, int roundingUs) => (column.Kind, value) switch
-    {
-        (DataKind.Date, int day) => PartitionTerm.DateText(day),
-        (DataKind.Timestamp, long time) when time is >= 0 and < 253_402_300_799_000_000 => DateTime.UnixEpoch
-            .AddTicks((time + roundingUs) * 10)
-            .ToString("yyyy-MM-ddTHH:mm:ss.fffZ", CultureInfo.InvariantCulture),
-        (DataKind.Int, int number) => (JsonNode)number,
-        (DataKind.Long, long number) => (JsonNode)number,
-        (_, bool flag) => (JsonNode)flag,
-        (_, float number) when float.IsFinite(number) => (JsonNode)(double)number,
-        (_, double number) when double.IsFinite(number) => (JsonNode)number,
-        (_, string text) => text,
-        _ => null,
-    };
 
     private static JsonObject StructOf(IReadOnlyList<Column> columns) => new()
     {

@@ -4,4 +4,10 @@ module Tansu.PropertyTests.Lake.TableTests
 open Expecto
 
 let tests =
-    testList "table formats" [ ExactlyOnce.tests; Keeping.tests; Formats.tests; Catalogs.tests ]
+    testList "table formats" [
+        ExactlyOnce.tests
+        Keeping.tests
+        Formats.tests
+        Skipping.tests
+        Catalogs.tests
+    ]
