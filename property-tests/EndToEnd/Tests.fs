@@ -40,6 +40,7 @@ let tests =
             Mirroring.tests
             Operating.tests
             Lakes.tests
+            Readers.tests
             ConsoleApi.tests
             ConsoleGroups.tests
             HttpPorts.tests

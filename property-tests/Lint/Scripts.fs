@@ -1,4 +1,4 @@
-/// Runs ESLint on the JavaScript files, shellcheck on its shell scripts, and mypy on the judges of schemas.
+/// Runs ESLint on the JavaScript files, shellcheck on its shell scripts, and mypy on the judges of schemas and tables.
 module Tansu.PropertyTests.Scripts
 
 open System.Diagnostics
@@ -65,13 +65,13 @@ let tests =
             Expect.stringContains found "SC2086" "the check sees a fault"
             expectClean [ "shellcheck"; "--external-sources"; "--source-path=SCRIPTDIR" ] isShellScript
 
-        testCase "the Python scripts that judge schemas pass mypy"
+        testCase "the Python scripts that judge schemas and tables pass mypy"
         <| fun () ->
             Machine.need "mypy"
 
             let mypy = [
                 "env"
-                "MYPYPATH=property-tests"
+                "MYPYPATH=property-tests:property-tests/Lake/Readers"
                 "mypy"
                 "--disallow-untyped-defs"
                 "--ignore-missing-imports"
@@ -80,5 +80,5 @@ let tests =
                 "--cache-dir=/dev/null"
             ]
 
-            expectClean mypy (fun path -> path.StartsWith "property-tests/Schemas/" && path.EndsWith ".py")
+            expectClean mypy (fun path -> Regex.IsMatch(path, @"^property-tests/(Schemas|Lake/Readers)/.*\.py$"))
     ]

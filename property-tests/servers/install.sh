@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Installs a server or a client for the tests, unless it is there, and says so first.
-#   `install.sh kcat|openssl|iproute2|java|postgres|pgbouncer|ceph|kafkajs|confluent|azurite|chromium|eslint|shellcheck|mypy|kubernetes|dotnet8|wine`.
+#   `install.sh kcat|openssl|iproute2|java|postgres|pgbouncer|ceph|kafkajs|confluent|azurite|chromium|eslint|shellcheck|mypy|kubernetes|dotnet8|wine|pyiceberg|deltalake|clickhouse`.
 # Packages come from apt-get, which needs root or sudo without a password, and from npm, conda-forge and NuGet into this clone.
 set -euo pipefail
 script="$(readlink -f "${BASH_SOURCE[0]}")"
@@ -37,7 +37,7 @@ modules() {
     npm ci --prefix "$1" --no-audit --no-fund --loglevel error >/dev/null
 }
 
-# Installs packages of conda-forge without their dependencies. The first argument names their folder in artifacts.
+# Installs packages of conda-forge. The first argument names their folder in artifacts.
 conda() {
     local folder
     folder="$(readlink -m "../../artifacts/$1")"
@@ -48,10 +48,11 @@ conda() {
     }
     echo "installing with micromamba into $folder"
     rm -rf "$folder"
-    micromamba create --quiet --yes --prefix "$folder" --override-channels --channel conda-forge --no-deps \
-        "${@:2}" >/dev/null 9<&-
+    micromamba create --quiet --yes --prefix "$folder" --override-channels --channel conda-forge "${@:2}" >/dev/null 9<&-
     touch "$folder/installed"
 }
+
+pyarrow=(pyarrow-core=25 libarrow-dataset libparquet)
 
 case "${1:-}" in
 kcat | openssl | shellcheck | mypy) packages "$1" "$1" ;;
@@ -71,10 +72,14 @@ chromium)
 kubernetes)
     packages openssl openssl
     # Debian has neither Helm nor an API server. The packages' dependencies are programs of nodes, which no test runs.
-    conda kubernetes kubernetes-server=1.34 kubernetes-client=1.34 kubernetes-helm=4 etcd=3.4
+    conda kubernetes --no-deps kubernetes-server=1.34 kubernetes-client=1.34 kubernetes-helm=4 etcd=3.4
     ;;
 # An SDK's own packs must have the version of its runtime. It needs the same libraries as the SDK of .NET 10.
-dotnet8) conda dotnet8 dotnet-sdk=8.0.408 dotnet-runtime=8.0.15 dotnet-aspnetcore=8.0.15 ;;
+dotnet8) conda dotnet8 --no-deps dotnet-sdk=8.0.408 dotnet-runtime=8.0.15 dotnet-aspnetcore=8.0.15 ;;
+# The two readers are built for different versions of Python. The tests know the faults of exactly these versions.
+pyiceberg) conda pyiceberg pyiceberg=0.11.1 "${pyarrow[@]}" ;;
+deltalake) conda deltalake deltalake=1.5.0 "${pyarrow[@]}" ;;
+clickhouse) modules ../Lake/Readers/clickhouse ;;
 wine)
     # The test runs programs for x64.
     [[ "$(uname -m)" == x86_64 ]] || exit 0

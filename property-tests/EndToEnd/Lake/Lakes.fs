@@ -23,7 +23,7 @@ open Tansu.PropertyTests.Stores
 
 let private words (line: string) = List.ofArray (line.Split ' ')
 
-let private tool bootstrap line =
+let tool bootstrap line =
     (Running.succeed bootstrap (words line)).GetAwaiter().GetResult() |> ignore
 
 let private until (name: string) (condition: unit -> bool) =
@@ -34,7 +34,7 @@ let private until (name: string) (condition: unit -> bool) =
         Thread.Sleep 100
 
 /// Waits until the status of a table is as wanted, and returns it.
-let private statusWhen bootstrap (topic: string) (isWanted: JsonElement -> bool) =
+let statusWhen bootstrap (topic: string) (isWanted: JsonElement -> bool) =
     let last = ref (JsonElement())
 
     try
@@ -46,7 +46,7 @@ let private statusWhen bootstrap (topic: string) (isWanted: JsonElement -> bool)
 
     last.Value
 
-let private is (name: string) (wanted: int64) status = Running.number name status = wanted
+let is (name: string) (wanted: int64) status = Running.number name status = wanted
 
 let private says (text: string) status =
     (string (Running.text "problem" status)).Contains text
