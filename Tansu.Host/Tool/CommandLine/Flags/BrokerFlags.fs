@@ -105,7 +105,7 @@ let Rack =
             "The zone of this broker. Clients that say their zone are sent to brokers in it. Kafka: broker.rack."
 
     rack.Variable <- "BROKER_RACK"
-    rack |> explained "See [zones](zones.md)."
+    rack |> explained "See [zones](many-brokers.md#zones)."
 
 let private subnets (text: string) =
     let read = [|
@@ -130,7 +130,7 @@ let RackCidrs =
         (Described([||], "not set"))
         "The subnets of each zone, such as a=10.0.0.0/20+10.1.0.0/20,b=10.0.16.0/20. They give a zone to clients that \
          do not say one. Set the same value on all brokers."
-    |> explained "See [zones](zones.md)."
+    |> explained "See [zones](many-brokers.md#zones)."
 
 let private listeners = "Listeners"
 
