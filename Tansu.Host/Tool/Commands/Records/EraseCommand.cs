@@ -32,7 +32,7 @@ internal static class EraseCommand
         if (await UnlessRefusedAsync(admin.ListDeletedTopicsAsync(cancellationToken)) is { Length: > 0 } deleted)
         {
             losses.Add(
-                $"These deleted topics can no longer come back: {Listed([.. deleted.Select(static one => one.Name)])}.");
+                $"These topics can no longer come back: {Listed([.. deleted.Select(static one => one.Name)])}.");
         }
 
         var plan = await UnlessRefusedAsync(AskAsync(client, EraseAnswer.PlanName, cancellationToken));
