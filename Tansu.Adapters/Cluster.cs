@@ -242,11 +242,13 @@ public sealed class Cluster : IAsyncDisposable
 
     /// <summary>
     /// Submits a command to the catalog, as <see cref="Replica{TState,TCommand,TEvent,TReply}.SubmitAsync"/> does.
+    /// After a change that keeps more, all shards refuse earlier plans to destroy when this returns.
     /// </summary>
     public async Task<CatalogReply> SubmitAsync(CatalogCommand command, TimeSpan timeout)
     {
         var reply = await _catalog.SubmitAsync(command, Payload.None, timeout);
         await _shards.KeepUpAsync(timeout);
+        await (Protection.awaitsShards(command) ? this.SpreadEpochAsync(Shards, timeout) : Task.CompletedTask);
         return reply;
     }
 

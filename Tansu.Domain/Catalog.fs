@@ -37,6 +37,7 @@ module Catalog =
         Listeners = Map.empty
         Security = Security.initial
         Trail = Map.empty
+        RetentionEpoch = 0L
         Level = FormatLevel.Highest
     }
 
@@ -77,6 +78,9 @@ module Catalog =
 
             if state.HasSchemaLog then
                 yield SchemaLogAdded
+
+            if state.RetentionEpoch > 0L then
+                yield RetentionEpochRaised state.RetentionEpoch
 
             yield! Seq.map LakeChanged (LakeRules.events state.Lake)
             yield! Seq.map HistoryChanged (HistoryRules.events state.History)
@@ -195,6 +199,7 @@ module Catalog =
         | ListenersChanged(nodeId, listeners) -> { state with Listeners = withConfigs nodeId listeners state.Listeners }
         | SecurityChanged event -> { state with Security = Security.evolve state.Security event }
         | ClusterLevelRaised level -> { state with Level = level }
+        | RetentionEpochRaised epoch -> { state with RetentionEpoch = epoch }
         | ShardsAdded count -> {
             state with
                 AddedShards = state.AddedShards + count
@@ -612,8 +617,13 @@ module Catalog =
         | CreatePartitions(requests, validateOnly) ->
             judgeEach settings state (judgeNewPartitions settings) validateOnly requests
         | ChangeReplicationFactors requests -> judgeEach settings state judgeReplicationFactor false requests
-        | AlterTopicConfigs(requests, validateOnly) -> judgeEach settings state judgeConfigChanges validateOnly requests
-        | AlterOwnerConfigs(request, validateOnly) -> alterOwnerConfigs state request |> judged validateOnly
+        | AlterTopicConfigs(requests, validateOnly) ->
+            judgeEach settings state judgeConfigChanges validateOnly requests
+            |> Protection.withEpoch state context.NowMs
+        | AlterOwnerConfigs(request, validateOnly) ->
+            alterOwnerConfigs state request
+            |> judged validateOnly
+            |> Protection.withEpoch state context.NowMs
         | Audited(actor, command) -> decide settings state command context |> audited state context.NowMs actor
         | RecordChanges(actor, changes, begunAtMs) -> {
             Events = recorded state.Level (min begunAtMs context.NowMs) actor changes
@@ -641,6 +651,7 @@ module Catalog =
             HistoryRules.judgeLength state.Level state.History keptMs
             |> Result.map (Array.map HistoryChanged)
             |> judged false
+            |> Protection.withEpoch state context.NowMs
         | BeginRestore(topic, source, validateOnly) ->
             let restore = { RestoreBegunAtMs = context.NowMs; RestoreSource = source }
 

@@ -140,6 +140,7 @@ let describe (before: CatalogState) (event: CatalogEvent) : AuditedChange list =
         ]
     | HistoryChanged(DeletionNoted _ | RestoreBegun _ | RestoreFinished _ | RestoreAbandoned _)
     | PartitionsSpread _
+    | RetentionEpochRaised _
     | SchemaLogAdded
     | LakeChanged _
     | TopicRemovalConfirmed _

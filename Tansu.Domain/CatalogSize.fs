@@ -118,6 +118,7 @@ let growth (event: CatalogEvent) (before: CatalogState) (after: CatalogState) =
     | ListenersChanged _
     | ChangeRecorded _
     | ClusterLevelRaised _
+    | RetentionEpochRaised _
     | ShardsAdded _
     | DataStoreAttached _
     | SchemaLogAdded

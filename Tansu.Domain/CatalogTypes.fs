@@ -125,6 +125,8 @@ type CatalogState = {
     Security: SecurityState
     /// The newest administrative changes.
     Trail: AuditTrail
+    /// A number that rises with each change that keeps more; 0 before the first. The shards follow it.
+    RetentionEpoch: int64
     /// The cluster's format level. The levels of the shards follow it.
     Level: int
 }
@@ -281,6 +283,8 @@ type CatalogEvent =
     | SecurityChanged of event: SecurityEvent
     /// The cluster has a higher format level. Brokers that do not know the level cannot read past this event.
     | ClusterLevelRaised of level: int
+    /// The same entry has a change that keeps more.
+    | RetentionEpochRaised of epoch: int64
     /// The cluster has this many more shards.
     | ShardsAdded of count: int
     /// New partitions of a topic are on shards that include added ones. The same entry creates the partitions.

@@ -50,7 +50,7 @@ module FormatLevel =
             LevelNumber = 3
             FirstVersion = "0.3.0"
             Brings = [|
-                "a fence, so that no broker destroys records by a setting that has been changed"
+                "retention epochs, so that no broker destroys records by a setting that has been changed"
                 "the origins of restored topics, so that any broker can undelete a topic with a table"
             |]
         }

@@ -11,6 +11,10 @@ module Shard =
     [<Literal>]
     let RemovedTopicMarkMs = 3_600_000L
 
+    /// The format level from which logs have retention epochs.
+    [<Literal>]
+    let EpochLevel = 3
+
     /// The state before the first entry.
     let initial = {
         Partitions = PartitionTable.Empty
@@ -24,6 +28,7 @@ module Shard =
         Compactor = ValueNone
         Transactions = ImmutableDictionary<string, Transaction>.Empty
         Level = FormatLevel.Highest
+        RetentionEpoch = 0L
     }
 
     /// The state of a partition; an empty one if it was never written to.
@@ -166,6 +171,7 @@ module Shard =
         | MarkerAppended marker -> mark context marker state
         | TransactionChanged(transactionalId, event) -> updateTransaction transactionalId event context state
         | ShardLevelRaised level -> { state with Level = level }
+        | ShardEpochRaised epoch -> { state with RetentionEpoch = epoch }
         | PartitionRestored bounds -> update bounds.BoundsOf (fun _ -> restored bounds) state
 
     let private appended (context: DecideContext) position baseOffset (batch: BatchToAppend) : BatchAppended = {
@@ -477,8 +483,23 @@ module Shard =
                     batch)
             |> appendBatches settings state context)
 
+    let private raiseEpoch (state: ShardState) epoch = [|
+        if epoch > state.RetentionEpoch then
+            // Only a catalog of this level has epochs. Its upgrade may not have reached the shard yet.
+            if state.Level < EpochLevel then
+                ShardLevelRaised EpochLevel
+
+            ShardEpochRaised epoch
+    |]
+
+    let private isOutdated (state: ShardState) (context: DecideContext) epoch untilMs =
+        if state.Level < EpochLevel then
+            context.NowMs > untilMs
+        else
+            epoch < state.RetentionEpoch
+
     /// Decides one command.
-    let decide (settings: ShardSettings) (state: ShardState) (command: ShardCommand) (context: DecideContext) =
+    let rec decide (settings: ShardSettings) (state: ShardState) (command: ShardCommand) (context: DecideContext) =
         match command with
         | AppendBatches batches -> appendBatches settings state context batches
         | AppendCopy copy -> appendCopy state context copy
@@ -505,6 +526,12 @@ module Shard =
         | WriteMarkers markers -> { Events = writeMarkers state context markers; Reply = Done }
         | RaiseShardLevel level when level <= state.Level -> { Events = [||]; Reply = Done }
         | RaiseShardLevel level -> { Events = [| ShardLevelRaised level |]; Reply = Done }
+        | RaiseShardEpoch epoch -> { Events = raiseEpoch state epoch; Reply = Done }
+        | Destroy(epoch, untilMs, _) when isOutdated state context epoch untilMs -> {
+            Events = [||]
+            Reply = PlanOutdated
+          }
+        | Destroy(_, _, command) -> decide settings state command context
         | RestorePartitions(bounds, contents, momentMs) -> ShardRestores.partitions state bounds contents momentMs
         | RestorePositions positions -> ShardRestores.positions state positions
 

@@ -97,6 +97,7 @@ let growth (event: ShardEvent) (before: ShardState) (after: ShardState) =
     | GarbageForgotten _
     | LedgerChanged _
     | ShardLevelRaised _
+    | ShardEpochRaised _
     | CompactionClaimed _ -> counted
 
 let private isKnown (state: ShardState) (batch: BatchToAppend) =
@@ -132,4 +133,6 @@ let precedence (state: ShardState) (command: ShardCommand) =
     | ChangeLedger _
     | MarkMembersSeen _
     | RaiseShardLevel _
+    | RaiseShardEpoch _
+    | Destroy _
     | WriteMarkers _ -> Precedence.Upkeep

@@ -48,6 +48,8 @@ type ShardState = {
     Transactions: ImmutableDictionary<string, Transaction>
     /// The format level of the shard's log. A command whose events need a higher one is refused.
     Level: int
+    /// The newest retention epoch of the catalog that the shard was told of.
+    RetentionEpoch: int64
 }
 
 /// DeleteRecords for one partition.
@@ -153,6 +155,12 @@ type ShardCommand =
     | WriteMarkers of markers: MarkersToWrite
     /// Raise the shard's format level to that of the catalog.
     | RaiseShardLevel of level: int
+    /// Raise the shard's retention epoch to that of the catalog.
+    | RaiseShardEpoch of epoch: int64
+    /// Decide a command that destroys by settings of the catalog. The sender has found this retention epoch in the
+    /// shard, and then checked the settings. A shard of a level without epochs goes by `untilMs`, in milliseconds since
+    /// 1970.
+    | Destroy of epoch: int64 * untilMs: int64 * command: ShardCommand
     /// Begin partitions of a restored topic, and append pages and chunks that another topic had at `momentMs`
     /// (milliseconds since 1970). All or none.
     | RestorePartitions of bounds: PartitionBounds[] * contents: ChunksReplaced[] * momentMs: int64
@@ -191,6 +199,8 @@ type ShardEvent =
     | TransactionChanged of transactionalId: string * event: TransactionEvent
     /// The shard has a higher format level. Brokers that do not know the level cannot read past this event.
     | ShardLevelRaised of level: int
+    /// A change in the catalog keeps more, so earlier plans to destroy are void.
+    | ShardEpochRaised of epoch: int64
     /// A restored topic has a partition. `ChunksReplaced` brings its records.
     | PartitionRestored of bounds: PartitionBounds
 
@@ -217,5 +227,7 @@ type ShardReply =
     /// The reply to AskTransaction. Also to AppendInTransaction and CommitInGroupAndTransaction, if the transaction
     /// refused the addition.
     | TransactionAnswered of reply: TransactionReply
+    /// The reply to Destroy if the sender has to check the settings again.
+    | PlanOutdated
     /// The reply to commands that have nothing to report.
     | Done

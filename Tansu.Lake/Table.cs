@@ -43,6 +43,13 @@ public sealed class Table
     /// <summary>The table's figures.</summary>
     public TableStatus Status { get; private set; } = new(0, 0, 0, 0, null);
 
+    /// <summary>
+    /// Says whether the table's settings are still in force. The table asks after it has planned a step that removes
+    /// rows, versions or files, and gives the step up as after a lost race.
+    /// </summary>
+    public Func<CancellationToken, Task<bool>> AreSettingsCurrentAsync { get; set; } =
+        static _ => Task.FromResult(true);
+
     /// <summary>The folder of a table's dead letters. No topic can have this name.</summary>
     public static string DeadLettersOf(string name) => name + RestCatalog.DeadLettersSuffix;
 
@@ -88,7 +95,7 @@ public sealed class Table
         return await ChangeAsync(
             async () =>
             {
-                var upkeep = new Upkeep(_log, _settings, _clock);
+                var upkeep = UpkeepOf(_log, _settings);
                 if (!await upkeep.RunAsync(sweeps, cancellationToken))
                 {
                     return false;
@@ -97,10 +104,12 @@ public sealed class Table
                 _hasUpkeepLeft = upkeep.HasMore;
                 var unpartitioned = _settings with { PartitionBy = "none" };
                 return Status.DeadLetters == 0
-                    || await new Upkeep(await OpenDeadLettersAsync(cancellationToken), unpartitioned, _clock)
+                    || await UpkeepOf(await OpenDeadLettersAsync(cancellationToken), unpartitioned)
                         .RunAsync(sweeps, cancellationToken);
             },
             cancellationToken);
+
+        Upkeep UpkeepOf(TableLog log, TableSettings settings) => new(log, settings, _clock, AreSettingsCurrentAsync);
     }
 
     /// <summary>Whether an exception comes from metadata or a file that is not as its format demands.</summary>
@@ -127,7 +136,8 @@ public sealed class Table
 
                 change.Time = _clock.GetUtcNow();
                 _commitsSinceUpkeep++;
-                return await _log.CommitAsync(change, token)
+                return (!_settings.IsUpsert || await AreSettingsCurrentAsync(token))
+                    && await _log.CommitAsync(change, token)
                     && (!change.Marks.ContainsKey(DeadLetters.CountMark) || await MoveDeadLettersAsync(token));
             },
             token);

@@ -53,6 +53,7 @@ internal static class ClusterOpener
                 ? null
                 : (ClusterHistory.ObjectsOf(store),
                     () => known is null ? null : ClusterHistory.LengthOf(known.Current.State, store, options)),
+            CatchUpSettingsAsync = () => known?.CatchUpAsync(options.StoreTimeout) ?? Task.CompletedTask,
             TimeProvider = options.TimeProvider,
             Patience = options.Patience,
             OnNotice = options.OnNotice,
@@ -282,6 +283,7 @@ internal static class ClusterOpener
             BusyAfter = Housekeeping.BusyAfter / shardCount,
             Grace = options.GarbageGrace,
             History = () => replicaOptions.History?.Length() ?? TimeSpan.Zero,
+            CatchUpSettingsAsync = replicaOptions.CatchUpSettingsAsync,
             ListHoldsAsync = (mayBeKnown, token) => observer.Holds!.ListAsync(mayBeKnown, token),
             ProveLogAsync = token => observer.Guard?.ProveAsync(token) ?? Task.CompletedTask,
             ErasePeriod = options.ErasePeriod,

@@ -17,6 +17,9 @@ internal sealed class CompactionScope : IDisposable
     /// <summary>The most partitions that one command changes. Producers wait while a command is decided.</summary>
     public const int PartitionsAtOnce = 4096;
 
+    /// <summary>Below format level 3, settings are checked again if a command has waited for this long.</summary>
+    private const long FirstPatienceMs = 1000;
+
     private readonly Lock _lock = new();
     private readonly MergeMemory _memory;
     private readonly CompactorOptions _options;
@@ -75,6 +78,11 @@ internal sealed class CompactionScope : IDisposable
 
     /// <summary>Receives everything that is added to the counts.</summary>
     public Action<CompactionCounts>? OnCounted { get; set; }
+
+    /// <summary>
+    /// While replacements drop records: says whether the present settings allow that. Null while they only move them.
+    /// </summary>
+    public Func<bool>? MayDrop { get; set; }
 
     /// <summary>Frees the memory.</summary>
     public void Dispose() => _memory.Leave();
@@ -155,7 +163,11 @@ internal sealed class CompactionScope : IDisposable
         var areMade = new List<bool>(requests.Count);
         foreach (var part in requests.Chunk(PartitionsAtOnce))
         {
-            areMade.AddRange(((ShardReply.ReplacementsJudged)await SubmitAsync(ShardCommand.NewReplaceChunks(part, namedAtMs))).areMade);
+            var command = ShardCommand.NewReplaceChunks(part, namedAtMs);
+            var reply = MayDrop is { } mayDrop
+                ? await DestroyAsync(() => mayDrop() ? command : null)
+                : await SubmitAsync(command);
+            areMade.AddRange(((ShardReply.ReplacementsJudged?)reply)?.areMade ?? new bool[part.Length]);
         }
 
         for (var index = 0; index < requests.Count; index++)
@@ -178,6 +190,30 @@ internal sealed class CompactionScope : IDisposable
     /// </summary>
     public void TellDamaged(TopicPartition partition, RecordFormatException damaged) => _options.OnNotice?.Invoke(
         $"partition {partition.Partition} of topic {partition.TopicId.Value}: {damaged.Message}; it is not compacted");
+
+    /// <summary>
+    /// Submits a command that destroys by settings of the catalog. The catalog shows each change that the shard's epoch
+    /// stood for, and the shard refuses the command after any later one (decision 0035).
+    /// </summary>
+    /// <param name="allowed">Returns as much of the plan as the present settings allow; null for nothing.</param>
+    /// <returns>The reply; null if nothing was allowed.</returns>
+    /// <exception cref="TimeoutException">The store does not answer in time.</exception>
+    public async Task<ShardReply?> DestroyAsync(Func<ShardCommand?> allowed)
+    {
+        // The patience grows, since the store may be slow and the writer's clock ahead.
+        for (var patienceMs = FirstPatienceMs; ; patienceMs = Math.Min(patienceMs * 4, long.MaxValue / 8))
+        {
+            var (epoch, untilMs) = (State.RetentionEpoch, Replica.NowMs + patienceMs);
+            await _options.CatchUpSettingsAsync();
+            var reply = allowed() is { } command
+                ? await SubmitAsync(ShardCommand.NewDestroy(epoch, untilMs, command))
+                : null;
+            if (reply is not { IsPlanOutdated: true })
+            {
+                return reply;
+            }
+        }
+    }
 
     /// <exception cref="TimeoutException">The store does not answer in time.</exception>
     public Task<ShardReply> SubmitAsync(ShardCommand command) => Replica.SubmitAsync(command, Payload.None, _options.StoreTimeout);

@@ -284,7 +284,7 @@ public sealed partial class Compactor
     {
         var (state, nowMs) = (scope.State, NowMs);
         var expired = CompactionPlan.expired(cleanup, nowMs, state);
-        await DeleteAsync(scope, expired);
+        await DeleteAsync(scope, cleanup, expired);
         _expiry.NoteDeleted(expired, state, cleanup, nowMs);
         await RegroupAsync(scope, cleanup, cancellationToken);
     }
@@ -311,18 +311,33 @@ public sealed partial class Compactor
             return false;
         }
 
-        await DeleteAsync(scope, expired);
+        await DeleteAsync(scope, cleanup, expired);
         return scope.FailedReads == failedReads;
     }
 
-    private static async Task DeleteAsync(CompactionScope scope, IEnumerable<RecordsToDelete> all)
+    /// <summary>Deletes records that have expired by these settings, unless their topic keeps more by now.</summary>
+    private async Task DeleteAsync(
+        CompactionScope scope,
+        FSharpFunc<TopicId, FSharpValueOption<Cleanup>> planned,
+        IEnumerable<RecordsToDelete> all)
     {
         foreach (var expired in all.Chunk(CompactionScope.PartitionsAtOnce))
         {
-            await scope.SubmitAsync(ShardCommand.NewDeleteRecords(expired));
-            scope.Count(new CompactionCounts { PartitionsCut = expired.Length });
+            var reply = await scope.DestroyAsync(() =>
+            {
+                var topics = expired.Select(static one => one.Partition.TopicId).ToHashSet();
+                topics.RemoveWhere(id => !planned.Invoke(id).TryGet(out var rules) || !IsAllowed(id, rules));
+                var allowed = Array.FindAll(expired, one => topics.Contains(one.Partition.TopicId));
+                return allowed.Length > 0 ? ShardCommand.NewDeleteRecords(allowed) : null;
+            });
+            if (reply is ShardReply.RecordsDeleted deleted)
+            {
+                scope.Count(new CompactionCounts { PartitionsCut = deleted.replies.Length });
+            }
         }
     }
+
+    private bool IsAllowed(TopicId topicId, Cleanup planned) => Protection.allows(planned, _cleanup(topicId));
 
     private async Task CleanAsync(CompactionScope scope, FSharpFunc<TopicId, FSharpValueOption<Cleanup>> cleanup, CancellationToken cancellationToken)
     {
@@ -336,7 +351,7 @@ public sealed partial class Compactor
             }
         }
 
-        var cleaner = new PartitionCleaner(scope, _options);
+        var cleaner = new PartitionCleaner(scope, _options, IsAllowed);
         var all = CompactionPlan.cleanings(cleanup, nowMs, scope.State);
         for (var next = 0; next < all.Length; next++)
         {

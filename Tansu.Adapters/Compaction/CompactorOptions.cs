@@ -34,6 +34,9 @@ public sealed record CompactorOptions
     /// <summary>Returns the length of the history. Objects stay for that long if it is more than the grace.</summary>
     public Func<TimeSpan> History { get; init; } = static () => TimeSpan.Zero;
 
+    /// <summary>Reads the catalog to its end, so that the settings of topics and the history are current.</summary>
+    public Func<Task> CatchUpSettingsAsync { get; init; } = static () => Task.CompletedTask;
+
     /// <summary>
     /// Lists the holds of forks and restores. With true it need not ask the store if it found none the last time.
     /// </summary>

@@ -199,6 +199,7 @@ internal sealed class Housekeeping : IAsyncDisposable
 
         var failure = await TryAsync(() => shard.Replica.SubmitAsync(ShardCommand.ForgetExpired, Payload.None, _options.StoreTimeout));
         failure ??= await TryAsync(() => UnreadOffsets.ExpireAsync(shard, _cluster.Catalog, _options));
+        failure ??= await TryAsync(() => _cluster.SpreadEpochAsync([shard], _options.StoreTimeout));
         await CompactAsync(shard);
         await (_cluster.DataStore?.MoveAsync(shard, _stopping.Token) ?? Task.CompletedTask);
         failure?.Throw();

@@ -8,7 +8,11 @@ namespace Tansu.Adapters.Compaction;
 /// each key. Then reads all records from the beginning, and writes the chunks anew that lose some. If the keys do not
 /// fit into memory, the next call does the rest.
 /// </summary>
-internal sealed class PartitionCleaner(CompactionScope scope, CompactorOptions options)
+/// <param name="scope">The pass.</param>
+/// <param name="options">The memory and the clock.</param>
+/// <param name="isAllowed">Says whether a topic's present settings allow all that the given ones do.</param>
+internal sealed class PartitionCleaner(
+    CompactionScope scope, CompactorOptions options, Func<TopicId, Cleanup, bool> isAllowed)
 {
     private readonly BatchCleaner _cleaner = new();
 
@@ -22,9 +26,22 @@ internal sealed class PartitionCleaner(CompactionScope scope, CompactorOptions o
     /// </summary>
     public long NextHorizonMs { get; private set; }
 
-    /// <summary>Runs one pass over a partition; false if another broker has changed the partition meanwhile.</summary>
+    /// <summary>Runs one pass over a partition; false if it or its settings have changed meanwhile.</summary>
     /// <exception cref="RecordFormatException">The partition's records are damaged.</exception>
     public async Task<bool> CleanAsync(Cleaning cleaning, Cleanup cleanup, CancellationToken cancellationToken)
+    {
+        scope.MayDrop = () => isAllowed(cleaning.Partition.TopicId, cleanup);
+        try
+        {
+            return await DropAsync(cleaning, cleanup, cancellationToken);
+        }
+        finally
+        {
+            scope.MayDrop = null;
+        }
+    }
+
+    private async Task<bool> DropAsync(Cleaning cleaning, Cleanup cleanup, CancellationToken cancellationToken)
     {
         var rule = new CleaningRule
         {

@@ -171,6 +171,7 @@ internal sealed class TableJob
     private async Task WorkAsync(TableConfig config, CancellationToken cancellationToken)
     {
         var table = await OpenAsync(config, cancellationToken);
+        table.AreSettingsCurrentAsync = token => IsCurrentAsync(config, token);
         var outcome = FeedOutcome.Complete;
         if (IsCommitDue(LakeRules.reportOf(_cluster.Catalog, _topic), config))
         {
@@ -196,6 +197,14 @@ internal sealed class TableJob
 
         await ReportAsync(table, config, keepsProblem: false).WaitAsync(cancellationToken);
         _pauseMs = 0;
+    }
+
+    private async Task<bool> IsCurrentAsync(TableConfig config, CancellationToken cancellationToken)
+    {
+        await _cluster.CatchUpCatalogAsync(_options.StoreTimeout).WaitAsync(cancellationToken);
+        var catalog = _cluster.Catalog;
+        return catalog.TopicsById.TryGetValue(_topic.Id, out var topic)
+            && config.Equals(LakeRules.configOf(Catalog.configsOf(catalog, topic)));
     }
 
     private async Task<Table> OpenAsync(TableConfig config, CancellationToken cancellationToken)

@@ -107,6 +107,9 @@ public sealed record ReplicaOptions
     /// </summary>
     public (IBlobStore Objects, Func<TimeSpan?> Length)? History { get; init; }
 
+    /// <summary>Reads the catalog to its end, so that the length of the history is current.</summary>
+    public Func<Task> CatchUpSettingsAsync { get; init; } = static () => Task.CompletedTask;
+
     /// <summary>
     /// The replica pauses after this many commits in a row without one of another broker (<see cref="Turn"/>).
     /// </summary>

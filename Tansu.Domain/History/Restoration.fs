@@ -212,6 +212,8 @@ let shardsOfCopy (momentMs: int64) (nowMs: int64) (states: ShardState[]) =
             Compactor = ValueNone
             // The copy has the objects of no earlier moment.
             ObjectsCollectedBeforeMs = momentMs
+            // The cut may lack the catalog's entry with the shard's epoch.
+            RetentionEpoch = 0L
             Level = FormatLevel.Highest
     })
 
@@ -232,6 +234,7 @@ let catalogOfCopy settings (isFork: bool) (record: AuditRecord) (latest: Catalog
             NextProducerId = latest.NextProducerId
             Nodes = Map.empty
             Listeners = Map.empty
+            RetentionEpoch = 0L
             BrokerConfigs = Map.empty
             DataStore = ValueNone
             Lake = { LakeRules.initial with RecordOrigins = past.Lake.RecordOrigins }

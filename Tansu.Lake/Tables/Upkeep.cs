@@ -4,7 +4,9 @@ using Tansu.Lake.Columns;
 namespace Tansu.Lake.Tables;
 
 /// <summary>Keeps a table in order: retention, merging, expiry of versions, removal of orphans.</summary>
-internal sealed class Upkeep(TableLog log, TableSettings settings, TimeProvider clock)
+/// <remarks>A round reads the clock before it checks its settings, so a suspension never moves its limits.</remarks>
+internal sealed class Upkeep(
+    TableLog log, TableSettings settings, TimeProvider clock, Func<CancellationToken, Task<bool>> areSettingsCurrent)
 {
     /// <summary>The small files at which a partition that still gets rows is merged.</summary>
     private const int FilesToMerge = 8;
@@ -41,6 +43,7 @@ internal sealed class Upkeep(TableLog log, TableSettings settings, TimeProvider 
             && (log.Columns is not { } columns
                 || (await CommitAsync(await RetainAsync(columns, now, token), token)
                     && await CommitAsync(await MergeAsync(columns, now, token), token)
+                    && await areSettingsCurrent(token)
                     && await log.ExpireAsync(since, now, token)
                     && (!sweeps || await SweepAsync(since, now, token))));
     }
@@ -75,7 +78,8 @@ internal sealed class Upkeep(TableLog log, TableSettings settings, TimeProvider 
     private async Task<bool> CommitAsync(TableChange change, CancellationToken token)
     {
         change.Time = clock.GetUtcNow();
-        return change.Removed.Count == 0 || await log.CommitAsync(change, token);
+        return change.Removed.Count == 0
+            || ((change.IsMerge || await areSettingsCurrent(token)) && await log.CommitAsync(change, token));
     }
 
     private async Task<TableChange> RetainAsync(TableColumns columns, DateTimeOffset now, CancellationToken token)
@@ -229,7 +233,7 @@ internal sealed class Upkeep(TableLog log, TableSettings settings, TimeProvider 
         }
 
         // The check follows the listing, as another program may have committed a listed file by now.
-        if (orphans.Count > 0 && !await log.IsCurrentAsync(token))
+        if (orphans.Count > 0 && !(await log.IsCurrentAsync(token) && await areSettingsCurrent(token)))
         {
             return false;
         }

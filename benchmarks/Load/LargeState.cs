@@ -163,7 +163,8 @@ internal sealed class LargeState
             initial.Ledger,
             initial.Compactor,
             initial.Transactions,
-            initial.Level);
+            initial.Level,
+            initial.RetentionEpoch);
     }
 
     private Group MakeGroup(int group)

@@ -99,7 +99,8 @@ internal sealed class PretendedShard
             new Ledger(_parts, EndMs - 900_000),
             initial.Compactor,
             initial.Transactions,
-            initial.Level);
+            initial.Level,
+            initial.RetentionEpoch);
     }
 
     /// <summary>The bytes of the chunk, page or part at a position of an object.</summary>

@@ -7,6 +7,7 @@ let tests () = [
     Codec.MessageTests.tests
     Codec.Golden.tests
     Compaction.Tests.tests
+    Compaction.OldKnowledge.tests
     Replica.Tests.tests
     Lake.ColumnsAndFiles.tests
     Lake.TableTests.tests

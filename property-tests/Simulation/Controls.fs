@@ -200,7 +200,10 @@ module Controls =
                 member _.Initial = inner.Initial
 
                 member _.Decide(state, command, context) =
-                    inner.Decide(state, change state command, context)
+                    match command with
+                    | Destroy(epoch, untilMs, planned) ->
+                        inner.Decide(state, Destroy(epoch, untilMs, change state planned), context)
+                    | _ -> inner.Decide(state, change state command, context)
 
                 member _.Evolve(state, events, context) = inner.Evolve(state, events, context)
                 member _.SizeOf state = inner.SizeOf state

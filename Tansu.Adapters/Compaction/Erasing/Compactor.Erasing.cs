@@ -274,7 +274,7 @@ public sealed partial class Compactor
     {
         _horizons.ForgetRemoved(scope.State);
         var cleanup = Cleanups();
-        var cleaner = new PartitionCleaner(scope, _options);
+        var cleaner = new PartitionCleaner(scope, _options, IsAllowed);
         var all = scope.State.Partitions
             .Select(static item => item.Key)
             .Where(key => cleanup.Invoke(key.TopicId).TryGet(out var rules) && rules.Compacts)

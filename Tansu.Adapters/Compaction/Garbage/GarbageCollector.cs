@@ -39,6 +39,8 @@ internal sealed class GarbageCollector(
 
     private string LogName => scope.Reader.LogName;
 
+    private long KeptMs => (long)Math.Max(options.Grace.TotalMilliseconds, options.History().TotalMilliseconds);
+
     /// <summary>A listing looks at about this many older objects.</summary>
     private int SampledObjects => 4 * options.Shelving.PartRows;
 
@@ -49,7 +51,7 @@ internal sealed class GarbageCollector(
     /// <param name="cancellationToken">Stops between two steps.</param>
     public async Task CollectAsync(StraySearch search, CancellationToken cancellationToken)
     {
-        var keptMs = (long)Math.Max(options.Grace.TotalMilliseconds, options.History().TotalMilliseconds);
+        var keptMs = KeptMs;
         var beforeMs = options.TimeProvider.GetUtcNow().ToUnixTimeMilliseconds() - keptMs;
         var garbage = scope.State.Garbage
             .Where(item => item.Value < beforeMs && IsOld(item.Key, beforeMs))
@@ -68,11 +70,16 @@ internal sealed class GarbageCollector(
                 && Array.Exists(known.Ledger.Parts, part => LedgerModule.hasGarbageBefore(beforeMs, part))))
         {
             await (options.ProveLogAsync?.Invoke(cancellationToken) ?? Task.CompletedTask);
-            await scope.SubmitAsync(ShardCommand.NewCollectObjects(beforeMs));
+            var collect = ShardCommand.NewCollectObjects(beforeMs);
+            if (await scope.DestroyAsync(() => KeptMs > keptMs ? null : collect) is null)
+            {
+                HasListed = false;
+                return;
+            }
 
             // A copy writes its hold, and then looks for this entry. So one of the two sees the other.
             keeper.Holds = await options.ListHoldsAsync(false, cancellationToken);
-            await DeleteAsync(garbage, strays, cancellationToken);
+            await DeleteAsync(garbage, strays, beforeMs, cancellationToken);
             keeper.DeletesBeforeMs = LedgerRests ? 0 : beforeMs;
         }
 
@@ -86,12 +93,16 @@ internal sealed class GarbageCollector(
     }
 
     /// <summary>Deletes the objects that one state, after the collection, shows to be garbage or strays.</summary>
-    private async Task DeleteAsync(List<string> garbage, List<string> strays, CancellationToken cancellationToken)
+    private async Task DeleteAsync(
+        List<string> garbage, List<string> strays, long beforeMs, CancellationToken cancellationToken)
     {
         var state = scope.State;
         var lookup = new LedgerLookup(scope.Reader, state);
         var (doomed, forgotten) = (new List<string>(), new List<string>());
-        var due = garbage.Where(name => state.Garbage.ContainsKey(name) && !IsHeld(state, name))
+
+        // A restored topic may have needed an object since the plan, so that the object is younger garbage now.
+        var due = garbage
+            .Where(name => state.Garbage.GetValueOrDefault(name, beforeMs) < beforeMs && !IsHeld(state, name))
             .ToHashSet(StringComparer.Ordinal);
         var names = due.Union(strays).Order(StringComparer.Ordinal);
         foreach (var ofPart in names.GroupBy(name => LedgerModule.indexOf(ObjectListing.TimeOf(LogName, name), state.Ledger)))

@@ -70,7 +70,7 @@ public sealed partial class Compactor
         CancellationToken cancellationToken)
     {
         var grouper = new PageGrouper(scope, _options, part => TryReadAsync(scope, part));
-        await DeleteAsync(scope, await grouper.GroupAsync(cleanup, NowMs, cancellationToken));
+        await DeleteAsync(scope, cleanup, await grouper.GroupAsync(cleanup, NowMs, cancellationToken));
     }
 
     /// <summary>Frees dead pages, and moves the lost references into the ledger whenever they are many.</summary>

@@ -40,6 +40,7 @@ public sealed class CatalogCodec(CatalogSettings settings) : ILogCodec<CatalogSt
         NodeLakeChanged = 93,
         TableReported = 94,
         BacklogNoted = 95,
+        RetentionEpochRaised = 100,
         OriginsNoted = 112,
     }
 
@@ -161,6 +162,12 @@ public sealed class CatalogCodec(CatalogSettings settings) : ILogCodec<CatalogSt
             case CatalogEvent.ClusterLevelRaised raised:
                 EventFrame.Write(writer, level, (sbyte)EventType.FormatLevelRaised, new FormatLevelRaisedEvent { Level = (short)raised.level });
                 break;
+            case CatalogEvent.RetentionEpochRaised raised:
+                EventFrame.Write(writer, level, (sbyte)EventType.RetentionEpochRaised, new RetentionEpochRaisedEvent
+                {
+                    Epoch = raised.epoch,
+                });
+                break;
             case CatalogEvent.ProducerIdsAllocated allocated:
                 EventFrame.Write(writer, level, (sbyte)EventType.ProducerIdsAllocated, new ProducerIdsAllocatedEvent
                 {
@@ -261,6 +268,9 @@ public sealed class CatalogCodec(CatalogSettings settings) : ILogCodec<CatalogSt
                 return LakeCodec.FromStored(EventFrame.Read<OriginsNotedEvent>(ref reader));
             case EventType.BacklogNoted:
                 return LakeCodec.FromStored(EventFrame.Read<BacklogNotedEvent>(ref reader));
+            case EventType.RetentionEpochRaised:
+                return CatalogEvent.NewRetentionEpochRaised(
+                    EventFrame.Read<RetentionEpochRaisedEvent>(ref reader).Epoch);
             case EventType.FormatLevelRaised:
                 return CatalogEvent.NewClusterLevelRaised(LevelMark.Require(EventFrame.Read<FormatLevelRaisedEvent>(ref reader).Level, []));
             case EventType.ProducerIdsAllocated:

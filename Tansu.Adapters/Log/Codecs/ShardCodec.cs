@@ -30,6 +30,7 @@ public sealed class ShardCodec : ILogCodec<ShardState, ShardEvent>
         FormatLevelRaised = 11,
         LedgerChanged = 75,
         PartitionRestored = 76,
+        RetentionEpochRaised = 107,
     }
 
     /// <inheritdoc/>
@@ -87,6 +88,12 @@ public sealed class ShardCodec : ILogCodec<ShardState, ShardEvent>
             case ShardEvent.ShardLevelRaised raised:
                 EventFrame.Write(writer, level, (sbyte)EventType.FormatLevelRaised, new FormatLevelRaisedEvent { Level = (short)raised.level });
                 break;
+            case ShardEvent.ShardEpochRaised raised:
+                EventFrame.Write(writer, level, (sbyte)EventType.RetentionEpochRaised, new RetentionEpochRaisedEvent
+                {
+                    Epoch = raised.epoch,
+                });
+                break;
             case ShardEvent.GroupChanged changed:
                 GroupCodec.WriteEvent(writer, level, changed.groupId, changed.@event);
                 break;
@@ -135,6 +142,9 @@ public sealed class ShardCodec : ILogCodec<ShardState, ShardEvent>
                     HistoryCodec.FromStored(EventFrame.Read<PartitionRestoredEvent>(ref reader)));
             case EventType.CompactionClaimed:
                 return ShardEvent.NewCompactionClaimed(EventFrame.Read<CompactionClaimedEvent>(ref reader).Broker);
+            case EventType.RetentionEpochRaised:
+                return ShardEvent.NewShardEpochRaised(
+                    EventFrame.Read<RetentionEpochRaisedEvent>(ref reader).Epoch);
             case EventType.FormatLevelRaised:
                 return ShardEvent.NewShardLevelRaised(LevelMark.Require(EventFrame.Read<FormatLevelRaisedEvent>(ref reader).Level, []));
             default:

@@ -56,6 +56,7 @@ internal static class ShardStateCodec
             Groups = GroupStateCodec.ToStored(state.Groups),
             Transactions = TransactionStateCodec.ToStored(state.Transactions),
             FormatLevel = (short)state.Level,
+            RetentionEpoch = state.RetentionEpoch,
         };
     }
 
@@ -119,7 +120,8 @@ internal static class ShardStateCodec
                 ? FSharpValueOption<CompactorClaim>.ValueNone
                 : FSharpValueOption<CompactorClaim>.NewValueSome(new CompactorClaim(stored.CompactorBroker, stored.CompactorAtMs)),
             TransactionStateCodec.FromStored(stored.Transactions),
-            LevelMark.Require(stored.FormatLevel, []));
+            LevelMark.Require(stored.FormatLevel, []),
+            stored.RetentionEpoch);
     }
 
     /// <summary>

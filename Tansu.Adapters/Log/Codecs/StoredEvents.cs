@@ -20,6 +20,7 @@ internal static class StoredEvents
         CatalogCodec.EventType.NodeLeaseCut => Read<NodeLeaseCutEvent>(ref reader),
         CatalogCodec.EventType.OwnerConfigsChanged => WithoutKeys(Read<OwnerConfigsChangedEvent>(ref reader)),
         CatalogCodec.EventType.FormatLevelRaised => Read<FormatLevelRaisedEvent>(ref reader),
+        CatalogCodec.EventType.RetentionEpochRaised => Read<RetentionEpochRaisedEvent>(ref reader),
         CatalogCodec.EventType.ReplicationFactorChanged => Read<ReplicationFactorChangedEvent>(ref reader),
         CatalogCodec.EventType.BrokerConfigsChanged => Read<BrokerConfigsChangedEvent>(ref reader),
         CatalogCodec.EventType.ListenersChanged => Read<ListenersChangedEvent>(ref reader),
@@ -60,6 +61,7 @@ internal static class StoredEvents
             ShardCodec.EventType.PartitionRestored => Read<PartitionRestoredEvent>(ref reader),
             ShardCodec.EventType.CompactionClaimed => Read<CompactionClaimedEvent>(ref reader),
             ShardCodec.EventType.FormatLevelRaised => Read<FormatLevelRaisedEvent>(ref reader),
+            ShardCodec.EventType.RetentionEpochRaised => Read<RetentionEpochRaisedEvent>(ref reader),
             _ => GroupCodec.Has(type) ? ReadGroup(type, ref reader) : ReadTransaction(type, ref reader),
         };
     }

@@ -36,13 +36,16 @@ internal sealed class LogHistory(Checkpoints checkpoints, Func<TimeSpan?> length
 
         var known = _known ??= await checkpoints.ListAsync(cancellationToken);
         var horizonMs = NowMs - (long)kept.TotalMilliseconds;
-        if (kept == TimeSpan.Zero)
+        var count = kept == TimeSpan.Zero ? known.Length : Array.FindLastIndex(known, one => one.TimeMs <= horizonMs);
+        if (count < 0)
         {
-            await DropAsync(known, known.Length, below, cancellationToken);
+            return;
         }
-        else if (Array.FindLastIndex(known, one => one.TimeMs <= horizonMs) is >= 0 and var first)
+
+        var keptFrom = count < known.Length ? known[count].FirstNeeded : below;
+        if ((count > 0 || keptFrom > KeptFrom) && await IsAtMostAsync(kept))
         {
-            await DropAsync(known, first, known[first].FirstNeeded, cancellationToken);
+            await DropAsync(known, count, keptFrom, cancellationToken);
         }
     }
 
@@ -80,6 +83,24 @@ internal sealed class LogHistory(Checkpoints checkpoints, Func<TimeSpan?> length
     {
         var saved = await checkpoints.SaveAsync(timeMs, number, firstNeeded, content, cancellationToken);
         _known = [.. (_known ?? []).Where(one => one.Number < number), saved];
+    }
+
+    /// <summary>
+    /// Whether the catalog's end shows no longer history. A plan from before this call then drops only a past that had
+    /// left the history before any later change.
+    /// </summary>
+    private async Task<bool> IsAtMostAsync(TimeSpan planned)
+    {
+        try
+        {
+            await options.CatchUpSettingsAsync();
+            return length() <= planned;
+        }
+        catch (TimeoutException)
+        {
+            // The catalog's replica reports the trouble, and a later trim goes on.
+            return false;
+        }
     }
 
     /// <summary>Deletes the oldest checkpoints before their entries, so that each one that is left is usable.</summary>

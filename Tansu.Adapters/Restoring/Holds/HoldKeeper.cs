@@ -57,8 +57,10 @@ public sealed class HoldKeeper
                 await _holds.NoteAsync(hold.HoldId, cancellationToken);
             }
 
-            if (stored.IsLiveAt(now)
-                && now.ToUnixTimeMilliseconds() - hold.HeldMomentMs < _options.MostHistory.TotalMilliseconds)
+            // Read an expired hold again: its restore may have renewed it since the listing.
+            if (now.ToUnixTimeMilliseconds() - hold.HeldMomentMs < _options.MostHistory.TotalMilliseconds
+                && (stored.IsLiveAt(now)
+                    || (!stored.IsEnded && await _holds.IsLiveAsync(hold.HoldId, now, cancellationToken))))
             {
                 live.Add(hold);
             }

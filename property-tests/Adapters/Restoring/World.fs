@@ -135,8 +135,11 @@ let private batchesIn (bytes: ReadOnlyMemory<byte>) =
     List.ofSeq found
 
 /// A broker without sockets and cache. To dispose it is to kill it.
-type Broker(world: World, name: string, ?eraseWithin: TimeSpan, ?level: int) =
-    let store = wait (world.Open.Invoke(world.Url name, StoreOptions.Default, none))
+type Broker(world: World, name: string, ?eraseWithin: TimeSpan, ?level: int, ?wrap: IStore -> IStore) =
+    let store =
+        wait (world.Open.Invoke(world.Url name, StoreOptions.Default, none))
+        |> defaultArg wrap id
+
     let notices = ConcurrentQueue<string>()
 
     let options =
@@ -250,7 +253,12 @@ type Broker(world: World, name: string, ?eraseWithin: TimeSpan, ?level: int) =
                 BaseSequence = sequence
             )
 
-        let text = ReadOnlyMemory(Text.Encoding.ASCII.GetBytes value)
+        let text =
+            if isNull value then
+                Nullable()
+            else
+                Nullable(ReadOnlyMemory(Text.Encoding.ASCII.GetBytes value))
+
         builder.Append(world.Clock.NowMs, ReadOnlyMemory [| key |], text, ReadOnlySpan.Empty)
         let bytes = builder.Build()
 

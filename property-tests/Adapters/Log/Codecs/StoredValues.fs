@@ -53,8 +53,13 @@ let private withIndexes (catalog: CatalogState) =
             Nodes = Map [ for node in catalog.Nodes.Values -> node.Id, node ]
     }
 
+let private epochAt (level: int) (epoch: int64) =
+    if level < Shard.EpochLevel then 0L else max 0L epoch
+
 /// Leaves out the parts of a catalog that a level does not have.
 let private catalogAt (level: int) (catalog: CatalogState) =
+    let catalog = { catalog with RetentionEpoch = epochAt level catalog.RetentionEpoch }
+
     if level > 2 then
         { catalog with Level = level }
     elif level > 1 then
@@ -244,7 +249,9 @@ let private catalogEventsOfLevel2 = [
     95, "BacklogNoted"
 ]
 
-let private catalogEventsOfLevel3 = [ 112, "OriginsNoted" ]
+let private catalogEventsOfLevel3 = [ 100, "RetentionEpochRaised"; 112, "OriginsNoted" ]
+
+let private shardEventsOfLevel3 = [ 107, "ShardEpochRaised" ]
 
 let private shardEventsOfLevel2 = [ 11, "ShardLevelRaised"; 75, "LedgerChanged"; 76, "PartitionRestored" ]
 
@@ -349,7 +356,7 @@ let tests =
             testCase $"a shard's snapshot keeps every field at level {level}"
             <| fun () ->
                 expectStatesKept shardCodec level Shard.initial (fun state ->
-                    groupsAt level { state with Level = level })
+                    groupsAt level { state with Level = level; RetentionEpoch = epochAt level state.RetentionEpoch })
 
             testCase $"the catalog's snapshot keeps every field at level {level}"
             <| fun () -> expectStatesKept catalogCodec level Catalog.initial (catalogAt level)
@@ -358,10 +365,11 @@ let tests =
         <| fun () ->
             expectEventsKept shardCodec 1 shardEvents
 
-            expectEventsKept
-                shardCodec
-                2
-                (shardEvents @ shardEventsOfLevel2 @ groupEventsOfLevel2 @ shareEventsOfLevel2)
+            let ofLevel2 =
+                shardEvents @ shardEventsOfLevel2 @ groupEventsOfLevel2 @ shareEventsOfLevel2
+
+            expectEventsKept shardCodec 2 ofLevel2
+            expectEventsKept shardCodec 3 (ofLevel2 @ shardEventsOfLevel3)
 
         testCase "the catalog's events keep their numbers and fields"
         <| fun () ->
