@@ -415,7 +415,7 @@ let private copying = [
         world.Copy("source", "copy", None, false) |> ignore
         Expect.isEmpty (listed broker.Store.Blobs "h") "no hold and no checkpoint"
         use copy = new Broker(world, "copy")
-        Expect.equal (count copy "orders", copy.Cluster.Catalog.Level) (1, 2) "the copy")
+        Expect.equal (count copy "orders", copy.Cluster.Catalog.Level) (1, FormatLevel.Highest) "the copy")
 
     testCase "a stored URL has no password" (fun () ->
         let url =
