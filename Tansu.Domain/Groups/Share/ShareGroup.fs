@@ -87,7 +87,7 @@ type ShareEvent =
     | Taken of partition: TopicPartition * holderId: Guid * nodeId: int * startOffset: int64
     /// Records were finished, or came back after a delivery.
     | Settled of partition: TopicPartition * outcomes: ShareRange list
-    /// An operator has set start offsets. Delivery counts and locks of these partitions are void.
+    /// Start offsets were set, by an operator or for added partitions. Delivery counts and locks there are void.
     | OffsetsSet of offsets: ShareOffset[]
     /// An operator has deleted the progress in topics.
     | TopicsDropped of topicIds: Guid[]

@@ -61,7 +61,7 @@ module ShareRules =
     let knowsTopics (beat: ShareHeartbeat) (share: ShareGroup) =
         Array.choose share.SharedTopics.TryFind beat.BeatSubscription = beat.BeatTopics
 
-    let private reassign (beat: ShareHeartbeat) (change: GroupChange) =
+    let private reassign (isDeleted: TopicId -> bool) (beat: ShareHeartbeat) (change: GroupChange) =
         let share = ShareState.ofGroup change.Group
         let names = share.Sharers.Values |> Seq.collect _.ShareSubscription |> Set.ofSeq
 
@@ -74,9 +74,21 @@ module ShareRules =
             assignments topics share
             |> Map.filter (fun id assignment -> assignment <> share.Sharers[id].ShareAssignment)
 
-        add (ShareEvent.Assigned(change.Group.Generation, topics, changed)) change
+        // Begin added partitions with their assignment, so that no broker's first fetch begins them at their end.
+        let begun =
+            topics
+            |> Array.filter (fun topic -> not (isDeleted (TopicId topic.SharedId)))
+            |> Array.collect (fun topic -> ShareState.added topic share)
+            |> Array.map (fun key -> { OffsetOf = key; StartsAt = 0L })
 
-    let private stay (beat: ShareHeartbeat) (group: Group) =
+        change
+        |> (if begun.Length = 0 then
+                id
+            else
+                add (ShareEvent.OffsetsSet begun))
+        |> add (ShareEvent.Assigned(change.Group.Generation, topics, changed))
+
+    let private stay isDeleted (beat: ShareHeartbeat) (group: Group) =
         let session = beat.Beating
         let known = (ShareState.ofGroup group).Sharers.TryFind session.MemberId
 
@@ -120,7 +132,7 @@ module ShareRules =
             change <- GroupChange.raiseEpoch change
 
         if (ShareState.ofGroup change.Group).SharedAtEpoch < change.Group.Generation then
-            change <- reassign news change
+            change <- reassign isDeleted news change
 
         let share = ShareState.ofGroup change.Group
 
@@ -133,7 +145,7 @@ module ShareRules =
         answer (ShareReply.Beaten(share.SharedAtEpoch, assignment)) change
 
     /// An older epoch is accepted: the reply with the newer one may have been lost, and members own nothing to fence.
-    let private heartbeat (maxSize: int) (beat: ShareHeartbeat) (group: Group) =
+    let private heartbeat (maxSize: int) isDeleted (beat: ShareHeartbeat) (group: Group) =
         let memberId = beat.Beating.MemberId
         let isMember = group.Members.ContainsKey memberId
 
@@ -148,14 +160,14 @@ module ShareRules =
         elif not isMember && group.Members.Count >= maxSize then
             refuse GroupMaxSizeReached
         else
-            stay beat group
+            stay isDeleted beat group
 
     /// Answers a heartbeat that changes nothing; the end of the log has to decide any other.
     let judge (beat: ShareHeartbeat) (group: Group) =
         let submitted = GroupHeartbeat.Submits(AskShare(ShareCommand.Heartbeat beat))
 
         if group.Kind.IsShare && beat.BeatEpoch > 0 then
-            match heartbeat MaxSize beat group with
+            match heartbeat MaxSize (fun _ -> false) beat group with
             | { Events = [||]; Reply = ShareAnswered _ as reply } -> GroupHeartbeat.Answered reply
             | _ -> submitted
         else
@@ -188,11 +200,21 @@ module ShareRules =
         | ValueNone -> GroupChange.refused (ShareAnswered(ShareReply.Held false))
 
     let private dropTopics (topicIds: Guid[]) (group: Group) =
-        let isKnown = (ShareState.ofGroup group).Progress.ContainsKey
+        let share = ShareState.ofGroup group
+        let isKnown = share.Progress.ContainsKey
 
         match Array.filter isKnown topicIds with
         | [||] -> GroupChange.unchanged group
-        | known -> GroupChange.unchanged group |> add (ShareEvent.TopicsDropped known)
+        | known ->
+            // The last assignment forgets the topics too, so that all their partitions begin anew.
+            let rest =
+                share.SharedTopics.Values
+                |> Seq.filter (fun topic -> not (Array.contains topic.SharedId known))
+                |> Seq.toArray
+
+            GroupChange.unchanged group
+            |> add (ShareEvent.TopicsDropped known)
+            |> add (ShareEvent.Assigned(share.SharedAtEpoch, rest, Map.empty))
         |> answer (ShareReply.Dropped(Array.map isKnown topicIds))
 
     /// Decides one command.
@@ -203,7 +225,8 @@ module ShareRules =
         | ValueSome refusal, _ -> refuse refusal
         | _ when not isNew && not group.Kind.IsShare -> refuse otherKind
         | _, ShareCommand.Heartbeat beat when isNew && beat.BeatEpoch <> 0 -> refuse GroupIdNotFound
-        | _, ShareCommand.Heartbeat beat -> heartbeat (min MaxSize context.Settings.MaxSize) beat group
+        | _, ShareCommand.Heartbeat beat ->
+            heartbeat (min MaxSize context.Settings.MaxSize) context.IsDeleted beat group
         | _, (ShareCommand.SetOffsets _ | ShareCommand.DropTopics _) when not group.Members.IsEmpty ->
             refuse NonEmptyGroup
         | _, ShareCommand.SetOffsets offsets ->

@@ -20,6 +20,32 @@ module ShareState =
         | true, partitions -> partitions.TryFind key.Partition |> ValueOption.ofOption
         | _ -> ValueNone
 
+    /// The number of partitions that a topic had at its last assignment; none for an unknown topic. Without an
+    /// assignment, only the progress says that the group knows a topic.
+    let private knownCount (name: string) (topicId: System.Guid) (share: ShareGroup) =
+        match share.SharedTopics.TryFind name with
+        | Some known when known.SharedId = topicId -> ValueSome known.SharedPartitions
+        | _ when share.Progress.ContainsKey topicId -> ValueSome 0
+        | _ -> ValueNone
+
+    /// The partitions without progress that were added to a topic which the group knows. They begin at offset 0,
+    /// whatever `share.auto.offset.reset` says, or their first records would be lost (KAFKA-20742).
+    let added (topic: ShareTopic) (share: ShareGroup) = [|
+        match knownCount topic.SharedName topic.SharedId share with
+        | ValueSome count ->
+            for number in count .. topic.SharedPartitions - 1 do
+                let key: TopicPartition = { TopicId = TopicId topic.SharedId; Partition = number }
+
+                if (partition key share).IsNone then
+                    key
+        | ValueNone -> ()
+    |]
+
+    /// The progress in a topic by partition, also in added partitions that no heartbeat has begun yet.
+    let progressIn (topic: ShareTopic) (share: ShareGroup) =
+        (defaultArg (share.Progress.TryFind topic.SharedId) Map.empty, added topic share)
+        ||> Array.fold (fun all key -> all.Add(key.Partition, SharePartition.startingAt 0L))
+
     /// The names of a member's topics; none for an unknown member.
     let subscriptionOf (memberId: string) (share: ShareGroup) =
         match share.Sharers.TryGetValue memberId with

@@ -49,18 +49,20 @@ internal sealed class DescribeShareGroupOffsetsHandler(GroupAccess groups, Topic
     private DescribeShareGroupOffsetsRequest.Topic[] Wanted(
         RequestContext context, DescribeShareGroupOffsetsRequest.Group asked) =>
         asked.Topics ?? (
-            from known in ShareOf(context, asked.GroupId).Progress
+            from share in new[] { ShareOf(context, asked.GroupId) }
+            from known in share.Progress
             let topic = topics.FindTopic(context, Operation.Describe, byId: true, known.Key, name: null).Topic
             where topic is not null
             select new DescribeShareGroupOffsetsRequest.Topic
             {
                 TopicName = topic.Name,
-                Partitions = [.. known.Value.Keys],
+                Partitions = [.. ShareState.progressIn(new(topic.Name, topic.Id.Value, topic.PartitionCount), share).Keys],
             }).ToArray();
 
     private DescribeShareGroupOffsetsResponse.Topic Describe(RequestContext context, ShareGroup share, DescribeShareGroupOffsetsRequest.Topic wanted)
     {
         var (topic, error) = topics.FindTopic(context, Operation.Describe, wanted.TopicName);
+        var known = topic is null ? null : ShareState.progressIn(new(topic.Name, topic.Id.Value, topic.PartitionCount), share);
         return new DescribeShareGroupOffsetsResponse.Topic
         {
             TopicName = wanted.TopicName,
@@ -74,8 +76,7 @@ internal sealed class DescribeShareGroupOffsetsHandler(GroupAccess groups, Topic
                     StartOffset = Absent.Offset,
                     ErrorCode = error == ErrorCode.TopicAuthorizationFailed ? error : ErrorCode.None,
                 };
-                if (topic is not null && topic.Has(index)
-                    && ShareState.partition(new TopicPartition(topic.Id, index), share) is { IsSome: true, Value: var progress })
+                if (topic is not null && topic.Has(index) && known!.TryGetValue(index, out var progress))
                 {
                     var log = topics.ShardOf(topic, index).Partition(new TopicPartition(topic.Id, index));
                     answer.StartOffset = Math.Max(progress.ShareStartOffset, log.LogStartOffset);

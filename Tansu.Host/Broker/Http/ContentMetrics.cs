@@ -103,16 +103,18 @@ internal static class ContentMetrics
     }
 
     /// <summary>The partitions of a group. A committed offset counts like the start offset of a share group.</summary>
-    private static IEnumerable<(TopicPartition Key, SharePartition Progress)> PositionsOf(Group group) =>
+    private static IEnumerable<(TopicPartition Key, SharePartition Progress)> PositionsOf(Group group, CatalogState catalog) =>
         group.Offsets.Select(static committed => (committed.Key, SharePartitionModule.startingAt(committed.Value.Offset)))
             .Concat(ShareState.ofGroup(group).Progress.SelectMany(
-                static topic => topic.Value,
+                topic => catalog.TopicsById.TryGetValue(TopicId.NewTopicId(topic.Key), out var known)
+                    ? ShareState.progressIn(new(known.Name, topic.Key, known.PartitionCount), ShareState.ofGroup(group))
+                    : topic.Value,
                 static (topic, partition) => (new TopicPartition(TopicId.NewTopicId(topic.Key), partition.Key), partition.Value)));
 
     private static void AddLags(
         Broker broker, string groupId, Group group, List<(string Group, string Topic, long Lag)> lags, HashSet<int> read)
     {
-        foreach (var ofTopic in PositionsOf(group).GroupBy(static position => position.Key.TopicId))
+        foreach (var ofTopic in PositionsOf(group, broker.Cluster.Catalog).GroupBy(static position => position.Key.TopicId))
         {
             if (!broker.Cluster.Catalog.TopicsById.TryGetValue(ofTopic.Key, out var topic))
             {
