@@ -65,9 +65,13 @@ public abstract class Schema
     /// </summary>
     public abstract string? TypeNameOf(ReadOnlyMemory<byte> datum, bool isFramed);
 
-    /// <summary>Writes a datum as one JSON value.</summary>
+    /// <summary>Writes a datum as one JSON value, which <see cref="Encode"/> takes.</summary>
+    /// <param name="datum">The datum.</param>
+    /// <param name="isFramed">Whether the datum has followed a schema's id.</param>
+    /// <param name="json">Gets the value.</param>
+    /// <param name="isReadable">Whether decimals, dates, times and UUIDs are as people write them.</param>
     /// <exception cref="SchemaException">The datum does not fit.</exception>
-    public abstract void Decode(ReadOnlyMemory<byte> datum, bool isFramed, Utf8JsonWriter json);
+    public abstract void Decode(ReadOnlyMemory<byte> datum, bool isFramed, Utf8JsonWriter json, bool isReadable = false);
 
     /// <summary>Makes a datum of a JSON value.</summary>
     /// <exception cref="SchemaException">The value does not fit.</exception>

@@ -68,7 +68,7 @@ internal sealed class ValueSchemas
         string? misfit = null;
         for (var index = _versions.Length - 1; index >= 0; index--)
         {
-            var (schema, absence) = await FindAsync(_versions[index].Id, null);
+            var (schema, absence) = await FindAsync(0, _versions[index].SchemaGuid);
             if (schema is not null && (!_isFramed || schema.Format == "JSON"))
             {
                 if ((absence = schema.ProblemOf(value, isFramed: false)) is null)
@@ -106,7 +106,8 @@ internal sealed class ValueSchemas
         try
         {
             // A topic with several types of records has them under other subjects.
-            var found = await _registry.FindAsync(_state, id, guid, _subject) ?? await _registry.FindAsync(_state, id, guid, null);
+            var (user, _) = SchemaSearch.uses(id, guid, _subject, _state).FirstOrDefault();
+            var found = user is null ? null : await _registry.FindAsync(_state, id, guid, user);
             known = (found?.Schema, found is null ? $"The value names schema {(object?)guid ?? id}, which the registry does not have." : null);
         }
         catch (SchemaException invalid)

@@ -14,6 +14,9 @@ internal sealed record RegisteredSchema(string Format, string Text, IReadOnlyLis
     /// <summary>The id; 0 if it is unknown.</summary>
     public int Id { get; init; }
 
+    /// <summary>The subject that has the schema, with its context; empty if it is unknown.</summary>
+    public string Subject { get; init; } = "";
+
     /// <summary>The version in its subject; 0 if it is unknown.</summary>
     public int Version { get; init; }
 
@@ -37,11 +40,20 @@ internal sealed record RegisteredSchema(string Format, string Text, IReadOnlyLis
             (int)Needed(reference, "version")))])
     {
         Id = (int?)answer["id"] ?? 0,
+        Subject = (string?)answer["subject"] ?? "",
         Version = (int?)answer["version"] ?? 0,
         SchemaGuid = (string?)answer["guid"],
         Metadata = answer["metadata"],
         RuleSet = answer["ruleSet"],
     };
+
+    /// <summary>The beginning of a subject that names its context, such as <c>:.test:</c>; empty for none.</summary>
+    public static string ContextOf(string subject) =>
+        subject.StartsWith(":.", StringComparison.Ordinal) ? subject[..(subject.IndexOf(':', 1) + 1)] : "";
+
+    /// <summary>The subject of a reference. Without a context of its own, it is in this schema's.</summary>
+    public string SubjectOf(SchemaReference reference) =>
+        ContextOf(reference.Subject) is "" ? ContextOf(Subject) + reference.Subject : reference.Subject;
 
     /// <summary>Returns a property of an answer.</summary>
     /// <exception cref="InvalidOperationException">The answer lacks the property.</exception>

@@ -14,19 +14,30 @@ internal sealed partial class RegistryClient
 
     private const int MaxReferences = 1000;
 
-    /// <summary>Looks up a schema by its id. A subject, if one is given, names the context.</summary>
-    public Task<RegisteredSchema?> SchemaAsync(int id, string? subject, CancellationToken cancellationToken) =>
-        FindAsync(
-            $"schemas/ids/{id}{(subject is null ? "" : $"?subject={Escape(subject)}")}",
-            answer => RegisteredSchema.Read(answer) with { Id = id },
+    /// <summary>Looks up a schema by its id. A subject, if one is given, lets the registry find the context.</summary>
+    public async Task<RegisteredSchema?> SchemaAsync(int id, string? subject, CancellationToken cancellationToken)
+    {
+        var context = RegisteredSchema.ContextOf(subject ?? "");
+        Task<RegisteredSchema?> AskAsync(string scope) => FindAsync(
+            $"schemas/ids/{id}{(scope is "" ? "" : $"?subject={Escape(scope)}")}",
+            answer => RegisteredSchema.Read(answer) with { Id = id, Subject = (string?)answer["subject"] ?? context },
             cancellationToken);
+
+        // A topic with several types of records has them under other subjects.
+        return await AskAsync(subject ?? "") ?? (subject is null ? null : await AskAsync(context));
+    }
 
     /// <summary>Looks up a schema by its GUID.</summary>
     public Task<RegisteredSchema?> SchemaAsync(Guid guid, CancellationToken cancellationToken) =>
         FindAsync($"schemas/guids/{guid}", RegisteredSchema.Read, cancellationToken);
 
     /// <summary>Looks up a version of a subject, or the <see cref="Latest"/>.</summary>
-    public Task<RegisteredSchema?> VersionAsync(
+    public async Task<RegisteredSchema?> VersionAsync(
+        string subject, int version, bool withDeleted, CancellationToken cancellationToken) =>
+        await OwnAsync(subject, await SearchAsync(subject, version, withDeleted, cancellationToken), withDeleted, cancellationToken);
+
+    /// <summary>Does the same, but a subject of that name in another context may answer, as for serializers.</summary>
+    public Task<RegisteredSchema?> SearchAsync(
         string subject, int version, bool withDeleted, CancellationToken cancellationToken) =>
         FindAsync(PathOf(subject, version) + Deleted(withDeleted), RegisteredSchema.Read, cancellationToken);
 
@@ -40,11 +51,12 @@ internal sealed partial class RegistryClient
 
         async Task AddAsync(RegisteredSchema referring)
         {
-            foreach (var (name, subject, version) in referring.References.Where(reference => seen.Add(reference.Name)))
+            foreach (var reference in referring.References.Where(reference => seen.Add(reference.Name)))
             {
+                var (name, subject, version) = (reference.Name, referring.SubjectOf(reference), reference.Version);
                 var referred = seen.Count > MaxReferences
                     ? throw Failure($"has a schema with more than {MaxReferences} references")
-                    : await VersionAsync(subject, version, withDeleted: true, cancellationToken)
+                    : await SearchAsync(subject, version, withDeleted: true, cancellationToken)
                         ?? throw Failure($"lacks version {version} of subject {subject}, which a schema refers to");
                 await AddAsync(referred);
                 found.Add((name, referred.Text));
@@ -76,15 +88,18 @@ internal sealed partial class RegistryClient
             cancellationToken);
 
     /// <summary>Looks up the version of a subject that has this schema.</summary>
-    public Task<RegisteredSchema?> LookUpAsync(
-        string subject, RegisteredSchema schema, bool normalize, bool withDeleted, CancellationToken cancellationToken) =>
-        SendAsync<RegisteredSchema?>(
+    public async Task<RegisteredSchema?> LookUpAsync(
+        string subject, RegisteredSchema schema, bool normalize, bool withDeleted, CancellationToken cancellationToken)
+    {
+        var found = await SendAsync<RegisteredSchema?>(
             HttpMethod.Post,
             $"subjects/{Escape(subject)}?deleted={Word(withDeleted)}{(normalize ? "&normalize=true" : "")}",
             (schema with { Id = 0, Version = 0, SchemaGuid = null }).ToJson(),
             RegisteredSchema.Read,
             mayBeMissing: true,
             cancellationToken);
+        return await OwnAsync(subject, found, withDeleted, cancellationToken);
+    }
 
     /// <summary>Returns the reasons why a subject's compatibility level refuses a schema; none if it fits.</summary>
     public Task<string[]> ProblemsAsync(
@@ -147,6 +162,18 @@ internal sealed partial class RegistryClient
             answer => answer,
             mayBeMissing: mode is null,
             cancellationToken);
+
+    /// <summary>
+    /// Drops an answer that the registry's search has found in another context. An alias, or a context in the
+    /// registry's address, also gives the answer another subject. The list of versions is never searched.
+    /// </summary>
+    private async Task<RegisteredSchema?> OwnAsync(
+        string subject, RegisteredSchema? found, bool withDeleted, CancellationToken cancellationToken) =>
+        found is null || found.Subject == subject || RegisteredSchema.ContextOf(found.Subject) is ""
+            || (await VersionsAsync(subject, withDeleted, cancellationToken) is [var first, ..]
+                && (await SearchAsync(subject, first, withDeleted, cancellationToken))?.Subject == found.Subject)
+            ? found
+            : null;
 
     private static int[] Numbers(JsonNode answer) => [.. answer.AsArray().Select(number => (int?)number ?? 0).Order()];
 

@@ -4,6 +4,7 @@ using System.Runtime.CompilerServices;
 using System.Text;
 using System.Text.Json;
 using System.Text.Unicode;
+using Tansu.Schemas.Values;
 
 namespace Tansu.Schemas.Avro;
 
@@ -20,6 +21,7 @@ internal ref partial struct AvroReader
     private readonly long _jsonEnd;
     private ReadOnlySpan<byte> _rest;
     private long _valuesLeft;
+    private bool _isReadable;
     private string? _reason;
     private string? _path;
 
@@ -32,12 +34,41 @@ internal ref partial struct AvroReader
     }
 
     /// <summary>Returns the wrong field with the reason, or null.</summary>
-    public static string? Read(AvroType type, ReadOnlySpan<byte> datum, Utf8JsonWriter? json)
+    public static string? Read(AvroType type, ReadOnlySpan<byte> datum, Utf8JsonWriter? json, bool isReadable = false)
     {
-        var reader = new AvroReader(datum, json);
+        var reader = new AvroReader(datum, json) { _isReadable = isReadable };
         return !reader.Value(type, 0) ? AvroSchema.Problem(reader._path, reader._reason!)
             : reader._rest.IsEmpty ? null
             : $"{reader._rest.Length} bytes follow the end of the datum";
+    }
+
+    /// <summary>Prints the bytes of a big-decimal; null if they are none.</summary>
+    public static string? BigDecimalText(ReadOnlySpan<byte> bytes)
+    {
+        var reader = new AvroReader(bytes, json: null);
+        return reader.Number(out var length) && reader.Take(length, out var digits) && reader.Number(out var scale) && reader._rest.IsEmpty
+            ? Written.NumberText(digits, scale)
+            : null;
+    }
+
+    /// <summary>Writes bytes so that <see cref="AvroWriter"/> never takes them for another value.</summary>
+    public static void WriteBytes(Utf8JsonWriter json, AvroLogical? logical, ReadOnlySpan<byte> bytes, bool isReadable)
+    {
+        var readable = isReadable ? logical?.TextOf(bytes) : null;
+        var text = readable ?? Encoding.Latin1.GetString(bytes);
+        if (readable is not null && logical is { Kind: LogicalKind.Decimal, Scale: 0 })
+        {
+            // Digits in quotes need a point, or they may be bytes.
+            json.WriteRawValue(text);
+        }
+        else if (readable is null && bytes.Length <= Written.MaxDigits && logical?.LooksWritten(text) == true)
+        {
+            json.WriteRawValue(AvroLogical.Escaped(text));
+        }
+        else
+        {
+            json.WriteStringValue(text);
+        }
     }
 
     private bool Value(AvroType type, int depth)
@@ -59,14 +90,26 @@ internal ref partial struct AvroReader
                 return true;
             case AvroKind.Int when Number(out number) && (number == (int)number || Fail("an int has over 32 bits")):
             case AvroKind.Long when Number(out number):
-                _json?.WriteNumberValue(number);
+                if (_isReadable && type.Logical?.TextOf(number) is { } time)
+                {
+                    _json?.WriteStringValue(time);
+                }
+                else
+                {
+                    _json?.WriteNumberValue(number);
+                }
+
                 return true;
             case AvroKind.Float when Take(4, out bytes):
             case AvroKind.Double when Take(8, out bytes):
                 return _json is null || WriteReal(bytes);
             case AvroKind.Bytes when Number(out number) && Take(number, out bytes):
             case AvroKind.Fixed when Take(type.Size, out bytes):
-                _json?.WriteStringValue(Encoding.Latin1.GetString(bytes));
+                if (_json is not null)
+                {
+                    WriteBytes(_json, type.Logical, bytes, _isReadable);
+                }
+
                 return true;
             case AvroKind.String when Text(out bytes):
                 _json?.WriteStringValue(bytes);

@@ -2,7 +2,7 @@ using System.Text.Json;
 
 namespace Tansu.Schemas.Avro;
 
-/// <summary>A schema of Apache Avro 1.11. Logical types count as the types that carry them.</summary>
+/// <summary>A schema of Apache Avro 1.11. Logical types only change the JSON of a value.</summary>
 internal sealed partial class AvroSchema : Schema
 {
     internal static readonly string TooDeep = $"values are nested more than {MaxDepth} deep";
@@ -58,13 +58,13 @@ internal sealed partial class AvroSchema : Schema
     public override string? TypeNameOf(ReadOnlyMemory<byte> datum, bool isFramed) =>
         _root.Kind == AvroKind.Record ? _root.FullName : null;
 
-    public override void Decode(ReadOnlyMemory<byte> datum, bool isFramed, Utf8JsonWriter json)
+    public override void Decode(ReadOnlyMemory<byte> datum, bool isFramed, Utf8JsonWriter json, bool isReadable = false)
     {
         if (IsRaw)
         {
-            json.WriteStringValue(System.Text.Encoding.Latin1.GetString(datum.Span));
+            AvroReader.WriteBytes(json, _root.Logical, datum.Span, isReadable);
         }
-        else if ((ProblemOf(datum, isFramed) ?? AvroReader.Read(_root, datum.Span, json)) is { } problem)
+        else if ((ProblemOf(datum, isFramed) ?? AvroReader.Read(_root, datum.Span, json, isReadable)) is { } problem)
         {
             throw new SchemaException(problem);
         }
@@ -73,7 +73,9 @@ internal sealed partial class AvroSchema : Schema
     public override byte[] Encode(JsonElement value, bool isFramed)
     {
         var datum = AvroWriter.Write(_root, value);
-        return IsRaw ? datum[^value.GetString()!.Length..] : datum;
+
+        // The length ends with its first byte below 0x80.
+        return IsRaw ? datum[(datum.AsSpan().IndexOfAnyInRange((byte)0, (byte)0x7F) + 1)..] : datum;
     }
 
     /// <summary>Confluent's serializers write the datum of the schema "bytes" without its length.</summary>

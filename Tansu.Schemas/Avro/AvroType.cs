@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using System.Text.Json;
 
 namespace Tansu.Schemas.Avro;
@@ -41,6 +42,8 @@ internal sealed class AvroType(AvroKind kind, JsonElement source = default)
         "record", "enum", "fixed", "array", "map", "union",
     ];
 
+    private StrongBox<AvroLogical?>? _logical;
+
     public AvroKind Kind => kind;
 
     /// <summary>The JSON object that defines the type; undefined for a union and for a primitive's bare name.</summary>
@@ -66,6 +69,9 @@ internal sealed class AvroType(AvroKind kind, JsonElement source = default)
 
     /// <summary>The length of a fixed, in bytes.</summary>
     public int Size { get; set; }
+
+    /// <summary>The logical type; null for none. The parser must have finished the type.</summary>
+    public AvroLogical? Logical => (_logical ??= new(AvroLogical.Of(this))).Value;
 
     /// <summary>Whether an enum has a symbol that stands for unknown ones.</summary>
     public bool HasDefault { get; set; }

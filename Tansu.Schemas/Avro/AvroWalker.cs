@@ -1,4 +1,3 @@
-using System.Text.Json;
 using Tansu.Schemas.Values;
 
 namespace Tansu.Schemas.Avro;
@@ -48,25 +47,15 @@ internal sealed class AvroWalker : DatumWalker
 
     private static AvroNode ScalarOf(string name, AvroType type)
     {
-        var logical = Property(type, "logicalType");
-        return (type.Kind, logical.ValueKind == JsonValueKind.String ? logical.GetRawText()[1..^1] : "") switch
+        var unit = (int)((type.Logical?.UnitNanos ?? 0) / 1000);
+        return (type.Kind, type.Logical) switch
         {
-            (AvroKind.Int, "date") => new(name, DataKind.Date, type),
-            (AvroKind.Int, "time-millis") => new(name, DataKind.Time, type) { Unit = 1000 },
-            (AvroKind.Long, "time-micros") => new(name, DataKind.Time, type),
-            (AvroKind.Long, "timestamp-millis") => new(name, DataKind.Timestamp, type) { Unit = 1000 },
-            (AvroKind.Long, "timestamp-micros") => new(name, DataKind.Timestamp, type),
-            (AvroKind.Long, "timestamp-nanos") => new(name, DataKind.Timestamp, type) { Unit = 0 },
-            (AvroKind.Long, "local-timestamp-millis") => new(name, DataKind.LocalTimestamp, type) { Unit = 1000 },
-            (AvroKind.Long, "local-timestamp-micros") => new(name, DataKind.LocalTimestamp, type),
-            (AvroKind.Long, "local-timestamp-nanos") => new(name, DataKind.LocalTimestamp, type) { Unit = 0 },
-            (AvroKind.Bytes or AvroKind.Fixed, "decimal")
-                when Decimals.IsType(Digits(type, "precision"), Digits(type, "scale")) =>
-                new(name, DataKind.Decimal, type)
-                {
-                    Precision = Digits(type, "precision"),
-                    Scale = Digits(type, "scale"),
-                },
+            (_, { Kind: LogicalKind.Date }) => new(name, DataKind.Date, type),
+            (_, { Kind: LogicalKind.Time }) => new(name, DataKind.Time, type) { Unit = unit },
+            (_, { Kind: LogicalKind.Timestamp }) => new(name, DataKind.Timestamp, type) { Unit = unit },
+            (_, { Kind: LogicalKind.LocalTimestamp }) => new(name, DataKind.LocalTimestamp, type) { Unit = unit },
+            (_, { Kind: LogicalKind.Decimal, Precision: <= Decimals.MaxPrecision } number) =>
+                new(name, DataKind.Decimal, type) { Precision = number.Precision, Scale = number.Scale },
             (AvroKind.Boolean, _) => new(name, DataKind.Boolean, type),
             (AvroKind.Int, _) => new(name, DataKind.Int, type),
             (AvroKind.Long, _) => new(name, DataKind.Long, type),
@@ -77,18 +66,6 @@ internal sealed class AvroWalker : DatumWalker
             _ => new(name, DataKind.Text, type) { IsJson = true },
         };
     }
-
-    private static JsonElement Property(AvroType type, string key) =>
-        type.Source.ValueKind == JsonValueKind.Object && type.Source.TryGetProperty(key, out var value)
-            ? value
-            : default;
-
-    private static int Digits(AvroType type, string key) => Property(type, key) switch
-    {
-        { ValueKind: JsonValueKind.Undefined } => 0,
-        { ValueKind: JsonValueKind.Number } number when number.TryGetInt32(out var digits) => digits,
-        _ => -1,
-    };
 
     private AvroNode NodeOf(string name, AvroType type, int depth)
     {

@@ -4,6 +4,7 @@ using System.Runtime.InteropServices;
 using System.Text;
 using System.Text.Json;
 using Tansu.Schemas.Protobuf;
+using Tansu.Schemas.Values;
 
 namespace Tansu.Schemas.Avro;
 
@@ -20,6 +21,12 @@ internal sealed class AvroWriter
 
     private string _reason = "";
     private string? _path;
+
+    /// <summary>Whether the reason says how to write the value, which a union's own reason would not.</summary>
+    private bool _isAdvice;
+
+    /// <summary>The defaults around the current value. Other Avro writers never take their bytes for text.</summary>
+    private int _defaults;
 
     public static byte[] Write(AvroType type, JsonElement value)
     {
@@ -54,13 +61,20 @@ internal sealed class AvroWriter
             (AvroKind.Int, JsonValueKind.Number) when value.TryGetInt32(out var number) => Number(number),
             (AvroKind.Long, JsonValueKind.Number) when value.TryGetInt64(out var number) => Number(number),
             (AvroKind.Float, JsonValueKind.Number) when value.TryGetSingle(out var real) && float.IsFinite(real) =>
-                Real(type, real),
+                Real(type, value, real),
             (AvroKind.Double, JsonValueKind.Number) when value.TryGetDouble(out var real) && double.IsFinite(real) =>
-                Real(type, real),
+                Real(type, value, real),
             (AvroKind.Float or AvroKind.Double, JsonValueKind.String)
                 when value.GetString() is ("NaN" or "Infinity" or "-Infinity") and var word =>
                 Real(type, double.Parse(word, CultureInfo.InvariantCulture)),
             (AvroKind.String, JsonValueKind.String) => Text(value.GetString()!),
+            (AvroKind.Int or AvroKind.Long, JsonValueKind.String) when type.Logical is { } time =>
+                time.NumberOf(value.GetString()!) is { } number ? Number(number) : Advise(value, time.Advice),
+            (AvroKind.Bytes or AvroKind.Fixed, JsonValueKind.String) when type.Logical is { } logical =>
+                LogicalBytes(type, logical, value),
+            (AvroKind.Bytes or AvroKind.Fixed, JsonValueKind.Number)
+                when type.Logical is { Kind: LogicalKind.Decimal or LogicalKind.BigDecimal } logical =>
+                WrittenBytes(type, logical, value, value.GetRawText()),
             (AvroKind.Bytes or AvroKind.Fixed, JsonValueKind.String) => Bytes(type, value.GetString()!),
             (AvroKind.Enum, JsonValueKind.String) when type.Positions!.TryGetValue(value.GetString()!, out var at) =>
                 Number(at),
@@ -89,9 +103,11 @@ internal sealed class AvroWriter
 
         foreach (var (field, own) in type.Fields.Zip(given))
         {
+            _defaults += own is null ? 1 : 0;
             var fits = (own ?? field.Default) is { } chosen
                 ? Value(field.Type, chosen, depth)
                 : Fail("the value is missing, and the field has no default");
+            _defaults -= own is null ? 1 : 0;
             if (!fits)
             {
                 return Within($".{field.Name}");
@@ -145,6 +161,14 @@ internal sealed class AvroWriter
             tries = union.IsPlainUnion ? tries.Append((named, only.Value)) : tries.Prepend((named, only.Value));
         }
 
+        // A float would round a number of which a double keeps more digits.
+        if (value.ValueKind == JsonValueKind.Number && _defaults == 0 && union.Positions!.ContainsKey("double")
+            && value.TryGetSingle(out var single) && value.TryGetDouble(out var real)
+            && real != single && real != double.Parse(single.ToString(CultureInfo.InvariantCulture), CultureInfo.InvariantCulture))
+        {
+            tries = tries.Where(one => union.Parts[one.Branch].Kind != AvroKind.Float);
+        }
+
         var start = _bytes.Count;
         (string Reason, string? Path)? deepest = null;
         foreach (var (branch, inner) in tries)
@@ -155,7 +179,7 @@ internal sealed class AvroWriter
             }
 
             // A branch that fails within the value is probably the one that was meant.
-            if (_path is not null && (deepest is null || (isNamed && union.IsPlainUnion)))
+            if ((_path is not null || _isAdvice) && (deepest is null || (isNamed && union.IsPlainUnion)))
             {
                 deepest = (_reason, _path);
             }
@@ -173,6 +197,20 @@ internal sealed class AvroWriter
         return false;
     }
 
+    /// <summary>Takes a string as a decimal or UUID, or as bytes. Refuses one that may mean both.</summary>
+    private bool LogicalBytes(AvroType type, AvroLogical logical, JsonElement value)
+    {
+        var text = value.GetString()!;
+        return !logical.LooksWritten(text) || AvroLogical.IsEscaped(JsonMarshal.GetRawUtf8Value(value), text) ? Bytes(type, text)
+            : _defaults > 0 ? Advise(value, "Avro reads the characters of this default as bytes, so give the field a value")
+            : logical.IsAmbiguous(text) ? Advise(value, $"it may be a number or bytes: write {text} without quotes, or the bytes as {AvroLogical.Escaped(text)}")
+            : WrittenBytes(type, logical, value, text);
+    }
+
+    private bool WrittenBytes(AvroType type, AvroLogical logical, JsonElement value, string text) => logical.BytesOf(text) is { } bytes
+        ? (type.Kind == AvroKind.Fixed || Number(bytes.Length)) && Raw(bytes)
+        : Advise(value, logical.Advice);
+
     private bool Bytes(AvroType type, string text)
     {
         _stepsLeft -= text.Length / 64;
@@ -187,6 +225,11 @@ internal sealed class AvroWriter
         var bytes = Encoding.UTF8.GetBytes(text);
         return Number(bytes.Length) && Raw(bytes);
     }
+
+    private bool Real(AvroType type, JsonElement value, double real) =>
+        _defaults == 0 && Written.IsChanged(value.GetRawText(), real, type.Kind == AvroKind.Float)
+            ? Advise(value, $"a {type} would make it {real.ToString(CultureInfo.InvariantCulture)}")
+            : Real(type, real);
 
     private bool Real(AvroType type, double real)
     {
@@ -213,11 +256,15 @@ internal sealed class AvroWriter
         return true;
     }
 
-    private bool Mismatch(AvroType type, JsonElement value)
+    private static string Brief(JsonElement value)
     {
         var raw = JsonMarshal.GetRawUtf8Value(value);
-        return Fail($"{AvroType.Brief(Encoding.UTF8.GetString(raw[..Math.Min(raw.Length, 404)]))} does not fit {type}");
+        return AvroType.Brief(Encoding.UTF8.GetString(raw[..Math.Min(raw.Length, 404)]));
     }
+
+    private bool Mismatch(AvroType type, JsonElement value) => Fail($"{Brief(value)} does not fit {type}");
+
+    private bool Advise(JsonElement value, string advice) => Fail($"{Brief(value)} does not fit: {advice}", isAdvice: true);
 
     private bool Within(string step)
     {
@@ -225,9 +272,9 @@ internal sealed class AvroWriter
         return false;
     }
 
-    private bool Fail(string reason)
+    private bool Fail(string reason, bool isAdvice = false)
     {
-        _reason = reason;
+        (_reason, _isAdvice) = (reason, isAdvice);
         return false;
     }
 }

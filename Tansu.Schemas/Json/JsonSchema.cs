@@ -53,7 +53,7 @@ internal sealed partial class JsonSchema : Schema
 
     public override string? TypeNameOf(ReadOnlyMemory<byte> datum, bool isFramed) => _title;
 
-    public override void Decode(ReadOnlyMemory<byte> datum, bool isFramed, Utf8JsonWriter json)
+    public override void Decode(ReadOnlyMemory<byte> datum, bool isFramed, Utf8JsonWriter json, bool isReadable = false)
     {
         using var document = Open(datum, out var problem);
         try

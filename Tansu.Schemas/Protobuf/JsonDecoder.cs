@@ -3,7 +3,7 @@ using System.Text.Json;
 namespace Tansu.Schemas.Protobuf;
 
 /// <summary>Writes a message that the checker has passed in Protobuf's JSON form.</summary>
-internal sealed class JsonDecoder(Utf8JsonWriter json)
+internal sealed class JsonDecoder(Utf8JsonWriter json, bool isReadable = false)
 {
     // Names of fields and enum values may be much longer than their numbers.
     private const int MaxBytes = 32 * 1024 * 1024;
@@ -35,6 +35,9 @@ internal sealed class JsonDecoder(Utf8JsonWriter json)
 
     private static IEnumerable<Item> Values(Message message, ReadOnlyMemory<byte> bytes, int number) =>
         Wire.Fields(bytes, message.Find).Where(found => found.Field.Number == number).SelectMany(found => found.Values);
+
+    private static string? TextOf(Field field, Item item) =>
+        WrittenTypes.TextOf(field, number => Values(field.Message!, item.Bytes, number).LastOrDefault());
 
     private bool WritesWellKnown(string name, Message message, ReadOnlyMemory<byte> bytes)
     {
@@ -117,6 +120,9 @@ internal sealed class JsonDecoder(Utf8JsonWriter json)
 
         switch (field.Type)
         {
+            case FieldType.Message when isReadable && TextOf(field, item) is { } text:
+                json.WriteStringValue(text);
+                break;
             case FieldType.Message or FieldType.Group:
                 Write(field.Message!, item.Bytes);
                 break;

@@ -2,6 +2,7 @@ using System.Buffers.Text;
 using System.Globalization;
 using System.Text;
 using System.Text.Json;
+using Tansu.Schemas.Values;
 
 namespace Tansu.Schemas.Protobuf;
 
@@ -157,6 +158,8 @@ internal sealed class JsonEncoder(Message root)
 
     private Item ItemOf(Field field, JsonElement value, int depth) => (field.Type, value.ValueKind) switch
     {
+        (FieldType.Message, JsonValueKind.String or JsonValueKind.Number) when WrittenTypes.AdviceFor(field) is { } advice =>
+            field.With(WrittenTypes.MessageOf(field, value.ToString()) ?? throw Invalid($"must be {advice}")),
         (FieldType.Message or FieldType.Group, _) => field.With(Encode(field.Message!, value, depth + 1)),
         (FieldType.Bool, JsonValueKind.True or JsonValueKind.False) => field.With(value.GetBoolean() ? 1UL : 0),
         (FieldType.Enum, JsonValueKind.Null) when WellKnown.IsNull(field) => field.With(0UL),
@@ -178,14 +181,16 @@ internal sealed class JsonEncoder(Message root)
             case FieldType.Enum when field.Enum!.Numbers.TryGetValue(text, out var number):
                 return field.With((ulong)number);
             case FieldType.Float or FieldType.Double:
+                var isFloat = field.Type == FieldType.Float;
                 return double.TryParse(text, NumberStyles.Float, CultureInfo.InvariantCulture, out var real)
+                    && (isFloat ? (float)real : real) is var stored
                     && (text is "NaN" or "Infinity" or "-Infinity"
-                        || double.IsFinite(field.Type == FieldType.Float ? (float)real : real))
+                        || (double.IsFinite(stored) && !Written.IsChanged(text.Trim(), stored, isFloat)))
                     ? field.With(Scalars.OfReal(field.Type, real))
                     : throw NotOfType(field);
             default:
-                return decimal.TryParse(text, NumberStyles.Float, CultureInfo.InvariantCulture, out var whole)
-                    && decimal.IsInteger(whole) && Scalars.OfInteger(field.Type, (Int128)whole) is { } bits
+                return Written.Unscaled(text.Trim(), 0) is { } whole
+                    && Scalars.OfInteger(field.Type, Int128.CreateSaturating(whole)) is { } bits
                     ? field.With(bits)
                     : throw NotOfType(field);
         }

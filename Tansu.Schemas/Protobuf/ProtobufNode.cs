@@ -69,7 +69,8 @@ internal sealed class ProtobufNode(string name, DataKind kind, Field source, par
         }
     }
 
-    private static int? Parameter(Field source, string key)
+    /// <summary>Reads a number among the parameters of a field's <c>field_meta</c>; null if it has none.</summary>
+    public static int? Parameter(Field source, string key)
     {
         try
         {

@@ -62,7 +62,7 @@ internal sealed partial class ProtobufSchema : Schema
     public override string? TypeNameOf(ReadOnlyMemory<byte> datum, bool isFramed) =>
         MessageOf(datum.Span, isFramed, out _)?.FullName;
 
-    public override void Decode(ReadOnlyMemory<byte> datum, bool isFramed, Utf8JsonWriter json)
+    public override void Decode(ReadOnlyMemory<byte> datum, bool isFramed, Utf8JsonWriter json, bool isReadable = false)
     {
         if (ProblemOf(datum, isFramed) is { } problem)
         {
@@ -70,7 +70,7 @@ internal sealed partial class ProtobufSchema : Schema
         }
 
         var message = MessageOf(datum.Span, isFramed, out var start)!;
-        new JsonDecoder(json).Write(message, datum[start..], namesType: message != _file.Messages[0]);
+        new JsonDecoder(json, isReadable).Write(message, datum[start..], namesType: message != _file.Messages[0]);
     }
 
     public override byte[] Encode(JsonElement value, bool isFramed)

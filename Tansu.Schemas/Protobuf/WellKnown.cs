@@ -1,4 +1,5 @@
 using System.Globalization;
+using Tansu.Schemas.Values;
 
 namespace Tansu.Schemas.Protobuf;
 
@@ -24,9 +25,9 @@ internal static class WellKnown
     public static string? TimeText(string name, long seconds, int nanos) => (name, seconds, nanos) switch
     {
         ("Timestamp", >= FirstSecond and <= LastSecond, >= 0 and < Billion) =>
-            $"{DateTimeOffset.FromUnixTimeSeconds(seconds).ToString(TimeFormat, Invariant)}{Fraction(nanos)}Z",
-        ("Duration", >= 0 and <= MaxDurationSeconds, >= 0 and < Billion) => $"{seconds}{Fraction(nanos)}s",
-        ("Duration", <= 0 and >= -MaxDurationSeconds, <= 0 and > -Billion) => $"-{-seconds}{Fraction(-nanos)}s",
+            $"{DateTimeOffset.FromUnixTimeSeconds(seconds).ToString(TimeFormat, Invariant)}{Written.Fraction(nanos)}Z",
+        ("Duration", >= 0 and <= MaxDurationSeconds, >= 0 and < Billion) => $"{seconds}{Written.Fraction(nanos)}s",
+        ("Duration", <= 0 and >= -MaxDurationSeconds, <= 0 and > -Billion) => $"-{-seconds}{Written.Fraction(-nanos)}s",
         _ => null,
     };
 
@@ -61,8 +62,4 @@ internal static class WellKnown
             ? (seconds, text[0] == '-' ? -nanos : nanos)
             : null;
     }
-
-    private static string Fraction(int nanos) => nanos == 0
-        ? ""
-        : "." + nanos.ToString("D9", Invariant)[..(nanos % 1_000_000 == 0 ? 3 : nanos % 1000 == 0 ? 6 : 9)];
 }

@@ -10,4 +10,5 @@ let tests =
         JsonFuzz.tests
         JsonSuite.tests
         ProtobufTests.tests
+        WrittenValues.tests
     ]

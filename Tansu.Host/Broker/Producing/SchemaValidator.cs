@@ -127,7 +127,8 @@ internal sealed class SchemaValidator(SchemaRegistry registry)
     private async ValueTask<Found> FindAsync(SchemaRule rule, int id, Guid? guid)
     {
         var (subject, state) = (rule.RuleSubject, _state!);
-        var schema = rule.NamesSchema ? await registry.FindAsync(state, id, guid, rule.AppendsTypeName ? null : subject)
+        var schema = rule.NamesSchema
+            ? await registry.FindAsync(state, id, guid, rule.AppendsTypeName ? null : SchemaSearch.demanded(id, guid, subject, state))
             : Registry.version(subject, Registry.Latest, false, state) is { IsOk: true } latest
                 ? await registry.ParsedAsync(state, subject, latest.ResultValue)
                 : null;

@@ -18,28 +18,34 @@ internal sealed partial class RegistryApi
     private static RegistryException SchemaNotFound(string name) =>
         new(RegistryError.SchemaNotFound, name is "" ? "Schema not found" : $"Schema {name} not found");
 
-    private static IEnumerable<Use> UsesOfGuid(RegistryState state, string guid) =>
-        Guid.TryParse(guid, out var parsed) ? Registry.versionsWith(parsed, state) : [];
+    /// <summary>The subject or the context within which the request names a schema.</summary>
+    private string AskedScope => SubjectName.qualify(_context, _call.Value("subject") ?? "");
 
-    private static IEnumerable<Use> UsesInContext(RegistryState state, string context, int id) =>
-        Registry.context(context, state).Guids.TryGetValue(id, out var guid)
-            ? Registry.versionsWith(guid, state).Where(use => use.Item2.Id == id && SubjectName.contextOf(use.Item1) == context)
-            : [];
+    private IEnumerable<Use> UsesOfGuid(RegistryState state, string guid) =>
+        Guid.TryParse(guid, out var parsed) ? SchemaSearch.uses(0, parsed, AskedScope, state) : [];
 
-    /// <summary>
-    /// Finds the versions with an id, in the context of the parameter <c>subject</c>. For a subject without a context,
-    /// the subjects of that name in other contexts count too, as in Confluent's registry.
-    /// </summary>
+    /// <summary>As in Confluent's registry, a subject outside the default context finds only its own ids.</summary>
     private IEnumerable<Use> UsesOfId(RegistryState state, string text)
     {
-        var (id, subject) = (RegistryCall.Number(text) ?? 0, SubjectName.qualify(_context, _call.Value("subject") ?? ""));
-        var context = SubjectName.contextOf(subject);
-        var uses = UsesInContext(state, context, id);
-        return context is not "" || subject is "" || uses.Any()
-            ? uses
-            : state.Contexts.Keys.Order(StringComparer.Ordinal)
-                .SelectMany(other => UsesInContext(state, other, id).Where(use => use.Subject == other + subject));
+        var (id, meant) = (RegistryCall.Number(text) ?? 0, SchemaSearch.resolve(AskedScope, state));
+        return SubjectName.contextOf(meant) is not "" && SubjectName.isSubject(meant) && SchemaSearch.owner(id, null, AskedScope, state) is ""
+            ? []
+            : SchemaSearch.uses(id, null, AskedScope, state);
     }
+
+    /// <summary>
+    /// Gives references their context if the client has asked within another one. It would look for them there, and
+    /// might find a stranger's.
+    /// </summary>
+    private SchemaContent WithContexts(SchemaContent content, string subject) =>
+        SubjectName.contextOf(subject) == SubjectName.contextOf(AskedScope) && _call.Value("referenceFormat") is not "qualified"
+            ? content
+            : new(
+                content.Format,
+                content.Text,
+                Array.ConvertAll(content.References, one => new SchemaReference(one.Name, SubjectName.ofReference(subject, one), one.Version)),
+                content.Metadata,
+                content.RuleSet);
 
     /// <summary>Finds the versions that the client may read. Throws if there are none.</summary>
     /// <param name="name">The schema's id or GUID.</param>
@@ -56,12 +62,24 @@ internal sealed partial class RegistryApi
 
     private async Task<RegistryAnswer> GetByIdAsync(string id, bool isBare)
     {
-        var (state, uses) = await FindAsync(id, UsesOfId, await _schemas.RecentAsync());
+        var (number, recent) = (RegistryCall.Number(id) ?? 0, await _schemas.RecentAsync());
+        var (state, uses) = await FindAsync(id, UsesOfId, SchemaSearch.isSettled(number, AskedScope, recent) ? recent : null);
         var (subject, version) = uses.First();
+        if (SchemaSearch.owner(number, null, AskedScope, state) is not "" and var owner && _access.MayRead(owner))
+        {
+            (subject, version) = (owner, Registry.versions(owner, true, state).Last(one => one.SchemaGuid == version.SchemaGuid));
+        }
+
         var (content, text) = await TextAsync(state, subject, version);
         return isBare ? new RegistryAnswer(200, Encoding.UTF8.GetBytes(text)) : RegistryAnswer.Object(json =>
         {
-            json.WriteSchema(version.SchemaGuid, content, text);
+            if (AskedScope is not "")
+            {
+                json.WriteString("subject", subject);
+                json.WriteNumber("version", version.Number);
+            }
+
+            json.WriteSchema(version.SchemaGuid, WithContexts(content, subject), text);
             if (_call.Is("fetchMaxId"))
             {
                 json.WriteNumber("maxId", Registry.context(SubjectName.contextOf(subject), state).LastId);
@@ -74,7 +92,7 @@ internal sealed partial class RegistryApi
         var (state, uses) = await FindAsync(guid, UsesOfGuid, await _schemas.RecentAsync());
         var (subject, version) = uses.First();
         var (content, text) = await TextAsync(state, subject, version);
-        return RegistryAnswer.Object(json => json.WriteSchema(version.SchemaGuid, content, text));
+        return RegistryAnswer.Object(json => json.WriteSchema(version.SchemaGuid, WithContexts(content, subject), text));
     }
 
     private async Task<RegistryAnswer> ListUsesAsync(string id, bool withVersions)

@@ -1,8 +1,8 @@
 using System.Text;
-using System.Text.Json.Nodes;
 using Tansu.Adapters.Schemas;
 using Tansu.Domain;
 using Tansu.Domain.Schemas;
+using Tansu.Schemas;
 
 namespace Tansu.Host.SchemaApi;
 
@@ -19,13 +19,19 @@ internal sealed partial class RegistryApi
     private string SubjectOf(RegistryState state, string name, Operation operation)
     {
         var subject = SubjectName.qualify(_context, name);
-        if (Registry.ownConfig(subject, state).TryGetValue("alias", out var alias))
+        var meant = SchemaSearch.resolve(subject, state);
+        if (meant != subject)
         {
-            subject = SubjectName.qualify(SubjectName.contextOf(_access.Require(Operation.Describe, subject)), JsonNode.Parse(alias)!.ToString());
+            _access.Require(Operation.Describe, subject);
         }
 
-        return _access.Require(operation, subject);
+        return _access.Require(operation, meant);
     }
+
+    /// <summary>The subjects in other contexts that answer in a subject's place, if the client may read them.</summary>
+    /// <remarks>The mirror of 0.2.0 would take a namesake that it is importing for the subject itself.</remarks>
+    private IEnumerable<string> Namesakes(RegistryState state, string subject) => SchemaSearch.namesakes(subject, state)
+        .Where(other => _access.MayRead(other) && state.Modes.GetValueOrDefault(other) != RegistryMode.Import);
 
     private async Task<(RegistryState State, string Subject)> ReadAsync(string name, Operation operation)
     {
@@ -72,6 +78,8 @@ internal sealed partial class RegistryApi
     private async Task<RegistryAnswer> GetVersionAsync(string name, string version, bool isBare)
     {
         var (state, subject) = await ReadAsync(name, Operation.Describe);
+        bool HasVersion(string one) => Registry.version(one, RegistryCall.Version(version), _call.Is("deleted"), state).IsOk;
+        subject = HasVersion(subject) ? subject : Namesakes(state, subject).FirstOrDefault(HasVersion) ?? subject;
         var found = VersionOf(state, subject, version, _call.Is("deleted"));
         return isBare
             ? new RegistryAnswer(200, Encoding.UTF8.GetBytes((await TextAsync(state, subject, found)).Text))
@@ -106,10 +114,24 @@ internal sealed partial class RegistryApi
     {
         var (state, subject) = await ReadAsync(name, Operation.Describe);
         var (request, withDeleted) = (ReadSchema(subject), _call.Is("deleted"));
-        var found = Registry.version(subject, Registry.Latest, withDeleted, state).IsOk
-            ? await _schemas.LookUpAsync(state, subject, request, withDeleted)
-            : throw SubjectNotFound(subject);
-        return await AnswerAsync(state, subject, found ?? throw SchemaNotFound(""));
+        bool Exists(string one) => Registry.version(one, Registry.Latest, withDeleted, state).IsOk;
+        bool MayRefer(string one) => Array.TrueForAll(request.References, used => _access.MayRead(SubjectName.ofReference(one, used)));
+        foreach (var one in Namesakes(state, subject).Where(MayRefer).Prepend(subject).Where(Exists))
+        {
+            try
+            {
+                if (await _schemas.LookUpAsync(state, one, request, withDeleted) is { } found)
+                {
+                    return await AnswerAsync(state, one, found);
+                }
+            }
+            catch (SchemaException) when (one != subject)
+            {
+                // The other context lacks a reference of the schema.
+            }
+        }
+
+        throw Exists(subject) ? SchemaNotFound("") : SubjectNotFound(subject);
     }
 
     private async Task<RegistryAnswer> RegisterAsync(string name)

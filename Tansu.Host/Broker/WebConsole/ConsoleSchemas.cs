@@ -17,6 +17,7 @@ internal sealed class ConsoleSchemas(Broker broker, ConnectionInfo user)
 
     private readonly SubjectAccess _access = new(broker.Authorizer, new Requester(user.Principal, user.Address));
     private Task<RegistryState>? _state;
+    private Task<RegistryState>? _recent;
 
     /// <summary>Whether the cluster has ever had a schema. Costs no request to the store.</summary>
     public bool IsInUse => broker.Cluster.Catalog.HasSchemaLog;
@@ -83,16 +84,21 @@ internal sealed class ConsoleSchemas(Broker broker, ConnectionInfo user)
         return ConfigOf(topic, $"confluent.{part}.schema.validation") == "true" ? null : NamedSubjectOf(topic, part);
     }
 
-    /// <summary>Finds the schema that a record names; null if there is none that the user may read.</summary>
-    public async Task<RegisteredSchema?> FindAsync(int id, Guid? schemaGuid)
+    /// <summary>Finds the schema that a key or value names; null if there is none that the user may read.</summary>
+    public async Task<RegisteredSchema?> FindAsync(string topic, bool isKey, int id, Guid? schemaGuid)
     {
-        // Ask the state first: many binary keys look like an id, and each unknown id would cost a request to the store.
-        var state = await (_state ??= Schemas.RecentAsync().AsTask());
-        var guid = schemaGuid.GetValueOrDefault();
-        return (schemaGuid is not null || Registry.context("", state).Guids.TryGetValue(id, out guid))
-            && state.Schemas.TryGetValue(guid, out var known)
-            && known.Subjects.Any(_access.MayRead)
-            ? await Schemas.FindAsync(id, schemaGuid, null)
+        var part = isKey ? "key" : "value";
+        var subject = NamedSubjectOf(topic, part) ?? $"{topic}-{part}";
+
+        // Ask a recent state first: many binary keys look like an id, and must not cost a request to the store.
+        var state = await (_recent ??= Schemas.RecentAsync().AsTask());
+        if (schemaGuid is null && !SchemaSearch.isSettled(id, subject, state) && SchemaSearch.uses(id, null, subject, state).Any())
+        {
+            state = await StateAsync();
+        }
+
+        return SchemaSearch.uses(id, schemaGuid, subject, state).Select(static use => use.Item1).FirstOrDefault(_access.MayRead) is { } readable
+            ? await Schemas.FindAsync(state, id, schemaGuid, readable)
             : null;
     }
 

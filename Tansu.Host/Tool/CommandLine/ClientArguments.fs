@@ -82,6 +82,7 @@ type internal ClientArgument =
     | Producers of count: string
     | Quotas
     | Raw
+    | Readable
     | Record_Size of bytes: string
     | Records of count: string
     | Reference of reference: string
@@ -194,6 +195,7 @@ type internal ClientArgument =
         | Producers value -> "--producers", value
         | Quotas -> "--quotas", ""
         | Raw -> "--raw", ""
+        | Readable -> "--readable", ""
         | Record_Size value -> "--record-size", value
         | Records value -> "--records", value
         | Reference value -> "--reference", value

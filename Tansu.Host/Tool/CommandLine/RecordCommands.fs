@@ -148,6 +148,7 @@ module internal RecordCommands =
                 flag "--json" "" "The same as --format json."
                 flag "--null-value" "text" "The text to print for a null key or value. [default: nothing]"
                 flag "--decode" "" "Print keys and values that name a schema of the registry as JSON."
+                flag "--readable" "" "The same, with decimals, dates, times and UUIDs as people write them."
                 registry "http://localhost:8081"
             ]
     ]

@@ -256,7 +256,8 @@ module internal RecordReading =
                 else
                     format |> Option.map unescape |> Option.toObj
             IsJson = isJson
-            Decodes = has "--decode" typed || has "--registry" typed
+            Decodes = has "--decode" typed || has "--registry" typed || has "--readable" typed
+            IsReadable = has "--readable" typed
             NullValue = one "--null-value" typed |> Option.defaultValue ""
         }
 

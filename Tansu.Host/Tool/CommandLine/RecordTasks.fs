@@ -80,6 +80,8 @@ type ConsumeTask = {
     IsJson: bool
     /// Whether to print keys and values that name a schema as JSON.
     Decodes: bool
+    /// Whether that JSON has decimals, dates, times and UUIDs as people write them.
+    IsReadable: bool
     /// The text to print for null.
     NullValue: string
 }

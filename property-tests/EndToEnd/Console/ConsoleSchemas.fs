@@ -171,6 +171,23 @@ let tests =
                     let stored = api.Get(recordsOf topic) |> column "records" "value" |> List.exactlyOne
                     Expect.equal (stored = datum) (isFramed = "false") $"the bare datum in {topic}"
 
+        testCase "an id counts in the context of its topic's subject, and a hidden schema is replaced by no other"
+        <| fun () ->
+            withLoginAnd withRegistry (fun broker ->
+                let root = Api(broker, []).As("root", "sécret").WithToken()
+                register broker "shown-key" """{"name":"cents","type":"long"}"""
+                register broker ":.plant:shown-value" """{"name":"watts","type":"long"}"""
+                root.Must("POST", "topics?topic=shown") |> ignore
+
+                root.Must("POST", "records?topic=shown", ofBytes "\000\000\000\000\001\002"B)
+                |> ignore
+
+                let shown (api: Api) =
+                    api.Get(recordsOf "shown" + "&decode=true") |> column "records" "value"
+
+                Expect.equal (shown root) [ """{"watts":1}""" ] "decoded"
+                Expect.equal (shown (Api(broker, []).As("anna", "hers"))) [ "\000\000\000\000\001\002" ] "no ACL")
+
         testCase "a user sees only the schemas of the topics that it may describe"
         <| fun () ->
             withLoginAnd withRegistry (fun broker ->

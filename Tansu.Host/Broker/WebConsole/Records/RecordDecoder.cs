@@ -27,7 +27,7 @@ internal sealed class RecordDecoder(ConsoleSchemas schemas, string topic, int ma
 
     private readonly string? _keySubject = schemas.UnframedSubjectOf(topic, isKey: true);
     private readonly string? _valueSubject = schemas.UnframedSubjectOf(topic, isKey: false);
-    private readonly Dictionary<(string? Subject, int Id, Guid? SchemaGuid), Task<RegisteredSchema?>> _lookups = [];
+    private readonly Dictionary<(bool IsKey, int Id, Guid? SchemaGuid), Task<RegisteredSchema?>> _lookups = [];
     private readonly HashSet<Guid> _held = [];
     private long _spentBytes;
 
@@ -49,10 +49,10 @@ internal sealed class RecordDecoder(ConsoleSchemas schemas, string topic, int ma
             return true;
         }
 
-        if (!_lookups.TryGetValue((subject, framing.Id, framing.SchemaGuid), out var lookup))
+        if (!_lookups.TryGetValue((isKey, framing.Id, framing.SchemaGuid), out var lookup))
         {
-            lookup = subject is null ? schemas.FindAsync(framing.Id, framing.SchemaGuid) : schemas.LatestAsync(subject);
-            _lookups.Add((subject, framing.Id, framing.SchemaGuid), lookup);
+            lookup = subject is null ? schemas.FindAsync(topic, isKey, framing.Id, framing.SchemaGuid) : schemas.LatestAsync(subject);
+            _lookups.Add((isKey, framing.Id, framing.SchemaGuid), lookup);
             _spentBytes += LookupBytes;
         }
 

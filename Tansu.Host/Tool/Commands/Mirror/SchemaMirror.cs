@@ -120,7 +120,7 @@ internal sealed class SchemaMirror(RegistryClient source, RegistryClient target,
             _equal[(subject, version)] = schema.Id;
             foreach (var reference in schema.References)
             {
-                await CopyAsync(waiting, reference.Subject, reference.Version);
+                await CopyAsync(waiting, schema.SubjectOf(reference), reference.Version);
             }
 
             await CopyAsync(subject, schema);

@@ -239,7 +239,7 @@ internal sealed class ConsumeCommand(
     }
 
     // Stops at a record whose schema must be fetched first, and returns that schema. The offset is then that record's.
-    private (int, Guid?)? Print(FetchedBatch batch, ref long fromOffset)
+    private NamedSchema? Print(FetchedBatch batch, ref long fromOffset)
     {
         var next = -1L;
         var end = EndOf(batch.Partition);
@@ -253,7 +253,7 @@ internal sealed class ConsumeCommand(
                     continue;
                 }
 
-                if (decoder?.Missing(record) is { } schema)
+                if (decoder?.Missing(batch.Partition.Topic, record) is { } schema)
                 {
                     fromOffset = record.Offset;
                     return schema;

@@ -2,13 +2,17 @@ using System.Buffers;
 using System.Text.Encodings.Web;
 using System.Text.Json;
 using Tansu.Client;
+using Tansu.Codec;
 using Tansu.Codec.Records;
 using Tansu.Schemas;
 
 namespace Tansu.Host.Commands.Schemas;
 
+/// <summary>The schema that a key or value names. An id needs its topic, since each context has its own ids.</summary>
+internal readonly record struct NamedSchema(string Topic, bool IsKey, int Id, Guid? Guid);
+
 /// <summary>Turns keys and values in Confluent's framing into JSON, by the schemas of a registry.</summary>
-internal sealed class RecordDecoder(RegistryClient registry, TextWriter errors)
+internal sealed class RecordDecoder(RegistryClient registry, KafkaAdmin admin, bool isReadable, TextWriter errors)
 {
     private const int MaxCachedBytes = 128 * 1024 * 1024;
     private const int MaxNotes = 10;
@@ -16,19 +20,20 @@ internal sealed class RecordDecoder(RegistryClient registry, TextWriter errors)
     private static readonly JsonWriterOptions Relaxed = new() { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping };
 
     // Without a schema, an entry has the reason.
-    private readonly Dictionary<(int Id, Guid? Guid), (Schema? Schema, string? Problem)> _schemas = [];
+    private readonly Dictionary<NamedSchema, (Schema? Schema, string? Problem)> _schemas = [];
+    private readonly Dictionary<(string Topic, bool IsKey), string> _subjects = [];
     private readonly HashSet<string> _noted = [];
     private readonly ArrayBufferWriter<byte> _key = new();
     private readonly ArrayBufferWriter<byte> _value = new();
     private long _cachedBytes;
 
     /// <summary>A schema that the record needs and that has not been fetched; null for none.</summary>
-    public (int Id, Guid? Guid)? Missing(in Record record) =>
-        Missing(record, isKey: true) ?? Missing(record, isKey: false);
+    public NamedSchema? Missing(string topic, in Record record) =>
+        Missing(topic, record, isKey: true) ?? Missing(topic, record, isKey: false);
 
     /// <summary>Fetches a schema with its references.</summary>
     /// <exception cref="KafkaClientException">The registry refuses, or does not answer.</exception>
-    public async Task FetchAsync((int Id, Guid? Guid) name, CancellationToken cancellationToken)
+    public async Task FetchAsync(NamedSchema name, CancellationToken cancellationToken)
     {
         if (_cachedBytes > MaxCachedBytes)
         {
@@ -38,7 +43,7 @@ internal sealed class RecordDecoder(RegistryClient registry, TextWriter errors)
 
         // Small binary numbers look like the id 0, which no registry gives.
         var found = name.Guid is { } guid ? await registry.SchemaAsync(guid, cancellationToken)
-            : name.Id > 0 ? await registry.SchemaAsync(name.Id, null, cancellationToken)
+            : name.Id > 0 ? await registry.SchemaAsync(name.Id, await SubjectAsync(name, cancellationToken), cancellationToken)
             : null;
         var shown = name.Guid is null ? $"schema {name.Id}" : $"schema {name.Guid}";
         try
@@ -57,7 +62,7 @@ internal sealed class RecordDecoder(RegistryClient registry, TextWriter errors)
     }
 
     /// <summary>
-    /// The JSON of a key or value whose schema is not <see cref="Missing(in Record)"/>, valid until the next record.
+    /// The JSON of a key or value whose schema has been fetched, valid until the next record.
     /// Null if that has no framing or cannot be decoded.
     /// </summary>
     public ReadOnlyMemory<byte>? Decode(TopicPartition partition, in Record record, bool isKey)
@@ -67,7 +72,7 @@ internal sealed class RecordDecoder(RegistryClient registry, TextWriter errors)
             return null;
         }
 
-        var (schema, problem) = _schemas[(framing.Id, framing.SchemaGuid)];
+        var (schema, problem) = _schemas[new(partition.Topic, isKey, framing.Id, framing.SchemaGuid)];
         try
         {
             if (schema is not null)
@@ -75,7 +80,7 @@ internal sealed class RecordDecoder(RegistryClient registry, TextWriter errors)
                 var bytes = isKey ? _key : _value;
                 bytes.ResetWrittenCount();
                 using var json = new Utf8JsonWriter(bytes, Relaxed);
-                schema.Decode(framing.Datum, framing.IsFramed, json);
+                schema.Decode(framing.Datum, framing.IsFramed, json, isReadable);
                 json.Flush();
                 return bytes.WrittenMemory;
             }
@@ -95,10 +100,33 @@ internal sealed class RecordDecoder(RegistryClient registry, TextWriter errors)
         return null;
     }
 
-    private (int, Guid?)? Missing(in Record record, bool isKey) =>
-        TryRead(record, isKey, out var framing) && !_schemas.ContainsKey((framing.Id, framing.SchemaGuid))
-            ? (framing.Id, framing.SchemaGuid)
+    private NamedSchema? Missing(string topic, in Record record, bool isKey) =>
+        TryRead(record, isKey, out var framing) && new NamedSchema(topic, isKey, framing.Id, framing.SchemaGuid) is var name
+            && !_schemas.ContainsKey(name)
+            ? name
             : null;
+
+    /// <summary>Finds the subject that a topic's configuration names, or else the usual one.</summary>
+    private async Task<string> SubjectAsync(NamedSchema name, CancellationToken cancellationToken)
+    {
+        if (!_subjects.TryGetValue((name.Topic, name.IsKey), out var subject))
+        {
+            var part = name.IsKey ? "key" : "value";
+            try
+            {
+                var configs = await admin.DescribeConfigsAsync(ConfigResourceType.Topic, name.Topic, cancellationToken);
+                subject = Array.Find(configs, config => config.Name == $"tansu.{part}.schema.subject")?.Value;
+            }
+            catch (KafkaClientException refused) when (refused.Code == ErrorCode.TopicAuthorizationFailed)
+            {
+                // Consumers need no ACL for DescribeConfigs.
+            }
+
+            _subjects[(name.Topic, name.IsKey)] = subject = string.IsNullOrEmpty(subject) ? $"{name.Topic}-{part}" : subject;
+        }
+
+        return subject;
+    }
 
     private static bool TryRead(in Record record, bool isKey, out Framing framing)
     {

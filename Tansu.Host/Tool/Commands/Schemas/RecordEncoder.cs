@@ -28,7 +28,7 @@ internal sealed class RecordEncoder(string subject, int id, Schema schema, bool 
                 return null;
             }
 
-            var latest = await registry!.VersionAsync(
+            var latest = await registry!.SearchAsync(
                 subject, RegistryClient.Latest, withDeleted: false, cancellationToken)
                 ?? throw ClientProtection.Refuse(
                     $"the registry at {registry.Address} has no subject {subject}: see `tansu schema register --help`");

@@ -62,7 +62,9 @@ internal sealed class SchemaCommands(RegistryClient registry, CommandOutput outp
         var references = new List<SchemaReference>();
         foreach (var (name, subject, version) in file.SchemaReferences)
         {
-            references.Add(new(name, subject, (await VersionAsync(subject, version)).Version));
+            // Without a context of its own, a reference is in that of the schema's subject.
+            var context = RegisteredSchema.ContextOf(subject) is "" ? RegisteredSchema.ContextOf(file.SubjectName) : "";
+            references.Add(new(name, subject, (await VersionAsync(context + subject, version)).Version));
         }
 
         return new(file.SchemaType ?? FormatOf(file.SchemaPath, text), text, references);

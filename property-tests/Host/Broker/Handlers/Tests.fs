@@ -27,7 +27,12 @@ let tests =
         Upgrades.tests
         AddedShards.tests
         DataStores.tests
-        testList "schema registry" [ RegistryRoutes.tests; RegistryFormats.tests; RegistryLogs.tests ]
+        testList "schema registry" [
+            RegistryRoutes.tests
+            RegistryContexts.tests
+            RegistryFormats.tests
+            RegistryLogs.tests
+        ]
         ClusterConfigs.tests
         Pipelining.tests
         SeveralNodes.tests
@@ -46,6 +51,7 @@ let tests =
         StreamsGroups.tests
         ConsumerGroups.tests
         ShareQueues.tests
+        ShareGrowth.tests
         ShareLimits.tests
         Transacting.tests
         PartialFetches.tests

@@ -139,6 +139,7 @@ let private consuming format isJson nullValue : ConsumeTask = {
     Format = format
     IsJson = isJson
     Decodes = false
+    IsReadable = false
     NullValue = nullValue
 }
 

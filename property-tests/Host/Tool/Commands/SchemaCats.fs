@@ -34,6 +34,9 @@ type private Scene(scratch: Scratch, broker: RealBroker) =
         Expect.equal ran.ExitCode 0 ran.Error
         List.ofArray (ran.Output.Replace('"', '\'').Split('\n', StringSplitOptions.RemoveEmptyEntries))
 
+    member _.Tool(words: string) =
+        (succeed bootstrap (List.ofArray (words.Split ' '))).Result |> ignore
+
     member _.Register(subject: string, file: string, text: string, flags: string list) =
         let path = Path.Combine(scratch.Path, file)
         File.WriteAllText(path, text.Replace('\'', '"'))
@@ -119,6 +122,28 @@ let private mixed (scene: Scene) =
     Expect.stringContains ran.Error "offset 4: the value is printed as it is" "a damaged datum"
     Expect.equal (scene.Ok "consume m --from 1 --count 2") [ "{'id':2}"; "{'id':3}" ] "a part of a batch"
 
+/// The default context has other schemas with the ids 1 and 2, and with the reference's subject.
+let private contexts (scene: Scene) =
+    let watts =
+        "{'type':'fixed','name':'W','size':2,'logicalType':'decimal','precision':4,'scale':2}"
+
+    let meter = "{'type':'record','name':'M','fields':[{'name':'watts','type':'W'}]}"
+    scene.Register(":.plant:avro", "w.avsc", watts, [])
+    scene.Register(":.plant:meters-value", "m.avsc", meter, [ "--reference"; "W=avro" ])
+
+    for topic in [ "meters"; "gauges" ] do
+        scene.Ok($"produce {topic} --value-subject meters-value", "{'watts':'4.50'}\n{'watts':0.53}\n")
+        |> ignore
+
+    scene.Tool "config set --topic gauges tansu.value.schema.subject=:.plant:meters-value"
+    let readable = [ "{'watts':'4.50'}"; "{'watts':'0.53'}" ]
+
+    for topic in [ "meters"; "gauges" ] do
+        Expect.equal (scene.Ok $"consume {topic} --readable") readable topic
+
+    let printed = scene.Ok "consume meters"
+    Expect.equal printed [ @"{'watts':'\u0001Â'}"; @"{'watts':'\u00005'}" ] "Avro's own JSON"
+
 let private failures (scene: Scene) =
     let closed = $"http://127.0.0.1:{Machine.freePort ()}"
 
@@ -152,5 +177,5 @@ let tests =
 
         let scene = Scene(scratch, broker)
 
-        for step in [ formats; keys; mixed; failures ] do
+        for step in [ formats; keys; mixed; contexts; failures ] do
             step scene

@@ -184,6 +184,28 @@ let private mirroring =
         Expect.equal (target.Schema 0 "show own") "\"float\"\n" "the target's schema stays"
         Expect.isFalse ((target.Send "GET /mode/other" "").Contains "IMPORT") "the mode after a failure"
 
+let private contexts =
+    testCase "subjects of one name in several contexts are registered and mirrored, each with its own references"
+    <| fun () ->
+        use source = new Registry()
+        use target = new Registry()
+
+        let id, first =
+            source.File "id.json" "{'type':'integer'}", source.File "first.json" (order "")
+
+        for context in [ ":.test:"; "" ] do
+            Expect.stringContains (source.Schema 1 $"show {context}z-id") "does not exist" "only in another context"
+            Expect.stringContains (source.Schema 0 $"register {context}z-id {id}") "registered as version 1" context
+
+            source.Schema 0 $"register {context}orders {first} --reference id.json=z-id"
+            |> ignore
+
+            expect 0 $"mirror --from-registry {source.Url} --to-registry {target.Url}"
+            |> ignore
+
+            let all = "GET /schemas?subjectPrefix=:*:"
+            Expect.equal (target.Send all "") (source.Send all "") "the copy"
+
 let private logins =
     testCase "a secured registry takes a user's password, which is never printed"
     <| fun () ->
@@ -276,4 +298,4 @@ let private usage =
             Expect.equal (SchemaCommands.FormatOf(path, text)) format text
 
 let tests =
-    testList "schemas" [ managing; Layer.slow mirroring; Layer.slow logins; mishaps; usage ]
+    testList "schemas" [ managing; Layer.slow mirroring; contexts; Layer.slow logins; mishaps; usage ]

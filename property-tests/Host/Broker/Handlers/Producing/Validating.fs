@@ -91,6 +91,16 @@ let private close (desk: Desk) =
 
 let tests =
     testList "schema validation" [
+        deskTest "a subject in another context counts while the default context has none of its name" (fun desk ->
+            task {
+                let! _ = desk.Create("users", 1, [ framed; data ])
+                let! _ = register desk "orders-value" "AVRO" "\"long\""
+                let! _ = register desk ":.shop:users-value" "AVRO" user
+                do! expect desk "users" (values [ named 1 ada; named 1 [| 2uy |] ]) [ 1, "does not fit schema 1" ]
+                let! own = register desk "users-value" "AVRO" user
+                do! expect desk "users" (values [ named 1 ada; named own.Id ada ]) [ 0, "names schema 1" ]
+            })
+
         deskTest "each record without a schema of the subject is named, and only its batch is refused" (fun desk ->
             task {
                 let! _ = desk.Create("users", 2, [ framed ])

@@ -1,0 +1,158 @@
+using System.Buffers;
+using System.Globalization;
+using System.Numerics;
+
+namespace Tansu.Schemas.Values;
+
+/// <summary>Reads and prints numbers, dates and times as people write them. Nothing is ever rounded.</summary>
+internal static class Written
+{
+    /// <summary>The most digits of a decimal, and the largest exponent. Longer numbers take too much work.</summary>
+    public const int MaxDigits = 1000;
+
+    public const long NanosPerSecond = 1_000_000_000, NanosPerDay = 86_400 * NanosPerSecond;
+
+    /// <summary>The day number of 1970-01-01.</summary>
+    private const int EpochDay = 719_162;
+
+    private const string DateFormat = "yyyy-MM-dd";
+
+    private static readonly CultureInfo Invariant = CultureInfo.InvariantCulture;
+    private static readonly SearchValues<char> NumberLetters = SearchValues.Create("0123456789+-.eE");
+    private static readonly string[] ClockFormats = ["HH:mm:ss", "HH:mm"];
+    private static readonly string[] ZoneFormats = [@"hh\:mm", "hhmm", "hh"];
+
+    /// <summary>Reads a number such as -4.50 or 1e3; null for any other text.</summary>
+    public static (BigInteger Unscaled, int Scale)? Number(string text)
+    {
+        var (mark, exponent) = (text.AsSpan().IndexOfAny('e', 'E'), 0);
+        if (text.Length > MaxDigits + 16 || text.AsSpan().ContainsAnyExcept(NumberLetters)
+            || (mark >= 0 && !int.TryParse(text.AsSpan(mark + 1), NumberStyles.AllowLeadingSign, Invariant, out exponent))
+            || exponent is > MaxDigits or < -MaxDigits)
+        {
+            return null;
+        }
+
+        var parts = (mark < 0 ? text : text[..mark]).Split('.', 2);
+        var fraction = parts is [_, var digits] ? digits : "";
+        return !fraction.AsSpan().ContainsAnyExceptInRange('0', '9')
+            && BigInteger.TryParse(parts[0] + fraction, NumberStyles.AllowLeadingSign, Invariant, out var unscaled)
+            ? (unscaled, fraction.Length - exponent)
+            : null;
+    }
+
+    /// <summary>Reads a number in units of a scale; null if it is none, or has more digits after its point.</summary>
+    public static BigInteger? Unscaled(string text, int scale)
+    {
+        if (Number(text) is not var (unscaled, own) || scale is > MaxDigits or < -MaxDigits)
+        {
+            return null;
+        }
+
+        var power = BigInteger.Pow(10, Math.Abs(scale - own));
+        return scale >= own ? unscaled * power : (unscaled % power).IsZero ? unscaled / power : null;
+    }
+
+    /// <summary>The number of digits.</summary>
+    public static int DigitsOf(BigInteger number) => BigInteger.Abs(number).ToString(Invariant).Length;
+
+    /// <summary>Prints a big-endian decimal; null if it has no bytes, or too many digits.</summary>
+    public static string? NumberText(ReadOnlySpan<byte> bytes, long scale)
+    {
+        if (bytes.Length is 0 or > MaxDigits * 2 / 5 || scale is > MaxDigits or < -MaxDigits)
+        {
+            return null;
+        }
+
+        var unscaled = new BigInteger(bytes, isUnsigned: false, isBigEndian: true);
+        var digits = BigInteger.Abs(unscaled).ToString(Invariant).PadLeft((int)Math.Max(0, scale) + 1, '0');
+        return (unscaled.Sign < 0 ? "-" : "")
+            + (scale > 0 ? digits.Insert(digits.Length - (int)scale, ".") : scale < 0 ? $"{digits}e{-scale}" : digits);
+    }
+
+    /// <summary>
+    /// Whether a finite float or double is another number than its text: zero for a tiny number, or another whole
+    /// number. A fraction always becomes its nearest neighbour.
+    /// </summary>
+    public static bool IsChanged(string text, double real, bool isFloat)
+    {
+        var mark = text.AsSpan().IndexOfAny('e', 'E');
+        if (real == 0)
+        {
+            return text.AsSpan(0, mark < 0 ? text.Length : mark).ContainsAnyInRange('1', '9');
+        }
+
+        // Programs print the shortest digits that mean the same float, and fill them up with zeros.
+        return mark < 0 && Math.Abs(real) >= (isFloat ? 1L << 24 : 1L << 53)
+            && Unscaled(text, 0) is { } whole
+            && whole != new BigInteger(real)
+            && whole != Unscaled(real.ToString(Invariant), 0)
+            && !(isFloat && whole == Unscaled(((float)real).ToString(Invariant), 0));
+    }
+
+    /// <summary>Reads a date such as 2026-01-31; null for any other text.</summary>
+    public static DateOnly? Date(ReadOnlySpan<char> text) =>
+        DateOnly.TryParseExact(text, DateFormat, Invariant, DateTimeStyles.None, out var date) ? date : null;
+
+    /// <summary>Reads a date as days since 1970; null for any other text.</summary>
+    public static long? Days(ReadOnlySpan<char> text) => Date(text)?.DayNumber - EpochDay;
+
+    /// <summary>Prints days since 1970; null outside the years 1 to 9999.</summary>
+    public static string? DateText(Int128 days) => days >= -EpochDay && days <= DateOnly.MaxValue.DayNumber - EpochDay
+        ? DateOnly.FromDayNumber((int)days + EpochDay).ToString(DateFormat, Invariant)
+        : null;
+
+    /// <summary>Reads a time of day such as 12:30 or 12:30:45.5, in nanoseconds; null for any other text.</summary>
+    public static long? Time(ReadOnlySpan<char> text)
+    {
+        // The parsers of .NET keep only seven digits of a second.
+        var hasFraction = text is [_, _, _, _, _, _, _, _, '.', _, ..];
+        var fraction = hasFraction ? text[9..].TrimEnd('0') : "";
+        return fraction.Length <= 9 && !fraction.ContainsAnyExceptInRange('0', '9')
+            && TimeOnly.TryParseExact(hasFraction ? text[..8] : text, ClockFormats, Invariant, DateTimeStyles.None, out var time)
+            ? (time.Ticks * TimeSpan.NanosecondsPerTick) + long.Parse(fraction.ToString().PadRight(9, '0'), Invariant)
+            : null;
+    }
+
+    /// <summary>Prints the nanoseconds of a day; null if the day has no such time.</summary>
+    public static string? TimeText(Int128 nanos) => nanos >= 0 && nanos < NanosPerDay
+        ? new TimeOnly((long)nanos / TimeSpan.NanosecondsPerTick).ToString(ClockFormats[0], Invariant)
+            + Fraction((int)(nanos % NanosPerSecond))
+        : null;
+
+    /// <summary>Reads a date with a time, in nanoseconds since 1970; null for any other text.</summary>
+    /// <param name="text">The text, such as 2026-01-31T12:30:45Z.</param>
+    /// <param name="hasZone">Whether the text must end with Z or an offset. Otherwise it must not.</param>
+    public static Int128? Timestamp(ReadOnlySpan<char> text, bool hasZone)
+    {
+        if (text.Length < 11 || text[10] is not ('T' or 't' or ' '))
+        {
+            return null;
+        }
+
+        var clock = text[11..];
+        var (zone, offset) = (clock.IndexOfAny("Zz+-"), TimeSpan.Zero);
+        if (hasZone != (zone >= 0) || (hasZone && clock[zone..] is not ("Z" or "z")
+            && !(clock[zone] is '+' or '-' && TimeSpan.TryParseExact(clock[(zone + 1)..], ZoneFormats, Invariant, out offset))))
+        {
+            return null;
+        }
+
+        var ahead = offset.Ticks * TimeSpan.NanosecondsPerTick * (hasZone && clock[zone] == '-' ? -1 : 1);
+        return Days(text[..10]) is { } days && Time(hasZone ? clock[..zone] : clock) is { } time
+            ? ((Int128)days * NanosPerDay) + time - ahead
+            : null;
+    }
+
+    /// <summary>Prints nanoseconds since 1970, without a zone; null outside the years 1 to 9999.</summary>
+    public static string? TimestampText(Int128 nanos)
+    {
+        var time = ((nanos % NanosPerDay) + NanosPerDay) % NanosPerDay;
+        return DateText((nanos - time) / NanosPerDay) is { } date ? $"{date}T{TimeText(time)}" : null;
+    }
+
+    /// <summary>Prints the fraction of a second, with its point and 3, 6 or 9 digits; empty for none.</summary>
+    public static string Fraction(int nanos) => nanos == 0
+        ? ""
+        : "." + nanos.ToString("D9", Invariant)[..(nanos % 1_000_000 == 0 ? 3 : nanos % 1000 == 0 ? 6 : 9)];
+}
