@@ -50,6 +50,7 @@ let tests =
             Lane.clients GroupHelloWorld.tests
             GroupFeatures.tests
             GroupMixing.tests
+            JavaClients.tests
             Layer.quick (Lane.clients Transactions.tests)
             Lane.clients TransactionReaders.tests
             Pipeline.tests

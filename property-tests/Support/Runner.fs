@@ -135,6 +135,7 @@ type private Running(path: string) =
                 beforeEach = fun name isVerbose -> both (this.Begin name) (printer.beforeEach name isVerbose)
                 passed = fun name took -> both (this.End name) (printer.passed name took)
                 failed = fun name message took -> both (this.End name) (printer.failed name message took)
+                ignored = fun name reason -> both (this.End name) (printer.ignored name reason)
                 exn = fun name error took -> both (this.End name) (printer.exn name error took)
         }
 

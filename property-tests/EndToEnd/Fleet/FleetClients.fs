@@ -4,7 +4,6 @@ module Tansu.PropertyTests.EndToEnd.FleetClients
 
 open System
 open System.Diagnostics
-open System.IO
 open System.Text
 open System.Threading
 open System.Threading.Tasks
@@ -14,12 +13,6 @@ open Tansu.PropertyTests.EndToEnd.PipelineWorker
 open Tansu.PropertyTests.EndToEnd.RealBroker
 
 let partitions = 6
-
-/// Folder with Java's client, if KAFKA_HOME names an unpacked release of Apache Kafka.
-let javaLibraries =
-    Environment.GetEnvironmentVariable "KAFKA_HOME"
-    |> Option.ofObj
-    |> Option.map (fun home -> Path.Combine(home, "libs"))
 
 /// Running producer and copiers of one client library. Record n goes to partition n modulo the number of partitions.
 type Flow = {
@@ -85,11 +78,9 @@ let librdkafka (bootstrap: string) =
     }
 
 let java (libraries: string) (bootstrap: string) =
-    let source =
-        Path.Combine(Machine.repository, "property-tests", "clients", "Copier.java")
-
     let arguments =
-        [ "-XX:TieredStopAtLevel=1"; "-cp"; libraries + "/*"; source; bootstrap ]
+        JavaClients.argumentsOf libraries "Copier"
+        @ [ bootstrap ]
         @ javaTopics
         @ [ string partitions ]
 

@@ -152,7 +152,7 @@ let disturb (arguments: string list) =
 
     let flows = [
         librdkafka fleet.Bootstrap
-        for libraries in Option.toList javaLibraries do
+        for libraries in Option.toList JavaClients.libraries do
             java libraries fleet.Bootstrap
     ]
 
@@ -176,7 +176,7 @@ let disturb (arguments: string list) =
             (reader :> IDisposable).Dispose()
 
 let private clients =
-    if javaLibraries.IsSome then
+    if JavaClients.libraries.IsSome then
         "librdkafka and Java"
     else
         "librdkafka (Java needs KAFKA_HOME)"
@@ -187,7 +187,7 @@ let tests =
             task {
                 Machine.need "iproute2"
 
-                if javaLibraries.IsSome then
+                if JavaClients.libraries.IsSome then
                     Machine.need "java"
 
                 // With a namespace of processes, brokers and clients end when the command ends.

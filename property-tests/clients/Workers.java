@@ -1,0 +1,119 @@
+// Sends the lines of the input as jobs through a share group of three, and adds partitions after half of them.
+// Argument: brokers. A job is a name and what becomes of it: accept, retry (released once), reject or fail (always
+// released). Prints each delivery with its count, then the dead letters.
+import java.io.*;
+import java.time.Duration;
+import java.util.*;
+import java.util.concurrent.*;
+import org.apache.kafka.clients.admin.*;
+import org.apache.kafka.clients.consumer.*;
+import org.apache.kafka.clients.producer.*;
+import org.apache.kafka.common.TopicPartition;
+import org.apache.kafka.common.config.ConfigResource;
+import org.apache.kafka.common.serialization.*;
+
+public class Workers {
+    static final CountDownLatch begun = new CountDownLatch(1);
+    static volatile boolean isDone;
+
+    public static void main(String[] arguments) throws Exception {
+        Thread.setDefaultUncaughtExceptionHandler((thread, failure) -> {
+            failure.printStackTrace();
+            Runtime.getRuntime().halt(1);
+        });
+        var jobs = new BufferedReader(new InputStreamReader(System.in)).lines().toList();
+        var common = Map.<String, Object>of("bootstrap.servers", arguments[0], "metadata.max.age.ms", 500);
+        try (var admin = Admin.create(common);
+            var producer = new KafkaProducer<>(common, new StringSerializer(), new StringSerializer())) {
+            prepare(admin);
+            var workers = new ArrayList<Thread>();
+            for (var number = 0; number < 3; number++) {
+                workers.add(new Thread(() -> work(common)));
+                workers.get(number).start();
+            }
+
+            // The group begins at the end of the first partition, at a moment that only a delivery shows.
+            do {
+                producer.send(new ProducerRecord<>("jobs", 0, null, "probe")).get();
+            } while (!begun.await(200, TimeUnit.MILLISECONDS));
+
+            var sent = new ArrayList<Future<RecordMetadata>>();
+            for (var number = 0; number < jobs.size(); number++) {
+                if (number == jobs.size() / 2) {
+                    admin.createPartitions(Map.of("jobs", NewPartitions.increaseTo(3))).all().get();
+                }
+
+                var partition = number < jobs.size() / 2 ? 0 : number % 3;
+                sent.add(producer.send(new ProducerRecord<>("jobs", partition, null, jobs.get(number))));
+            }
+
+            for (var one : sent) {
+                one.get();
+            }
+
+            while (lag(admin) > 0) {
+                Thread.sleep(100);
+            }
+
+            isDone = true;
+            for (var worker : workers) {
+                worker.join();
+            }
+
+            printDeadLetters(common);
+        }
+    }
+
+    static void prepare(Admin admin) throws Exception {
+        var dead = new NewTopic("dlq.jobs", 1, (short) 1).configs(Map.of("errors.deadletterqueue.group.enable", "true"));
+        admin.createTopics(List.of(new NewTopic("jobs", 1, (short) 1), dead)).all().get();
+        var changes = new ArrayList<AlterConfigOp>();
+        Map.of(
+            "share.delivery.count.limit", "3", "errors.deadletterqueue.topic.name", "dlq.jobs",
+            "errors.deadletterqueue.copy.record.enable", "true")
+            .forEach((name, value) -> changes.add(new AlterConfigOp(new ConfigEntry(name, value), AlterConfigOp.OpType.SET)));
+        admin.incrementalAlterConfigs(Map.of(new ConfigResource(ConfigResource.Type.GROUP, "workers"), changes)).all().get();
+    }
+
+    static long lag(Admin admin) throws Exception {
+        return admin.listShareGroupOffsets(Map.of("workers", new ListShareGroupOffsetsSpec()))
+            .partitionsToOffsetInfo("workers").get().values().stream().mapToLong(one -> one.lag().orElseThrow()).sum();
+    }
+
+    static void work(Map<String, Object> common) {
+        var settings = new HashMap<>(common);
+        settings.putAll(Map.of("group.id", "workers", "share.acknowledgement.mode", "explicit", "fetch.max.wait.ms", 100));
+        try (var consumer = new KafkaShareConsumer<>(settings, new StringDeserializer(), new StringDeserializer())) {
+            consumer.subscribe(List.of("jobs"));
+            while (!isDone) {
+                for (var job : consumer.poll(Duration.ofMillis(100))) {
+                    int count = job.deliveryCount().orElseThrow();
+                    if (job.value().equals("probe")) {
+                        begun.countDown();
+                    } else {
+                        System.out.println(job.value() + " " + count);
+                    }
+
+                    var isReleased = job.value().endsWith("fail") || (job.value().endsWith("retry") && count == 1);
+                    consumer.acknowledge(job, isReleased ? AcknowledgeType.RELEASE
+                        : job.value().endsWith("reject") ? AcknowledgeType.REJECT : AcknowledgeType.ACCEPT);
+                }
+
+                for (var failure : consumer.commitSync().values()) {
+                    failure.ifPresent(refusal -> { throw refusal; });
+                }
+            }
+        }
+    }
+
+    static void printDeadLetters(Map<String, Object> common) {
+        try (var consumer = new KafkaConsumer<>(common, new StringDeserializer(), new StringDeserializer())) {
+            var partition = new TopicPartition("dlq.jobs", 0);
+            consumer.assign(List.of(partition));
+            consumer.seek(partition, 0);
+            for (long end = consumer.endOffsets(List.of(partition)).get(partition); consumer.position(partition) < end; ) {
+                consumer.poll(Duration.ofMillis(100)).forEach(letter -> System.out.println(letter.value() + " dead"));
+            }
+        }
+    }
+}
