@@ -68,7 +68,7 @@ public sealed class Cluster : IAsyncDisposable
         Completion = Task.WhenAny(catalog.Completion, shards.Completion, ofOtherStore ?? catalog.Completion).Unwrap();
         History = new ClusterHistory(this, identity, store, options);
         shards.ForEach(shard => shard.Observer!.Holds = History.Holds);
-        ClusterId = identity.ClusterId;
+        (ClusterId, IsCopy) = (identity.ClusterId, identity.CopyOf.Length > 0);
         InternalTopics = new InternalTopics(identity.ShardCount);
         Waiters = waiters;
         Cache = cache;
@@ -113,6 +113,9 @@ public sealed class Cluster : IAsyncDisposable
 
     /// <summary>The cluster's id, as clients see it.</summary>
     public string ClusterId { get; }
+
+    /// <summary>Whether a restore or a fork has made the cluster.</summary>
+    internal bool IsCopy { get; }
 
     /// <summary>Kafka's internal topics, which are not in the catalog.</summary>
     public InternalTopics InternalTopics { get; }

@@ -29,6 +29,7 @@ module Catalog =
         AddedShards = 0
         DataStore = ValueNone
         HasSchemaLog = false
+        EpochStarts = [||]
         Lake = LakeRules.initial
         History = HistoryRules.initial
         DefaultConfigs = Map.empty
@@ -82,6 +83,7 @@ module Catalog =
             if state.RetentionEpoch > 0L then
                 yield RetentionEpochRaised state.RetentionEpoch
 
+            yield! Seq.map EpochStarted state.EpochStarts
             yield! Seq.map LakeChanged (LakeRules.events state.Lake)
             yield! Seq.map HistoryChanged (HistoryRules.events state.History)
             yield! Seq.map SecurityChanged (Security.events state.Security)
@@ -208,6 +210,7 @@ module Catalog =
         | PartitionsSpread(topicId, spread) -> changeTopic topicId (withSpread spread) state
         | DataStoreAttached dataStore -> { state with DataStore = ValueSome dataStore }
         | SchemaLogAdded -> { state with HasSchemaLog = true }
+        | EpochStarted start -> { state with EpochStarts = Array.append state.EpochStarts [| start |] }
         | LakeChanged event -> { state with Lake = LakeRules.evolve state.Lake event }
         | HistoryChanged event -> withHistory event state
         | ChangeRecorded record -> { state with Trail = Audit.add record state.Trail }
@@ -664,9 +667,8 @@ module Catalog =
             Reply = CatalogDone
           }
         | AbandonRestore _ -> { Events = [||]; Reply = CatalogDone }
-        | AllocateProducerIds count -> {
-            Events = [| ProducerIdsAllocated(state.NextProducerId, count) |]
-            Reply = ProducerIdBlock(state.NextProducerId, count)
-          }
+        | AllocateProducerIds count ->
+            let first = RememberedIds.nextProducerId context.NowMs state.NextProducerId
+            { Events = [| ProducerIdsAllocated(first, count) |]; Reply = ProducerIdBlock(first, count) }
         | RegisterNode(host, port, leaseMs) -> registerNode context.NowMs state host port leaseMs
         | DeregisterNode nodeId -> deregisterNode state nodeId

@@ -142,6 +142,7 @@ let describe (before: CatalogState) (event: CatalogEvent) : AuditedChange list =
     | PartitionsSpread _
     | RetentionEpochRaised _
     | SchemaLogAdded
+    | EpochStarted _
     | LakeChanged _
     | TopicRemovalConfirmed _
     | ProducerIdsAllocated _

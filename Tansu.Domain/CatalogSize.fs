@@ -85,6 +85,10 @@ let private ofSecurity (state: SecurityState) (event: SecurityEvent) =
     | DecoySecretCreated _
     | ClosedChanged _ -> 0L
 
+let private ofEpochStart (start: EpochStart) =
+    start.EndsAtStart.Values
+    |> Seq.sumBy (fun ends -> HeapBytes.MapEntry + 24L + 8L * int64 ends.Length)
+
 /// The size of the whole state.
 let whole (state: CatalogState) =
     let owners =
@@ -97,6 +101,7 @@ let whole (state: CatalogState) =
     Seq.sumBy ofTopic state.TopicsById.Values
     + Seq.sumBy (TopicId >> ofOrigins state) state.Lake.RecordOrigins.Keys
     + Seq.sumBy (ofOwner state) owners
+    + Array.sumBy ofEpochStart state.EpochStarts
     + Seq.sumBy (ofSecurity state.Security) (Security.events state.Security)
 
 /// The change of `whole` by an event.
@@ -115,6 +120,7 @@ let growth (event: CatalogEvent) (before: CatalogState) (after: CatalogState) =
         - ofOrigins before topicId
     | OwnerConfigsChanged(owner, _) -> ofOwner after owner - ofOwner before owner
     | SecurityChanged event -> ofSecurity after.Security event - ofSecurity before.Security event
+    | EpochStarted start -> ofEpochStart start
     | ListenersChanged _
     | ChangeRecorded _
     | ClusterLevelRaised _

@@ -109,6 +109,8 @@ type CatalogState = {
     DataStore: DataStore voption
     /// Whether the store has the log of schemas. Until then brokers do not look for it.
     HasSchemaLog: bool
+    /// The leader epochs with which this cluster and its sources have begun as copies, the oldest first.
+    EpochStarts: EpochStart[]
     /// Lakes and tables.
     Lake: LakeState
     /// The length of the history, deleted topics, and restores under way.
@@ -293,6 +295,8 @@ type CatalogEvent =
     | DataStoreAttached of dataStore: DataStore
     /// The store has the log of schemas from now on.
     | SchemaLogAdded
+    /// The cluster has begun as a copy, with a new leader epoch.
+    | EpochStarted of start: EpochStart
     /// A lake or a table has changed.
     | LakeChanged of event: LakeEvent
     /// The catalog's part of the history has changed.

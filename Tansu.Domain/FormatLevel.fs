@@ -52,6 +52,7 @@ module FormatLevel =
             Brings = [|
                 "retention epochs, so that no broker destroys records by a setting that has been changed"
                 "the origins of restored topics, so that any broker can undelete a topic with a table"
+                "a new leader epoch in each restore and fork, so that running consumers notice where its records end"
             |]
         }
     |]

@@ -1,5 +1,6 @@
 using Tansu.Adapters.Log;
 using Tansu.Adapters.Reading;
+using Tansu.Adapters.Restoring;
 using Tansu.Adapters.Schemas;
 using Tansu.Adapters.Stores;
 using Tansu.Codec.Storage;
@@ -21,8 +22,23 @@ internal sealed class CheckedStore(IStore store, StorePatience patience) : IAsyn
     public static readonly TimeSpan Timeout = TimeSpan.FromMinutes(1);
 
     private readonly List<IAsyncDisposable> _replicas = [];
+    private TimeProvider _clock = TimeProvider.System;
 
     public IStore Store => store;
+
+    /// <summary>
+    /// Makes the entries of an <see cref="UnusedCopy"/> keep the time of its moment. With a later time, a broker of
+    /// 0.2.0 would take it for unfinished, and a restore for newer than its source.
+    /// </summary>
+    public async Task KeepMomentOfCopyAsync(CancellationToken cancellationToken)
+    {
+        var identity = await ReadIdentityAsync(cancellationToken);
+        if (identity.CopyOf.Length > 0
+            && UnusedCopy.Is(identity, (await OpenCatalogAsync(cancellationToken)).Current.State))
+        {
+            _clock = new LogTime();
+        }
+    }
 
     /// <summary>Reads the cluster object, and creates none.</summary>
     /// <exception cref="StoreRefusedException">The cluster object is missing or damaged.</exception>
@@ -82,6 +98,7 @@ internal sealed class CheckedStore(IStore store, StorePatience patience) : IAsyn
             IsShared = store.Limits.IsShared,
             Patience = patience,
             Trims = false,
+            TimeProvider = _clock,
             MaxBackoff = TimeSpan.FromMilliseconds(50),
         };
         var log = await OpenLogAsync(name, cancellationToken);
@@ -90,5 +107,11 @@ internal sealed class CheckedStore(IStore store, StorePatience patience) : IAsyn
         _replicas.Add(replica);
         await replica.CatchUpAsync(Timeout).WaitAsync(cancellationToken);
         return replica;
+    }
+
+    /// <summary>A clock that is always behind, so that a replica takes the time of its log's last entry.</summary>
+    private sealed class LogTime : TimeProvider
+    {
+        public override DateTimeOffset GetUtcNow() => DateTimeOffset.UnixEpoch;
     }
 }

@@ -40,14 +40,43 @@ internal sealed class LogGuard : IDisposable
 
     /// <summary>Finds the sign that an empty shard's log has had entries: an object of that shard.</summary>
     public static async Task<string?> FindObjectAsync(
-        IStore store, string logName, CancellationToken cancellationToken) =>
-        await store.Blobs.ListAsync(DataObjectName.Prefix(logName), cancellationToken).AnyAsync(cancellationToken)
+        IBlobStore blobs, string logName, CancellationToken cancellationToken) =>
+        await blobs.ListAsync(DataObjectName.Prefix(logName), cancellationToken).AnyAsync(cancellationToken)
             ? $"the store has objects under {DataObjectName.Prefix(logName)} (if the shard has never taken a record, they are "
                 + "left from a write that was cut short, and the repair loses nothing)"
             : null;
 
     /// <summary>Finds the sign that an empty catalog has had entries: an entry in the log of a shard.</summary>
     public static string? FindEntries(bool hasShardEntries) => hasShardEntries ? "shards have entries" : null;
+
+    /// <summary>Checks a log that was read to its end beside the brokers, for a check or a copy.</summary>
+    /// <param name="log">The log.</param>
+    /// <param name="end">The last entry that was read.</param>
+    /// <param name="mark">The log's mark, as it was before the reading.</param>
+    /// <param name="findUseAsync">Finds a sign that the log has had entries; null if there is none.</param>
+    /// <param name="cancellationToken">Abandons the check.</param>
+    /// <exception cref="StoreRefusedException">The log has a gap, or has lost its end.</exception>
+    public static async Task RequireWholeAsync(
+        IEventLog log, long end, long? mark, Func<Task<string?>> findUseAsync, CancellationToken cancellationToken)
+    {
+        // A gap has no repair. Brokers would write up to the later entries, and then take them for new ones.
+        if (await log.FindBehindEndAsync(end, cancellationToken) is { } next && next > end + 1)
+        {
+            throw new StoreRefusedException(
+                $"log {log.Name} lacks the entries {end + 1} to {next - 1}, and has later ones. Put them back from a "
+                + "backup, or see \"A gap in a log\" in docs/damage.md.");
+        }
+
+        if (mark > end)
+        {
+            throw StoreMarks.EndsEarly(log.Name, end, mark.Value);
+        }
+
+        if (mark is null && end == 0 && await findUseAsync() is { } sign)
+        {
+            throw StoreMarks.Emptied(log.Name, sign);
+        }
+    }
 
     /// <summary>Checks a log that has just been opened, before anything is written to it.</summary>
     /// <param name="replica">The log's replica.</param>

@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using Tansu.Adapters.Log;
 using Tansu.Adapters.Reading;
+using Tansu.Adapters.Restoring;
 using Tansu.Adapters.Schemas;
 using Tansu.Adapters.Stores;
 using Tansu.Domain;
@@ -39,6 +40,19 @@ public sealed class StoreChecker(Func<StoreOptions, Task<IStore>> openAsync, Sto
 
     /// <summary>The bytes of records that the check has read.</summary>
     public long CheckedBytes => Interlocked.Read(ref _checkedBytes);
+
+    /// <summary>Whether <see cref="CheckAsync"/> reads records. A restore has had them checked before it commits.</summary>
+    internal bool ReadsRecords { get; set; } = true;
+
+    /// <summary>Checks the records of a state that no log has yet, and returns the first finding; null for none.</summary>
+    internal async Task<Finding?> CheckRecordsAsync(
+        ShardState state, RecordsReader reader, CancellationToken cancellationToken)
+    {
+        var (findings, before) = (new ConcurrentQueue<Finding>(), CheckedBytes);
+        await CheckRecordsAsync(reader.LogName, state, reader, suspects: null, findings.Enqueue, cancellationToken);
+        _checkedBytes = findings.IsEmpty ? _checkedBytes : before;
+        return findings.FirstOrDefault();
+    }
 
     /// <summary>Checks the store.</summary>
     /// <returns>The findings, by log, topic, partition and offset.</returns>
@@ -148,14 +162,16 @@ public sealed class StoreChecker(Func<StoreOptions, Task<IStore>> openAsync, Sto
             {
                 var known = (await opened.OpenCatalogAsync(cancellationToken)).Current;
                 _catalog = known.State;
-                await RequireNoGapAsync(opened, name, known.EntryNumber, cancellationToken);
-                RequireWhole(name, known.EntryNumber, mark, LogGuard.FindEntries(_hasShardEntries));
+                await RequireWholeAsync(known.EntryNumber, () => Task.FromResult(LogGuard.FindEntries(_hasShardEntries)));
+                if (await IsUnfinishedAsync(opened, known, cancellationToken))
+                {
+                    Note(UnusedCopy.Unfinished(store).Message);
+                }
             }
             else if (name == SchemaLog.Name)
             {
                 var known = await opened.ReadSchemasAsync(cancellationToken);
-                await RequireNoGapAsync(opened, name, known.EntryNumber, cancellationToken);
-                RequireWhole(name, known.EntryNumber, mark, signOfUse: null);
+                await RequireWholeAsync(known.EntryNumber, static () => Task.FromResult<string?>(null));
                 var log = await opened.OpenLogAsync(name, cancellationToken);
                 await CheckSchemasAsync(log, known.State, Note, cancellationToken);
             }
@@ -164,11 +180,11 @@ public sealed class StoreChecker(Func<StoreOptions, Task<IStore>> openAsync, Sto
                 var (replica, reader) = await opened.OpenShardAsync(name, cancellationToken);
                 var known = replica.Current;
                 _hasShardEntries |= known.EntryNumber > 0;
-                await RequireNoGapAsync(opened, name, known.EntryNumber, cancellationToken);
-                Task<string?> FindUseAsync() => LogGuard.FindObjectAsync(store, name, cancellationToken);
-                var sign = known.EntryNumber == 0 ? await patience.RunAsync(FindUseAsync, cancellationToken) : null;
-                RequireWhole(name, known.EntryNumber, mark, sign);
-                await CheckRecordsAsync(name, known.State, reader, suspects, findings.Enqueue, cancellationToken);
+                await RequireWholeAsync(
+                    known.EntryNumber, () => LogGuard.FindObjectAsync(store.Blobs, name, cancellationToken));
+                await (ReadsRecords
+                    ? CheckRecordsAsync(name, known.State, reader, suspects, findings.Enqueue, cancellationToken)
+                    : Task.CompletedTask);
             }
 
             var stored = new StoredLog(await opened.OpenLogAsync(name, cancellationToken), patience);
@@ -192,34 +208,27 @@ public sealed class StoreChecker(Func<StoreOptions, Task<IStore>> openAsync, Sto
         }
 
         return [.. findings.DistinctBy(static finding => (finding.Problem, finding.Key, finding.Unreadable))];
-    }
 
-    /// <summary>
-    /// Refuses a log that only seems to end, and offers no repair. Brokers would write up to the later entries, and
-    /// then take them for new ones.
-    /// </summary>
-    private async Task RequireNoGapAsync(CheckedStore opened, string name, long end, CancellationToken cancellationToken)
-    {
-        var log = await opened.OpenLogAsync(name, cancellationToken);
-        if (await patience.RunAsync(() => log.FindBehindEndAsync(end, cancellationToken).AsTask(), cancellationToken) is { } next
-            && next > end + 1)
+        async Task RequireWholeAsync(long end, Func<Task<string?>> findUseAsync)
         {
-            throw new StoreRefusedException(
-                $"log {name} lacks the entries {end + 1} to {next - 1}, and has later ones. Put them back from a backup, "
-                + "or see \"A gap in a log\" in docs/damage.md.");
+            var log = await opened.OpenLogAsync(name, cancellationToken);
+            await patience.DoAsync(
+                () => LogGuard.RequireWholeAsync(log, end, mark, findUseAsync, cancellationToken), cancellationToken);
         }
     }
 
-    private static void RequireWhole(string name, long end, long? mark, string? signOfUse)
+    private async Task<bool> IsUnfinishedAsync(
+        CheckedStore opened, Published<CatalogState> catalog, CancellationToken cancellationToken)
     {
-        if (mark > end)
+        try
         {
-            throw StoreMarks.EndsEarly(name, end, mark.Value);
+            var identity = await opened.ReadIdentityAsync(cancellationToken);
+            return await UnusedCopy.IsUnfinishedAsync(opened.Store, identity, catalog, patience, cancellationToken);
         }
-
-        if (mark is null && end == 0 && signOfUse is not null)
+        catch (StoreRefusedException)
         {
-            throw StoreMarks.Emptied(name, signOfUse);
+            // The check of the shard reports this.
+            return false;
         }
     }
 

@@ -32,9 +32,15 @@ public sealed class StoreRepairer(Func<StoreOptions, Task<IStore>> openAsync, St
     public async Task RepairAsync(
         IEnumerable<Finding> findings, Action<Finding, bool> onDone, CancellationToken cancellationToken)
     {
+        findings = [.. findings];
         ArgumentNullException.ThrowIfNull(onDone);
         await using var opened = new CheckedStore(
             await patience.RunAsync(() => openAsync(StoreOptions.Default), cancellationToken), patience);
+
+        // A check that cannot read the catalog offers no repair of records.
+        await (findings.Any(static finding => finding is { IsOfObject: true, Repair: not null })
+            ? opened.KeepMomentOfCopyAsync(cancellationToken)
+            : Task.CompletedTask);
         foreach (var ofLog in findings.Where(static finding => finding.Repair is not null).GroupBy(
             static finding => finding.Log!))
         {

@@ -36,6 +36,7 @@ internal static class ClusterOpener
         var guard = LogGuard.Begin(store, Cluster.CatalogName, options, cancellationToken);
         var settings = new CatalogSettings(identity.ShardCount, options.MaxPartitionsPerTopic);
         CatalogReplica? known = null;
+        var (isCopy, leaderEpoch) = (identity.CopyOf.Length > 0, 0);
         var replicaOptions = new ReplicaOptions
         {
             CommitInterval = options.CommitInterval ?? store.Limits.DefaultCommitInterval,
@@ -72,6 +73,7 @@ internal static class ClusterOpener
             store,
             index,
             count,
+            (isCopy, leaderEpoch),
             options with { ShardCount = identity.ShardCount, NewClusterLevel = ClusterIdentity.FirstLevel(identity, index) },
             replicaOptions,
             cache,
@@ -99,22 +101,23 @@ internal static class ClusterOpener
             await DataStoreAttachment.ConnectAsync(data, identity, (await catalog).Current.State, options, cancellationToken);
         }
 
-        if (identity.CopyOf.Length > 0 && (await catalog).Current.EntryNumber == 0)
+        if (isCopy)
         {
-            throw Unfinished(store);
+            var copied = (await catalog).Current;
+            leaderEpoch = copied.EntryNumber > 0
+                ? RememberedIds.leaderEpoch(copied.State.EpochStarts)
+                : throw UnusedCopy.Unfinished(store);
         }
 
         await shards.StartAsync(catalog, cancellationToken);
         var opened = await catalog;
-        if (identity.CopyOf.Length > 0
-            && opened.Current.State.Nodes.IsEmpty
-            && shards[0].Current.TimeMs > opened.Current.TimeMs)
+        if (await UnusedCopy.IsUnfinishedAsync(store, identity, opened.Current, options.Patience, cancellationToken))
         {
             // Look again: another broker may have registered and written meanwhile.
             await opened.CatchUpAsync(options.StoreTimeout);
             if (opened.Current.State.Nodes.IsEmpty)
             {
-                throw Unfinished(store);
+                throw UnusedCopy.Unfinished(store);
             }
         }
 
@@ -162,11 +165,6 @@ internal static class ClusterOpener
 
     /// <summary>Time for which a node is live after a sign of life.</summary>
     public static TimeSpan LeaseOf(ClusterOptions options, IStore store) => options.NodeLease ?? store.Limits.DefaultNodeLease;
-
-    private static StoreRefusedException Unfinished(IStore store) => new(
-        $"the restore or fork into {store.Description} has not finished. Run `tansu restore` again, or delete the "
-        + "store of a fork and fork again. If the source of a backup is gone, `tansu restore` can copy the backup's "
-        + "last whole moment into another store.");
 
     private static Task<IEventLog> OpenLogAsync(IStore store, string name, ClusterOptions options, CancellationToken cancellationToken) =>
         options.Patience.RunAsync(() => store.OpenLogAsync(name, cancellationToken).AsTask(), cancellationToken);
@@ -246,6 +244,7 @@ internal static class ClusterOpener
         IStore store,
         int index,
         int shardCount,
+        (bool IsCopy, int LeaderEpoch) origin,
         ClusterOptions options,
         ReplicaOptions replicaOptions,
         RecordCache cache,
@@ -260,6 +259,7 @@ internal static class ClusterOpener
         var reader = new RecordsReader(index, log, store.Blobs, cache, Math.Min(store.Limits.ReadAheadBytes, options.MaxEntryBytes))
         {
             Zone = zone,
+            LeaderEpoch = origin.LeaderEpoch,
         };
         zone?.AddLog(index, log);
         var observer = new ShardObserver(reader, waiters);
@@ -268,6 +268,7 @@ internal static class ClusterOpener
         observer.Groups = new GroupCoordinator(replica, new GroupCoordinatorOptions
         {
             InitialRebalanceDelay = options.GroupInitialRebalanceDelay,
+            IsCopy = origin.IsCopy,
             IsShared = store.Limits.IsShared,
             StoreTimeout = options.StoreTimeout,
             TimeProvider = options.TimeProvider,
@@ -353,7 +354,7 @@ internal static class ClusterOpener
 
         async Task ProveAsync(LogGuard? begun, Func<Task>? catchUpAsync, CancellationToken token)
         {
-            await (begun?.ProveAtStartAsync(replica, () => LogGuard.FindObjectAsync(store, log.Name, token), catchUpAsync, token)
+            await (begun?.ProveAtStartAsync(replica, () => LogGuard.FindObjectAsync(store.Blobs, log.Name, token), catchUpAsync, token)
                 ?? Task.CompletedTask);
             observer.Guard = begun;
         }

@@ -193,9 +193,10 @@ public sealed class GroupCoordinator : IAsyncDisposable
         }
 
         var isMember = Known(groupId).Members.ContainsKey(memberId);
-        var reply = await AskAsync(groupId, ((GroupHeartbeat.Submits)judged).command, timeout);
+        var command = ((GroupHeartbeat.Submits)judged).command;
+        var reply = await AskAsync(groupId, command, timeout);
         Hear(groupId, memberId, isInLog: !isMember);
-        return reply;
+        return _options.IsCopy ? RememberedIds.heartbeatReplyInCopy(command, reply) : reply;
     }
 
     /// <summary>Reads the entries of other brokers.</summary>

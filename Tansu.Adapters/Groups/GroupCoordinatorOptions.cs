@@ -14,6 +14,9 @@ public sealed record GroupCoordinatorOptions
     /// </summary>
     public bool IsShared { get; init; } = true;
 
+    /// <summary>Whether the cluster is a restore or a fork, so that members may come from its source.</summary>
+    public bool IsCopy { get; init; }
+
     /// <summary>
     /// Additional time before a broker acts on groups without local members. The brokers that have the members act
     /// first.

@@ -12,7 +12,7 @@ internal static class ChunkCheck
 {
     /// <summary>Checks the batches of a chunk, and sets their base offsets and leader epochs.</summary>
     /// <returns>The finding if the bytes are damaged; otherwise null.</returns>
-    public static string? Prepare(Chunk chunk, Span<byte> bytes)
+    public static string? Prepare(Chunk chunk, Span<byte> bytes, int leaderEpoch = BatchOffsets.LeaderEpoch)
     {
         var next = chunk.BaseOffset;
         for (var position = 0; position < bytes.Length;)
@@ -36,7 +36,7 @@ internal static class ChunkCheck
             }
 
             RecordBatchEditor.SetBaseOffset(rest, baseOffset);
-            RecordBatchEditor.SetPartitionLeaderEpoch(rest, BatchOffsets.LeaderEpoch);
+            RecordBatchEditor.SetPartitionLeaderEpoch(rest, leaderEpoch);
             next = baseOffset + header.LastOffsetDelta + 1;
             position += header.TotalLength;
         }

@@ -33,6 +33,9 @@ public sealed partial class RecordsReader(int shard, IEventLog log, IBlobStore b
     /// <summary>Shares reads with the other brokers of the zone; null if this broker reads by itself.</summary>
     public ZoneReads? Zone { get; init; }
 
+    /// <summary>The cluster's leader epoch, which all batches get.</summary>
+    public int LeaderEpoch { get; init; }
+
     /// <summary>Tells the zone's reads of a committed entry.</summary>
     internal void Note(long entryNumber, IReadOnlyList<ShardEvent> events) => Zone?.Note(shard, entryNumber, events);
 
@@ -258,7 +261,7 @@ public sealed partial class RecordsReader(int shard, IEventLog log, IBlobStore b
         {
             if (events[index] is ShardEvent.BatchAppended { batch: var batch } && batch.DataObject == written.DataObject)
             {
-                BatchOffsets.Place(bytes.Slice(batch.Position, batch.Length), batch.BaseOffset);
+                BatchOffsets.Place(bytes.Slice(batch.Position, batch.Length), batch.BaseOffset, LeaderEpoch);
             }
         }
 
@@ -381,17 +384,17 @@ public sealed partial class RecordsReader(int shard, IEventLog log, IBlobStore b
     /// Returns a chunk's bytes with the chunk's own offsets, in a copy if necessary. The markers of one transaction
     /// share their bytes, so cached bytes may have the offsets of another partition, or none.
     /// </summary>
-    private static ReadOnlyMemory<byte> Placed(ReadOnlyMemory<byte> bytes, Chunk chunk)
+    private ReadOnlyMemory<byte> Placed(ReadOnlyMemory<byte> bytes, Chunk chunk)
     {
         if (RecordBatchHeader.TryRead(bytes.Span, out var first)
             && first.BaseOffset == chunk.BaseOffset
-            && first.PartitionLeaderEpoch == BatchOffsets.LeaderEpoch)
+            && first.PartitionLeaderEpoch == LeaderEpoch)
         {
             return bytes;
         }
 
         var placed = bytes.ToArray();
-        BatchOffsets.Place(placed, chunk.BaseOffset);
+        BatchOffsets.Place(placed, chunk.BaseOffset, LeaderEpoch);
         return placed;
     }
 
@@ -474,13 +477,13 @@ public sealed partial class RecordsReader(int shard, IEventLog log, IBlobStore b
     /// <summary>Reads a chunk from the store, checks it, and sets its offsets.</summary>
     private async ValueTask ReadFromStoreAsync(Chunk chunk, Memory<byte> bytes)
     {
-        if (await TryReadInZoneAsync(chunk, bytes) && ChunkCheck.Prepare(chunk, bytes.Span) is null)
+        if (await TryReadInZoneAsync(chunk, bytes) && ChunkCheck.Prepare(chunk, bytes.Span, LeaderEpoch) is null)
         {
             return;
         }
 
         await ReadSourceAsync(chunk, chunk.Position, bytes);
-        if (ChunkCheck.Prepare(chunk, bytes.Span) is { } finding)
+        if (ChunkCheck.Prepare(chunk, bytes.Span, LeaderEpoch) is { } finding)
         {
             throw Damaged(ChunkCheck.Describe(chunk, log.Name, finding));
         }

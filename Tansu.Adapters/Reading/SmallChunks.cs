@@ -112,7 +112,7 @@ public sealed class SmallChunks
             bytes = chunk.Source.IsSegment || IsOneBatchOfRecords(bytes.Span) ? bytes : bytes.ToArray();
 
             // The fetch reads a damaged chunk again by itself, and reports it then.
-            return ChunkCheck.Prepare(chunk, bytes.Span) is null ? bytes : default;
+            return ChunkCheck.Prepare(chunk, bytes.Span, reader.LeaderEpoch) is null ? bytes : default;
         }
 
         private static bool IsOneBatchOfRecords(ReadOnlySpan<byte> bytes) =>

@@ -27,6 +27,10 @@ internal sealed class PastCluster(
     /// <summary>The most shards that are read at a time.</summary>
     public int ParallelShards { get; init; } = 1;
 
+    /// <summary>Reads the past of the cluster in an open store.</summary>
+    public static PastCluster Of(IStore store, ClusterObject identity, StorePatience patience) =>
+        new(identity, (name, token) => store.OpenLogAsync(name, token).AsTask(), store.Blobs, patience);
+
     public Task<PastLog<CatalogState, CatalogEvent>> CatalogAsync(CancellationToken cancellationToken) => OpenAsync(
         Cluster.CatalogName,
         new CatalogDecider(Settings, identity.FormatLevel),

@@ -34,7 +34,12 @@ internal sealed class SchemaLog : ICommitObserver<RegistryEvent>, IAsyncDisposab
     /// <exception cref="StoreRefusedException">The log is damaged, or has lost entries.</exception>
     /// <exception cref="StoreUnavailableException">The store cannot be reached now.</exception>
     public static async Task<SchemaLog> OpenAsync(
-        IStore store, ClusterOptions options, ReplicaOptions replicaOptions, long cacheBytes, CancellationToken cancellationToken)
+        IStore store,
+        ClusterOptions options,
+        ReplicaOptions replicaOptions,
+        long cacheBytes,
+        bool isCopy,
+        CancellationToken cancellationToken)
     {
         var log = await store.OpenLogAsync(Name, cancellationToken);
         var opened = new SchemaLog(log, store.Limits.Forgets ? long.MaxValue : cacheBytes);
@@ -47,8 +52,9 @@ internal sealed class SchemaLog : ICommitObserver<RegistryEvent>, IAsyncDisposab
             Patience = StorePatience.None,
             OnSnapshot = null,
         };
+        var decider = new RegistryDecider(isCopy);
         var replica = await RegistryReplica.OpenAsync(
-            log, store.PayloadBlobs, new RegistryDecider(), new RegistryCodec(), opened, replicaOptions, cancellationToken);
+            log, store.PayloadBlobs, decider, new RegistryCodec(), opened, replicaOptions, cancellationToken);
         try
         {
             await (guard?.ProveAtStartAsync(

@@ -47,7 +47,7 @@ public sealed partial class SchemaRegistry : IAsyncDisposable
     {
         var cacheBytes = Math.Min(32 * 1024 * 1024, options.StateBytes / 12);
         (_cluster, _options, _parsed) = (cluster, options, new(cacheBytes));
-        _openAsync = token => SchemaLog.OpenAsync(store, options, replicaOptions, cacheBytes, token);
+        _openAsync = token => SchemaLog.OpenAsync(store, options, replicaOptions, cacheBytes, cluster.IsCopy, token);
     }
 
     /// <summary>The log; null until this broker has opened it.</summary>

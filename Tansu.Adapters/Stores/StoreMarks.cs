@@ -17,6 +17,7 @@ internal sealed class StoreMarks(IBlobStore objects, Action<string>? onDamage)
     public const string Prefix = "marks/";
 
     private const string Cluster = Prefix + "cluster";
+    private const string Source = Prefix + "source.";
     private const int MaxClusterBytes = 1024 * 1024;
 
     /// <summary>Decodes the mark of a log; null if it is damaged.</summary>
@@ -51,6 +52,22 @@ internal sealed class StoreMarks(IBlobStore objects, Action<string>? onDamage)
         var content = new byte[sizeof(long)];
         BinaryPrimitives.WriteInt64LittleEndian(content, end);
         return WriteAsync(Prefix + logName, content, cancellationToken);
+    }
+
+    /// <summary>Reads an entry that a log of a backup's source has had, with its time; null if none is noted.</summary>
+    public async Task<(long Entry, long TimeMs)?> ReadSourceAsync(string logName, CancellationToken cancellationToken) =>
+        await ReadAsync(Source + logName, 2 * sizeof(long), cancellationToken) is { } content
+            ? (BinaryPrimitives.ReadInt64LittleEndian(content),
+                BinaryPrimitives.ReadInt64LittleEndian(content.AsSpan(sizeof(long))))
+            : null;
+
+    /// <summary>Notes in a backup that a log of its source has had an entry of this time.</summary>
+    public Task WriteSourceAsync(string logName, long entry, long timeMs, CancellationToken cancellationToken)
+    {
+        var content = new byte[2 * sizeof(long)];
+        BinaryPrimitives.WriteInt64LittleEndian(content, entry);
+        BinaryPrimitives.WriteInt64LittleEndian(content.AsSpan(sizeof(long)), timeMs);
+        return WriteAsync(Source + logName, content, cancellationToken);
     }
 
     /// <summary>Deletes the mark of a log, so that the store creates the log anew if it is missing.</summary>

@@ -181,8 +181,13 @@ let withoutUnknown (catalog: CatalogState) (timeMs: int64) (state: ShardState) =
 
     Shard.removeTopics { EntryNumber = 0L; TimeMs = timeMs } (HashSet unknown) state
 
-/// The shards of a copy. Their transactions must have ended. Producers are forgotten: they have gone on since.
-let shardsOfCopy (momentMs: int64) (nowMs: int64) (states: ShardState[]) =
+/// The format level of a copy. It follows the source's, so that the source's brokers can open a backup.
+let levelOfCopy (latest: CatalogState) (shards: seq<ShardState>) =
+    shards |> Seq.map _.Level |> Seq.fold max (max HistoryRules.Level latest.Level)
+
+/// The shards of a copy. Their transactions must have ended. Other producers stay known: a retry is then no duplicate,
+/// and a producer whose later records the copy lacks gets an error.
+let shardsOfCopy (level: int) (momentMs: int64) (nowMs: int64) (states: ShardState[]) =
     let endOf = endOffsets states
 
     let emptied (group: Group) =
@@ -201,7 +206,10 @@ let shardsOfCopy (momentMs: int64) (nowMs: int64) (states: ShardState[]) =
         }
 
     let forgetProducers (table: PartitionTable) (KeyValue(key, partition: Partition)) =
-        table.SetItem(key, { partition with Producers = Partition.empty.Producers })
+        let isIdempotent producerId =
+            partition.Producers[producerId].EndedTransaction = 0L
+
+        table.SetItem(key, { partition with Producers = filtered isIdempotent partition.Producers })
 
     states
     |> Array.map (fun state -> {
@@ -214,15 +222,61 @@ let shardsOfCopy (momentMs: int64) (nowMs: int64) (states: ShardState[]) =
             ObjectsCollectedBeforeMs = momentMs
             // The cut may lack the catalog's entry with the shard's epoch.
             RetentionEpoch = 0L
-            Level = FormatLevel.Highest
+            Level = level
     })
 
-/// The catalog of a copy, from those of the moment and of now. A fork has no tables: they belong to its parent.
-let catalogOfCopy settings (isFork: bool) (record: AuditRecord) (latest: CatalogState) (past: CatalogState) =
+/// Whether the source has been closed since a moment, or has got its first ACLs.
+let isSecuredSince (latest: SecurityState) (past: SecurityState) =
+    (Security.isClosed latest && not (Security.isClosed past))
+    || (past.Acls.IsEmpty && not latest.Acls.IsEmpty)
+
+/// The users and ACLs of a copy: those of the moment, unless the source was secured only later.
+let securityOfCopy (latest: SecurityState) (past: SecurityState) =
+    let chosen =
+        if isSecuredSince latest past then
+            { latest with Users = (if latest.Users.IsEmpty then past else latest).Users; Quotas = past.Quotas }
+        else
+            past
+
+    {
+        chosen with
+            // With its source's secret, a reader of the copy could make logins for the source's console.
+            DecoySecret = [||]
+            IsClosed =
+                if Security.isClosed latest || Security.isClosed past then
+                    ValueSome true
+                else
+                    chosen.IsClosed
+    }
+
+/// The catalog of a copy, from those of the moment and of now, and from the copy's shards. The record has the time of
+/// the copy. A fork has no tables: they belong to its parent.
+let catalogOfCopy
+    settings
+    (isFork: bool)
+    (record: AuditRecord)
+    (random: int)
+    (latest: CatalogState)
+    (past: CatalogState)
+    (shards: ShardState[])
+    =
+    let level, endOf = levelOfCopy latest shards, endOffsets shards
+
     let events = [
         for topic in past.TopicsById.Values do
             if isFork && LakeRules.hasTable topic then
                 TopicConfigsChanged(topic.Id, topic.Configs.Remove "tansu.lake")
+
+        if level >= RememberedIds.EpochLevel then
+            EpochStarted {
+                StartedEpoch = RememberedIds.epochOfCopy record.ChangedAtMs latest.EpochStarts
+                EndsAtStart =
+                    Map [
+                        for KeyValue(id, topic) in past.TopicsById ->
+                            id.Value,
+                            Array.init topic.PartitionCount (fun number -> endOf { TopicId = id; Partition = number })
+                    ]
+            }
 
         ChangeRecorded record
     ]
@@ -230,27 +284,39 @@ let catalogOfCopy settings (isFork: bool) (record: AuditRecord) (latest: Catalog
     {
         List.fold (Catalog.evolve settings) past events with
             TopicsBeingRemoved = Catalog.initial.TopicsBeingRemoved
-            // Producers that are pointed at the copy may have got their ids after the moment.
-            NextProducerId = latest.NextProducerId
+            NextProducerId = RememberedIds.producerIdOfCopy record.ChangedAtMs random latest.NextProducerId
             Nodes = Map.empty
             Listeners = Map.empty
             RetentionEpoch = 0L
             BrokerConfigs = Map.empty
             DataStore = ValueNone
             Lake = { LakeRules.initial with RecordOrigins = past.Lake.RecordOrigins }
-            // With its source's secret, a reader of the copy could make logins for the source's console.
-            Security = {
-                past.Security with
-                    DecoySecret = [||]
-                    IsClosed =
-                        if past.Security.DecoySecret.Length > 0 then
-                            ValueSome(Security.isClosed past.Security)
-                        else
-                            past.Security.IsClosed
-            }
+            Security = securityOfCopy latest.Security past.Security
             History = { HistoryRules.initial with KeptMs = past.History.KeptMs }
-            Level = FormatLevel.Highest
+            Level = level
     }
+
+/// Finds a topic that a backup has, and that was created after the last entry of its source's catalog.
+let topicAheadOfSource (sourceTimeMs: int64) (backup: CatalogState) : string | null =
+    match Seq.tryFind (fun (topic: Topic) -> topic.CreatedAtMs > sourceTimeMs) backup.TopicsById.Values with
+    | Some topic -> $"the topic {topic.Name}"
+    | None -> null
+
+/// Finds offsets that a shard of a backup has, and its source has not reached. A backup has a marker of its own for
+/// each transaction that was open.
+let offsetsAheadOfSource (catalog: CatalogState) (source: ShardState) (backup: ShardState) : string | null =
+    let ahead (KeyValue(key: TopicPartition, kept: Partition)) =
+        let partition = Shard.partition key source
+
+        match catalog.TopicsById.TryGetValue key.TopicId with
+        | true, topic when
+            kept.HighWatermark > partition.HighWatermark + int64 partition.OpenTransactions.Count
+            && not (source.RemovedTopics.ContainsKey key.TopicId)
+            ->
+            Some $"the offsets {partition.HighWatermark} to {kept.HighWatermark - 1L} of {topic.Name}-{key.Partition}"
+        | _ -> None
+
+    Seq.tryPick ahead backup.Partitions |> Option.toObj
 
 /// The registry of a copy, whose log has the text of each schema in the given entry.
 let registryOfCopy (entries: IReadOnlyDictionary<Guid, int64>) (past: RegistryState) = {

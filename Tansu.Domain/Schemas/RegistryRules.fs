@@ -79,7 +79,7 @@ module RegistryRules =
         | (true, known), None -> add state wanted number id known
         | _, None -> add state wanted number id (defaultValueArg wanted.WantedGuid (guidOf hash state))
 
-    let private append (state: RegistryState) (wanted: Registration) =
+    let private append (isCopy: bool) (state: RegistryState) (wanted: Registration) =
         let number = nextNumber (Registry.versions wanted.Subject true state)
         let schemaGuid = guidOf wanted.ContentHashes.Whole state
         let scope = SubjectName.contextOf wanted.Subject
@@ -91,14 +91,20 @@ module RegistryRules =
                     Some one.Id
                 else
                     None)
-            |> Option.defaultValue ((Registry.context scope state).LastId + 1)
+            |> Option.defaultWith (fun () ->
+                let ids = Registry.context scope state
+
+                if isCopy then
+                    RememberedIds.schemaIdInCopy wanted.ContentHashes.Whole ids.Guids.ContainsKey
+                else
+                    ids.LastId + 1)
 
         if defaultValueArg wanted.WantedVersion number <> number then
             refuse RegistryError.InvalidSchema $"Version is not one more than previous version: the next is {number}."
         else
             add state wanted number id schemaGuid
 
-    let private register (state: RegistryState) (wanted: Registration) =
+    let private register (isCopy: bool) (state: RegistryState) (wanted: Registration) =
         let subject = wanted.Subject
 
         let hasChanged (isNeeded: bool) (name: string) =
@@ -130,7 +136,7 @@ module RegistryRules =
             || Registry.config subject state <> wanted.CheckedConfig
             ->
             decided [||] CheckOutdated
-        | _ -> append state wanted
+        | _ -> append isCopy state wanted
 
     /// Softly deleted schemas can still be read, so they keep the versions that they refer to from being removed.
     let private delete state (subject: string) (numbers: int[]) (isPermanent: bool) (further: RegistryEvent[]) =
@@ -214,10 +220,10 @@ module RegistryRules =
         else
             decided [| ModeChanged(scope, mode) |] (RegistryChanged [||])
 
-    /// Decides a command.
-    let decide (state: RegistryState) (command: RegistryCommand) =
+    /// Decides a command, in a restore or a fork if `isCopy` is set.
+    let decideIn (isCopy: bool) (state: RegistryState) (command: RegistryCommand) =
         match command with
-        | RegisterSchema wanted -> register state wanted
+        | RegisterSchema wanted -> register isCopy state wanted
         | DeleteVersion(subject, number, isPermanent) -> deleteVersion state subject number isPermanent
         | DeleteSubject(subject, isPermanent) -> deleteSubject state subject isPermanent
         | UpdateConfig(scope, values) ->
@@ -227,14 +233,20 @@ module RegistryRules =
         | ResetConfig scope -> setConfig state scope Map.empty
         | SetMode(scope, mode, isForced) -> setMode state scope mode isForced
 
+    /// Decides a command in a cluster that is no copy.
+    let decide (state: RegistryState) (command: RegistryCommand) = decideIn false state command
+
 /// The interface to the registry's rules that a replica calls.
 [<Sealed>]
-type RegistryDecider() =
+type RegistryDecider(isCopy: bool) =
+    /// Makes the decider of a cluster that is no copy, or one that only applies events.
+    new() = RegistryDecider false
+
     interface IDecider<RegistryState, RegistryCommand, RegistryEvent, RegistryReply> with
         member _.Initial = Registry.initial
 
         member _.Decide(state, command, _) =
-            let decision = RegistryRules.decide state command
+            let decision = RegistryRules.decideIn isCopy state command
 
             match Array.collect (RegistryAudit.describe state) decision.Events with
             | [||] -> decision

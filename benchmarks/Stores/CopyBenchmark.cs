@@ -7,6 +7,7 @@ using Tansu.Adapters;
 using Tansu.Adapters.Log;
 using Tansu.Adapters.Restoring;
 using Tansu.Adapters.Stores;
+using Tansu.Codec.Records;
 using Tansu.Domain;
 
 namespace Tansu.Benchmarks;
@@ -102,6 +103,9 @@ internal static class CopyBenchmark
         var (shard, writer, count) =
             (cluster.Shards[0].Replica, Guid.NewGuid(), (int)(((long)mebibytes << 20) / ChunkBytes / Partitions));
         var nowMs = shard.NowMs;
+        var builder = new RecordBatchBuilder();
+        builder.Append(nowMs, null, new byte[ChunkBytes], []);
+        var batch = builder.Build();
         string NameOf(int partition, int index) =>
             DataObjectName.Make("shard-0", nowMs + index, writer, partition / ChunksOfObject);
         var contents = Enumerable.Range(0, Partitions).Select(partition => new ChunksReplaced(
@@ -113,8 +117,8 @@ internal static class CopyBenchmark
                 index,
                 index,
                 ChunkSource.NewSegment(NameOf(partition, index)),
-                partition % ChunksOfObject * ChunkBytes,
-                ChunkBytes,
+                partition % ChunksOfObject * batch.Length,
+                batch.Length,
                 nowMs))],
             [],
             0,
@@ -122,11 +126,21 @@ internal static class CopyBenchmark
         var bounds = Array.ConvertAll(contents, one => new PartitionBounds(one.Partition, 0, count, []));
         await shard.SubmitAsync(ShardCommand.NewRestorePartitions(bounds, contents, nowMs), Payload.None, Patience);
         await cluster.HousekeepAsync();
-        var bytes = new ReadOnlySequence<byte>(new byte[ChunkBytes * ChunksOfObject]);
-        await Parallel.ForEachAsync(
-            hasObjects ? shard.Current.State.Objects.Keys : [],
-            new ParallelOptions { MaxDegreeOfParallelism = 8 },
-            (name, token) => store.Blobs.PutAsync(name, bytes, token));
+        await Parallel.ForAsync(0, hasObjects ? count : 0, async (index, token) =>
+        {
+            // A restore checks the batches, with their offsets.
+            var bytes = new byte[batch.Length * ChunksOfObject];
+            for (var position = 0; position < bytes.Length; position += batch.Length)
+            {
+                batch.CopyTo(bytes, position);
+                RecordBatchEditor.SetBaseOffset(bytes.AsSpan(position), index);
+            }
+
+            for (var partition = 0; partition < Partitions; partition += ChunksOfObject)
+            {
+                await store.Blobs.PutAsync(NameOf(partition, index), new ReadOnlySequence<byte>(bytes), token);
+            }
+        });
         await cluster.StopAsync(Patience);
     }
 }

@@ -22,10 +22,11 @@ internal sealed class LedgerLookup(RecordsReader reader, ShardState state)
         state.Objects.GetValueOrDefault(name) is var count
         && (count > 0 || count + (await CountAsync(name, cancellationToken) ?? 0) != 0);
 
-    /// <summary>Whether neither the state nor the ledger has an object, not even as garbage.</summary>
+    /// <summary>Whether Tansu wrote an object that neither the state nor the ledger has, not even as garbage.</summary>
     public async ValueTask<bool> IsStrayAsync(string name, CancellationToken cancellationToken) =>
         !state.Objects.ContainsKey(name)
         && !state.Garbage.ContainsKey(name)
+        && !DataObjectName.IsForeign(name)
         && await CountAsync(name, cancellationToken) is null;
 
     /// <summary>The count in an object's row; null if it has none.</summary>

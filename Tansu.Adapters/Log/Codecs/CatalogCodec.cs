@@ -41,6 +41,7 @@ public sealed class CatalogCodec(CatalogSettings settings) : ILogCodec<CatalogSt
         TableReported = 94,
         BacklogNoted = 95,
         RetentionEpochRaised = 100,
+        EpochStarted = 108,
         OriginsNoted = 112,
     }
 
@@ -145,6 +146,14 @@ public sealed class CatalogCodec(CatalogSettings settings) : ILogCodec<CatalogSt
                 {
                     Id = attached.dataStore.DataStoreId,
                     Description = attached.dataStore.DataStorePlace,
+                });
+                break;
+            case CatalogEvent.EpochStarted { start: var start }:
+                EventFrame.Write(writer, level, (sbyte)EventType.EpochStarted, new EpochStartedEvent
+                {
+                    Epoch = start.StartedEpoch,
+                    Topics = Maps.ToArray(start.EndsAtStart, static (id, ends) =>
+                        new EpochStartedEvent.Topic { TopicId = id, EndOffsets = ends }),
                 });
                 break;
             case { IsSchemaLogAdded: true }:
@@ -257,6 +266,10 @@ public sealed class CatalogCodec(CatalogSettings settings) : ILogCodec<CatalogSt
             case EventType.DataStoreAttached:
                 var attached = EventFrame.Read<DataStoreAttachedEvent>(ref reader);
                 return CatalogEvent.NewDataStoreAttached(new DataStore(attached.Id, attached.Description));
+            case EventType.EpochStarted:
+                var started = EventFrame.Read<EpochStartedEvent>(ref reader);
+                return CatalogEvent.NewEpochStarted(new EpochStart(
+                    started.Epoch, Maps.Of(started.Topics.Select(static one => (one.TopicId, one.EndOffsets)))));
             case EventType.SchemaLogAdded:
                 EventFrame.Read<SchemaLogAddedEvent>(ref reader);
                 return CatalogEvent.SchemaLogAdded;

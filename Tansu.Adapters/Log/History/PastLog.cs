@@ -50,6 +50,43 @@ internal sealed class PastLog<TState, TEvent>(
         return state;
     }
 
+    /// <summary>
+    /// Reads the state that a copy has for a moment, with the repairs since. Also tells whether a later restore has
+    /// replaced that state.
+    /// </summary>
+    /// <exception cref="EntryMissingException">The log no longer has the state.</exception>
+    public async Task<(Published<TState> State, bool IsReplaced)> ReadCopiedAsync(
+        long momentMs, CancellationToken cancellationToken)
+    {
+        var state = await FindBaseAsync(momentMs, static _ => true, cancellationToken);
+        await foreach (var (number, entry) in EntriesAsync(state.EntryNumber, cancellationToken))
+        {
+            if (entry.TimeMs > momentMs && entry.Restored is not null)
+            {
+                return (state, true);
+            }
+
+            state = Apply(state, number, entry);
+        }
+
+        return (state, false);
+    }
+
+    /// <summary>Reads one entry; null if the log does not have it, or no longer.</summary>
+    public async Task<Entry<TEvent>?> FindEntryAsync(long number, CancellationToken cancellationToken)
+    {
+        try
+        {
+            return number > 0 && await ReadHeadsAsync(number - 1, 1, cancellationToken) is { Count: > 0 } heads
+                ? _codec.DecodeEntry(heads[0])
+                : null;
+        }
+        catch (EntryMissingException)
+        {
+            return null;
+        }
+    }
+
     /// <summary>Reads the state just before an event, or the newest one if the event never comes.</summary>
     /// <param name="timeMs">The time of the event by some broker's clock, in milliseconds since 1970.</param>
     /// <param name="isBefore">Whether the event has not happened in a state.</param>

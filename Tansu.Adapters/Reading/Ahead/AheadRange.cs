@@ -60,7 +60,7 @@ internal sealed class AheadRange(ReadAheadBuffer buffer, RecordsReader reader, C
 
             for (var index = 0; index < chunks.Length; index++)
             {
-                _areIntact[index] = ChunkCheck.Prepare(chunks[index], BytesOf(index).Span) is null;
+                _areIntact[index] = ChunkCheck.Prepare(chunks[index], BytesOf(index).Span, reader.LeaderEpoch) is null;
             }
 
             return true;

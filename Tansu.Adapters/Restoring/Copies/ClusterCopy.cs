@@ -23,12 +23,15 @@ public sealed class ClusterCopy : IAsyncDisposable
     private readonly ClusterObject _identity;
     private readonly long _newestObjectMs;
 
+    /// <summary>Keeps index pages, since a page of a slow partition lists objects of many portions.</summary>
+    private readonly RecordCache _cache = new(32 * 1024 * 1024);
+
     private ClusterCopy(CopyRequest request, SourceStore source, ClusterMoment moment)
     {
         (_request, _source, _moment) = (request, source, moment);
         _newestObjectMs = moment.Shards.Index().Max(static shard => NewestObjectMs(shard.Index, shard.Item));
         _identity = ClusterIdentity.Propose(
-            clusterId: null, source.Identity.ShardCount, FormatLevel.Highest, request.TimeProvider);
+            clusterId: null, source.Identity.ShardCount, moment.Level, request.TimeProvider);
         _identity.CopyOf = ClusterIdentity.NameOf(source.Identity);
         if (request.IsFork)
         {
@@ -122,7 +125,7 @@ public sealed class ClusterCopy : IAsyncDisposable
     private async Task<CopyPlan> MakePlanAsync(CancellationToken cancellationToken)
     {
         Array.ForEach(_moment.Shards, CopyTarget.RequireRoom);
-        await using var target = await CopyTarget.FindAsync(_request, _identity, _moment.TimeMs, cancellationToken);
+        await using var target = await CopyTarget.FindAsync(_request, _identity, _moment, cancellationToken);
         var bytes = _moment.Shards.Sum(static shard => PastRecords.BytesInEntries(shard.State));
         for (var index = 0; index < _moment.Shards.Length && !_request.IsFork; index++)
         {
@@ -141,7 +144,8 @@ public sealed class ClusterCopy : IAsyncDisposable
             Topics = _moment.Catalog.TopicsById.Count,
             Groups = _moment.Shards.Sum(
                 static shard => shard.State.Groups.Values.Count(static one => !GroupModule.isForgotten(one))),
-            Users = _moment.Catalog.Security.Users.Count,
+            Users = Restoration.securityOfCopy(_moment.LatestCatalog.Security, _moment.Catalog.Security).Users.Count,
+            IsSecuredSince = Restoration.isSecuredSince(_moment.LatestCatalog.Security, _moment.Catalog.Security),
             Schemas = _moment.Schemas?.Schemas.Count ?? 0,
             RecordBytes = _moment.Shards.SelectMany(static shard => shard.State.Partitions.Values)
                 .Sum(PartitionModule.sizeBytes),
@@ -151,7 +155,7 @@ public sealed class ClusterCopy : IAsyncDisposable
 
     private async Task<string> WriteAsync(Hold? hold, CancellationToken cancellationToken)
     {
-        await using var target = await CopyTarget.CreateAsync(_request, _identity, _moment.TimeMs, cancellationToken);
+        await using var target = await CopyTarget.CreateAsync(_request, _identity, _moment, cancellationToken);
         var (blobs, surplus) = (target.Store.Blobs, new List<string>());
         var states = new ShardState[_moment.Shards.Length];
 
@@ -159,10 +163,7 @@ public sealed class ClusterCopy : IAsyncDisposable
         await _moment.Past.ForEachShardAsync(states.Length, DetachAsync, cancellationToken);
         for (var index = 0; index < states.Length && !_request.IsFork; index++)
         {
-            var (_, reader) = await OpenShardAsync(index, cancellationToken);
-            var copier = new ObjectCopier(reader, states[index], _source.Blobs, blobs, _request);
-            await copier.CopyAsync(cancellationToken);
-            surplus.AddRange(copier.Surplus);
+            surplus.AddRange(await CopyObjectsAsync(index, states[index], target, cancellationToken));
         }
 
         if (hold is not null
@@ -178,11 +179,11 @@ public sealed class ClusterCopy : IAsyncDisposable
             Plan.From,
             $"as of {HistoryRules.momentText(_moment.TimeMs)}");
         var record = Audit.records(NowMs, _request.Actor, [change])[0];
+        var shards = Restoration.shardsOfCopy(_moment.Level, _moment.TimeMs, NowMs, states);
+        var (latest, past, random) = (_moment.LatestCatalog, _moment.Catalog, Random.Shared.Next());
         await target.CommitAsync(
-            _moment.TimeMs,
-            Restoration.catalogOfCopy(
-                _moment.Past.Settings, _request.IsFork, record, _moment.LatestCatalog, _moment.Catalog),
-            Restoration.shardsOfCopy(_moment.TimeMs, NowMs, states),
+            Restoration.catalogOfCopy(_moment.Past.Settings, _request.IsFork, record, random, latest, past, shards),
+            shards,
             _moment.Schemas is { } schemas ? (schemas, (await _moment.Past.SchemasAsync(cancellationToken)).Log) : null,
             cancellationToken);
         await _request.Patience.DoAsync(() => target.DeleteUnheldAsync(surplus, cancellationToken), cancellationToken);
@@ -199,11 +200,39 @@ public sealed class ClusterCopy : IAsyncDisposable
         }
     }
 
+    /// <summary>Gives the target the objects of a shard, and returns those that it no longer needs.</summary>
+    private async Task<List<string>> CopyObjectsAsync(
+        int index, ShardState state, CopyTarget target, CancellationToken cancellationToken)
+    {
+        var (log, reader) = await OpenShardAsync(index, cancellationToken);
+        var copier = new ObjectCopier(reader, state, _source.Blobs, target.Store.Blobs, _request);
+        await copier.CopyAsync(await target.FindProvenUntilAsync(index, cancellationToken), cancellationToken);
+        if (_request.Checker is not { } checker)
+        {
+            return copier.Surplus;
+        }
+
+        var ofTarget = new RecordsReader(index, log, target.Store.Blobs, new RecordCache(0), 0);
+        if (await checker.CheckRecordsAsync(state, ofTarget, cancellationToken) is not null)
+        {
+            await copier.CopyAsync(provenUntilMs: 0, cancellationToken);
+            if (await checker.CheckRecordsAsync(state, ofTarget, cancellationToken) is { } finding)
+            {
+                throw new RestoreException(
+                    $"{Plan.To} does not keep what was copied: {finding.Problem.TrimEnd('.')}. It has not got the new "
+                    + "moment. Run `tansu verify-store` on it, or name another place.");
+            }
+        }
+
+        checker.ReadsRecords = false;
+        return copier.Surplus;
+    }
+
     private async Task<(IEventLog Log, RecordsReader Reader)> OpenShardAsync(
         int index, CancellationToken cancellationToken)
     {
         var log = (await _moment.Past.ShardAsync(index, cancellationToken)).Log;
-        return (log, new RecordsReader(index, log, _source.Blobs, new RecordCache(0), 0));
+        return (log, new RecordsReader(index, log, _source.Blobs, _cache, 0));
     }
 
     /// <summary>Asks the source's brokers to keep the objects; null for a copy without a hold.</summary>

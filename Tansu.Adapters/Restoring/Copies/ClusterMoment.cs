@@ -1,3 +1,4 @@
+using Tansu.Adapters.Checking;
 using Tansu.Adapters.Log;
 using Tansu.Adapters.Schemas;
 using Tansu.Adapters.Stores;
@@ -37,6 +38,14 @@ internal sealed class ClusterMoment
 
     public CatalogState LatestCatalog { get; private set; } = null!;
 
+    public ShardState[] LatestShards { get; private set; } = [];
+
+    /// <summary>The last entry of each log, with its time.</summary>
+    public Dictionary<string, (long Entry, long TimeMs)> LogEnds { get; } = new(StringComparer.Ordinal);
+
+    /// <summary>The format level of a copy.</summary>
+    public int Level => Restoration.levelOfCopy(LatestCatalog, LatestShards);
+
     public CatalogState Catalog { get; private set; } = null!;
 
     /// <summary>The shards, without the partitions of topics that the catalog lacks.</summary>
@@ -68,11 +77,27 @@ internal sealed class ClusterMoment
         }
     }
 
+    /// <summary>Whether a log still has an entry that it once had, as far as its trimmed beginning allows to say.</summary>
+    public async Task<bool> HasEntryAsync(string name, long entry, long timeMs, CancellationToken cancellationToken)
+    {
+        var end = LogEnds.GetValueOrDefault(name);
+        return entry >= end.Entry ? (entry, timeMs) == end
+            : name == Cluster.CatalogName ? await HasAsync(await Past.CatalogAsync(cancellationToken))
+            : name == SchemaLog.Name ? await HasAsync(await Past.SchemasAsync(cancellationToken))
+            : await HasAsync(await Past.ShardAsync(ClusterShard.IndexOf(name), cancellationToken));
+
+        async Task<bool> HasAsync<TState, TEvent>(PastLog<TState, TEvent> log)
+            where TState : class => ((await log.FindEntryAsync(entry, cancellationToken))?.TimeMs ?? timeMs) == timeMs;
+    }
+
     private Task<Published<CatalogState>> ReadLatestCatalogAsync(CancellationToken cancellationToken) =>
         ReadLatestAsync(Cluster.CatalogName, () => Past.CatalogAsync(cancellationToken), cancellationToken);
 
     private async Task ReadAsync(CopyRequest request, CancellationToken cancellationToken)
     {
+        await _patience.DoAsync(
+            () => ClusterGuard.CompareAsync(_source.First, null, isReadOnly: true, cancellationToken),
+            cancellationToken);
         var catalog = await ReadLatestCatalogAsync(cancellationToken);
         LatestCatalog = catalog.State;
         if (catalog.EntryNumber == 0)
@@ -87,9 +112,16 @@ internal sealed class ClusterMoment
         var schemas = LatestCatalog.HasSchemaLog
             ? await ReadLatestAsync(SchemaLog.Name, () => Past.SchemasAsync(cancellationToken), cancellationToken)
             : null;
+        LatestShards = Array.ConvertAll(latest, static one => one.State);
+        LogEnds[Cluster.CatalogName] = (catalog.EntryNumber, catalog.TimeMs);
+        LogEnds[SchemaLog.Name] = (schemas?.EntryNumber ?? 0, schemas?.TimeMs ?? 0);
+        foreach (var (index, shard) in latest.Index())
+        {
+            LogEnds[ClusterShard.LogName(index)] = (shard.EntryNumber, shard.TimeMs);
+        }
 
         // "Now" has all that was acknowledged, also by a broker whose clock is ahead.
-        var nowMs = latest.Select(static one => one.TimeMs).Append(catalog.TimeMs).Append(schemas?.TimeMs ?? 0)
+        var nowMs = LogEnds.Values.Select(static end => end.TimeMs)
             .Append(request.TimeProvider.GetUtcNow().ToUnixTimeMilliseconds()).Max();
         if (request.MomentMs > nowMs + Cut.MostSkewMs)
         {
@@ -97,7 +129,7 @@ internal sealed class ClusterMoment
         }
 
         TimeMs = Math.Min(request.MomentMs ?? nowMs, nowMs);
-        if (_source.Identity.CopyOf.Length > 0 && LatestCatalog.Nodes.IsEmpty && TimeMs >= catalog.TimeMs)
+        if (UnusedCopy.Is(_source.Identity, LatestCatalog) && TimeMs >= catalog.TimeMs)
         {
             (_backupEntry, TimeMs) = (catalog.EntryNumber, catalog.TimeMs);
         }
@@ -105,7 +137,9 @@ internal sealed class ClusterMoment
         RequireObjects(latest);
         await PastCluster.AtAsync(TimeMs, async () =>
         {
-            var shards = await Past.ReadShardsAsync(TimeMs, latest, static state => state, cancellationToken);
+            var shards = _backupEntry is null
+                ? await Past.ReadShardsAsync(TimeMs, latest, static state => state, cancellationToken)
+                : await ReadCopiedShardsAsync(latest, cancellationToken);
             ShardState[] states = [.. shards.Select(static one => one.State)];
             Catalog = (await Past.ReadCatalogAsync(TimeMs, catalog, states, cancellationToken)).State;
             Ends = Cut.ends(states);
@@ -118,6 +152,19 @@ internal sealed class ClusterMoment
             var log = Catalog.HasSchemaLog ? await Past.SchemasAsync(cancellationToken) : null;
             return Schemas = log is null ? null : (await log.ReadAsync(TimeMs, schemas, 0, cancellationToken)).State;
         });
+    }
+
+    private async Task<Published<ShardState>[]> ReadCopiedShardsAsync(
+        Published<ShardState>[] latest, CancellationToken cancellationToken)
+    {
+        Published<ShardState>[] shards = [.. latest];
+        foreach (var (index, _) in latest.Index().Where(one => one.Item.TimeMs > TimeMs))
+        {
+            var log = await Past.ShardAsync(index, cancellationToken);
+            shards[index] = (await log.ReadCopiedAsync(TimeMs, cancellationToken)).State;
+        }
+
+        return shards;
     }
 
     private void RequireObjects(Published<ShardState>[] latest)
@@ -139,7 +186,7 @@ internal sealed class ClusterMoment
         return latest;
     }
 
-    /// <summary>Reads a log to its end. A log that has lost its end must not replace a whole backup.</summary>
+    /// <summary>Reads a log to its end. A log that brokers would refuse must not replace a whole backup.</summary>
     private async Task<Published<TState>> ReadLatestAsync<TState, TEvent>(
         string name, Func<Task<PastLog<TState, TEvent>>> openAsync, CancellationToken cancellationToken)
         where TState : class
@@ -148,14 +195,18 @@ internal sealed class ClusterMoment
             ? await _patience.RunAsync(
                 () => new StoreMarks(marks, null).ReadEndAsync(name, cancellationToken), cancellationToken)
             : null;
+        var own = _source.Identity.ParentUrl.Length > 0 ? _source.First.Blobs : _source.Blobs;
+        Task<string?> FindUseAsync() => LogGuard.FindObjectAsync(own, name, cancellationToken);
         for (var tries = 1; ; tries++)
         {
             try
             {
-                var latest = await (await openAsync()).ReadAsync(long.MaxValue, null, 0, cancellationToken);
-                return mark > latest.EntryNumber
-                    ? throw StoreMarks.EndsEarly(name, latest.EntryNumber, mark.Value)
-                    : latest;
+                var past = await openAsync();
+                var latest = await past.ReadAsync(long.MaxValue, null, 0, cancellationToken);
+                await _patience.DoAsync(
+                    () => LogGuard.RequireWholeAsync(past.Log, latest.EntryNumber, mark, FindUseAsync, cancellationToken),
+                    cancellationToken);
+                return latest;
             }
             catch (Exception failure) when (failure is EntryMissingException or StoreRefusedException)
             {

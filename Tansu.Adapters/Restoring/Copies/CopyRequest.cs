@@ -1,3 +1,4 @@
+using Tansu.Adapters.Checking;
 using Tansu.Adapters.Stores;
 using Tansu.Domain;
 
@@ -25,6 +26,12 @@ public sealed record CopyRequest(string FromUrl, string ToUrl)
 
     /// <summary>The most objects that are copied at a time. Each takes its size in memory.</summary>
     public int ParallelCopies { get; init; } = 8;
+
+    /// <summary>
+    /// Reads all records of a restore from the target before they replace the earlier moment. Its check of the whole
+    /// store then leaves them out. With null only the objects that are copied get checked.
+    /// </summary>
+    public StoreChecker? Checker { get; init; }
 
     /// <summary>The author, for the audit trails.</summary>
     public Actor Actor { get; init; } = new($"Local:{Environment.UserName}", Environment.MachineName);
@@ -71,6 +78,9 @@ public sealed record CopyPlan
 
     /// <summary>The number of users.</summary>
     public required int Users { get; init; }
+
+    /// <summary>Whether the copy gets the users and ACLs of today, since the source was secured later.</summary>
+    public required bool IsSecuredSince { get; init; }
 
     /// <summary>The number of schemas.</summary>
     public required int Schemas { get; init; }

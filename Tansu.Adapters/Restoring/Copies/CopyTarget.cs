@@ -1,4 +1,5 @@
 using System.Buffers;
+using System.Runtime.CompilerServices;
 using Tansu.Adapters.Checking;
 using Tansu.Adapters.Log;
 using Tansu.Adapters.Schemas;
@@ -22,17 +23,17 @@ internal sealed class CopyTarget : IAsyncDisposable
     private const int MostStateBytes = 120 * 1024 * 1024;
 
     private readonly CopyRequest _request;
+    private readonly ClusterMoment _moment;
     private readonly PastCluster _past;
     private readonly Guid _writer = Guid.NewGuid();
 
     /// <summary>The last entry of each log when it was read, so that no write of a broker is ever replaced.</summary>
     private readonly Dictionary<string, long> _ends = new(StringComparer.Ordinal);
 
-    private CopyTarget(IStore store, ClusterObject identity, CopyRequest request)
+    private CopyTarget(IStore store, ClusterObject identity, CopyRequest request, ClusterMoment moment)
     {
-        (Store, Identity, _request) = (store, identity, request);
-        _past = new PastCluster(
-            identity, (name, token) => store.OpenLogAsync(name, token).AsTask(), store.Blobs, request.Patience);
+        (Store, Identity, _request, _moment) = (store, identity, request, moment);
+        _past = PastCluster.Of(store, identity, request.Patience);
     }
 
     public IStore Store { get; }
@@ -59,14 +60,14 @@ internal sealed class CopyTarget : IAsyncDisposable
     /// <summary>Looks at the target without changing it; null if it holds no cluster.</summary>
     /// <exception cref="RestoreException">The target cannot take the copy.</exception>
     public static async Task<CopyTarget?> FindAsync(
-        CopyRequest request, ClusterObject wanted, long momentMs, CancellationToken cancellationToken)
+        CopyRequest request, ClusterObject wanted, ClusterMoment moment, CancellationToken cancellationToken)
     {
         try
         {
             var options = new StoreOptions { IsReadOnly = true, IsBesideBroker = true };
             var store = await OpenAsync(request, options, cancellationToken);
             Task<byte[]?> ReadAsync() => store.FindClusterAsync(cancellationToken).AsTask();
-            return await CheckAsync(store, request, wanted, momentMs, ReadAsync, cancellationToken);
+            return await CheckAsync(store, request, wanted, moment, ReadAsync, cancellationToken);
         }
         catch (StoreRefusedException)
         {
@@ -78,36 +79,61 @@ internal sealed class CopyTarget : IAsyncDisposable
     /// <summary>Opens the target for writing, and creates its cluster object if it has none.</summary>
     /// <exception cref="RestoreException">The target cannot take the copy.</exception>
     public static async Task<CopyTarget> CreateAsync(
-        CopyRequest request, ClusterObject wanted, long momentMs, CancellationToken cancellationToken)
+        CopyRequest request, ClusterObject wanted, ClusterMoment moment, CancellationToken cancellationToken)
     {
         var store = await OpenAsync(request, new StoreOptions { OnNotice = request.OnNotice }, cancellationToken);
-        return (await CheckAsync(store, request, wanted, momentMs, GetOrCreateAsync, cancellationToken))!;
+        return (await CheckAsync(store, request, wanted, moment, GetOrCreateAsync, cancellationToken))!;
 
         async Task<byte[]?> GetOrCreateAsync()
         {
             await ClusterGuard.RestoreAsync(store, request.OnNotice, cancellationToken);
+            if (await store.FindClusterAsync(cancellationToken) is null
+                && await store.Blobs.ListAsync("data/", cancellationToken)
+                    .AnyAsync(static found => !DataObjectName.IsForeign(found.Name), cancellationToken))
+            {
+                throw new RestoreException($"{store.Description} has objects of another cluster. Name an empty place.");
+            }
+
             var stored = await store.GetOrCreateClusterAsync(ClusterIdentity.Encode(wanted), cancellationToken);
             await ClusterGuard.CompareAsync(store, request.OnNotice, isReadOnly: false, cancellationToken);
             return stored.ToArray();
         }
     }
 
+    /// <summary>
+    /// Finds the time up to which a shard's objects belong to the earlier moment. Later ones are left from a run that
+    /// did not finish. After a repair any object may be damaged.
+    /// </summary>
+    public async Task<long> FindProvenUntilAsync(int index, CancellationToken cancellationToken)
+    {
+        var log = await _past.ShardAsync(index, cancellationToken);
+        var last = await log.FindEntryAsync(_ends.GetValueOrDefault(log.Log.Name), cancellationToken);
+        return MomentMs is { } momentMs && last?.Restored is not null ? momentMs - Cut.MostSkewMs : 0;
+    }
+
     /// <summary>Gives the logs their states. After that, the states of an earlier restore are gone.</summary>
-    /// <param name="momentMs">The moment, in milliseconds since 1970.</param>
     /// <param name="catalog">The catalog.</param>
     /// <param name="shards">The shards.</param>
     /// <param name="schemas">The registry as the source has it, and the source's log; null for none.</param>
     /// <param name="cancellationToken">Abandons the writing.</param>
     public async Task CommitAsync(
-        long momentMs,
         CatalogState catalog,
         ShardState[] shards,
         (RegistryState State, IEventLog Log)? schemas,
         CancellationToken cancellationToken)
     {
-        for (var index = 0; index < shards.Length; index++)
+        // Read all that may be damaged before the first entry, from which on brokers refuse the earlier moment.
+        var momentMs = _moment.TimeMs;
+        foreach (var index in Enumerable.Range(0, shards.Length).Where(one => !_ends.ContainsKey(ClusterShard.LogName(one))))
         {
-            await ReadEndAsync(await _past.ShardAsync(index, cancellationToken), momentMs, cancellationToken);
+            await ReadEndAsync(await _past.ShardAsync(index, cancellationToken), cancellationToken);
+        }
+
+        var entries = schemas is null ? [] : await FindTextsAsync(schemas.Value.State, cancellationToken);
+        if (schemas is not null)
+        {
+            await ReadTextsAsync(schemas.Value.State, schemas.Value.Log, entries, cancellationToken)
+                .CountAsync(cancellationToken);
         }
 
         // A broker registers in the catalog before it writes to a shard.
@@ -126,12 +152,18 @@ internal sealed class CopyTarget : IAsyncDisposable
 
         if (schemas is var (state, log))
         {
-            var registry = await CopyTextsAsync(state, log, momentMs, cancellationToken);
+            var registry = await CopyTextsAsync(state, log, entries, cancellationToken);
             var texts = registry.Schemas.Values.Select(static one => one.Entry).DefaultIfEmpty(long.MaxValue).Min();
             finishing.Add(await ReplaceAsync(SchemaLog.Name, new RegistryCodec(), registry, texts));
         }
 
         finishing.Add(await ReplaceAsync(Cluster.CatalogName, new CatalogCodec(_past.Settings), catalog));
+        if (!_request.IsFork && Store.Marks is { } noted)
+        {
+            finishing.AddRange(_moment.LogEnds.Where(static end => end.Value.Entry > 0).Select(end => (Func<Task>)(() =>
+                new StoreMarks(noted, null).WriteSourceAsync(end.Key, end.Value.Entry, end.Value.TimeMs, cancellationToken))));
+        }
+
         await Task.WhenAll(finishing.Select(finish => _request.Patience.DoAsync(finish, cancellationToken)));
 
         // Returns the step that marks the log, and trims the states before this one.
@@ -183,7 +215,7 @@ internal sealed class CopyTarget : IAsyncDisposable
         IStore store,
         CopyRequest request,
         ClusterObject wanted,
-        long momentMs,
+        ClusterMoment moment,
         Func<Task<byte[]?>> findAsync,
         CancellationToken cancellationToken)
     {
@@ -202,10 +234,8 @@ internal sealed class CopyTarget : IAsyncDisposable
                 throw new RestoreException($"{store.Description} holds a cluster already. Name an empty place.");
             }
 
-            var target = new CopyTarget(store, found, request);
-            var catalog = await target.ReadEndAsync(
-                await target._past.CatalogAsync(cancellationToken), momentMs, cancellationToken);
-            target.MomentMs = catalog.EntryNumber > 0 ? catalog.TimeMs : null;
+            var target = new CopyTarget(store, found, request, moment);
+            await target.ReadEarlierAsync(cancellationToken);
             return result = target;
         }
         finally
@@ -218,30 +248,98 @@ internal sealed class CopyTarget : IAsyncDisposable
         $"a broker or another restore has written to {Store.Description}, so it is no backup any more. "
         + "Name an empty place.");
 
+    /// <summary>Reads the earlier restore, and refuses a source that has gone back behind it.</summary>
+    private async Task ReadEarlierAsync(CancellationToken cancellationToken)
+    {
+        var catalog = await ReadEndAsync(await _past.CatalogAsync(cancellationToken), cancellationToken);
+        if (catalog.EntryNumber == 0)
+        {
+            return;
+        }
+
+        MomentMs = catalog.TimeMs;
+        var lacking = Restoration.topicAheadOfSource(_moment.LogEnds[Cluster.CatalogName].TimeMs, catalog.State);
+        for (var index = 0; index < Domain.Catalog.shardCount(_past.Settings, catalog.State); index++)
+        {
+            var shard = await ReadEndAsync(await _past.ShardAsync(index, cancellationToken), cancellationToken);
+            var ofSource = _moment.LatestShards.ElementAtOrDefault(index) ?? Shard.initial;
+            lacking ??= Restoration.offsetsAheadOfSource(_moment.LatestCatalog, ofSource, shard.State);
+        }
+
+        // States do not show every loss, and a backup of 0.2.0 has no such marks.
+        foreach (var name in Store.Marks is null ? [] : _ends.Keys.Append(SchemaLog.Name))
+        {
+            var marks = new StoreMarks(Store.Marks!, null);
+            if (lacking is null
+                && await _request.Patience.RunAsync(() => marks.ReadSourceAsync(name, cancellationToken), cancellationToken)
+                    is var (entry, timeMs)
+                && !await _moment.HasEntryAsync(name, entry, timeMs, cancellationToken))
+            {
+                lacking = $"entry {entry} of log {name}";
+            }
+        }
+
+        if (lacking is not null)
+        {
+            throw new RestoreException(
+                $"the source is older than the backup in {Store.Description}: it no longer has {lacking}. It was put "
+                + "back from a copy, or has lost entries. Keep this backup, and name an empty place.");
+        }
+    }
+
     private async Task<Published<TState>> ReadEndAsync<TState, TEvent>(
-        PastLog<TState, TEvent> log, long momentMs, CancellationToken cancellationToken)
+        PastLog<TState, TEvent> log, CancellationToken cancellationToken)
         where TState : class
     {
-        var latest = await log.ReadAsync(long.MaxValue, null, 0, cancellationToken);
+        Published<TState> latest;
+        try
+        {
+            latest = await log.ReadAsync(long.MaxValue, null, 0, cancellationToken);
+        }
+        catch (EntryMissingException lost)
+        {
+            throw new RestoreException($"{Store.Description} is damaged: {lost.Message} Name an empty place.", lost);
+        }
+
         _ends[log.Log.Name] = latest.EntryNumber;
         return latest.State is CatalogState { Nodes.IsEmpty: false } ? throw Changed()
-            : latest.TimeMs <= momentMs ? latest
+            : latest.TimeMs <= _moment.TimeMs ? latest
             : throw new RestoreException(
                 $"{Store.Description} has a restore of a later moment, {HistoryRules.momentText(latest.TimeMs)}. "
                 + "Name an empty place.");
     }
 
-    /// <summary>Appends the texts that the target's log lacks. Returns the registry that refers to them.</summary>
-    private async Task<RegistryState> CopyTextsAsync(
-        RegistryState state, IEventLog source, long momentMs, CancellationToken cancellationToken)
+    /// <summary>Finds the schemas whose texts the target's log has whole, with their entries.</summary>
+    private async Task<Dictionary<Guid, long>> FindTextsAsync(RegistryState state, CancellationToken cancellationToken)
     {
-        var known = (await ReadEndAsync(
-            await _past.SchemasAsync(cancellationToken), momentMs, cancellationToken)).State;
-        var entries = known.Schemas
-            .Where(item => state.Schemas.TryGetValue(item.Key, out var one) && one.Hashes.Equals(item.Value.Hashes))
-            .ToDictionary(static item => item.Key, static item => item.Value.Entry);
-        var codec = new EntryCodec<RegistryState, RegistryEvent>(new RegistryCodec(), SchemaLog.Name);
-        var (waiting, length) = (new List<RegistryEvent.SchemaStored>(), 0);
+        var log = await _past.SchemasAsync(cancellationToken);
+        var known = (await ReadEndAsync(log, cancellationToken)).State.Schemas
+            .Where(item => state.Schemas.TryGetValue(item.Key, out var one) && one.Hashes.Equals(item.Value.Hashes));
+        var entries = new Dictionary<Guid, long>();
+        foreach (var ofEntry in known.GroupBy(static item => item.Value.Entry, static item => item.Key))
+        {
+            try
+            {
+                await _request.Patience.RunAsync(
+                    () => SchemaLog.ReadEntryAsync(log.Log, ofEntry.Key, cancellationToken), cancellationToken);
+                ofEntry.ToList().ForEach(guid => entries[guid] = ofEntry.Key);
+            }
+            catch (Exception failure) when (failure is EntryMissingException or StoreRefusedException)
+            {
+                _request.OnNotice?.Invoke($"entry {ofEntry.Key} of the target's schemas is damaged: copying them again");
+            }
+        }
+
+        return entries;
+    }
+
+    /// <summary>Reads the texts that the target lacks from the source.</summary>
+    private async IAsyncEnumerable<RegistryEvent.SchemaStored> ReadTextsAsync(
+        RegistryState state,
+        IEventLog source,
+        Dictionary<Guid, long> entries,
+        [EnumeratorCancellation] CancellationToken cancellationToken)
+    {
         var missing = state.Schemas.Where(item => !entries.ContainsKey(item.Key))
             .ToLookup(static item => item.Value.Entry, static item => item.Key);
         foreach (var ofEntry in missing)
@@ -250,10 +348,22 @@ internal sealed class CopyTarget : IAsyncDisposable
                 () => SchemaLog.ReadEntryAsync(source, ofEntry.Key, cancellationToken), cancellationToken);
             foreach (var one in stored.Where(one => ofEntry.Contains(one.schemaGuid)))
             {
-                waiting.Add(one);
-                length += one.content.Text.Length;
-                await (length < SchemaTextsAtOnce ? Task.CompletedTask : AppendTextsAsync());
+                yield return one;
             }
+        }
+    }
+
+    /// <summary>Appends the texts that the target's log lacks. Returns the registry that refers to them.</summary>
+    private async Task<RegistryState> CopyTextsAsync(
+        RegistryState state, IEventLog source, Dictionary<Guid, long> entries, CancellationToken cancellationToken)
+    {
+        var codec = new EntryCodec<RegistryState, RegistryEvent>(new RegistryCodec(), SchemaLog.Name);
+        var (waiting, length) = (new List<RegistryEvent.SchemaStored>(), 0);
+        await foreach (var one in ReadTextsAsync(state, source, entries, cancellationToken))
+        {
+            waiting.Add(one);
+            length += one.content.Text.Length;
+            await (length < SchemaTextsAtOnce ? Task.CompletedTask : AppendTextsAsync());
         }
 
         await (waiting.Count == 0 ? Task.CompletedTask : AppendTextsAsync());
@@ -262,7 +372,7 @@ internal sealed class CopyTarget : IAsyncDisposable
         async Task AppendTextsAsync()
         {
             var number = await AppendAsync(
-                SchemaLog.Name, id => codec.EncodeEntry(id, momentMs, [.. waiting], state), cancellationToken);
+                SchemaLog.Name, id => codec.EncodeEntry(id, _moment.TimeMs, [.. waiting], state), cancellationToken);
             waiting.ForEach(one => entries[one.schemaGuid] = number);
             (waiting, length) = ([], 0);
         }

@@ -9,8 +9,8 @@ using Tansu.Domain;
 namespace Tansu.Adapters.Restoring;
 
 /// <summary>
-/// Copies the objects that a shard's state needs, under their names, so that index pages stay valid. Objects never
-/// change, so one that the target has is done. Compares ordered listings, and so needs little memory.
+/// Copies the objects that a shard's state needs, under their names, so that index pages stay valid. The target
+/// gets no damaged byte, and loses no whole one. Compares ordered listings, and so needs little memory.
 /// </summary>
 /// <param name="reader">Reads the shard's ledger in the source.</param>
 /// <param name="state">The state.</param>
@@ -20,16 +20,31 @@ namespace Tansu.Adapters.Restoring;
 internal sealed class ObjectCopier(
     RecordsReader reader, ShardState state, IBlobStore source, IBlobStore? target, CopyRequest request)
 {
+    /// <summary>The pieces of this many objects are in memory at a time.</summary>
+    private const int PortionObjects = 1024;
+
+    /// <summary>The length of an object that a store lacks.</summary>
+    private const long Missing = -1;
+
     /// <summary>The target's objects that the state does not need. Complete after <see cref="CopyAsync"/>.</summary>
     public List<string> Surplus { get; } = [];
 
     /// <summary>The bytes that the target lacks.</summary>
     public Task<long> MeasureAsync(CancellationToken cancellationToken) => request.Patience.RunAsync(
-        () => MissingAsync(cancellationToken).Select(static one => one.Length).SumAsync(cancellationToken).AsTask(),
+        () => CompareAsync(cancellationToken)
+            .Select(static one => one.InTarget == Missing ? Math.Max(0, one.InSource) : 0)
+            .SumAsync(cancellationToken)
+            .AsTask(),
         cancellationToken);
 
+    /// <summary>Copies the objects that the target lacks, and mends those that may be damaged there.</summary>
+    /// <param name="provenUntilMs">
+    /// The target's objects with an earlier time in their names are not read, unless their lengths are wrong.
+    /// </param>
+    /// <param name="cancellationToken">Abandons the copying.</param>
     /// <exception cref="BlobMissingException">Neither store has an object that the state needs.</exception>
-    public async Task CopyAsync(CancellationToken cancellationToken)
+    /// <exception cref="RestoreException">Neither store has a piece whole that the state needs.</exception>
+    public async Task CopyAsync(long provenUntilMs, CancellationToken cancellationToken)
     {
         using var blocks = new NativeBlocks();
         var parallel = new ParallelOptions
@@ -38,30 +53,99 @@ internal sealed class ObjectCopier(
             CancellationToken = cancellationToken,
         };
 
-        // Only a failed listing repeats the whole, which then skips all that is done.
-        await request.Patience.DoAsync(
-            () => Parallel.ForEachAsync(MissingAsync(cancellationToken), parallel, CopyOneAsync), cancellationToken);
+        // Only a failed listing or index page repeats the whole, which then copies nothing twice.
+        await request.Patience.DoAsync(CopyAllAsync, cancellationToken);
 
-        async ValueTask CopyOneAsync(BlobInfo one, CancellationToken token)
+        bool IsOpen(Lengths one) => one.InTarget == Missing
+            || (one.InSource != Missing && one.InSource != one.InTarget)
+            || DataObjectName.TimeOf(one.Name) >= provenUntilMs;
+
+        async Task CopyAllAsync()
         {
-            var block = blocks.Rent(checked((int)Math.Max(1, one.Length)));
-            var content = block.Memory[..(int)one.Length];
-            try
+            await foreach (var portion in CompareAsync(cancellationToken).Where(IsOpen).Chunk(PortionObjects))
             {
-                await request.Patience.DoAsync(() => source.ReadAsync(one.Name, 0, content, token).AsTask(), token);
-                await request.Patience.DoAsync(
-                    () => target!.PutAsync(one.Name, new ReadOnlySequence<byte>(content), token).AsTask(), token);
+                var pieces = await ObjectPiece.FindAsync(reader, state, portion.Select(static one => one.Name), parallel);
+                await Parallel.ForEachAsync(portion, parallel, async (one, token) =>
+                {
+                    var block = blocks.Rent(checked((int)Math.Max(1, Math.Max(one.InSource, one.InTarget))));
+                    try
+                    {
+                        await (one.InTarget == Missing
+                            ? CopyOneAsync(one, pieces[one.Name], block.Memory, token)
+                            : MendAsync(one, pieces[one.Name], block.Memory, token));
+                    }
+                    finally
+                    {
+                        blocks.Return(block);
+                    }
+                });
             }
-            finally
-            {
-                blocks.Return(block);
-            }
-
-            request.OnCopied?.Invoke(one.Length);
         }
     }
 
-    private async IAsyncEnumerable<BlobInfo> MissingAsync([EnumeratorCancellation] CancellationToken cancellationToken)
+    private static RestoreException Damaged(string name, string finding) => new(
+        $"the source's object {name} is damaged: {finding}. The target has not got the new moment. Run `tansu check` "
+        + "on the source. An earlier backup may have the records whole.");
+
+    private async Task CopyOneAsync(Lengths one, List<ObjectPiece> pieces, Memory<byte> memory, CancellationToken token)
+    {
+        // The objects of deleted records, or of an index page that a repair has given up, may be lost without harm.
+        if (one.InSource == Missing && pieces.Count == 0)
+        {
+            return;
+        }
+
+        var content = one.InSource == Missing
+            ? throw new BlobMissingException(one.Name, $"There is no object {one.Name}.")
+            : memory[..(int)one.InSource];
+        await ReadAsync(source, one.Name, 0, content, token);
+        if (pieces.Select(piece => piece.Check(content)).FirstOrDefault(static finding => finding is not null) is { } finding)
+        {
+            throw Damaged(one.Name, finding);
+        }
+
+        await PutAsync(one.Name, content, token);
+        request.OnCopied?.Invoke(content.Length);
+    }
+
+    /// <summary>Replaces only the damaged pieces: the source may be damaged in others.</summary>
+    private async Task MendAsync(Lengths one, List<ObjectPiece> pieces, Memory<byte> memory, CancellationToken token)
+    {
+        var content = memory[..(int)Math.Max(one.InSource, one.InTarget)];
+        var present = content[..(int)one.InTarget];
+        await ReadAsync(target!, one.Name, 0, present, token);
+        var damaged = pieces.FindAll(piece => piece.Check(present) is not null);
+        if (damaged.Count == 0)
+        {
+            return;
+        }
+
+        await ReadAsync(source, one.Name, present.Length, content[present.Length..], token);
+        foreach (var piece in damaged)
+        {
+            await (piece.End > content.Length
+                ? Task.CompletedTask
+                : ReadAsync(source, one.Name, piece.Position, content[piece.Position..piece.End], token));
+            if (piece.Check(content) is { } finding)
+            {
+                throw Damaged(one.Name, finding);
+            }
+        }
+
+        await PutAsync(one.Name, content, token);
+        request.OnNotice?.Invoke($"object {one.Name} was damaged in the target, and is whole again");
+    }
+
+    private Task ReadAsync(IBlobStore store, string name, int position, Memory<byte> bytes, CancellationToken token) =>
+        bytes.IsEmpty
+            ? Task.CompletedTask
+            : request.Patience.DoAsync(() => store.ReadAsync(name, position, bytes, token).AsTask(), token);
+
+    private Task PutAsync(string name, ReadOnlyMemory<byte> content, CancellationToken token) => request.Patience.DoAsync(
+        () => target!.PutAsync(name, new ReadOnlySequence<byte>(content), token).AsTask(), token);
+
+    /// <summary>Enumerates the needed objects with their lengths in both stores, and notes the surplus.</summary>
+    private async IAsyncEnumerable<Lengths> CompareAsync([EnumeratorCancellation] CancellationToken cancellationToken)
     {
         var prefix = DataObjectName.Prefix(reader.LogName);
         Surplus.Clear();
@@ -81,22 +165,17 @@ internal sealed class ObjectCopier(
                 Surplus.Add(ours.Current.Name);
             }
 
-            if (hasOurs && ours.Current.Name == name)
-            {
-                hasOurs = await ours.MoveNextAsync();
-            }
-            else
-            {
-                yield return hasTheirs && theirs.Current.Name == name
-                    ? theirs.Current
-                    : throw new BlobMissingException(name, $"There is no object {name}.");
-            }
+            var inTarget = hasOurs && ours.Current.Name == name ? ours.Current.Length : Missing;
+            hasOurs = inTarget == Missing ? hasOurs : await ours.MoveNextAsync();
+            yield return new(name, hasTheirs && theirs.Current.Name == name ? theirs.Current.Length : Missing, inTarget);
         }
 
         for (; hasOurs; hasOurs = await ours.MoveNextAsync())
         {
             Surplus.Add(ours.Current.Name);
         }
+
+        Surplus.RemoveAll(DataObjectName.IsForeign);
     }
 
     /// <summary>Enumerates the names of the needed objects in order, one part of the ledger at a time.</summary>
@@ -120,4 +199,6 @@ internal sealed class ObjectCopier(
             }
         }
     }
+
+    private readonly record struct Lengths(string Name, long InSource, long InTarget);
 }

@@ -92,6 +92,17 @@ internal sealed class DirectoryOwner : IDisposable
         }
     }
 
+    /// <summary>Checks that <see cref="Claim"/> would not overwrite a person's file of the same name.</summary>
+    /// <exception cref="StoreRefusedException">The file has a text that no broker writes.</exception>
+    public static void RequireOwnFile(string directory)
+    {
+        if (new FileInfo(PathIn(directory)) is { Exists: true } file
+            && (file.Length > 64 || SharedFiles.ReadAll(file.FullName).AsSpan().ContainsAnyExcept("0123456789abcdef \n\0"u8)))
+        {
+            throw new StoreRefusedException($"{file.FullName} is no file of Tansu. Move it, or name another directory.");
+        }
+    }
+
     /// <summary>Names the process that uses a directory, for the message to a second broker.</summary>
     public static string Describe(string directory)
     {

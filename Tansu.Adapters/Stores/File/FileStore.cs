@@ -172,22 +172,39 @@ public sealed class FileStore : IStore
         }
 
         DurableFile.CreateDirectory(context.Directory, isOwn: false);
+        if (!File.Exists(Path.Combine(context.Directory, ClusterFile)))
+        {
+            DirectoryOwner.RequireOwnFile(context.Directory);
+        }
+
         var directoryLock = DirectoryLock.Take(context);
         try
         {
             DurableFile.CreateDirectory(Path.Combine(context.Directory, "objects"));
             DurableFile.CreateDirectory(context.TemporaryDirectory);
-            foreach (var leftover in Directory.EnumerateFiles(context.TemporaryDirectory))
-            {
-                SharedFiles.Delete(leftover);
-            }
-
+            DeleteLeftovers(context);
             return new FileStore(context, directoryLock);
         }
         catch
         {
             directoryLock.Dispose();
             throw;
+        }
+    }
+
+    /// <summary>
+    /// Deletes the files that a killed writer has left without their names. The folder may have a person's files too.
+    /// Ours are named by a random UUID, and are younger than the lock file, which the first opening has made.
+    /// </summary>
+    private static void DeleteLeftovers(FileStoreContext context)
+    {
+        var firstOpened = File.GetLastWriteTimeUtc(Path.Combine(context.Directory, "lock"));
+        foreach (var file in new DirectoryInfo(context.TemporaryDirectory).EnumerateFiles())
+        {
+            if (Guid.TryParseExact(file.Name, "N", out var id) && id.Version == 4 && file.LastWriteTimeUtc >= firstOpened)
+            {
+                SharedFiles.Delete(file.FullName);
+            }
         }
     }
 

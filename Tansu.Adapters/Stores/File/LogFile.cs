@@ -68,7 +68,8 @@ internal sealed class LogFile
         }
     }
 
-    private static bool TryParse(string path, string suffix, out long number)
+    /// <summary>Reads the number in the name of a log's file; false for a name that no log gives.</summary>
+    public static bool TryParse(string path, string suffix, out long number)
     {
         number = 0;
         var name = System.IO.Path.GetFileName(path.AsSpan());

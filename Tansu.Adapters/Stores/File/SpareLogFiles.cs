@@ -54,7 +54,7 @@ internal sealed class SpareLogFiles : IDisposable
 
         foreach (var path in Directory.EnumerateFiles(directory, "*" + Suffix))
         {
-            if (!IsInLog(path))
+            if (LogFile.TryParse(path, Suffix, out _) && !IsInLog(path))
             {
                 _paths.Add(path);
                 NoteFilled();

@@ -1,6 +1,7 @@
 using System.Buffers;
 using System.Runtime.CompilerServices;
 using Tansu.Adapters.Compaction;
+using Tansu.Adapters.Log;
 
 namespace Tansu.Adapters.Stores;
 
@@ -86,7 +87,7 @@ internal sealed class TwoStoreBlobs(IBlobStore first, IBlobStore data) : IBlobSt
                 break;
             }
 
-            if (found.LastModified < before)
+            if (found.LastModified < before && !DataObjectName.IsForeign(found.Name))
             {
                 chosen.Add(found);
                 bytes += found.Length;

@@ -13,6 +13,17 @@ internal class TopicAccess(Broker broker) : CatalogAccess(broker)
     /// <inheritdoc cref="Cluster.DataStore"/>
     public DataStoreKeeper? DataStore => Broker.Cluster.DataStore;
 
+    /// <summary>The leader epoch of every partition.</summary>
+    public int LeaderEpoch => RememberedIds.leaderEpoch(Broker.Cluster.Catalog.EpochStarts);
+
+    /// <summary>The offset at which a leader epoch ends in a partition.</summary>
+    public long EndOfEpoch(Topic topic, int partition, int epoch)
+    {
+        var key = new TopicPartition(topic.Id, partition);
+        return RememberedIds.endOfEpoch(
+            Broker.Cluster.Catalog.EpochStarts, epoch, key, ShardOf(topic, partition).Partition(key).HighWatermark);
+    }
+
     /// <summary>Finds a topic by name in the newest catalog that this broker knows.</summary>
     public (Topic? Topic, ErrorCode Error) FindTopic(RequestContext context, Operation operation, string? name) =>
         FindTopic(context, operation, byId: false, default, name);

@@ -470,7 +470,7 @@ internal sealed class FetchReader(RecordAccess broker, RequestContext context, F
             return ErrorCode.UnsupportedCompressionType;
         }
 
-        if (LeaderEpochs.Judge(partition.CurrentLeaderEpoch) is var error and not ErrorCode.None)
+        if (LeaderEpochs.Judge(partition.CurrentLeaderEpoch, broker.LeaderEpoch) is var error and not ErrorCode.None)
         {
             return error;
         }

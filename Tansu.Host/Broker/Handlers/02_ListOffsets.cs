@@ -82,7 +82,8 @@ internal sealed class ListOffsetsHandler(TopicAccess broker) : Handler<ListOffse
             {
                 answer.ErrorCode = ErrorCode.UnknownTopicOrPartition;
             }
-            else if (LeaderEpochs.Judge(partition.CurrentLeaderEpoch) is var epochError and not ErrorCode.None)
+            else if (LeaderEpochs.Judge(partition.CurrentLeaderEpoch, broker.LeaderEpoch)
+                is var epochError and not ErrorCode.None)
             {
                 answer.ErrorCode = epochError;
             }
@@ -128,7 +129,7 @@ internal sealed class ListOffsetsHandler(TopicAccess broker) : Handler<ListOffse
             };
             answer.Offset = found.Offset;
             answer.Timestamp = found.TimestampMs;
-            answer.LeaderEpoch = found.Offset >= 0 ? LeaderEpochs.Current : LeaderEpochs.Unknown;
+            answer.LeaderEpoch = found.Offset >= 0 ? broker.LeaderEpoch : LeaderEpochs.Unknown;
         }
         catch (Exception failure) when (RecordsReader.IsFailure(failure) || failure is RecordFormatException)
         {

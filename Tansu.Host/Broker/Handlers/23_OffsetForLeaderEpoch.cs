@@ -8,8 +8,8 @@ using Tansu.Host.Requests;
 namespace Tansu.Host.Handlers;
 
 /// <summary>
-/// OffsetForLeaderEpoch (API key 23, KIP-101, KIP-320). Version 3 brought the replica id, 4 is flexible. The only
-/// leader epoch ends at the high watermark.
+/// OffsetForLeaderEpoch (API key 23, KIP-101, KIP-320). Version 3 brought the replica id, 4 is flexible. The present
+/// leader epoch ends at the high watermark, and an earlier one where a restore or a fork has begun.
 /// </summary>
 internal sealed class OffsetForLeaderEpochHandler(TopicAccess broker) : Handler<OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse>
 {
@@ -60,7 +60,7 @@ internal sealed class OffsetForLeaderEpochHandler(TopicAccess broker) : Handler<
         {
             answer.ErrorCode = ErrorCode.UnknownTopicOrPartition;
         }
-        else if (LeaderEpochs.Judge(wanted.CurrentLeaderEpoch) is var error and not ErrorCode.None)
+        else if (LeaderEpochs.Judge(wanted.CurrentLeaderEpoch, broker.LeaderEpoch) is var error and not ErrorCode.None)
         {
             answer.ErrorCode = error;
         }
@@ -68,10 +68,10 @@ internal sealed class OffsetForLeaderEpochHandler(TopicAccess broker) : Handler<
         {
             answer.ErrorCode = ErrorCode.RequestTimedOut;
         }
-        else if (wanted.LeaderEpoch == LeaderEpochs.Current)
+        else if (wanted.LeaderEpoch >= 0 && wanted.LeaderEpoch <= broker.LeaderEpoch)
         {
-            answer.LeaderEpoch = LeaderEpochs.Current;
-            answer.EndOffset = broker.ShardOf(topic, wanted.Partition).Partition(new TopicPartition(topic.Id, wanted.Partition)).HighWatermark;
+            answer.LeaderEpoch = wanted.LeaderEpoch;
+            answer.EndOffset = broker.EndOfEpoch(topic, wanted.Partition, wanted.LeaderEpoch);
         }
 
         // Other epochs do not exist, so both fields stay -1.

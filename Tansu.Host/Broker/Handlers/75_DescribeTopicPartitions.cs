@@ -107,7 +107,7 @@ internal sealed class DescribeTopicPartitionsHandler(TopicAccess topicAccess, Cl
             {
                 PartitionIndex = first + index,
                 LeaderId = replicas[0],
-                LeaderEpoch = LeaderEpochs.Current,
+                LeaderEpoch = leaders.Epoch,
                 ReplicaNodes = replicas,
                 IsrNodes = replicas,
                 EligibleLeaderReplicas = [],

@@ -15,6 +15,9 @@ internal sealed class PartitionLeaders(TopicAccess broker, LiveNodes nodes)
     private readonly Dictionary<(TopicId Topic, int PartitionCount, string? Zone), int[]> _leaders = [];
     private readonly Dictionary<(int Leader, int ReplicationFactor), int[]> _replicas = [];
 
+    /// <inheritdoc cref="TopicAccess.LeaderEpoch"/>
+    public int Epoch { get; } = broker.LeaderEpoch;
+
     /// <summary>The leader's id.</summary>
     public int Of(Topic topic, int partition) =>
         nodes.Candidates is [var only] ? only : LeadersIn(nodes, topic)[partition];

@@ -38,7 +38,7 @@ internal readonly record struct ShownTopic(Topic Topic, int Operations)
             {
                 PartitionIndex = index,
                 LeaderId = replicas[0],
-                LeaderEpoch = LeaderEpochs.Current,
+                LeaderEpoch = leaders.Epoch,
                 ReplicaNodes = replicas,
                 IsrNodes = replicas,
             };

@@ -380,6 +380,14 @@ let private copying = [
 
             world.Clock.Pass 10L
             expectRefused<StoreRefusedException> "has not finished" (fun () -> start world "backup")
+
+            let checker =
+                Tansu.Adapters.Checking.StoreChecker(
+                    (fun options -> world.Open.Invoke(world.Url "backup", options, none)),
+                    StorePatience.None
+                )
+
+            Expect.exists (wait (checker.CheckAsync none)) _.Problem.Contains("has not finished") "a check says so"
             world.Copy("backup", "rescued", None, false) |> ignore
             use rescued = new Broker(world, "rescued")
             Expect.equal (count rescued "orders") (count broker "orders") "the earlier moment")
@@ -415,7 +423,7 @@ let private copying = [
         world.Copy("source", "copy", None, false) |> ignore
         Expect.isEmpty (listed broker.Store.Blobs "h") "no hold and no checkpoint"
         use copy = new Broker(world, "copy")
-        Expect.equal (count copy "orders", copy.Cluster.Catalog.Level) (1, FormatLevel.Highest) "the copy")
+        Expect.equal (count copy "orders", copy.Cluster.Catalog.Level) (1, 2) "the copy")
 
     testCase "a stored URL has no password" (fun () ->
         let url =
@@ -428,4 +436,4 @@ let private copying = [
 ]
 
 let tests =
-    testList "restoring" [ Histories.tests; Returning.tests; yield! erasing @ keeping @ copying ]
+    testList "restoring" [ Histories.tests; Returning.tests; Backups.tests; RunningClients.tests; yield! erasing @ keeping @ copying ]

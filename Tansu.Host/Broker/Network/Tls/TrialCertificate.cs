@@ -16,6 +16,7 @@ internal static class TrialCertificate
     public const string AuthorityFile = "ca.crt";
     private const string CertificateFile = "tls.crt";
     private const string KeyFile = "tls.key";
+    private const string AuthorityName = "CN=Tansu trial authority";
     private const int ValidDays = 365;
 
     /// <summary>
@@ -31,6 +32,7 @@ internal static class TrialCertificate
             Directory.CreateDirectory(directory);
             if (!IsThere(directory, hosts))
             {
+                RequireOwnFiles(directory);
                 Write(directory, hosts);
             }
         }
@@ -55,11 +57,27 @@ internal static class TrialCertificate
         return certificate.NotAfter > DateTime.Now && hosts.All(host => certificate.MatchesHostname(host));
     }
 
+    /// <summary>Refuses to replace a person's certificate or key. A key is ours only beside a certificate of ours.</summary>
+    private static void RequireOwnFiles(string directory)
+    {
+        var present = Array.FindAll([CertificateFile, AuthorityFile], name => File.Exists(Path.Combine(directory, name)));
+        if (present.Length == 0 ? File.Exists(Path.Combine(directory, KeyFile)) : !Array.TrueForAll(present, IsOwn))
+        {
+            throw new IOException("it has a certificate or a key that Tansu did not make. Name another directory.");
+        }
+
+        bool IsOwn(string name)
+        {
+            using var certificate = X509CertificateLoader.LoadCertificateFromFile(Path.Combine(directory, name));
+            return certificate.Issuer == AuthorityName;
+        }
+    }
+
     private static void Write(string directory, IEnumerable<string> hosts)
     {
         var from = DateTimeOffset.UtcNow.AddHours(-1);
         using var authorityKey = ECDsa.Create(ECCurve.NamedCurves.nistP256);
-        var authorityRequest = new CertificateRequest("CN=Tansu trial authority", authorityKey, HashAlgorithmName.SHA256);
+        var authorityRequest = new CertificateRequest(AuthorityName, authorityKey, HashAlgorithmName.SHA256);
         authorityRequest.CertificateExtensions.Add(new X509BasicConstraintsExtension(true, true, 0, true));
         authorityRequest.CertificateExtensions.Add(new X509KeyUsageExtension(X509KeyUsageFlags.KeyCertSign | X509KeyUsageFlags.CrlSign, true));
         authorityRequest.CertificateExtensions.Add(new X509SubjectKeyIdentifierExtension(authorityRequest.PublicKey, false));
@@ -75,8 +93,8 @@ internal static class TrialCertificate
         request.CertificateExtensions.Add(Names(hosts));
         using var certificate = request.Create(authority, from, from.AddDays(ValidDays), RandomNumberGenerator.GetBytes(16));
 
-        WriteKey(Path.Combine(directory, KeyFile), key.ExportPkcs8PrivateKeyPem());
         File.WriteAllText(Path.Combine(directory, AuthorityFile), $"{authority.ExportCertificatePem()}\n");
+        WriteKey(Path.Combine(directory, KeyFile), key.ExportPkcs8PrivateKeyPem());
         File.WriteAllText(Path.Combine(directory, CertificateFile), $"{certificate.ExportCertificatePem()}\n{authority.ExportCertificatePem()}\n");
     }
 

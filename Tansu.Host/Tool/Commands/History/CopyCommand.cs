@@ -34,11 +34,11 @@ internal sealed class CopyCommand(ClusterCopyTask task, CommandOutput output)
         {
             RequireApart(task.SourceUrl, "the source");
             RequireApart(task.SourceDataUrl, "the source's data store");
-            var request = MakeRequest();
+            var request = MakeRequest(stop);
             await CopyAsync(request, agreesAsync, stop);
             if (_clusterId is not null)
             {
-                await (task.ChecksCopy ? CheckAsync(request.Patience, stop) : Task.CompletedTask);
+                await (request.Checker is { } checker ? CheckAsync(checker, stop) : Task.CompletedTask);
                 ShowNextSteps(_plan!);
             }
         }
@@ -71,18 +71,24 @@ internal sealed class CopyCommand(ClusterCopyTask task, CommandOutput output)
         }
     }
 
-    private CopyRequest MakeRequest()
+    private CopyRequest MakeRequest(CancellationToken stop)
     {
         var (clock, trouble) = (TimeProvider.System, new TroubleNotice(output.Notice, TimeProvider.System));
         var remote = Array.Find(
             [task.SourceUrl, task.SourceDataUrl], url => url is not null && StoreUrl.DirectoryOf(url) is null);
+        var patience = StoreUrl.PatienceWith(remote ?? task.CopyUrl, StorePatience.OfCommand, trouble.Tell, clock);
+        var checker = new StoreChecker(options => StoreUrl.OpenAsync(task.CopyUrl, options, stop), patience)
+        {
+            OnProgress = CheckCommand.Progress(output),
+        };
         return new CopyRequest(task.SourceUrl, task.CopyUrl)
         {
             FromDataUrl = task.SourceDataUrl,
             MomentMs = task.CopiedTime is PastTime.TimeAgo { milliseconds: 0 } ? null : task.CopiedTime.MomentMs(clock),
             IsFork = IsFork,
             ForkLife = task.ForkKeptMs is { } keptMs ? TimeSpan.FromMilliseconds(keptMs) : null,
-            Patience = StoreUrl.PatienceWith(remote ?? task.CopyUrl, StorePatience.OfCommand, trouble.Tell, clock),
+            Patience = patience,
+            Checker = task.ChecksCopy ? checker : null,
             OnCopied = CountCopied,
             OnNotice = output.Notice,
         };
@@ -99,6 +105,11 @@ internal sealed class CopyCommand(ClusterCopyTask task, CommandOutput output)
         if (task.ForkKeptMs is { } keptMs)
         {
             output.Line($"  the parent keeps these records for {Length(keptMs)}, and then the fork ends");
+        }
+
+        if (plan.IsSecuredSince)
+        {
+            output.Line("  the source was secured after that moment, so the copy gets the users and ACLs of today");
         }
 
         if (plan.ReplacedMomentMs is { } replacedMs)
@@ -141,12 +152,8 @@ internal sealed class CopyCommand(ClusterCopyTask task, CommandOutput output)
         }
     }
 
-    private async Task CheckAsync(StorePatience patience, CancellationToken stop)
+    private async Task CheckAsync(StoreChecker checker, CancellationToken stop)
     {
-        var checker = new StoreChecker(options => StoreUrl.OpenAsync(task.CopyUrl, options, stop), patience)
-        {
-            OnProgress = CheckCommand.Progress(output),
-        };
         var findings = await checker.CheckAsync(stop);
         _checkedBytes = checker.CheckedBytes;
         CheckCommand.Show(checker, findings, output);

@@ -63,13 +63,14 @@ let private catalogAt (level: int) (catalog: CatalogState) =
     if level > 2 then
         { catalog with Level = level }
     elif level > 1 then
-        { catalog with Level = level; Lake = { catalog.Lake with RecordOrigins = Map.empty } }
+        { catalog with Level = level; EpochStarts = [||]; Lake = { catalog.Lake with RecordOrigins = Map.empty } }
     else
         let topics = [| for topic in catalog.TopicsById.Values -> topic.Id, withoutSpreads topic |]
 
         withIndexes {
             catalog with
                 Level = level
+                EpochStarts = [||]
                 TopicsById = Collect.Dictionary topics
                 AddedShards = 0
                 DataStore = ValueNone
@@ -249,7 +250,7 @@ let private catalogEventsOfLevel2 = [
     95, "BacklogNoted"
 ]
 
-let private catalogEventsOfLevel3 = [ 100, "RetentionEpochRaised"; 112, "OriginsNoted" ]
+let private catalogEventsOfLevel3 = [ 100, "RetentionEpochRaised"; 108, "EpochStarted"; 112, "OriginsNoted" ]
 
 let private shardEventsOfLevel3 = [ 107, "ShardEpochRaised" ]
 

@@ -190,10 +190,12 @@ let private collecting =
                     let nowMs () =
                         time.GetUtcNow().ToUnixTimeMilliseconds()
 
-                    let name (atMs: int64) = $"data/shard-0/{atMs:D13}-x-1"
+                    let name (atMs: int64) =
+                        DataObjectName.Make("shard-0", atMs, Guid.Empty, 1L)
+
                     let old = name (nowMs () - 1L)
                     let young = name (nowMs () + 6_000_000L)
-                    let foreign = $"data/shard-1/{nowMs () - 1L:D13}-x-1"
+                    let foreign = DataObjectName.Make("shard-1", nowMs () - 1L, Guid.Empty, 1L)
 
                     for name in [ old; young; foreign ] do
                         do! store.Blobs.PutAsync(name, ReadOnlySequence [| 1uy |], CancellationToken.None)

@@ -527,7 +527,7 @@ let private others = [
             let! opened = openFile root
             do! opened.store.Blobs.PutAsync("a/b", sequence (content 1 10), none)
             do! opened.store.DisposeAsync()
-            let leftover = Path.Combine(root, "tmp", "leftover")
+            let leftover = Path.Combine(root, "tmp", Guid.NewGuid().ToString "N")
             File.WriteAllText(leftover, "x")
             let! opened = openFile root
             use opened = opened
