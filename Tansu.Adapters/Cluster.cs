@@ -12,6 +12,7 @@ using Tansu.Adapters.Shares;
 using Tansu.Adapters.Stores;
 using Tansu.Adapters.Threads;
 using Tansu.Adapters.Transactions;
+using Tansu.Adapters.Work;
 using Tansu.Codec.Storage;
 using Tansu.Domain;
 
@@ -78,6 +79,7 @@ public sealed class Cluster : IAsyncDisposable
         _registry = registry;
         _nodeListeners = new NodeListeners(self.Id, options.FurtherListeners);
         ProducerIds = new ProducerIdSource(catalog, options.ProducerIdBlockSize);
+        Work = new WorkBudget(options.WorkBytes, options.TimeProvider);
         Schemas = new SchemaRegistry(this, store, options, replicaOptions);
         DataStore = store is TwoStores two ? new DataStoreKeeper(this, two, options) : null;
         _housekeeping = new Housekeeping(this, options);
@@ -170,6 +172,9 @@ public sealed class Cluster : IAsyncDisposable
 
     /// <summary>The schema registry.</summary>
     public SchemaRegistry Schemas { get; }
+
+    /// <summary>The memory for parsing schemas and records, and for making the answers of HTTP.</summary>
+    public WorkBudget Work { get; }
 
     /// <inheritdoc cref="ClusterOptions.Lake"/>
     public LakeConnection? Lake => _options.Lake;

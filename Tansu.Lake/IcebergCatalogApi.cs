@@ -13,7 +13,8 @@ public static class IcebergCatalogApi
     /// <summary>The namespace of the dead-letter tables, which have the names of their topics.</summary>
     public const string DeadLettersNamespace = Namespace + RestCatalog.DeadLettersNamespaceSuffix;
 
-    private static readonly string[] Endpoints =
+    /// <summary>The endpoints that the catalog names in its configuration.</summary>
+    public static IReadOnlyList<string> Endpoints { get; } =
     [
         "GET /v1/{prefix}/namespaces",
         "GET /v1/{prefix}/namespaces/{namespace}",

@@ -156,6 +156,9 @@ public sealed record ClusterOptions
     /// <summary>The lake for the tables of topics (<c>--lake-url</c>); null for none. The caller closes it.</summary>
     public LakeConnection? Lake { get; init; }
 
+    /// <summary>The memory for parsing, unpacking and answering (<see cref="Cluster.Work"/>), in bytes.</summary>
+    public long WorkBytes { get; init; } = 1024L * 1024 * 1024;
+
     /// <summary>The most memory for writing tables, in bytes.</summary>
     public long LakeMemoryBytes { get; init; } = 32 * 1024 * 1024;
 

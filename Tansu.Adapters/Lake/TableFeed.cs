@@ -34,6 +34,9 @@ internal sealed class TableFeed(Func<int, (Partition State, RecordsReader Reader
     /// <summary>A commit takes at most about this many bytes of batches, so that other tables get their turn.</summary>
     private const long MostBytes = 256L * 1024 * 1024;
 
+    /// <summary>The memory of a header here and in a row. It may have two bytes in its batch.</summary>
+    private const int HeaderBytes = 64;
+
     private KafkaHeader[] _headers = [];
 
     /// <summary>The partition with which the next commit begins, so that a busy one cannot starve the others.</summary>
@@ -128,7 +131,7 @@ internal sealed class TableFeed(Func<int, (Partition State, RecordsReader Reader
         try
         {
             using var records = new RecordReader(batch, maxDecompressedBytes);
-            for (var place = default(RecordReader.Place); TryRead(records, partition, ref place, out var record);)
+            for (var place = default(RecordReader.Place); TryRead(records, partition, ref place, out var record, out var problem);)
             {
                 if (record.Offset >= next)
                 {
@@ -137,7 +140,9 @@ internal sealed class TableFeed(Func<int, (Partition State, RecordsReader Reader
                         return record.Offset;
                     }
 
-                    (record, var problem) = schemas is null ? (record, null) : await schemas.AttachAsync(record);
+                    (record, problem) = schemas is null || problem is not null
+                        ? (record, problem)
+                        : await schemas.AttachAsync(record);
                     await writer.AddAsync(record, problem, cancellationToken);
                     next = record.Offset + 1;
                 }
@@ -163,20 +168,23 @@ internal sealed class TableFeed(Func<int, (Partition State, RecordsReader Reader
         return null;
     }
 
-    private bool TryRead(RecordReader records, int partition, ref RecordReader.Place place, out KafkaRecord record)
+    private bool TryRead(
+        RecordReader records, int partition, ref RecordReader.Place place, out KafkaRecord record, out string? problem)
     {
         var cursor = records.From(place);
         if (!cursor.MoveNext())
         {
-            record = default;
+            (record, problem) = (default, null);
             return false;
         }
 
         var (found, count) = (cursor.Current, 0);
-        _headers = _headers.Length < found.Headers.Count ? new KafkaHeader[found.Headers.Count] : _headers;
-        foreach (var header in found.Headers)
+        var kept = Math.Min(found.Headers.Count, maxDecompressedBytes / HeaderBytes);
+        problem = kept < found.Headers.Count ? $"The record has more than {kept} headers. Send fewer." : null;
+        _headers = _headers.Length < kept ? new KafkaHeader[kept] : _headers;
+        for (var headers = found.Headers.GetEnumerator(); count < kept && headers.MoveNext(); count++)
         {
-            _headers[count++] = new KafkaHeader(header.Key, header.Value);
+            _headers[count] = new KafkaHeader(headers.Current.Key, headers.Current.Value);
         }
 
         place = cursor.Next;

@@ -25,7 +25,7 @@ internal sealed class TableJob
 
     private readonly Cluster _cluster;
     private readonly ClusterOptions _options;
-    private readonly TableThreads _threads;
+    private readonly OwnThreads _threads;
     private readonly TableFeed _feed;
     private readonly long _memoryBytes;
     private readonly TableOrigin[] _origins;
@@ -39,7 +39,7 @@ internal sealed class TableJob
     /// <summary>The report with which a turn was first due at a broker on standby, and the time.</summary>
     private (TableReport? Report, long SinceMs) _waiting;
 
-    public TableJob(Cluster cluster, ClusterOptions options, TableThreads threads, Topic topic, long memoryBytes)
+    public TableJob(Cluster cluster, ClusterOptions options, OwnThreads threads, Topic topic, long memoryBytes)
     {
         (_cluster, _options, _threads, _topic, _memoryBytes) = (cluster, options, threads, topic, memoryBytes);
         _origins = OriginsOf(LakeRules.originsOf(cluster.Catalog, topic.Id));

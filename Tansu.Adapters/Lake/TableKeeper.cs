@@ -23,7 +23,7 @@ internal sealed class TableKeeper : IAsyncDisposable
     private readonly Cluster _cluster;
     private readonly ClusterOptions _options;
     private readonly int _mostTurns;
-    private readonly TableThreads _threads;
+    private readonly OwnThreads _threads;
     private readonly WakeSignal _wakeSignal;
     private readonly CancellationTokenSource _stopping = new();
     private readonly Dictionary<TopicId, TableJob> _jobs = [];
@@ -37,7 +37,7 @@ internal sealed class TableKeeper : IAsyncDisposable
     {
         (_cluster, _options) = (cluster, options);
         _mostTurns = (int)Math.Max(1, options.LakeMemoryBytes / TurnBytes);
-        _threads = new TableThreads(Math.Clamp(Environment.ProcessorCount / 2, 1, _mostTurns));
+        _threads = new OwnThreads("tables", Math.Clamp(Environment.ProcessorCount / 2, 1, _mostTurns));
         _wakeSignal = new WakeSignal(options.TimeProvider);
         _stopping.Token.Register(_wakeSignal.Wake);
         _loop = RunAsync();

@@ -1,4 +1,5 @@
 using Tansu.Adapters.Schemas;
+using Tansu.Adapters.Work;
 using Tansu.Domain;
 using Tansu.Domain.Schemas;
 using Tansu.Lake.Columns;
@@ -18,6 +19,7 @@ internal sealed class ValueSchemas
     private readonly bool _isFramed;
     private readonly SubjectVersion[] _versions;
     private readonly Dictionary<(int Id, Guid? Guid), (Schema? Schema, string? Problem)> _known = [];
+    private long _knownBytes;
 
     private ValueSchemas(SchemaRegistry registry, RegistryState state, string subject, bool isFramed)
     {
@@ -61,6 +63,7 @@ internal sealed class ValueSchemas
         if (_isFramed && Framing.TryRead(value, HeaderOf(record.Headers.Span), out var framing))
         {
             var (named, absence) = await FindAsync(framing.Id, framing.SchemaGuid);
+            absence ??= ExcessOf(named!, framing.Datum, framing.IsFramed);
             return (record with { Schema = named, Datum = framing.Datum, IsFramed = framing.IsFramed }, absence);
         }
 
@@ -71,7 +74,7 @@ internal sealed class ValueSchemas
             var (schema, absence) = await FindAsync(0, _versions[index].SchemaGuid);
             if (schema is not null && (!_isFramed || schema.Format == "JSON"))
             {
-                if ((absence = schema.ProblemOf(value, isFramed: false)) is null)
+                if ((absence = ExcessOf(schema, value, false) ?? schema.ProblemOf(value, isFramed: false)) is null)
                 {
                     return (record with { Schema = schema, Datum = value }, null);
                 }
@@ -96,6 +99,12 @@ internal sealed class ValueSchemas
         return last;
     }
 
+    /// <summary>The reason why a datum is too large to be read; null if it is not.</summary>
+    private string? ExcessOf(Schema schema, ReadOnlyMemory<byte> datum, bool isFramed) =>
+        MemoryCost.OfReading(schema, datum, isFramed) > _registry.Work.StepBytes
+            ? new WorkTooLargeException("The value", _registry.Work.StepBytes).Message
+            : null;
+
     private async ValueTask<(Schema? Schema, string? Problem)> FindAsync(int id, Guid? guid)
     {
         if (_known.TryGetValue((id, guid), out var known))
@@ -103,11 +112,20 @@ internal sealed class ValueSchemas
             return known;
         }
 
+        if (_known.Count >= MostKnown || _knownBytes > _registry.Work.StepBytes / 4)
+        {
+            _known.Clear();
+            _knownBytes = 0;
+        }
+
         try
         {
             // A topic with several types of records has them under other subjects.
             var (user, _) = SchemaSearch.uses(id, guid, _subject, _state).FirstOrDefault();
-            var found = user is null ? null : await _registry.FindAsync(_state, id, guid, user);
+            var found = user is null
+                ? null
+                : await _registry.Work.RunAsync(
+                    async () => await _registry.FindAsync(_state, id, guid, user), CancellationToken.None);
             known = (found?.Schema, found is null ? $"The value names schema {(object?)guid ?? id}, which the registry does not have." : null);
         }
         catch (SchemaException invalid)
@@ -115,11 +133,7 @@ internal sealed class ValueSchemas
             known = (null, $"Schema {(object?)guid ?? id} cannot be used: {invalid.Message}");
         }
 
-        if (_known.Count >= MostKnown)
-        {
-            _known.Clear();
-        }
-
+        _knownBytes += known.Schema?.HeapBytes ?? 0;
         return _known[(id, guid)] = known;
     }
 }

@@ -39,6 +39,16 @@ internal sealed class SchemaCache<TKey, TValue>(long capacityBytes)
             }
 
             _bytes += bytes + ItemBytes;
+            Trim();
+            _order.Enqueue(key);
+        }
+    }
+
+    /// <summary>Removes values until the others fit.</summary>
+    public void Trim()
+    {
+        lock (_gate)
+        {
             var chances = _order.Count;
             while (_bytes > capacityBytes && _order.TryDequeue(out var oldest))
             {
@@ -54,8 +64,6 @@ internal sealed class SchemaCache<TKey, TValue>(long capacityBytes)
                     _bytes -= item.Bytes;
                 }
             }
-
-            _order.Enqueue(key);
         }
     }
 

@@ -2,6 +2,7 @@ using System.Security.Cryptography;
 using System.Text;
 using Microsoft.FSharp.Collections;
 using Microsoft.FSharp.Core;
+using Tansu.Adapters.Work;
 using Tansu.Domain;
 using Tansu.Domain.Schemas;
 using Tansu.Schemas;
@@ -215,6 +216,8 @@ public sealed partial class SchemaRegistry
                 break;
             }
 
+            // A comparison may remember each pair of types: 80 bytes for each pair of kilobytes.
+            Workspace.Use(Math.Min(old.HeapBytes * draft.Schema.HeapBytes / 12_500, Work.StepBytes), "The comparison");
             problems.AddRange(level.StartsWith("FORWARD", StringComparison.Ordinal) ? [] : draft.Schema.ProblemsReading(old)
                 .Select(problem => $"the new schema cannot read data of version {version.Number}: {problem}"));
             problems.AddRange(level.StartsWith("BACKWARD", StringComparison.Ordinal) ? [] : old.ProblemsReading(draft.Schema)

@@ -1,6 +1,7 @@
 using Tansu.Adapters.Log;
 using Tansu.Adapters.Stores;
 using Tansu.Adapters.Threads;
+using Tansu.Adapters.Work;
 using Tansu.Domain;
 using Tansu.Domain.Schemas;
 using Tansu.Schemas;
@@ -37,7 +38,7 @@ public sealed partial class SchemaRegistry : IAsyncDisposable
     private readonly SchemaCache<(Guid Guid, long Entry, string Context, int Id), RegisteredSchema> _parsed;
     private readonly CancellationTokenSource _stopping = new();
 
-    /// <summary>Parsing a large schema takes much memory, so only two run at once.</summary>
+    /// <summary>A short pattern or namespace can take megabytes, so only two parsers run at once.</summary>
     private readonly SemaphoreSlim _parsers = new(2);
     private readonly Lock _gate = new();
     private Task<SchemaLog>? _opening;
@@ -49,6 +50,9 @@ public sealed partial class SchemaRegistry : IAsyncDisposable
         (_cluster, _options, _parsed) = (cluster, options, new(cacheBytes));
         _openAsync = token => SchemaLog.OpenAsync(store, options, replicaOptions, cacheBytes, cluster.IsCopy, token);
     }
+
+    /// <inheritdoc cref="Cluster.Work"/>
+    public WorkBudget Work => _cluster.Work;
 
     /// <summary>The log; null until this broker has opened it.</summary>
     internal SchemaLog? Log => _log;
@@ -108,7 +112,13 @@ public sealed partial class SchemaRegistry : IAsyncDisposable
     {
         ArgumentNullException.ThrowIfNull(state);
         var reading = _log!.ContentAsync(schemaGuid, state.Schemas[schemaGuid].Entry, _stopping.Token);
-        return reading.IsCompleted ? await reading : await InTimeAsync(reading.AsTask());
+        var content = reading.IsCompleted ? await reading : await InTimeAsync(reading.AsTask());
+
+        // Escaping a text for JSON takes six characters for each, and metadata becomes a tree.
+        var bytes = (12L * content.Text.Length) + (100L * (content.Metadata.Length + content.RuleSet.Length))
+            + content.References.Sum(static one => 4L * (one.Name.Length + one.Subject.Length));
+        Workspace.Keep(Math.Min(bytes, Work.StepBytes), "The schema");
+        return content;
     }
 
     /// <summary>Gets the parsed schema of a version that a state has.</summary>
@@ -126,6 +136,7 @@ public sealed partial class SchemaRegistry : IAsyncDisposable
     /// <exception cref="RegistryException">The rules refuse the command, or the format level is too low.</exception>
     public async Task<RegistryReply> SubmitAsync(RegistryCommand command, Func<AuditedChange[], Task>? auditAsync = null)
     {
+        Workspace.BeginChange();
         if (!_cluster.Catalog.HasSchemaLog)
         {
             await _cluster.CatchUpCatalogAsync(_options.StoreTimeout);
@@ -277,11 +288,21 @@ public sealed partial class SchemaRegistry : IAsyncDisposable
             }
         }
 
+        await AddAsync(subject, references);
+        var bytes = MemoryCost.OfSchema(format, text) + texts.Sum(one => MemoryCost.OfSchema(format, one.Text));
+        Workspace.Use(bytes, references.Length == 0 ? "The schema" : "The schema with its references");
+        if (bytes > Work.SmallBytes)
+        {
+            // A schema above the cache's size must not stay beside the next such one.
+            _parsed.Trim();
+        }
+
         await _parsers.WaitAsync();
         try
         {
-            await AddAsync(subject, references);
-            return Schema.Parse(format, text, texts);
+            var schema = Schema.Parse(format, text, texts);
+            Workspace.Keep(Math.Min(schema.HeapBytes, Work.StepBytes), "The schema");
+            return schema;
         }
         finally
         {

@@ -3,6 +3,7 @@ using System.Text;
 using Tansu.Adapters.Log;
 using Tansu.Adapters.Stores;
 using Tansu.Adapters.Threads;
+using Tansu.Adapters.Work;
 using Tansu.Codec.Records;
 using Tansu.Domain;
 
@@ -26,6 +27,9 @@ internal sealed class DeadLetters(Cluster cluster, ClusterOptions options)
     /// More than the bytes of a batch's header, and of a dead letter without its texts, key and value.
     /// </summary>
     private const int OverheadBytes = 512;
+
+    /// <summary>A buffer doubles as it grows, and its bytes are copied.</summary>
+    private const int BufferCopies = 3;
 
     private static readonly TimeSpan NoticeEvery = TimeSpan.FromMinutes(1);
 
@@ -58,33 +62,55 @@ internal sealed class DeadLetters(Cluster cluster, ClusterOptions options)
         var roomBytes = maxBytes - OverheadBytes - Encoding.UTF8.GetByteCount(groupId + source.Name);
         var nowMs = options.TimeProvider.GetUtcNow().ToUnixTimeMilliseconds();
         var appendTimeMs = Config(target, "message.timestamp.type") == "LogAppendTime" ? nowMs : (long?)null;
-        var batch = new RecordBatchBuilder { LogAppendTimeMs = appendTimeMs };
-        var originals = new Originals(cluster.ShardOf(source, key.Partition), key, options.StoreTimeout);
-        foreach (var letter in letters)
+        var left = new Queue<DeadLetter>(letters);
+        var next = left.TryPeek(out var first) ? first.Dead.First : 0;
+        while (left.Count > 0)
         {
-            for (var offset = letter.Dead.First; offset <= letter.Dead.Last; offset++)
+            // The work may run twice, so it takes no letter from the queue.
+            (var ended, next) = await cluster.Work.RunAsync(WriteBatchAsync, CancellationToken.None);
+            for (; ended > 0; ended--)
             {
-                var original = settings.CopiesDeadLetters ? await originals.FindAsync(offset) : default;
-                original = BytesOf(original) > roomBytes ? default : original;
-                if (batch.RecordCount > 0 && batch.UncompressedBytes + BytesOf(original) > roomBytes)
-                {
-                    await AppendAsync(target, key.Partition, batch, nowMs);
-                    batch = new RecordBatchBuilder { LogAppendTimeMs = appendTimeMs };
-                }
-
-                batch.Append(nowMs, original.Key, original.Value,
-                [
-                    Header("topic", source.Name),
-                    Header("partition", $"{key.Partition}"),
-                    Header("offset", $"{offset}"),
-                    Header("group", groupId),
-                    Header("delivery.count", $"{letter.Dead.Deliveries}"),
-                    Header("message", letter.IsRejected ? "Offset rejected by client." : "Offset delivery count exceeded the threshold."),
-                ]);
+                left.Dequeue();
             }
         }
 
-        await AppendAsync(target, key.Partition, batch, nowMs);
+        // Returns the number of letters that are complete, and the offset at which the next one goes on.
+        async ValueTask<(int Ended, long Next)> WriteBatchAsync()
+        {
+            var batch = new RecordBatchBuilder { LogAppendTimeMs = appendTimeMs };
+            using var originals = new Originals(
+                cluster.ShardOf(source, key.Partition), key, options.StoreTimeout, cluster.Work);
+            var ended = 0;
+            foreach (var letter in left)
+            {
+                for (var offset = ended == 0 ? next : letter.Dead.First; offset <= letter.Dead.Last; offset++)
+                {
+                    var original = settings.CopiesDeadLetters ? await originals.FindAsync(offset) : default;
+                    original = BytesOf(original) > roomBytes ? default : original;
+                    if (batch.RecordCount > 0 && batch.UncompressedBytes + BytesOf(original) > roomBytes)
+                    {
+                        await AppendAsync(target, key.Partition, batch, nowMs);
+                        return (ended, offset);
+                    }
+
+                    Workspace.Keep(BufferCopies * (maxBytes - roomBytes + BytesOf(original)), "A dead letter");
+                    batch.Append(nowMs, original.Key, original.Value,
+                    [
+                        Header("topic", source.Name),
+                        Header("partition", $"{key.Partition}"),
+                        Header("offset", $"{offset}"),
+                        Header("group", groupId),
+                        Header("delivery.count", $"{letter.Dead.Deliveries}"),
+                        Header("message", letter.IsRejected ? "Offset rejected by client." : "Offset delivery count exceeded the threshold."),
+                    ]);
+                }
+
+                ended++;
+            }
+
+            await AppendAsync(target, key.Partition, batch, nowMs);
+            return (ended, 0);
+        }
     }
 
     private static int BytesOf(Record record) => (record.Key?.Length ?? 0) + (record.Value?.Length ?? 0);
@@ -125,9 +151,12 @@ internal sealed class DeadLetters(Cluster cluster, ClusterOptions options)
     }
 
     /// <summary>Finds the records of a partition, for rising offsets. Holds one batch at a time.</summary>
-    private sealed class Originals(ClusterShard shard, TopicPartition key, TimeSpan timeout)
+    private sealed class Originals(ClusterShard shard, TopicPartition key, TimeSpan timeout, WorkBudget work)
+        : IDisposable
     {
-        private readonly Dictionary<long, Record> _records = [];
+        private readonly int _maxBytes = (int)Math.Min(MaxDecompressedBytes, work.StepBytes / (1 + BufferCopies));
+        private RecordReader? _records;
+        private RecordReader.Place _place;
         private long _readBelow;
 
         /// <summary>The record at an offset; one without key and value if it is gone or cannot be read.</summary>
@@ -135,7 +164,7 @@ internal sealed class DeadLetters(Cluster cluster, ClusterOptions options)
         {
             if (offset >= _readBelow)
             {
-                _records.Clear();
+                Dispose();
                 try
                 {
                     await ReadAsync(offset);
@@ -143,7 +172,9 @@ internal sealed class DeadLetters(Cluster cluster, ClusterOptions options)
                 catch (Exception failure) when (failure is EntryMissingException or BlobMissingException)
                 {
                     await shard.Replica.CatchUpAsync(timeout);
-                    await ReadAsync(offset).Settled();
+                    var again = ReadAsync(offset);
+                    await again.Settled();
+                    await (again.Exception?.InnerException is TurnNeededException ? again : Task.CompletedTask);
                 }
                 catch (Exception failure) when (failure is RecordFormatException or StoreRefusedException)
                 {
@@ -151,11 +182,35 @@ internal sealed class DeadLetters(Cluster cluster, ClusterOptions options)
                 }
             }
 
-            return _records.GetValueOrDefault(offset);
+            return _records is null ? default : Advance(_records, offset);
         }
 
-        private static ReadOnlyMemory<byte>? Copy(ReadOnlyMemory<byte>? bytes) =>
-            bytes is { } some ? new ReadOnlyMemory<byte>(some.ToArray()) : default(ReadOnlyMemory<byte>?);
+        public void Dispose()
+        {
+            _records?.Dispose();
+            (_records, _place) = (null, default);
+        }
+
+        private Record Advance(RecordReader records, long offset)
+        {
+            try
+            {
+                for (var cursor = records.From(_place); cursor.MoveNext() && cursor.Current.Offset <= offset;)
+                {
+                    _place = cursor.Next;
+                    if (cursor.Current.Offset == offset)
+                    {
+                        return cursor.Current;
+                    }
+                }
+            }
+            catch (RecordFormatException)
+            {
+                // The records behind a damaged one cannot be found.
+            }
+
+            return default;
+        }
 
         private async Task ReadAsync(long offset)
         {
@@ -168,14 +223,27 @@ internal sealed class DeadLetters(Cluster cluster, ClusterOptions options)
             var read = offset < partition.LogStartOffset
                 ? default
                 : await shard.Reader.ReadAsync(partition, offset, maxBytes: 1, atLeastOneBatch: true, CancellationToken.None);
-            if (RecordBatchHeader.TryRead(read.Joined().Span, out var header))
+            var batch = read.Joined();
+            if (RecordBatchHeader.TryRead(batch.Span, out var header))
             {
                 _readBelow = header.LastOffset + 1;
-                using var reader = new RecordReader(read.Joined(), MaxDecompressedBytes);
-                foreach (var record in reader)
-                {
-                    _records[record.Offset] = new Record(record.Offset, record.TimestampMs, Copy(record.Key), Copy(record.Value), default);
-                }
+                _records = batch.Length <= _maxBytes ? Open(batch, header.Codec) : null;
+            }
+        }
+
+        private RecordReader Open(ReadOnlyMemory<byte> batch, CompressionCodec codec)
+        {
+            // The unpacked length is unknown, so try it first with the memory that a usual batch needs.
+            var usualBytes = codec == CompressionCodec.None ? 0 : Math.Min(_maxBytes, 8 * batch.Length);
+            try
+            {
+                Workspace.Use(batch.Length + (BufferCopies * usualBytes), "A batch");
+                return new RecordReader(batch, usualBytes);
+            }
+            catch (RecordFormatException) when (usualBytes < _maxBytes)
+            {
+                Workspace.Use(batch.Length + (BufferCopies * _maxBytes), "A batch");
+                return new RecordReader(batch, _maxBytes);
             }
         }
     }

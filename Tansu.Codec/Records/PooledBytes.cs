@@ -8,10 +8,15 @@ namespace Tansu.Codec.Records;
 /// </summary>
 public sealed class PooledBytes : IDisposable
 {
+    /// <summary>The shared pool keeps an array of each size for each thread, so it gets only small ones.</summary>
+    private const int MostSharedBytes = 512 * 1024;
+
+    private static readonly ArrayPool<byte> Large = ArrayPool<byte>.Create(4 * 1024 * 1024, maxArraysPerBucket: 1);
+
     private byte[] _array;
     private bool _isDisposed;
 
-    internal PooledBytes(int capacity) => _array = ArrayPool<byte>.Shared.Rent(capacity);
+    internal PooledBytes(int capacity) => _array = Rent(capacity);
 
     /// <summary>The number of bytes written so far.</summary>
     public int Length { get; private set; }
@@ -37,7 +42,7 @@ public sealed class PooledBytes : IDisposable
         }
 
         _isDisposed = true;
-        ArrayPool<byte>.Shared.Return(_array);
+        PoolOf(_array.Length).Return(_array);
         _array = [];
         Length = 0;
     }
@@ -50,9 +55,9 @@ public sealed class PooledBytes : IDisposable
         if (_array.Length - Length < count)
         {
             var doubled = (int)Math.Min(2L * _array.Length, Array.MaxLength);
-            var grown = ArrayPool<byte>.Shared.Rent(Math.Max(doubled, checked(Length + count)));
+            var grown = Rent(Math.Max(doubled, checked(Length + count)));
             Written.CopyTo(grown);
-            ArrayPool<byte>.Shared.Return(_array);
+            PoolOf(_array.Length).Return(_array);
             _array = grown;
         }
 
@@ -62,4 +67,8 @@ public sealed class PooledBytes : IDisposable
     internal void Advance(int count) => Length += count;
 
     internal void Clear() => Length = 0;
+
+    private static ArrayPool<byte> PoolOf(int length) => length <= MostSharedBytes ? ArrayPool<byte>.Shared : Large;
+
+    private static byte[] Rent(int length) => PoolOf(length).Rent(length);
 }

@@ -99,6 +99,9 @@ internal sealed class Broker(Cluster cluster, BrokerSettings settings, ILogger l
     /// <summary>The memory budget for the objects of requests and responses, over all connections.</summary>
     public MessageBudget Messages { get; } = new(settings.MessageMemoryBytes);
 
+    /// <summary>The memory of the requests on all HTTP ports.</summary>
+    public Http.HttpMemory HttpMemory { get; } = new(cluster.Work);
+
     /// <summary>The quotas of clients, and what was used of them.</summary>
     public QuotaManager Quotas { get; } = new(() => cluster.Catalog, settings.Quotas, timeProvider);
 
@@ -189,6 +192,7 @@ internal sealed class Broker(Cluster cluster, BrokerSettings settings, ILogger l
                 CompactionInterval = options.Get(BrokerFlags.CompactionInterval),
                 CompactionMemoryBytes = memory.CompactionBytes,
                 Lake = lake,
+                WorkBytes = memory.WorkBytes,
                 LakeMemoryBytes = memory.LakeBytes,
                 GarbageGrace = grace,
                 DataStoreBacklogBytes = options.Get(BrokerFlags.DataStoreBacklog),

@@ -55,13 +55,19 @@ internal ref partial struct AvroReader
     public static void WriteBytes(Utf8JsonWriter json, AvroLogical? logical, ReadOnlySpan<byte> bytes, bool isReadable)
     {
         var readable = isReadable ? logical?.TextOf(bytes) : null;
+        if (readable is null && bytes.Length > Written.MaxDigits)
+        {
+            json.WriteText(bytes, isLatin1: true);
+            return;
+        }
+
         var text = readable ?? Encoding.Latin1.GetString(bytes);
         if (readable is not null && logical is { Kind: LogicalKind.Decimal, Scale: 0 })
         {
             // Digits in quotes need a point, or they may be bytes.
             json.WriteRawValue(text);
         }
-        else if (readable is null && bytes.Length <= Written.MaxDigits && logical?.LooksWritten(text) == true)
+        else if (readable is null && logical?.LooksWritten(text) == true)
         {
             json.WriteRawValue(AvroLogical.Escaped(text));
         }
@@ -112,7 +118,7 @@ internal ref partial struct AvroReader
 
                 return true;
             case AvroKind.String when Text(out bytes):
-                _json?.WriteStringValue(bytes);
+                _json?.WriteText(bytes);
                 return true;
             case AvroKind.Enum when Index(type, type.Symbols.Length, out var symbol):
                 _json?.WriteStringValue(type.Symbols[symbol]);

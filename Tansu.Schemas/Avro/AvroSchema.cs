@@ -1,4 +1,5 @@
 using System.Text.Json;
+using Tansu.Schemas.Values;
 
 namespace Tansu.Schemas.Avro;
 

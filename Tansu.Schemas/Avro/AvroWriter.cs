@@ -12,13 +12,14 @@ namespace Tansu.Schemas.Avro;
 internal sealed class AvroWriter
 {
     /// <summary>Defaults may make a datum far longer than its JSON.</summary>
-    private const int MaxBytes = 32 * 1024 * 1024;
+    private const int MostAddedBytes = 4 * 1024 * 1024;
 
     private readonly List<byte> _bytes = [];
 
     /// <summary>The branches of unions are tried in turn, which nested unions could make endless.</summary>
     private long _stepsLeft;
 
+    private long _maxBytes;
     private string _reason = "";
     private string? _path;
 
@@ -33,6 +34,7 @@ internal sealed class AvroWriter
         try
         {
             var writer = new AvroWriter { _stepsLeft = 100_000 + (16L * JsonMarshal.GetRawUtf8Value(value).Length) };
+            writer._maxBytes = MostAddedBytes + (4L * JsonMarshal.GetRawUtf8Value(value).Length);
             return writer.Value(type, value, 0)
                 ? [.. writer._bytes]
                 : throw new SchemaException(AvroSchema.Problem(writer._path, writer._reason));
@@ -46,7 +48,7 @@ internal sealed class AvroWriter
     private bool Value(AvroType type, JsonElement value, int depth)
     {
         _stepsLeft -= 1 + type.Fields.Length;
-        if (_stepsLeft < 0 || _bytes.Count > MaxBytes)
+        if (_stepsLeft < 0 || _bytes.Count > _maxBytes)
         {
             throw new SchemaException("the value takes too much work to encode: name the branches of its unions, "
                 + "and leave fewer fields to their defaults");

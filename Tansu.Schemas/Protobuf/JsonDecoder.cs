@@ -1,4 +1,5 @@
 using System.Text.Json;
+using Tansu.Schemas.Values;
 
 namespace Tansu.Schemas.Protobuf;
 
@@ -127,7 +128,7 @@ internal sealed class JsonDecoder(Utf8JsonWriter json, bool isReadable = false)
                 Write(field.Message!, item.Bytes);
                 break;
             case FieldType.String:
-                json.WriteStringValue(item.Text);
+                json.WriteText(item.Bytes.Span);
                 break;
             case FieldType.Bytes:
                 json.WriteBase64StringValue(item.Bytes.Span);

@@ -7,6 +7,9 @@ namespace Tansu.Benchmarks;
 /// <param name="RunAsync">Makes the measured load, and may block its thread. An exception fails the run.</param>
 internal sealed record LimitCase(string Name, int UsualSize, string Unit, Func<LimitRun, Task> RunAsync)
 {
+    /// <summary>Stands in a flag for the directory of the run.</summary>
+    public const string Directory = "DIRECTORY";
+
     /// <summary>Fills the broker before the clock and the innocent client start.</summary>
     public Func<LimitRun, Task> PrepareAsync { get; init; } = static _ => Task.CompletedTask;
 

@@ -41,6 +41,10 @@ internal sealed record LimitRun(OtherProcess Broker, int Size)
         return Ask<CreateTopicsRequest, CreateTopicsResponse>(new() { Topics = [.. topics] }, CreateTopicsVersion);
     }
 
+    /// <summary>Finds the id of a topic.</summary>
+    public Guid TopicIdOf(string name) =>
+        Ask<MetadataRequest, MetadataResponse>(new() { Topics = [new() { Name = name }] }, 12).Topics[0].TopicId;
+
     /// <summary>Runs clients side by side, each with its number and on a thread of its own.</summary>
     public static Task SideBySideAsync(int count, Action<int> client) =>
         Task.WhenAll(Enumerable.Range(0, count).Select(index =>

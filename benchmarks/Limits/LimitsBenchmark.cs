@@ -16,7 +16,10 @@ internal static class LimitsBenchmark
 
     public static async Task<int> RunAsync(string[] arguments)
     {
-        LimitCase[] cases = [.. StateCases.All, .. RequestCases.All, .. ReadCases.All];
+        LimitCase[] cases =
+        [
+            .. StateCases.All, .. RequestCases.All, .. ReadCases.All, .. ApiCases.All, .. HttpCases.All, .. RecordCases.All,
+        ];
         string[] names = [.. cases.Select(static one => one.Name)];
         string[] known = [.. names, .. Limits, .. Sizes];
         if (arguments.Except(known).Any())
@@ -46,7 +49,8 @@ internal static class LimitsBenchmark
     /// <summary>Runs a case once; false if the broker died, or failed a client.</summary>
     private static async Task<bool> PrintRowAsync(LimitCase one, string limit, int size, string directory)
     {
-        Task<OtherProcess> StartAsync() => OtherProcess.BrokerAsync($"file://{directory}/store", ["--memory-limit", limit, .. one.Flags]);
+        var flags = one.Flags.Select(flag => flag.Replace(LimitCase.Directory, directory, StringComparison.Ordinal));
+        Task<OtherProcess> StartAsync() => OtherProcess.BrokerAsync($"file://{directory}/store", ["--memory-limit", limit, .. flags]);
 
         var failures = new List<string>();
         string measured, note;

@@ -18,12 +18,11 @@ internal sealed partial class OtherProcess : IDisposable
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);
 
     private readonly Process _process;
-    private readonly int _metricsPort;
 
     private OtherProcess(Process process, int port, int metricsPort)
     {
         _process = process;
-        _metricsPort = metricsPort;
+        MetricsPort = metricsPort;
         Port = port;
     }
 
@@ -33,6 +32,11 @@ internal sealed partial class OtherProcess : IDisposable
     public static string BrokerProgram => Environment.GetEnvironmentVariable("TANSU_PROGRAM") ?? "artifacts/tansu";
 
     public int Port { get; }
+
+    public int MetricsPort { get; }
+
+    /// <summary>The port of the schema registry; 0 without one.</summary>
+    public int RegistryPort { get; private init; }
 
     public int Id => _process.Id;
 
@@ -90,7 +94,7 @@ internal sealed partial class OtherProcess : IDisposable
         var process = Start(
             program,
             ["broker", "--listener-url", "tcp://127.0.0.1:0", "--metrics-listener-url", "tcp://127.0.0.1:0", "--storage-engine", storageEngine, .. flags]);
-        var metricsPort = 0;
+        var (metricsPort, registryPort) = (0, 0);
         using var patience = new CancellationTokenSource(Patience);
         using var killing = patience.Token.Register(process.Kill);
         while (await process.StandardOutput.ReadLineAsync() is { } line)
@@ -99,10 +103,17 @@ internal sealed partial class OtherProcess : IDisposable
             {
                 metricsPort = int.Parse(metrics.Groups[1].Value, CultureInfo.InvariantCulture);
             }
+            else if (RegistryLine().Match(line) is { Success: true } registry)
+            {
+                registryPort = int.Parse(registry.Groups[1].Value, CultureInfo.InvariantCulture);
+            }
             else if (ListensLine().Match(line) is { Success: true } listens)
             {
                 _ = process.StandardOutput.ReadToEndAsync();
-                return new OtherProcess(process, int.Parse(listens.Groups[1].Value, CultureInfo.InvariantCulture), metricsPort);
+                return new OtherProcess(process, int.Parse(listens.Groups[1].Value, CultureInfo.InvariantCulture), metricsPort)
+                {
+                    RegistryPort = registryPort,
+                };
             }
         }
 
@@ -155,7 +166,7 @@ internal sealed partial class OtherProcess : IDisposable
     public async Task<string> PageAsync(string path)
     {
         using var http = new HttpClient();
-        return await http.GetStringAsync(new Uri($"http://127.0.0.1:{_metricsPort}/{path}"));
+        return await http.GetStringAsync(new Uri($"http://127.0.0.1:{MetricsPort}/{path}"));
     }
 
     /// <summary>Returns a sample of the broker's metrics, or the sum of several.</summary>
@@ -179,6 +190,9 @@ internal sealed partial class OtherProcess : IDisposable
 
     [GeneratedRegex(@"Metrics and health on tcp://\S*:(\d+)")]
     private static partial Regex MetricsLine();
+
+    [GeneratedRegex(@"Schema registry on tcp://\S*:(\d+),")]
+    private static partial Regex RegistryLine();
 
     [GeneratedRegex(@"listens on tcp://\S*:(\d+),")]
     private static partial Regex ListensLine();

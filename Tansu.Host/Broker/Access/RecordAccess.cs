@@ -1,6 +1,7 @@
 using Tansu.Adapters;
 using Tansu.Adapters.Log;
 using Tansu.Adapters.Reading;
+using Tansu.Adapters.Work;
 using Tansu.Domain;
 using Tansu.Host.Fetching;
 using Tansu.Host.Producing;
@@ -24,6 +25,9 @@ internal sealed class RecordAccess(Broker broker) : TopicAccess(broker)
 
     /// <summary>Makes the validator for the records of one request.</summary>
     public SchemaValidator NewSchemaValidator() => new(Broker.Cluster.Schemas);
+
+    /// <summary>The memory for checking records.</summary>
+    public WorkBudget Work => Broker.Cluster.Work;
 
     /// <summary>Whether the log has room for another line about a refused request.</summary>
     public bool MayLogRefusal() => Broker.Refusals.MayWrite();

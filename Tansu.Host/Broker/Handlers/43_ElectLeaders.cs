@@ -41,10 +41,13 @@ internal sealed class ElectLeadersHandler(ClusterAccess access) : Handler<ElectL
 
         if (request.TopicPartitions is null)
         {
+            var names = broker.Cluster.Catalog.TopicsByName.Keys;
+            await access.Messages.HoldResponseAsync(context, names.Select(MessageBudget.ItemOf), cancellationToken);
+
             // A response about all partitions leaves out those that need no election.
             return new ElectLeadersResponse
             {
-                ReplicaElectionResults = [.. broker.Cluster.Catalog.TopicsByName.Keys.Select(static name =>
+                ReplicaElectionResults = [.. names.Select(static name =>
                     new ElectLeadersResponse.ReplicaElectionResult { Topic = name })],
             };
         }

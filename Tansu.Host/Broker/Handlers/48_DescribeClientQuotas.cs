@@ -36,10 +36,13 @@ internal sealed class DescribeClientQuotasHandler(ClusterAccess broker) : Handle
             MatchesDefault => QuotaFilter.NewWithName(QuotaName.DefaultName),
             _ => QuotaFilter.WithAnyName,
         }));
+        var matching = broker.Quotas.Quotas.Where(entry => ClientQuota.matches(filter, request.Strict, entry.Key));
+        var partBytes = matching.SelectMany(static entry => ClientQuota.partsOf(entry.Key))
+            .Select(static part => (2 * MessageBudget.ItemBytes) + MessageBudget.ItemOf((part.Value as QuotaName.OneName)?.name));
+        await broker.Messages.HoldResponseAsync(context, partBytes, cancellationToken);
         return new DescribeClientQuotasResponse
         {
-            Entries = [.. broker.Quotas.Quotas
-                .Where(entry => ClientQuota.matches(filter, request.Strict, entry.Key))
+            Entries = [.. matching
                 .Select(static entry => new DescribeClientQuotasResponse.EntryData
                 {
                     Entity = Array.ConvertAll(ClientQuota.partsOf(entry.Key), static part => new DescribeClientQuotasResponse.EntityData

@@ -24,6 +24,12 @@ internal sealed class DescribeUserScramCredentialsHandler(ClusterAccess broker)
         }
 
         await broker.RenewCatalogAsync();
+        if (request.Users is not { Length: > 0 })
+        {
+            await broker.Messages.HoldResponseAsync(
+                context, broker.Logins.Users.All.Select(static user => 2 * MessageBudget.ItemOf(user.Name)), cancellationToken);
+        }
+
         return new DescribeUserScramCredentialsResponse
         {
             Results = request.Users is { Length: > 0 } users

@@ -38,6 +38,8 @@ internal sealed class ListConfigResourcesHandler(ClusterAccess broker) : Handler
 
         await broker.CatchUpCatalogAsync();
         var types = request.ResourceTypes.Length == 0 ? AllTypes : request.ResourceTypes;
+        var names = types.Distinct().SelectMany(type => NamesOf(whole, (ConfigResourceType)type));
+        await broker.Messages.HoldResponseAsync(context, names.Select(MessageBudget.ItemOf), cancellationToken);
         return new ListConfigResourcesResponse
         {
             ConfigResources = [.. types.Distinct().SelectMany(type => NamesOf(whole, (ConfigResourceType)type).Select(name =>

@@ -16,6 +16,9 @@ internal static class ContentMetrics
     /// </summary>
     public const int MaxLags = 2_000;
 
+    /// <summary>The longest group id whose lag is reported. Each line of a lag repeats the id.</summary>
+    public const int MaxGroupIdLength = 512;
+
     /// <summary>The most topics whose size is reported: the largest.</summary>
     public const int MaxTopicSizes = 2_000;
 
@@ -69,7 +72,7 @@ internal static class ContentMetrics
         var states = new SortedDictionary<string, int>(StringComparer.Ordinal);
         var read = new HashSet<int>();
         var lags = new List<(string Group, string Topic, long Lag)>();
-        var members = 0;
+        var (members, pairs) = (0, 0);
         foreach (var shard in led)
         {
             foreach (var (groupId, group) in shard.Replica.Current.State.Groups)
@@ -82,7 +85,7 @@ internal static class ContentMetrics
                 var state = GroupKinds.stateName(group);
                 states[state] = states.GetValueOrDefault(state) + 1;
                 members += group.Members.Count;
-                AddLags(broker, groupId, group, lags, read);
+                pairs += AddLags(broker, groupId, group, lags, read);
             }
         }
 
@@ -94,12 +97,12 @@ internal static class ContentMetrics
 
         text.Gauge("tansu_group_members", "Members of these groups.").Sample(members);
         text.Gauge("tansu_group_lag", $"Records between a group's committed offsets and the ends of a topic's partitions; at most {MaxLags} are told.");
-        foreach (var (group, topic, lag) in lags.Take(MaxLags))
+        foreach (var (group, topic, lag) in lags)
         {
             text.Sample(lag, ("group", group), ("topic", topic));
         }
 
-        text.Gauge("tansu_group_lags", "Pairs of group and topic with committed offsets, told or not.").Sample(lags.Count);
+        text.Gauge("tansu_group_lags", "Pairs of group and topic with committed offsets, told or not.").Sample(pairs);
     }
 
     /// <summary>The partitions of a group. A committed offset counts like the start offset of a share group.</summary>
@@ -111,9 +114,11 @@ internal static class ContentMetrics
                     : topic.Value,
                 static (topic, partition) => (new TopicPartition(TopicId.NewTopicId(topic.Key), partition.Key), partition.Value)));
 
-    private static void AddLags(
+    /// <summary>Adds the lags of a group while there is room. Returns the number of its topics.</summary>
+    private static int AddLags(
         Broker broker, string groupId, Group group, List<(string Group, string Topic, long Lag)> lags, HashSet<int> read)
     {
+        var topics = 0;
         foreach (var ofTopic in PositionsOf(group, broker.Cluster.Catalog).GroupBy(static position => position.Key.TopicId))
         {
             if (!broker.Cluster.Catalog.TopicsById.TryGetValue(ofTopic.Key, out var topic))
@@ -122,9 +127,9 @@ internal static class ContentMetrics
             }
 
             long lag = 0;
-            if (lags.Count >= MaxLags)
+            topics++;
+            if (lags.Count >= MaxLags || groupId.Length > MaxGroupIdLength)
             {
-                lags.Add((groupId, topic.Name, 0));
                 continue;
             }
 
@@ -143,5 +148,7 @@ internal static class ContentMetrics
 
             lags.Add((groupId, topic.Name, lag));
         }
+
+        return topics;
     }
 }

@@ -37,6 +37,9 @@ internal sealed class HttpConnection(Socket socket, TimeProvider timeProvider) :
     /// <summary>The client's address.</summary>
     public IPEndPoint Client { get; } = ClientOf(socket);
 
+    /// <summary>The clock of the deadlines.</summary>
+    public TimeProvider TimeProvider => timeProvider;
+
     /// <summary>The principal of the client's certificate; null if it has shown none.</summary>
     public string? Principal { get; private set; }
 

@@ -7,6 +7,7 @@ namespace Tansu.Host.Http;
 internal sealed class HttpRequest
 {
     private readonly string[] _parameters;
+    private bool? _fits;
 
     /// <summary>Creates a request of the three parts of its first line, its headers and its client.</summary>
     public HttpRequest(string method, string target, string version, string[] headers, IPEndPoint client)
@@ -52,13 +53,20 @@ internal sealed class HttpRequest
     public bool IsSameOrigin => Header("Sec-Fetch-Site") is null or "same-origin" or "none"
         && (Header("Origin") is not { } origin || origin == $"http://{Header("Host")}" || origin == $"https://{Header("Host")}");
 
-    /// <summary>Reads the body; false if it is too large. Only two requests of a port hold more than 64 KiB.</summary>
+    /// <summary>Reads the body, unless an earlier call has; false if it is too large.</summary>
     public async Task<bool> TryReadBodyAsync(int maxBytes)
     {
-        var body = BodyReader is null ? [] : await BodyReader(maxBytes);
-        Body = body ?? [];
-        return body is not null;
+        if (_fits is null)
+        {
+            var body = BodyReader is null ? [] : await BodyReader(maxBytes);
+            (Body, _fits) = (body ?? [], body is not null);
+        }
+
+        return _fits.Value;
     }
+
+    /// <summary>Frees the body, which must not stay while a client takes its answer.</summary>
+    public void DropBody() => Body = [];
 
     /// <summary>Finds the value of a header; null if the request has none.</summary>
     public string? Header(string name) => After(Headers, name + ":")?.Trim();

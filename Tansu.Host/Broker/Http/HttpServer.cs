@@ -1,4 +1,3 @@
-using System.Buffers;
 using System.Globalization;
 using System.Net;
 using System.Text;
@@ -25,15 +24,14 @@ internal sealed class HttpServer : IHttpApplication<IFeatureCollection>, IAsyncD
     /// <summary>The time for which a connection stays open between requests: more than a scrape interval.</summary>
     public static readonly TimeSpan IdleTimeout = TimeSpan.FromSeconds(75);
 
-    /// <summary>The largest body that needs no turn, and the size of the pieces in which an answer is sent.</summary>
-    private const int SmallBytes = 64 * 1024;
+    /// <summary>The size of the pieces in which an answer is sent.</summary>
+    private const int PieceBytes = 64 * 1024;
 
     private static readonly HttpAnswer Failed = new("500 Internal Server Error", "the broker's log has the reason\n");
 
     private readonly Func<string, IHttpSite> _siteOf;
     private readonly Action<Exception> _onBug;
     private readonly Arrivals _arrivals = new();
-    private readonly SemaphoreSlim _largeBodies = new(2);
     private readonly KestrelServer _kestrel;
     private int _connectionCount;
 
@@ -79,7 +77,6 @@ internal sealed class HttpServer : IHttpApplication<IFeatureCollection>, IAsyncD
     {
         await _kestrel.StopAsync(CancellationToken.None);
         _kestrel.Dispose();
-        _largeBodies.Dispose();
     }
 
     /// <inheritdoc/>
@@ -95,29 +92,20 @@ internal sealed class HttpServer : IHttpApplication<IFeatureCollection>, IAsyncD
     {
         var connection = context.GetRequiredFeature<HttpConnection>();
         var sent = context.GetRequiredFeature<IHttpRequestFeature>();
-        var hasTurn = false;
-        HttpAnswer? answer = null;
         try
         {
+            var site = _siteOf(sent.RawTarget.Split('?', 2)[0]);
+            using var exchange = new HttpExchange(site.Memory, connection);
             string[] headers = [.. sent.Headers.SelectMany(static header => header.Value.Select(value => $"{header.Key}: {value}"))];
+            var length = sent.Headers.ContentLength ?? (sent.Headers.TransferEncoding.Count > 0 ? null : 0);
             var request = new HttpRequest(sent.Method, sent.RawTarget, sent.Protocol, headers, connection.Client)
             {
                 CertificatePrincipal = connection.Principal,
-                BodyReader = async maxBytes =>
-                {
-                    var mostBytes = sent.Headers.ContentLength ?? (sent.Headers.TransferEncoding.Count > 0 ? maxBytes : 0);
-                    if (mostBytes > SmallBytes && mostBytes <= maxBytes && !hasTurn)
-                    {
-                        await _largeBodies.WaitAsync(connection.ConnectionClosed);
-                        hasTurn = true;
-                    }
-
-                    return mostBytes > maxBytes ? null : await ReadAsync(sent.Body, maxBytes, connection.ConnectionClosed);
-                },
+                BodyReader = maxBytes => exchange.ReadAsync(sent.Body, length, maxBytes),
             };
-            var site = _siteOf(request.Path);
             connection.CloseAfter(site.Timeout + HttpConnection.Patience);
-            answer = await AskAsync(site, request, connection.ConnectionClosed);
+            var answer = await AskAsync(exchange, site, request);
+            using var watch = exchange.WatchSending(answer);
             await SendAsync(context, answer, withBody: request.Method != "HEAD", connection.ConnectionClosed);
             connection.CloseAfter(IdleTimeout);
         }
@@ -126,36 +114,13 @@ internal sealed class HttpServer : IHttpApplication<IFeatureCollection>, IAsyncD
             // Kestrel itself answers a malformed body.
             context.GetRequiredFeature<IHttpRequestLifetimeFeature>().Abort();
         }
-        finally
-        {
-            answer?.OnEnd?.Invoke();
-            if (hasTurn)
-            {
-                _largeBodies.Release();
-            }
-        }
     }
 
-    private static async Task<byte[]?> ReadAsync(Stream body, int maxBytes, CancellationToken cancellationToken)
-    {
-        var bytes = new ArrayBufferWriter<byte>();
-        while (await body.ReadAsync(bytes.GetMemory(), cancellationToken) is > 0 and var count)
-        {
-            bytes.Advance(count);
-            if (bytes.WrittenCount > maxBytes)
-            {
-                return null;
-            }
-        }
-
-        return bytes.WrittenSpan.ToArray();
-    }
-
-    private async Task<HttpAnswer> AskAsync(IHttpSite site, HttpRequest request, CancellationToken cancellationToken)
+    private async Task<HttpAnswer> AskAsync(HttpExchange exchange, IHttpSite site, HttpRequest request)
     {
         try
         {
-            return await site.AnswerAsync(request, cancellationToken);
+            return await exchange.AnswerAsync(site, request);
         }
         catch (Exception error) when (!HttpConnection.IsEnd(error))
         {
@@ -186,9 +151,9 @@ internal sealed class HttpServer : IHttpApplication<IFeatureCollection>, IAsyncD
 
         // Send a long body in pieces, since Kestrel copies each piece.
         var body = context.GetRequiredFeature<IHttpResponseBodyFeature>();
-        for (var at = 0; withBody && at < answer.Body.Length; at += SmallBytes)
+        for (var at = 0; withBody && at < answer.Body.Length; at += PieceBytes)
         {
-            await body.Writer.WriteAsync(answer.Body.AsMemory(at, Math.Min(SmallBytes, answer.Body.Length - at)), cancellationToken);
+            await body.Writer.WriteAsync(answer.Body.AsMemory(at, Math.Min(PieceBytes, answer.Body.Length - at)), cancellationToken);
         }
 
         await body.CompleteAsync();

@@ -36,6 +36,12 @@ internal sealed class MetricsListener : IHttpSite, IAsyncDisposable
         _port.Start(path => Array.Find(_sites, site => site.Has(path)) ?? this);
     }
 
+    /// <summary>The routes of metrics and health checks.</summary>
+    public static HttpRoutes Routes { get; } = new("GET /metrics /health /health/live /health/ready");
+
+    /// <inheritdoc/>
+    public HttpMemory? Memory => _metrics.Broker?.HttpMemory;
+
     /// <inheritdoc cref="HttpPort.Address"/>
     public HttpAddress Address => _port.Address;
 
@@ -46,7 +52,10 @@ internal sealed class MetricsListener : IHttpSite, IAsyncDisposable
     public void Serve(params IHttpSite?[] sites) => _sites = [.. sites.OfType<IHttpSite>()];
 
     /// <inheritdoc/>
-    public bool Has(string path) => path is "/metrics" or "/health" or "/health/live" or "/health/ready";
+    public bool Has(string path) => Routes.All.Contains($"GET {path}");
+
+    /// <inheritdoc/>
+    public HttpAnswer Refuse(bool isBusy, string message) => new("503 Service Unavailable", $"{message}\n");
 
     /// <inheritdoc/>
     public async Task<HttpAnswer> AnswerAsync(HttpRequest request, CancellationToken cancellationToken)

@@ -1,6 +1,7 @@
 using System.Globalization;
 using System.Text;
 using Tansu.Adapters.Stores;
+using Tansu.Adapters.Work;
 
 namespace Tansu.Host.Http;
 
@@ -12,6 +13,9 @@ internal sealed class PrometheusText
 
     /// <summary>The divisor for histograms of microseconds, because Prometheus counts in seconds.</summary>
     public const double MicrosecondsPerSecond = 1_000_000;
+
+    /// <summary>A character is in the builder, in the string, and in the answer.</summary>
+    private const int BytesPerCharacter = 5;
 
     private readonly StringBuilder _text = new();
     private string _name = "";
@@ -68,6 +72,7 @@ internal sealed class PrometheusText
 
     private void Line(string suffix, ReadOnlySpan<(string Name, string Value)> labels, string? bound, double value)
     {
+        Workspace.Use((long)BytesPerCharacter * _text.Length, "The page of metrics");
         _text.Append(_name).Append(suffix);
         var separator = '{';
         foreach (var (name, labelValue) in labels)

@@ -63,6 +63,9 @@ internal sealed record MemoryPlan
     /// <summary>The objects of one request or response, and of all wide requests together.</summary>
     public required long MessageBytes { get; init; }
 
+    /// <summary>Parsed schemas and records, and the answers of HTTP. Bodies and answers get shares beside it.</summary>
+    public required long WorkBytes { get; init; }
+
     /// <summary>Remembered verdicts about permissions.</summary>
     public required long VerdictBytes { get; init; }
 
@@ -96,6 +99,7 @@ internal sealed record MemoryPlan
                 ?? (int)Math.Min(UsualRequestBytes, largeRequestBytes),
             FetchBytes = Math.Min(256 * MiB, heapBytes / 8),
             MessageBytes = Math.Min(1024 * MiB, heapBytes / 4),
+            WorkBytes = Math.Min(1024 * MiB, heapBytes / 4),
             VerdictBytes = Math.Min(16 * MiB, heapBytes / 32),
             FetchSessionPartitions = Math.Min(1_000_000, heapBytes / 64 / SessionPartitionBytes),
             EntryBytes = (int)Math.Min(8 * MiB, heapBytes / 64),

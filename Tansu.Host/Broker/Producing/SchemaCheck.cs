@@ -1,4 +1,5 @@
 using Tansu.Adapters.Stores;
+using Tansu.Adapters.Work;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Codec.Records;
@@ -41,7 +42,7 @@ internal sealed record SchemaCheck(
         {
             for (; done < all.Count; done++)
             {
-                await all[done].RunAsync(validator, recordAccess.Messages, context, deadline.Token);
+                await all[done].RunAsync(validator, recordAccess, context, deadline.Token);
             }
         }
         catch (Exception failure) when (failure is OperationCanceledException or TimeoutException
@@ -69,8 +70,9 @@ internal sealed record SchemaCheck(
     }
 
     private async ValueTask RunAsync(
-        SchemaValidator validator, MessageBudget messages, RequestContext context, CancellationToken cancellationToken)
+        SchemaValidator validator, RecordAccess access, RequestContext context, CancellationToken cancellationToken)
     {
+        var messages = access.Messages;
         var budget = messages.Recompression;
         var bytes = Validation.Header.Codec == CompressionCodec.None ? 0 : BufferCopies * Validation.RecordsBytes;
         if (bytes > budget.LimitBytes)
@@ -81,8 +83,23 @@ internal sealed record SchemaCheck(
             return;
         }
 
-        using var memory = bytes > 0 ? await HeldMemory.TakeAsync(budget, bytes, cancellationToken) : null;
-        var faults = await validator.FaultsAsync(Batch, Rules, cancellationToken);
+        async ValueTask<List<(int Index, string Reason)>> FindAsync()
+        {
+            using var memory = bytes > 0 ? await HeldMemory.TakeAsync(budget, bytes, cancellationToken) : null;
+            return await validator.FaultsAsync(Batch, Rules, cancellationToken);
+        }
+
+        List<(int Index, string Reason)> faults;
+        try
+        {
+            faults = await access.Work.RunAsync(FindAsync, cancellationToken);
+        }
+        catch (WorkTooLargeException tooLarge)
+        {
+            (Answer.ErrorCode, Answer.ErrorMessage) = (ErrorCode.MessageTooLarge, tooLarge.Message);
+            return;
+        }
+
         if (faults is [var first, ..])
         {
             // A reason is in memory as a string, and again in the reply.

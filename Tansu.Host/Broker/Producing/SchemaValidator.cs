@@ -1,4 +1,5 @@
 using Tansu.Adapters.Schemas;
+using Tansu.Adapters.Work;
 using Tansu.Codec.Records;
 using Tansu.Domain.Schemas;
 using Tansu.Schemas;
@@ -37,6 +38,7 @@ internal sealed class SchemaValidator(SchemaRegistry registry)
         ReadOnlyMemory<byte> batch, SchemaRule[] rules, CancellationToken cancellationToken)
     {
         _state ??= await registry.RecentAsync();
+        _awaited = null;
         using var records = new RecordReader(batch);
         var faults = new List<(int, string)>();
         var place = default(RecordReader.Place);
@@ -112,7 +114,7 @@ internal sealed class SchemaValidator(SchemaRegistry registry)
 
         var known = rule.AppendsTypeName && !found.IsOfTypesSubject(framing, _state!) ? null : found.Schema;
         var problem = known is null ? found.Absence
-            : rule.ChecksData && known.Schema.ProblemOf(framing.Datum, framing.IsFramed) is { } wrong
+            : rule.ChecksData && ProblemOf(known.Schema, framing) is { } wrong
                 ? $"does not fit schema {known.Id}: {wrong}"
                 : null;
         if (problem is not null && !_isAtEnd && (known is null || !rule.NamesSchema))
@@ -122,6 +124,12 @@ internal sealed class SchemaValidator(SchemaRegistry registry)
         }
 
         return problem;
+    }
+
+    private static string? ProblemOf(Schema schema, in Framing framing)
+    {
+        Workspace.Use(MemoryCost.OfChecking(schema, framing.Datum), "Checking the record");
+        return schema.ProblemOf(framing.Datum, framing.IsFramed);
     }
 
     private async ValueTask<Found> FindAsync(SchemaRule rule, int id, Guid? guid)

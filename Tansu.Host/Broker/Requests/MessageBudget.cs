@@ -56,6 +56,9 @@ internal sealed class MessageBudget(long limitBytes)
     /// <summary>The bytes of a string in a reply.</summary>
     public static long BytesOf(string? text) => Encoding.UTF8.GetByteCount(text ?? "");
 
+    /// <summary>The memory of an item of a response that has a name.</summary>
+    public static long ItemOf(string? name) => ItemBytes + BytesOf(name);
+
     /// <summary>The budget for a request with this <see cref="KafkaReader.CostBytes"/>.</summary>
     public ByteBudget For(short apiKey, long costBytes) => apiKey switch
     {

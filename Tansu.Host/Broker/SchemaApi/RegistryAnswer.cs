@@ -1,6 +1,6 @@
-using System.Buffers;
 using System.Text.Encodings.Web;
 using System.Text.Json;
+using Tansu.Adapters.Work;
 
 namespace Tansu.Host.SchemaApi;
 
@@ -15,13 +15,13 @@ internal sealed record RegistryAnswer(int Status, byte[] Body)
     /// <summary>Makes a response of any JSON value.</summary>
     public static RegistryAnswer Of(Action<Utf8JsonWriter> write)
     {
-        var bytes = new ArrayBufferWriter<byte>();
+        var bytes = new WorkBuffer();
         using (var json = new Utf8JsonWriter(bytes, Options))
         {
             write(json);
         }
 
-        return new RegistryAnswer(200, bytes.WrittenSpan.ToArray());
+        return new RegistryAnswer(200, bytes.ToArray());
     }
 
     /// <summary>Makes a response of an object's fields.</summary>

@@ -1,7 +1,7 @@
-using System.Buffers;
 using System.Text;
 using System.Text.Json;
 using Tansu.Adapters.Schemas;
+using Tansu.Adapters.Work;
 using Tansu.Domain;
 using Tansu.Domain.Schemas;
 
@@ -127,7 +127,7 @@ internal sealed partial class RegistryApi
         var (withDeleted, count) = (_call.Is("deleted"), _call.Is("latestOnly") ? 1 : int.MaxValue);
         var uses = Subjects(state, usualPrefix: "").SelectMany(pair =>
             Registry.versions(pair.Key, withDeleted, state).TakeLast(count).Select(version => (pair.Key, version)));
-        var bytes = new ArrayBufferWriter<byte>();
+        var bytes = new WorkBuffer();
         await using var json = new Utf8JsonWriter(bytes, RegistryAnswer.Options);
         json.WriteStartArray();
 
@@ -150,6 +150,6 @@ internal sealed partial class RegistryApi
 
         json.WriteEndArray();
         await json.FlushAsync();
-        return new RegistryAnswer(200, bytes.WrittenSpan.ToArray());
+        return new RegistryAnswer(200, bytes.ToArray());
     }
 }

@@ -6,6 +6,7 @@ using Tansu.Adapters.Schemas;
 using Tansu.Adapters.Stores;
 using Tansu.Domain;
 using Tansu.Domain.Schemas;
+using Tansu.Host.Http;
 using Tansu.Schemas;
 
 namespace Tansu.Host.SchemaApi;
@@ -36,6 +37,19 @@ internal sealed partial class RegistryApi
         }
     }
 
+    /// <summary>The routes, each of which may also follow <c>/contexts/*</c>.</summary>
+    public static HttpRoutes Routes { get; } = new(
+        "GET POST / /subjects/*/versions",
+        "GET /v1/metadata/id /schemas /schemas/types /schemas/guids/* /schemas/guids/*/ids /contexts",
+        "GET /schemas/ids/* /schemas/ids/*/schema /schemas/ids/*/subjects /schemas/ids/*/versions",
+        "GET /subjects /subjects/*/metadata /subjects/*/versions/*/schema /subjects/*/versions/*/referencedby",
+        "POST /subjects/* /compatibility/subjects/*/versions /compatibility/subjects/*/versions/*",
+        "GET DELETE /subjects/*/versions/*",
+        "DELETE /subjects/* /contexts/*",
+        "GET PUT DELETE /config /config/* /mode /mode/*");
+
+    private static RegistryAnswer NotFound => RegistryAnswer.Error(404, "HTTP 404 Not Found");
+
     /// <summary>Answers a request. Refusals and failures of the store are answers too.</summary>
     public static async Task<RegistryAnswer> AnswerAsync(Broker broker, RegistryCall call)
     {
@@ -43,7 +57,8 @@ internal sealed partial class RegistryApi
         {
             // Another broker may have changed the ACLs.
             await broker.Cluster.CatalogNotOlderThanAsync(broker.Cluster.MaxCatalogAge);
-            return await new RegistryApi(broker, call).RouteAsync();
+            var api = new RegistryApi(broker, call);
+            return Routes.Has(call.Method, api._path) ? await api.RouteAsync() : NotFound;
         }
         catch (RegistryException refused)
         {
@@ -106,7 +121,7 @@ internal sealed partial class RegistryApi
         ("GET" or "PUT" or "DELETE", ["mode"] or ["mode", _]) => await ModeAsync(),
         ("GET", ["contexts"]) => await ListContextsAsync(),
         ("DELETE", ["contexts", var name]) => await DeleteContextAsync(ScopeOfContext(name)),
-        _ => RegistryAnswer.Error(404, "HTTP 404 Not Found"),
+        _ => NotFound,
     };
 
     private Task<RegistryReply> SubmitAsync(RegistryCommand command) => _schemas.SubmitAsync(command, AuditAsync);

@@ -1,6 +1,8 @@
+using System.Runtime.InteropServices;
 using System.Text.Json;
 using Microsoft.FSharp.Collections;
 using Tansu.Adapters.Schemas;
+using Tansu.Adapters.Work;
 using Tansu.Domain.Schemas;
 using Tansu.Schemas;
 
@@ -39,8 +41,8 @@ internal static class RegistryJson
             string.IsNullOrWhiteSpace(text) ? null : text,
             Array.ConvertAll(references, ReadReference))
         {
-            Metadata = Field(body, "metadata") is { } metadata ? DataContract.Read(metadata) : null,
-            RuleSet = Field(body, "ruleSet") is { } rules ? DataContract.Read(rules) : null,
+            Metadata = Field(body, "metadata") is { } metadata ? ReadContract(metadata) : null,
+            RuleSet = Field(body, "ruleSet") is { } rules ? ReadContract(rules) : null,
             Normalizes = call.Is("normalize"),
             Id = Field(body, "id")?.GetInt32() is > 0 and var id ? id : null,
             Version = Field(body, "version")?.GetInt32() is > 0 and var version ? version : null,
@@ -60,7 +62,7 @@ internal static class RegistryJson
                 "compatibility" or "compatibilityLevel" => $"\"{ReadLevel(field.Value.GetString()!)}\"",
                 "normalize" or "validateFields" or "validateRules" => field.Value.GetBoolean() ? "true" : "false",
                 "alias" or "compatibilityGroup" => field.Value.GetString() is "" ? "" : field.Value.GetRawText(),
-                "defaultMetadata" or "overrideMetadata" or "defaultRuleSet" or "overrideRuleSet" => DataContract.Read(field.Value),
+                "defaultMetadata" or "overrideMetadata" or "defaultRuleSet" or "overrideRuleSet" => ReadContract(field.Value),
                 _ => null,
             };
             if (value?.Length > MaxConfigValueLength)
@@ -144,6 +146,7 @@ internal static class RegistryJson
 
     private static T Read<T>(RegistryCall call, Func<JsonElement, T> read)
     {
+        Workspace.Keep(MemoryCost.OfJson(call.Body), "The body");
         try
         {
             using var document = JsonDocument.Parse(call.Body, new JsonDocumentOptions { AllowDuplicateProperties = false });
@@ -153,6 +156,21 @@ internal static class RegistryJson
         {
             throw new JsonException($"a value is of the wrong type. {wrong.Message}", wrong);
         }
+    }
+
+    /// <summary>Metadata and rules become objects several times, so count their values before.</summary>
+    private static string ReadContract(JsonElement sent)
+    {
+        var text = JsonMarshal.GetRawUtf8Value(sent);
+        var tokens = MemoryCost.TokensOf(text);
+        if (tokens > DataContract.MaxLength || text.Length > 6 * DataContract.MaxLength)
+        {
+            throw new RegistryException(
+                RegistryError.SchemaTooLarge, $"Metadata and rules have at most {DataContract.MaxLength} characters.");
+        }
+
+        Workspace.Keep((200 * tokens) + (8L * text.Length), "The metadata");
+        return DataContract.Read(sent);
     }
 
     private static JsonElement? Field(JsonElement owner, string name) =>

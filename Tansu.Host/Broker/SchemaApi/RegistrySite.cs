@@ -22,28 +22,33 @@ internal sealed class RegistrySite(Func<Broker?> brokerOf, BrokerOptions options
     public TimeSpan Timeout => TimeSpan.FromSeconds(60);
 
     /// <inheritdoc/>
+    public HttpMemory? Memory => brokerOf()?.HttpMemory;
+
+    /// <inheritdoc/>
     public bool Has(string path) => true;
 
     /// <inheritdoc/>
     public async Task<HttpAnswer> AnswerAsync(HttpRequest request, CancellationToken cancellationToken)
     {
-        RegistryAnswer answer;
         try
         {
-            answer = await AskAsync(request, cancellationToken);
+            return Of(await AskAsync(request, cancellationToken));
         }
         catch (KafkaFormatException busy)
         {
-            answer = RegistryAnswer.Error(429, busy.Message);
+            return Refuse(isBusy: true, busy.Message);
         }
-
-        return new HttpAnswer($"{answer.Status}", answer.Body)
-        {
-            ContentType = "application/vnd.schemaregistry.v1+json",
-            Header = "X-Content-Type-Options: nosniff\r\n"
-                + (answer.Status == Unauthorized ? "WWW-Authenticate: Basic realm=\"Tansu\", charset=\"UTF-8\"\r\n" : ""),
-        };
     }
+
+    /// <inheritdoc/>
+    public HttpAnswer Refuse(bool isBusy, string message) => Of(RegistryAnswer.Error(isBusy ? 429 : 413, message));
+
+    private static HttpAnswer Of(RegistryAnswer answer) => new($"{answer.Status}", answer.Body)
+    {
+        ContentType = "application/vnd.schemaregistry.v1+json",
+        Header = "X-Content-Type-Options: nosniff\r\n"
+            + (answer.Status == Unauthorized ? "WWW-Authenticate: Basic realm=\"Tansu\", charset=\"UTF-8\"\r\n" : ""),
+    };
 
     /// <summary>
     /// Whether a foreign page may have made its own name resolve to this broker (DNS rebinding). Such a name is public,

@@ -2,6 +2,7 @@ using System.Buffers;
 using System.Text.Json;
 using Tansu.Adapters.Lake;
 using Tansu.Adapters.Stores;
+using Tansu.Adapters.Work;
 using Tansu.Codec;
 using Tansu.Domain;
 using Tansu.Host.CommandLine;
@@ -9,6 +10,7 @@ using Tansu.Host.Http;
 using Tansu.Host.Network;
 using Tansu.Host.Requests;
 using Tansu.Lake;
+using Tansu.Schemas;
 
 namespace Tansu.Host.Tables;
 
@@ -25,6 +27,20 @@ internal sealed class LakeCatalogSite(Broker broker, LakeConnection lake) : IHtt
     private const int MaxRequests = 12;
 
     private int _requestCount;
+
+    /// <summary>The routes, from the list that the catalog gives to its clients.</summary>
+    public static HttpRoutes Routes { get; } = new(
+    [
+        $"GET {Root}/v1/config",
+        $"POST {Root}/v1/namespaces/*/tables/*/metrics",
+        .. from endpoint in IcebergCatalogApi.Endpoints
+           where !endpoint.StartsWith("HEAD", StringComparison.Ordinal)
+           let parts = endpoint.Replace("/v1/{prefix}", $"{Root}/v1", StringComparison.Ordinal).Split('/')
+           select string.Join('/', parts.Select(static part => part.StartsWith('{') ? "*" : part)),
+    ]);
+
+    /// <inheritdoc/>
+    public HttpMemory Memory => broker.HttpMemory;
 
     /// <inheritdoc/>
     public TimeSpan Timeout => TimeSpan.FromSeconds(30);
@@ -55,6 +71,10 @@ internal sealed class LakeCatalogSite(Broker broker, LakeConnection lake) : IHtt
             Interlocked.Decrement(ref _requestCount);
         }
     }
+
+    /// <inheritdoc/>
+    public HttpAnswer Refuse(bool isBusy, string message) =>
+        Error(503, isBusy ? "SlowDownException" : "ServiceUnavailableException", message);
 
     private static HttpAnswer Json(int status, byte[] body) => new($"{status}", body)
     {
@@ -105,8 +125,41 @@ internal sealed class LakeCatalogSite(Broker broker, LakeConnection lake) : IHtt
                 && broker.Authorizer.Allows(context, Operation.Read, ResourceType.Topic, topic.Name)
             orderby topic.Name
             select topic.Name;
+        string[] names = [.. topics];
+        Workspace.Keep(names.Sum(static name => 400 + (4L * name.Length)), "The list of tables");
+
+        // Metadata from an external catalog is parsed before its size shows, so its loads take turns.
+        var loads = lake.Catalog is not null && request.Path.Contains("/tables", StringComparison.Ordinal);
+        Workspace.Use(loads ? Memory.Work.StepBytes : 0, "The table's metadata");
         var (status, body) = await IcebergCatalogApi.AnswerAsync(
-            request.Method, $"{request.Path[Root.Length..]}?{request.Query}", [.. topics], lake.Files, lake.Catalog, cancellationToken);
+            request.Method, $"{request.Path[Root.Length..]}?{request.Query}", names, new MeteredFiles(lake.Files), lake.Catalog, cancellationToken);
         return Json(status, body);
+    }
+
+    /// <summary>Lets each file of metadata draw on the workspace, before it becomes a tree of objects.</summary>
+    private sealed class MeteredFiles(ILakeFiles files) : ILakeFiles
+    {
+        public string Url => files.Url;
+
+        public async Task<byte[]?> ReadAsync(string path, CancellationToken cancellationToken)
+        {
+            var bytes = await files.ReadAsync(path, cancellationToken);
+            Workspace.Use(2 * MemoryCost.OfJson(bytes), "The table's metadata");
+            return bytes;
+        }
+
+        public Task ReadAsync(string path, long position, Memory<byte> buffer, CancellationToken cancellationToken) =>
+            files.ReadAsync(path, position, buffer, cancellationToken);
+
+        public IAsyncEnumerable<LakeFile> ListAsync(string folder, CancellationToken cancellationToken) =>
+            files.ListAsync(folder, cancellationToken);
+
+        public Task<bool> CreateAsync(string path, ReadOnlySequence<byte> content, CancellationToken cancellationToken) =>
+            throw new NotSupportedException();
+
+        public Task PutAsync(string path, ReadOnlySequence<byte> content, CancellationToken cancellationToken) =>
+            throw new NotSupportedException();
+
+        public Task DeleteAsync(string path, CancellationToken cancellationToken) => throw new NotSupportedException();
     }
 }

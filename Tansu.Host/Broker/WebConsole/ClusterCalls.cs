@@ -109,7 +109,7 @@ internal static class ClusterCalls
             ("DELETE", "/api/users") => ClientTask.NewOnUsers(UserTask.NewDeleteUsers([request.Required("user")])),
             ("GET", "/api/quotas") => ClientTask.NewOnQuotas(QuotaTask.NewListQuotas([])),
             ("GET", "/api/acls") => ClientTask.NewOnAcls(AclTask.NewListAcls(new AclChoice([], [], [], false, false))),
-            _ => throw new ConsoleException("404 Not Found", "the API has no such method and path: see docs/console.md"),
+            _ => throw ConsoleException.NotFound(),
         };
     }
 

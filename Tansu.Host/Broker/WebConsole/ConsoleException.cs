@@ -24,6 +24,10 @@ internal sealed class ConsoleException(string status, string message) : Exceptio
     /// <summary>Further header lines of the answer, each with its line end.</summary>
     public string Header { get; init; } = "";
 
+    /// <summary>Refuses a request of no route.</summary>
+    public static ConsoleException NotFound() =>
+        new("404 Not Found", "the API has no such method and path: see docs/console.md");
+
     /// <summary>Refuses a request that needs more than the console's share of the memory.</summary>
     public static ConsoleException TooLarge() =>
         new(Refused, "this is too large for the console's share of the broker's memory: use the command line, or raise --memory-limit");

@@ -1,5 +1,6 @@
 using System.Text.Json;
 using Tansu.Adapters.Schemas;
+using Tansu.Adapters.Work;
 using Tansu.Domain;
 using Tansu.Domain.Schemas;
 using Tansu.Host.Commands;
@@ -112,6 +113,9 @@ internal sealed class ConsoleSchemas(Broker broker, ConnectionInfo user)
     {
         var (state, version) = await VersionAsync(subject, Registry.Latest);
         var schema = (await Schemas.ParsedAsync(state, subject, version)).Schema;
+
+        // Defaults can make a datum of megabytes from a short text, so a large schema encodes in a turn.
+        Workspace.Use(Math.Min(schema.HeapBytes * text.Length / 16, Schemas.Work.StepBytes), "The record");
         try
         {
             using var document = JsonDocument.Parse(text);

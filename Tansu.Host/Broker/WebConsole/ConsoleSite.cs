@@ -48,6 +48,20 @@ internal sealed class ConsoleSite : IHttpSite, IDisposable
         _turns = new ConsoleTurns(user => new LocalConnection(broker, dispatcher, budget, user, _maxBytes), broker.TimeProvider);
     }
 
+    /// <summary>The routes of the page's files and of the API.</summary>
+    public static HttpRoutes Routes { get; } = new(
+        "GET / /console/* /api/session /api/overview /api/warnings /api/tables /api/audit /api/transactions",
+        "GET /api/configs /api/config-plan /api/offsets /api/pieces /api/download /api/subjects /api/subject",
+        "GET /api/groups /api/group /api/lags /api/history /api/deleted",
+        "GET POST /api/records /api/reset /api/history-length /api/restore",
+        "GET POST DELETE /api/users /api/acls",
+        "GET POST PATCH DELETE /api/topics",
+        "GET PATCH /api/quotas",
+        "POST DELETE /api/login");
+
+    /// <inheritdoc/>
+    public HttpMemory Memory => _broker.HttpMemory;
+
     /// <inheritdoc/>
     public TimeSpan Timeout { get; } = TimeSpan.FromSeconds(12);
 
@@ -107,6 +121,10 @@ internal sealed class ConsoleSite : IHttpSite, IDisposable
         }
     }
 
+    /// <inheritdoc/>
+    public HttpAnswer Refuse(bool isBusy, string message) =>
+        JsonAnswer.Failure(isBusy ? ConsoleException.TooMany : ConsoleException.Refused, message);
+
     /// <summary>Stops keeping the history.</summary>
     public void Dispose() => _history.Dispose();
 
@@ -131,6 +149,12 @@ internal sealed class ConsoleSite : IHttpSite, IDisposable
 
     private async Task<HttpAnswer> CallAsync(HttpRequest request, Visitor visitor, CancellationToken cancellationToken)
     {
+        if (!Routes.Has(request.Method, request.Path))
+        {
+            visitor.RequireUser();
+            throw ConsoleException.NotFound();
+        }
+
         using var answer = new JsonAnswer(_maxBytes);
         switch (request.Method, request.Path)
         {

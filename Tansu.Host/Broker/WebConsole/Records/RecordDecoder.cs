@@ -1,6 +1,8 @@
+using System.Runtime.ExceptionServices;
 using System.Text.Encodings.Web;
 using System.Text.Json;
 using Tansu.Adapters.Schemas;
+using Tansu.Adapters.Work;
 using Tansu.Codec.Records;
 using Tansu.Host.Producing;
 using Tansu.Schemas;
@@ -64,9 +66,14 @@ internal sealed class RecordDecoder(ConsoleSchemas schemas, string topic, int ma
         }
 
         // Records stay readable while their schemas are not.
-        if (!lookup.IsCompletedSuccessfully)
+        if (lookup.Exception?.InnerException is TurnNeededException needed)
         {
-            shown = shown with { Problem = "its schema cannot be read from the store" };
+            ExceptionDispatchInfo.Throw(needed);
+        }
+        else if (!lookup.IsCompletedSuccessfully)
+        {
+            var tooLarge = lookup.Exception?.InnerException as WorkTooLargeException;
+            shown = shown with { Problem = tooLarge?.Message ?? "its schema cannot be read from the store" };
         }
         else if (lookup.Result is { } found)
         {
@@ -82,6 +89,9 @@ internal sealed class RecordDecoder(ConsoleSchemas schemas, string topic, int ma
         var buffer = new JsonAnswer.LimitedBuffer(maxBytes);
         try
         {
+            // Escaping a string takes six times its length.
+            var bytes = MemoryCost.OfReading(found.Schema, framing.Datum, framing.IsFramed) + (6L * payload.Length);
+            Workspace.Use(bytes, "The record");
             using (var json = new Utf8JsonWriter(buffer, Plain))
             {
                 found.Schema.Decode(framing.Datum, framing.IsFramed, json);
@@ -89,7 +99,7 @@ internal sealed class RecordDecoder(ConsoleSchemas schemas, string topic, int ma
 
             return new ShownField(buffer.ToArray(), found.Id);
         }
-        catch (Exception failure) when (failure is SchemaException or ConsoleException)
+        catch (Exception failure) when (failure is SchemaException or ConsoleException or WorkTooLargeException)
         {
             return new ShownField(payload, found.Id, failure.Message);
         }

@@ -23,6 +23,8 @@ let tests =
         LongRequests.tests
         WideRequests.tests
         LargeMetadata.tests
+        LargeWork.tests
+        LimitCases.tests
         Quotas.tests
         Upgrades.tests
         AddedShards.tests

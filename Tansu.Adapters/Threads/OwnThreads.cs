@@ -1,17 +1,17 @@
 using Tansu.Adapters.Stores;
 
-namespace Tansu.Adapters.Lake;
+namespace Tansu.Adapters.Threads;
 
 /// <summary>
-/// Threads of their own for translating and compressing rows. The thread pool has one thread for each core, so requests
-/// would wait there behind a whole Parquet file.
+/// Threads of their own for long work, such as writing tables. The thread pool has one thread for each core, so
+/// requests would wait there behind a whole Parquet file.
 /// </summary>
-internal sealed class TableThreads(int count) : SynchronizationContext, IAsyncDisposable
+internal sealed class OwnThreads(string name, int count) : SynchronizationContext, IAsyncDisposable
 {
-    private readonly IoThreads _threads = new("tables", count);
+    private readonly IoThreads _threads = new(name, count);
 
     /// <summary>
-    /// Runs work here, also after its awaits. The work must not open a log, whose loop would stay here.
+    /// Runs work here, also after its awaits. A loop that the work starts stays here while the threads last.
     /// </summary>
     public async Task<T> RunAsync<T>(Func<Task<T>> work)
     {
@@ -27,7 +27,7 @@ internal sealed class TableThreads(int count) : SynchronizationContext, IAsyncDi
     {
         try
         {
-            _ = _threads.RunAsync("Writing a table", Run, CancellationToken.None);
+            _ = _threads.RunAsync(name, Run, CancellationToken.None);
         }
         catch (Exception failure) when (failure is ObjectDisposedException or StoreUnavailableException)
         {
