@@ -42,13 +42,13 @@ let private reading (archive: string) =
 /// rely on them.
 let private longAgo = DateTime(2001, 1, 1, 0, 0, 0, DateTimeKind.Utc)
 
-let private directory () =
-    let parent = Directory.CreateTempSubdirectory("tansu-").FullName
-    let path = Path.Combine(parent, "store")
+let private remove (folder: string) =
+    if Directory.Exists folder then
+        Directory.Delete(folder, true)
 
-    let clear () =
-        if Directory.Exists parent then
-            Directory.Delete(parent, true)
+/// Returns the place of a store in `parent`, whose archive has the folder `archived`.
+let private directoryIn (parent: string) (archived: string) (clear: unit -> unit) =
+    let path = Path.Combine(parent, "store")
 
     // Clean up after a failed test too.
     AppDomain.CurrentDomain.ProcessExit.Add(fun _ -> clear ())
@@ -56,16 +56,16 @@ let private directory () =
     let save archive =
         task {
             use packed = writing archive
-            do! TarFile.CreateFromDirectoryAsync(path, packed, false)
+            do! TarFile.CreateFromDirectoryAsync(archived, packed, false)
         }
 
     let fill archive =
         task {
-            Directory.CreateDirectory path |> ignore
+            Directory.CreateDirectory archived |> ignore
             use packed = reading archive
-            do! TarFile.ExtractToDirectoryAsync(packed, path, false)
+            do! TarFile.ExtractToDirectoryAsync(packed, archived, false)
 
-            for file in Directory.GetFiles(path, "*", SearchOption.AllDirectories) do
+            for file in Directory.GetFiles(archived, "*", SearchOption.AllDirectories) do
                 File.SetLastWriteTimeUtc(file, longAgo)
         }
 
@@ -77,6 +77,27 @@ let private directory () =
         Fill = fill
         Clear = clear
     }
+
+let private directory () =
+    let parent = Directory.CreateTempSubdirectory("tansu-").FullName
+    directoryIn parent (Path.Combine(parent, "store")) (fun () -> remove parent)
+
+/// Folder of a site. A fork names its parent, and a table its files, by their full paths. So the folder is always the
+/// same, and test runs take turns.
+let siteFolder = "/tmp/tansu-site"
+
+let rec private site () =
+    try
+        let turn = File.Open(siteFolder + ".lock", FileMode.OpenOrCreate, FileAccess.Read, FileShare.None)
+        remove siteFolder
+
+        directoryIn siteFolder siteFolder (fun () ->
+            if turn.CanRead then
+                remove siteFolder
+                turn.Dispose())
+    with :? IOException when File.Exists(siteFolder + ".lock") ->
+        Thread.Sleep 100
+        site ()
 
 let private programs = "/usr/lib/postgresql/15/bin"
 
@@ -238,10 +259,11 @@ let private s3 () =
         }
     }
 
-/// Creates an empty place for a kind of store: `file`, `postgres` or `s3`.
+/// Creates an empty place for a kind of store: `file`, `postgres`, `s3`, or `site` for several directories.
 let fresh (kind: string) =
     match kind with
     | "file" -> Task.FromResult(directory ())
+    | "site" -> Task.FromResult(site ())
     | "postgres" -> postgres ()
     | "s3" -> s3 ()
     | _ -> invalidArg (nameof kind) kind

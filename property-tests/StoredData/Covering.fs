@@ -9,12 +9,16 @@ open System.Reflection
 open System.Text.Json
 open System.Text.RegularExpressions
 open System.Threading
+open System.Threading.Tasks
+open Expecto
 open Tansu.Adapters.Log
 open Tansu.Adapters.Stores
 open Tansu.Codec
 open Tansu.Codec.Storage
 open Tansu.PropertyTests
 open Tansu.PropertyTests.StoredData.Observing
+
+let private none = CancellationToken.None
 
 /// Set of field names, such as `ShardSnapshot.Partitions.HighWatermark`.
 type Fields = HashSet<string>
@@ -91,122 +95,105 @@ let private noteMessage fields (message: obj) =
 
 let private reader (bytes: ReadOnlyMemory<byte>) = KafkaReader(bytes, 100_000_000)
 
-/// Adds the fields of an entry's events. Returns the names of the events.
-let private noteEntry (fields: Fields) (isCatalog: bool) (head: ReadOnlyMemory<byte>) =
-    let mutable reader = reader head
-    LevelMark.Read &reader |> ignore
-    let header = EntryHeader.Read(&reader, EntryHeader.HighestVersion)
-    noteMessage fields header
-    let names = ResizeArray<string>()
-
-    for _ in 1 .. header.EventCount do
-        let event =
-            if isCatalog then
-                StoredEvents.ReadCatalog &reader
-            else
-                StoredEvents.ReadShard &reader
-
-        noteMessage fields event.Fields
-        names.Add(event.Name.Substring(0, event.Name.Length - "Event".Length))
-
-    names
-
-let private noteCatalog (fields: Fields) (content: ReadOnlyMemory<byte>) =
+/// Adds the fields of the stored message at the start of some bytes. Returns the message.
+let private noteStored<'Message when 'Message :> IMessage<'Message>> (fields: Fields) (content: ReadOnlyMemory<byte>) =
     let mutable reader = reader content
-    LevelMark.Read &reader |> ignore
-    noteMessage fields (SnapshotHeader.Read(&reader, SnapshotHeader.HighestVersion))
-    noteMessage fields (EventFrame.Read<CatalogSnapshot> &reader)
-
-let private noteShard (fields: Fields) (content: ReadOnlyMemory<byte>) =
-    let mutable reader = reader content
-    LevelMark.Read &reader |> ignore
-    noteMessage fields (SnapshotHeader.Read(&reader, SnapshotHeader.HighestVersion))
-    let snapshot = EventFrame.Read<ShardSnapshot> &reader
-    noteMessage fields snapshot
-    snapshot
-
-let private notePage (fields: Fields) (content: byte array) =
-    let mutable reader = reader (ReadOnlyMemory content)
-    noteMessage fields (EventFrame.Read<IndexPageContent> &reader)
-
-let private noteCluster (fields: Fields) (content: ReadOnlyMemory<byte>) =
-    let mutable reader = reader content
-    let cluster = EventFrame.Read<ClusterObject> &reader
-    noteMessage fields cluster
-    cluster.ShardCount
+    let message = EventFrame.Read<'Message> &reader
+    noteMessage fields message
+    message
 
 let private noteEntries (fields: Fields) (log: IEventLog) =
     task {
-        // The entries before the first one have been trimmed.
-        let entries =
-            StoredLog(log, StorePatience.None).EntriesAsync(0L, CancellationToken.None).GetAsyncEnumerator()
-
-        let! isAny = entries.MoveNextAsync()
-        let mutable after = if isAny then entries.Current.Number - 1L else 0L
-        do! entries.DisposeAsync()
-        let mutable isMore = isAny
         let events = ResizeArray<int64 * string>()
 
-        while isMore do
-            let! heads = log.ReadHeadsAsync(after, 256, CancellationToken.None)
+        for entry in StoredLog(log, StorePatience.None).EntriesAsync(0L, none).ToBlockingEnumerable() do
+            Expect.isNull entry.Problem $"entry {entry.Number} of {log.Name}"
+            let! heads = log.ReadHeadsAsync(entry.Number - 1L, 1, none)
+            let mutable reader = reader heads[0].Head
+            LevelMark.Read &reader |> ignore
+            noteMessage fields (EntryHeader.Read(&reader, EntryHeader.HighestVersion))
 
-            for head in heads do
-                for name in noteEntry fields (log.Name = StoredLog.CatalogName) head.Head do
-                    events.Add(head.Number, name)
-
-                after <- head.Number
-
-            isMore <- not heads.IsEnd
+            for event in entry.Events do
+                noteMessage fields event.Fields
+                events.Add(entry.Number, event.Name.Substring(0, event.Name.Length - "Event".Length))
 
         return logLine log.Name events
     }
+
+/// Adds the fields of a snapshot's header. Returns the bytes of its state.
+let private noteHeader (fields: Fields) (content: ReadOnlyMemory<byte>) =
+    let mutable reader = reader content
+    LevelMark.Read &reader |> ignore
+    noteMessage fields (SnapshotHeader.Read(&reader, SnapshotHeader.HighestVersion))
+    content.Slice(content.Length - reader.Remaining)
+
+let private bytesOf (store: IStore) (name: string) (position: int64) (length: int) =
+    let content = Array.zeroCreate<byte> length
+    store.Blobs.ReadAsync(name, position, content, none).AsTask().Wait()
+    ReadOnlyMemory content
+
+let private noteShard (fields: Fields) (store: IStore) (isNewest: bool) (content: ReadOnlyMemory<byte>) =
+    let state = noteStored<ShardSnapshot> fields content
+
+    for group in state.Groups do
+        match group.Kind with
+        | 1y -> noteStored<ConsumerGroupSnapshot> fields group.KindState |> ignore
+        | 2y -> noteStored<ShareGroupSnapshot> fields group.KindState |> ignore
+        | 3y -> noteStored<StreamsGroupSnapshot> fields group.KindState |> ignore
+        | _ -> ()
+
+    // The objects of older snapshots may have been deleted.
+    if isNewest then
+        for page in state.Partitions |> Seq.collect _.Pages do
+            let bytes = bytesOf store state.DataObjects[page.Object] page.Position page.Length
+
+            if int page.Depth = 0 then
+                noteStored<IndexPageContent> fields bytes |> ignore
+            else
+                noteStored<IndexBranchContent> fields bytes |> ignore
+
+        for part in state.LedgerParts do
+            bytesOf store part.Name 0L part.Length |> noteStored<LedgerPartContent> fields |> ignore
 
 let private noteSnapshots (fields: Fields) (store: IStore) (log: IEventLog) =
     task {
         let mutable below = Int64.MaxValue
 
         while below > 0L do
-            let! snapshot = log.LoadSnapshotAsync(below, CancellationToken.None)
-
-            match snapshot with
+            match! log.LoadSnapshotAsync(below, none) with
             | null -> below <- 0L
-            | snapshot when log.Name = StoredLog.CatalogName ->
-                noteCatalog fields snapshot.Content
-                below <- snapshot.Number
             | snapshot ->
-                let state = noteShard fields snapshot.Content
+                let state = noteHeader fields snapshot.Content
 
-                // The objects of older snapshots may have been deleted.
-                if below = Int64.MaxValue then
-                    for partition in state.Partitions do
-                        for page in partition.Pages do
-                            let content = Array.zeroCreate<byte> page.Length
-                            let name = state.DataObjects[page.Object]
-                            do! store.Blobs.ReadAsync(name, int64 page.Position, content, CancellationToken.None)
-                            notePage fields content
+                match log.Name with
+                | StoredLog.CatalogName -> noteStored<CatalogSnapshot> fields state |> ignore
+                | "schemas" -> noteStored<RegistrySnapshot> fields state |> ignore
+                | _ -> noteShard fields store (below = Int64.MaxValue) state
 
                 below <- snapshot.Number
     }
 
-/// Returns the fields that occur in a store, and a line of event counts for each log. Does not change the store.
-let occurring (store: IStore) =
+/// Adds the fields that occur in a store, also in these further logs. Returns a line of event counts for each log
+/// that the cluster began with. Does not change the store.
+let occurring (fields: Fields) (store: IStore) (further: string list) =
     task {
-        let fields = Fields()
-        // The store already has a cluster, so it ignores this proposal.
-        let! cluster =
-            store.GetOrCreateClusterAsync(ReadOnlyMemory [| 0uy |], CancellationToken.None)
-
-        let shards = noteCluster fields cluster
+        let! cluster = store.FindClusterAsync none
+        let shards = (noteStored<ClusterObject> fields (ReadOnlyMemory cluster)).ShardCount
+        let first = StoredLog.CatalogName :: [ for shard in 0 .. shards - 1 -> $"shard-{shard}" ]
         let lines = ResizeArray<string>()
 
-        for name in StoredLog.CatalogName :: [ for shard in 0 .. shards - 1 -> $"shard-{shard}" ] do
-            let! log = store.OpenLogAsync(name, CancellationToken.None)
+        for hold in store.Blobs.ListAsync("holds/", none).ToBlockingEnumerable() do
+            if hold.Length > 0L then
+                bytesOf store hold.Name 0L (int hold.Length) |> noteStored<HoldObject> fields |> ignore
+
+        for name in List.distinct (first @ further) do
+            let! log = store.OpenLogAsync(name, none)
             do! noteSnapshots fields store log
             let! line = noteEntries fields log
             lines.Add line
             do! log.DisposeAsync()
 
-        return fields, List.ofSeq lines
+        return List.ofSeq (Seq.take first.Length lines)
     }
 
 /// Returns the kinds of files, objects and tables that the pages about the stores list. Each is a pattern for

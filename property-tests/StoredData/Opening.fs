@@ -14,6 +14,13 @@ open Tansu.Adapters
 open Tansu.Adapters.Stores
 open Tansu.Codec
 open Tansu.Codec.Messages
+open Tansu.Host
+open Tansu.Host.CommandLine
+open Tansu.Host.Handlers
+open Tansu.Host.Http
+open Tansu.Host.Memory
+open Tansu.Host.Network
+open Tansu.Host.SchemaApi
 open Tansu.PropertyTests
 open Tansu.PropertyTests.Handlers.Desk
 open Tansu.PropertyTests.StoredData.Archives
@@ -101,10 +108,17 @@ let private expectsAll (kept: Kept) (logs: string list) (desk: Desk) =
 /// Returns the fields and the event counts of a store that is not in use.
 let private read (home: Home) =
     task {
-        let! store = home.Open(StoreOptions(IsReadOnly = true))
-        let! found = occurring store
-        do! store.DisposeAsync()
-        return found
+        let fields = Fields()
+        let readOnly = StoreOptions(IsReadOnly = true)
+        let isSite = home.Engine = Sites.part "store"
+        use! store = home.Open readOnly
+        let! logs = occurring fields store (if isSite then [ "schemas"; "shard-2"; "shard-3" ] else [])
+
+        if isSite then
+            use! fork = StoreUrl.OpenAsync(Sites.part "fork", readOnly, CancellationToken.None)
+            do! occurring fields fork [] :> Task
+
+        return fields, logs
     }
 
 /// Unpacked copy of each archive, with its fields and event counts. The test of the store and the test of the
@@ -129,6 +143,51 @@ let private opens (kept: Kept) =
             let! home, (_, logs) = readCopy kept
             do! using kept home (expectsAll kept logs)
             do! using kept home goOn
+            home.Clear()
+        })
+
+/// Runs a broker in this process as the program does, but with another clock.
+let private serveAt (clock: TimeProvider) (flags: string list) (port: int) (body: unit -> Task) : Task =
+    task {
+        let address = $"tcp://127.0.0.1:{port}"
+
+        let options =
+            match CommandLine.Running.parse ([ "--listener-url"; address; "--advertised-listener-url"; address ] @ flags) with
+            | RunBroker(options, _) -> options
+            | other -> failtest $"not the flags of a broker: %A{other}"
+
+        let log = Serilog.Core.Logger.None
+        let memory = MemoryPlan.For(options, 1L <<< 30)
+        use listeners = new KafkaListeners(BrokerWiring.NetworkOf(options, memory), log)
+        listeners.Bind options.Listeners
+        use! broker = Broker.StartAsync(options, memory, [| listeners.All[0].Listener |], log, clock, null, CancellationToken.None)
+        listeners.Start(BrokerWiring.DispatcherOf(broker, HandlerList.Create broker, options))
+        use registry = new HttpPort(options.Get BrokerFlags.SchemaRegistryListenerUrl, "the registry", null, 100, log, clock)
+        let site = new RegistrySite((fun () -> broker), options, true)
+        registry.Start(fun _ -> site)
+        do! body ()
+        do! listeners.StopAsync BrokerCommand.Grace
+    }
+
+/// Compares the values of a site's store, fork and backup. Then goes on with its features, before and after the format
+/// level is raised.
+let private opensSite (kept: Kept) =
+    testCaseTask $"the site of {kept.Version} has every value that it had, and is used at both levels" (fun () ->
+        task {
+            let! home, (_, logs) = readCopy kept
+            let serve = serveAt (ClockOf kept.Expected.WrittenUntilMs)
+            let! lines = Sites.siteLines serve kept.Expected.WrittenUntilMs
+            compare kept.Expected.Lines (logs @ lines)
+
+            do!
+                Sites.serving serve "store" (fun ports ->
+                    task {
+                        do! FeatureActs.featuresGoOn ports "anna"
+                        let! upgrade = CommandLine.Running.run ports.Bootstrap [ "cluster"; "upgrade" ]
+                        Expect.equal upgrade.ExitCode 0 upgrade.Error
+                        do! FeatureActs.featuresGoOn ports "bertram"
+                    })
+
             home.Clear()
         })
 
@@ -174,7 +233,7 @@ let private expectNone (what: string) (missing: string seq) =
         failtest $"{what} that occur nowhere: write stores in which they do (docs/internals/log.md)\n    {missing}"
 
 /// The highest format level of a released version.
-let private releasedLevel = 1
+let private releasedLevel = 2
 
 let private covered =
     testCaseTask "everything that can be stored occurs in the stores of released versions" (fun () ->
@@ -209,7 +268,7 @@ let tests =
         coveredKinds
         Shelving.tests
         for kept in all do
-            opens kept
+            if kept.Name = "site" then opensSite kept else opens kept
 
             if isComplete kept then
                 opensWithoutSnapshots kept

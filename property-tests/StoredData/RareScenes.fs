@@ -68,6 +68,32 @@ let forgotten (program: Program) =
         return now ()
     }
 
+/// Raises a store of format level 1 to the program's level.
+let upgraded (archive: string) (program: Program) =
+    task {
+        do! program.Home.Fill archive
+        use real = program.Start(quiet @ [ "--open-cluster"; "true" ])
+        do! admin real "cluster upgrade"
+        real.Kill()
+        return now ()
+    }
+
+/// Writes a partition with so many segments that its index has branches, and its shard a ledger. Then deletes the first
+/// records, which frees pages and changes the ledger.
+let shelved (program: Program) =
+    task {
+        let flags = [ "--compaction-interval"; "100"; "--compaction-memory"; "1MiB"; "--gc-grace"; "604800000" ]
+        use real = program.Start flags
+        use client = new DistantBroker(real.Bootstrap)
+        do! admin real "cluster set-history 0 --execute"
+        do! admin real "topic create paged --config retention.ms=-1"
+        do! pages real client [ 0 ] 1400
+        do! deleteRecords client (place "paged" 0) 1100L
+        do! pages real client [ 0 ] 8
+        real.Kill()
+        return now ()
+    }
+
 /// Size of a batch that still fits into an entry. Nine of them fill more than one log file.
 [<Literal>]
 let private LargeBytes = 7_900_000

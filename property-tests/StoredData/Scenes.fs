@@ -77,7 +77,8 @@ let private first (program: Program) =
             ()
 
         do! passingGroups real broker
-        do! pages real broker
+        // With three shards these partitions are on the same one.
+        do! pages real broker [ 0; 3; 6; 9 ] 106
         do! deleteRecords broker (place "paged" 3) -1L
         do! deleteRecords broker (place "paged" 6) -1L
         do! admin real "topic delete doomed"

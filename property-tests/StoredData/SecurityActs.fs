@@ -33,7 +33,17 @@ let startSecured (program: Program) (port: int) (flags: string list) =
 /// The password that `secure` gives a user.
 let passwordOf (user: string) = $"password of {user}"
 
-let private setQuota (broker: IBroker) (entity: (string * string) list) (name: string) (value: float) =
+/// Creates a user with that password.
+let createUser (real: RealBroker) (user: string) =
+    task {
+        use scratch = new Scratch()
+        let file = Path.Combine(scratch.Path, "password")
+        File.WriteAllText(file, passwordOf user)
+        do! admin real $"user create {user} --password-file {file}"
+    }
+
+/// Sets one quota of a user, a client id or an address.
+let setQuota (broker: IBroker) (entity: (string * string) list) (name: string) (value: float) =
     task {
         let entry =
             AlterClientQuotasRequest.EntryData(
@@ -72,10 +82,7 @@ let private replicate (broker: IBroker) (topic: string) =
 let secure (real: RealBroker) (user: string) =
     task {
         use client = new DistantBroker(real.Bootstrap)
-        use scratch = new Scratch()
         let broker = client :> IBroker
-        let file = Path.Combine(scratch.Path, "password")
-        File.WriteAllText(file, passwordOf user)
 
         do!
             admin
@@ -84,8 +91,8 @@ let secure (real: RealBroker) (user: string) =
 
         do! replicate broker $"{user}-lowered"
         let! _ = produce broker null (place user 0) (plain user)
-        do! admin real $"user create {user} --password-file {file}"
-        do! admin real $"user create gone-{user} --password-file {file}"
+        do! createUser real user
+        do! createUser real $"gone-{user}"
         do! admin real $"user delete gone-{user}"
         // Brokers without super users can then read the store too.
         do! admin real "acl create ANONYMOUS --operation all --cluster --topic * --group * --transactional-id *"

@@ -27,8 +27,8 @@ let nothing = Nullable<ReadOnlyMemory<byte>>()
 /// Runs one of the program's own commands against the broker.
 let admin (broker: RealBroker) (words: string) =
     task {
-        let! _ = Running.succeed broker.Bootstrap (List.ofArray (words.Split ' '))
-        return ()
+        let! ran = Running.run broker.Bootstrap (List.ofArray (words.Split ' '))
+        Expecto.Expect.equal ran.ExitCode 0 $"{words}: {ran.Error}"
     }
 
 /// Batch with keys, headers, nulls, and empty and binary bytes.
@@ -101,9 +101,9 @@ let deleteRecords (broker: IBroker) (where: Place) (offset: int64) =
 
 /// Writes more chunks than a partition's state keeps, one for each compaction pass, so that there are index pages.
 /// Every eighth chunk is so large that passes with little memory merge none.
-let pages (real: RealBroker) (broker: IBroker) =
+let pages (real: RealBroker) (broker: IBroker) (partitions: int list) (rounds: int) =
     task {
-        for round in 0..105 do
+        for round in 0 .. rounds - 1 do
             let before = passes "" real
 
             let batch =
@@ -119,9 +119,8 @@ let pages (real: RealBroker) (broker: IBroker) =
                     TopicData = [|
                         ProduceRequest.TopicProduceData(
                             Name = "paged",
-                            // With three shards these partitions are on the same one.
                             PartitionData = [|
-                                for partition in [ 0; 3; 6; 9 ] ->
+                                for partition in partitions ->
                                     ProduceRequest.PartitionProduceData(
                                         Index = partition,
                                         Records = RecordBytes(ReadOnlyMemory batch)
@@ -135,7 +134,7 @@ let pages (real: RealBroker) (broker: IBroker) =
             do! until "the records are moved" (fun () -> passes "" real > before)
 
             if round = 50 then
-                for partition in [ 0; 3; 6; 9 ] do
+                for partition in partitions do
                     do! deleteRecords broker (place "paged" partition) 1L
     }
 

@@ -1,22 +1,26 @@
-/// Runs the released program and today's on one store: before the format level is raised, while it is, and after.
+/// Runs each released program and today's on one store: before the format level is raised, while it is, and after.
 module Tansu.PropertyTests.StoredData.Upgrading
 
 open System
 open System.Threading.Tasks
 open Expecto
+open Tansu.Domain
 open Tansu.PropertyTests
 open Tansu.PropertyTests.CommandLine
 open Tansu.PropertyTests.EndToEnd.RealBroker
 open Tansu.PropertyTests.StoredData.Archives
 open Tansu.PropertyTests.StoredData.Asking
 open Tansu.PropertyTests.StoredData.Brokers
+open Tansu.PropertyTests.StoredData.FeatureActs
 open Tansu.PropertyTests.StoredData.Observing
 open Tansu.PropertyTests.StoredData.SecurityActs
 open Tansu.PropertyTests.StoredData.TopicActs
 
-/// Builds the last commit that knows only format level 1. Returns the command that runs it.
-let private releasedProgram () =
-    let commit = "7038a09"
+/// The last commit of each released format level.
+let private releases = [ 1, "7038a09"; 2, "c97b0d2f" ]
+
+/// Builds a released commit. Returns the command that runs it.
+let private releasedProgram (commit: string) =
     Machine.need $"released-{commit}"
 
     [
@@ -25,12 +29,19 @@ let private releasedProgram () =
     ]
 
 /// Broker of one version, with the port at which users authenticate.
-type private Started = { Real: RealBroker; Port: int; SecuredPort: int }
+type private Started = { Real: RealBroker; Port: int; SecuredPort: int; Features: Ports option }
 
-let private launch (program: Program) (securedPort: int) =
+/// Starts a broker. With `places`, the flags for a data store and a lake, it has the features of level 2.
+let private launch (places: string list) (program: Program) (securedPort: int) =
+    let registryPort = Machine.freePort ()
+    let features = if places.IsEmpty then [] else places @ featureFlags registryPort
     // Passes save the snapshots of shards.
-    let real = startSecured program securedPort [ "--compaction-interval"; "500" ]
-    { Real = real; Port = program.Port; SecuredPort = securedPort }
+    let real = startSecured program securedPort ([ "--compaction-interval"; "500" ] @ features)
+    let ports = { Bootstrap = real.Bootstrap; RegistryPort = registryPort }
+    { Real = real; Port = program.Port; SecuredPort = securedPort; Features = if places.IsEmpty then None else Some ports }
+
+let private withFeatures (started: Started) (act: Ports -> Task) =
+    started.Features |> Option.map act |> Option.defaultValue Task.CompletedTask
 
 /// Returns all that a broker answers about the store, but for its own address. Checks that the users can
 /// authenticate, and that their ACLs hold.
@@ -54,7 +65,12 @@ let private contentOf (started: Started) (users: string list) =
 
         use client = new DistantBroker(started.Real.Bootstrap)
         let! lines = observe client started.Port Int64.MaxValue
-        return lines.Tail
+
+        match started.Features with
+        | None -> return lines.Tail
+        | Some ports ->
+            let! features = featureLines ports true
+            return lines.Tail @ features
     }
 
 let private expectContent (what: string) (expected: string list) (started: Started) (users: string list) =
@@ -104,7 +120,7 @@ let private upgradeBeside (older: Started) (newer: Started) =
 
         try
             let! refusal = Running.fail newer.Real.Bootstrap [ "cluster"; "upgrade" ]
-            Expect.stringContains refusal "broker 1 cannot read format level 2" "the older broker is named"
+            Expect.stringContains refusal $"broker 1 cannot read format level {FormatLevel.Highest}" "the older broker is named"
             do! until "both versions take records" (fun () -> min ofOlder.Count ofNewer.Count >= 3)
             do! admin newer.Real "cluster upgrade --force"
             expectTooOld (older.Real.WaitForExit()) older.Real.Log
@@ -120,11 +136,29 @@ let private upgradeBeside (older: Started) (newer: Started) =
             Expect.stringContains bytes text $"the record at {offset} of partition {partition}"
     }
 
-let private upgrade (kind: string) =
+/// Makes a backup with the released program, and renews it with today's. The released program must still find it sound.
+let private backUp (older: Program) (newer: Program) (places: string list) (backup: string) =
     task {
-        let released = releasedProgram ()
-        let! home = fresh kind
+        let restore = [ "restore"; older.Home.Engine; backup; "--yes" ] @ List.take 2 places
+
+        for program, arguments in [ older, restore; newer, restore; older, [ "check"; "--storage-engine"; backup ] ] do
+            let! ran = program.Run arguments
+            Expect.equal ran.exitCode 0 (ran.output + ran.error)
+    }
+
+let private upgrade (releasedLevel: int, commit: string) (kind: string) =
+    task {
+        let released = releasedProgram commit
         let isShared = kind <> "file"
+        use scratch = new Scratch()
+        let! home = fresh kind
+        let! data = fresh (if isShared && releasedLevel > 1 then "s3" else "file")
+        let home = { home with Environment = home.Environment @ data.Environment }
+
+        let places =
+            if releasedLevel > 1 then [ "--data-store"; data.Engine; "--lake-url"; $"file://{scratch.Path}/lake" ] else []
+
+        let launch = launch places
         use older = new Program(released, home, 3)
         // Today's program takes the released one's place, as the same node.
         use newer = new Program(tansu, home, 3, older.Port)
@@ -134,6 +168,7 @@ let private upgrade (kind: string) =
         use _ = first.Real
         do! secure first.Real "anna"
         do! mirror older first.Real
+        do! withFeatures first (fun ports -> useFeatures first.Real ports "anna")
         let! written = contentOf first [ "anna" ]
         stop first
 
@@ -142,22 +177,34 @@ let private upgrade (kind: string) =
         do! expectContent "today's program opens the store" written second [ "anna" ]
         do! secure second.Real "bertram"
 
+        do!
+            withFeatures second (fun ports ->
+                task {
+                    do! featuresGoOn ports "anna"
+                    do! useFeatures second.Real ports "bertram"
+                    do! backUp older newer places scratch.Store
+                })
+
         if isShared then
             do! fillCatalog second.Real "anna"
 
         do! until "today's program has saved snapshots" (fun () -> passes "" second.Real > 0)
         let! level = levelOf second
-        Expect.equal level 1L "the level stays"
+        Expect.equal level (int64 releasedLevel) "the level stays"
         let users = [ "anna"; "bertram" ]
         let! extended = contentOf second users
         stop second
         let! dump = newer.Run [ "dump"; "--storage-engine"; home.Engine ]
-        Expect.isTrue (dump.output.Contains "(hidden)" && not (dump.output.Contains "salt=")) "a dump hides the keys"
+
+        if releasedLevel = 1 then
+            Expect.isTrue (dump.output.Contains "(hidden)" && not (dump.output.Contains "salt=")) "a dump hides the keys"
 
         let third = launch older securedPort
         use _ = third.Real
         do! expectContent "the released program opens it again" extended third users
         Expect.isFalse (third.Real.Log.Contains "cannot be used") "it reads every snapshot"
+        do! withFeatures third (fun ports -> featuresGoOn ports "bertram")
+        let! extended = contentOf third users
 
         if isShared then
             use other = new Program(tansu, home, 3)
@@ -186,7 +233,7 @@ let private upgrade (kind: string) =
         stop fourth
 
         let! refused =
-            older.Run [ "--listener-url"; "tcp://127.0.0.1:0"; "--storage-engine"; home.Engine ]
+            older.Run [ "--listener-url"; "tcp://127.0.0.1:0"; "--storage-engine"; home.Engine; yield! places ]
 
         expectTooOld refused.exitCode (refused.output + refused.error)
 
@@ -194,14 +241,20 @@ let private upgrade (kind: string) =
         use _ = last.Real
         do! expectContent "the refused start has changed nothing" upgraded last users
         let! level = levelOf last
-        Expect.equal level 2L "the level is raised"
+        Expect.equal level (int64 FormatLevel.Highest) "the level is raised"
         stop last
         home.Clear()
+        data.Clear()
     }
 
-let private on (kind: string) =
-    testCaseTask $"{kind}: the released program shares the store until the upgrade, and is refused after it" (fun () ->
-        upgrade kind)
+let private on (release: int * string) (kind: string) =
+    testCaseTask $"{kind}: {snd release} shares the store until the upgrade, and is refused after it" (fun () ->
+        upgrade release kind)
 
 let tests =
-    testList "upgrading" [ Lane.file (on "file"); Lane.postgres (on "postgres"); Lane.s3 (on "s3") ]
+    testList "upgrading" [
+        for release in releases do
+            Lane.file (on release "file")
+            Lane.postgres (on release "postgres")
+            Lane.s3 (on release "s3")
+    ]

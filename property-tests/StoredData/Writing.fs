@@ -43,10 +43,31 @@ let private scenes = [
     { Name = "file-secured"; Shards = 1; Play = SecurityActs.secured false }
     { Name = "postgres-secured"; Shards = 1; Play = SecurityActs.secured true }
     { Name = "s3-secured"; Shards = 1; Play = SecurityActs.secured true }
+    { Name = "file-upgraded"; Shards = 1; Play = RareScenes.upgraded (Path.Combine(folder, "7038a09", "file-secured.gz")) }
+    { Name = "file-shelved"; Shards = 1; Play = RareScenes.shelved }
+    { Name = "site"; Shards = 2; Play = Sites.play }
 ]
 
 /// Returns the kind of store that a name begins with.
 let kindOf (name: string) = name.Split('-')[0]
+
+/// Returns what the program that wrote a store at this port answers about it.
+let private describe (reader: Program) (name: string) (port: int) (writtenUntilMs: int64) =
+    task {
+        if name = "site" then
+            let serve flags port body =
+                task {
+                    use _ = reader.Start(flags, port)
+                    do! (body () : Task)
+                }
+                :> Task
+
+            return! Sites.siteLines serve writtenUntilMs
+        else
+            use real = reader.Start([ "--compaction-interval"; "86400000" ], Machine.freePort (), port)
+            use broker = new DistantBroker(real.Bootstrap)
+            return! observe broker port writtenUntilMs
+    }
 
 let private write (command: string list) (version: string) (scene: Scene) =
     task {
@@ -69,14 +90,9 @@ let private write (command: string list) (version: string) (scene: Scene) =
             let! events = reader.Events log
             logs.Add(logLine log [ for entry, event in events -> entry, event.GetProperty("event").GetString() ])
 
-        use real =
-            reader.Start([ "--compaction-interval"; "86400000" ], Machine.freePort (), program.Port)
-
-        use broker = new DistantBroker(real.Bootstrap)
-        let! lines = observe broker program.Port writtenUntilMs
+        let! lines = describe reader name program.Port writtenUntilMs
         let expected = { WrittenUntilMs = writtenUntilMs; Port = program.Port; Lines = List.ofSeq logs @ lines }
         File.WriteAllText(Path.Combine(directory, $"{name}.txt"), expected.Text)
-        real.Kill()
         copy.Clear()
         Console.Out.WriteLine $"{archive}: {FileInfo(archive).Length} bytes, {lines.Length} lines"
     }
