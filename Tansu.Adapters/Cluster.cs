@@ -191,6 +191,9 @@ public sealed class Cluster : IAsyncDisposable
     /// <summary>The memory of all logs' states, and its limit.</summary>
     public StateBudget StateBudget { get; }
 
+    /// <inheritdoc cref="ClusterOptions.Disk"/>
+    public DiskRoom? Disk => _options.Disk;
+
     /// <summary>Keeps the first store small; null for a cluster without a data store.</summary>
     public DataStoreKeeper? DataStore { get; }
 

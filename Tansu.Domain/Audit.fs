@@ -1,5 +1,6 @@
 namespace Tansu.Domain
 
+open System.Collections.Generic
 open System.Collections.Immutable
 
 /// The areas of the audit trail. Each keeps its own newest records, so that a flood in one hides nothing in another.
@@ -43,7 +44,7 @@ type AuditRecord = {
     Change: AuditedChange
 }
 
-/// The audit trail: the newest records of each area, the oldest of them first.
+/// The audit trail: the records of each area, in the order in which they were last written.
 type AuditTrail = Map<AuditArea, ImmutableList<AuditRecord>>
 
 /// The rules of the audit trail. Its limits keep it below 8 MB, and the broker's log has every change in full.
@@ -91,7 +92,7 @@ module Audit =
                 Change = { change with Subject = shortened change.Subject; Details = details }
             })
 
-    /// Adds a record, and drops the oldest one of its area if that is full.
+    /// Adds a record, and drops the first one of its area if that is full.
     let add (record: AuditRecord) (trail: AuditTrail) : AuditTrail =
         let kept =
             match trail.TryFind record.Change.Area with
@@ -100,6 +101,50 @@ module Audit =
             | None -> ImmutableList.Empty
 
         trail.Add(record.Change.Area, kept.Add record)
+
+    /// The records whose value is at least as common as that of the median record. They are half of all, or more.
+    let private commonest (valueOf: AuditRecord -> string) (records: AuditRecord[]) =
+        let counts = records |> Array.countBy valueOf |> dict
+        let countOf record = counts[valueOf record]
+        let median = (records |> Array.map countOf |> Array.sort)[records.Length / 2]
+        records |> Array.filter (fun record -> countOf record >= median)
+
+    /// The records that give way in a full area: the older ones of the commonest principals, actions, subjects and
+    /// addresses. Each step leaves at least half, so at least one record in 32 gives way.
+    let private expendable (records: AuditRecord seq) =
+        let flood =
+            Array.ofSeq records
+            |> commonest _.Actor.ActingPrincipal
+            |> commonest _.Change.Action
+            |> commonest _.Change.Subject
+            |> commonest _.Actor.ActingAddress
+            |> Array.sortWith (fun left right -> compare left.ChangedAtMs right.ChangedAtMs)
+
+        let medianMs = flood[flood.Length / 2].ChangedAtMs
+        flood |> Array.filter (fun record -> record.ChangedAtMs <= medianMs)
+
+    /// The records to write for new ones, so that a flood pushes out only itself. Every version drops the first record
+    /// of a full area. So a first record that has to stay is written again, which makes it the last.
+    let keeping (trail: AuditTrail) (added: AuditRecord[]) =
+        let written = ResizeArray<AuditRecord>()
+        let mutable trail = trail
+        let givesWay = HashSet<AuditRecord> HashIdentity.Reference
+
+        for record in added do
+            match trail.TryFind record.Change.Area with
+            | Some kept when kept.Count >= MostOfArea ->
+                if Seq.exists givesWay.Contains kept |> not then
+                    givesWay.UnionWith(expendable kept)
+
+                for staying in kept.GetRange(0, Seq.findIndex givesWay.Contains kept) do
+                    written.Add staying
+                    trail <- add staying trail
+            | _ -> ()
+
+            written.Add record
+            trail <- add record trail
+
+        written.ToArray()
 
     /// The records of all areas, the oldest first.
     let all (trail: AuditTrail) =

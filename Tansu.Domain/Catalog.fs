@@ -581,9 +581,9 @@ module Catalog =
         | _ -> { Events = [||]; Reply = CatalogDone }
 
     /// The events that record changes; none below the level of the audit trail.
-    let private recorded level nowMs actor changes =
+    let private recorded level trail nowMs actor changes =
         if level >= Audit.Level then
-            Audit.records nowMs actor changes |> Array.map ChangeRecorded
+            Audit.records nowMs actor changes |> Audit.keeping trail |> Array.map ChangeRecorded
         else
             [||]
 
@@ -597,7 +597,7 @@ module Catalog =
             | _ -> state.Level
 
         {
-            Events = Array.append decision.Events (recorded level nowMs actor changes)
+            Events = Array.append decision.Events (recorded level state.Trail nowMs actor changes)
             Reply = AuditedReply(decision.Reply, changes)
         }
 
@@ -629,7 +629,7 @@ module Catalog =
             |> Protection.withEpoch state context.NowMs
         | Audited(actor, command) -> decide settings state command context |> audited state context.NowMs actor
         | RecordChanges(actor, changes, begunAtMs) -> {
-            Events = recorded state.Level (min begunAtMs context.NowMs) actor changes
+            Events = recorded state.Level state.Trail (min begunAtMs context.NowMs) actor changes
             Reply = CatalogDone
           }
         | AlterSecurity(SetClosed _, _) when state.Level < 2 -> {

@@ -75,6 +75,9 @@ let private ofSecurity (before: SecurityState) (event: SecurityEvent) =
         [
             for entry in entries - old -> ofAcl "create ACL" pattern entry
             for entry in old - entries -> ofAcl "delete ACL" pattern entry
+
+            if entries.IsEmpty && before.Acls.Count = 1 && not (Security.isClosed before) then
+                yield change AuditArea.Security "open" "cluster" "its last ACL was deleted"
         ]
     | UserChanged(name, user) -> [ ofUser name (Security.user name before) user ]
     | QuotasChanged(entity, quotas) -> [ ofQuotas entity (Security.quotasOf entity before) quotas ]

@@ -598,6 +598,35 @@ module CompactionPlan =
 
         ranges |> Seq.collect (partsOf budgetBytes) |> ResizeArray |> inJobs budgetBytes
 
+    /// Plans to move the records of the oldest entries below a number into segments: those of one entry, and of more
+    /// up to `portionBytes`. A log is trimmed only from its start, so no other order frees space as it goes.
+    let oldestJobs (budgetBytes: int64) (portionBytes: int64) (below: int64) (state: ShardState) : ChunkRange[][] =
+        let entryOf (chunk: Chunk) =
+            match chunk.Source with
+            | InlineEntry number -> number
+            | DataObject _
+            | Segment _ -> Int64.MaxValue
+
+        let bytesOf = SortedDictionary<int64, int64>()
+
+        for KeyValue(_, partition) in state.Partitions do
+            for chunk in partition.Chunks do
+                if entryOf chunk < below then
+                    let _, bytes = bytesOf.TryGetValue(entryOf chunk)
+                    bytesOf[entryOf chunk] <- bytes + int64 chunk.Length
+
+        let last, _ =
+            ((0L, 0L), bytesOf)
+            ||> Seq.fold (fun (last, bytes) (KeyValue(entry, more)) ->
+                (if last = 0L || bytes + more <= portionBytes then entry else last), bytes + more)
+
+        let ranges = ResizeArray<ChunkRange>()
+
+        for KeyValue(key, partition) in state.Partitions do
+            runs (fun chunk -> entryOf chunk <= last) (whole key partition) ranges
+
+        ranges |> Seq.collect (partsOf budgetBytes) |> ResizeArray |> inJobs budgetBytes
+
     /// Plans to rewrite the chunks of objects of which less than half is still needed, in jobs of at most
     /// `budgetBytes`. Otherwise a single chunk would keep its whole object. Objects with chunks that index pages list
     /// are left alone.

@@ -45,6 +45,7 @@ internal static class ClusterOpener
             MaxHeadBytes = options.MaxHeadBytes,
             MaxBatchesPerEntry = options.MaxBatchesPerEntry,
             StateBudget = new StateBudget(options.StateBytes, options.TimeProvider, options.OnNotice),
+            Room = new StoreRoom { Disk = options.Disk },
             IsShared = store.Limits.IsShared,
             Peers = options.Links is { } links
                 ? new Peers(links, Guid.NewGuid(), options.TimeProvider, options.OnNotice)
@@ -278,6 +279,7 @@ internal static class ClusterOpener
         {
             MemoryBytes = options.CompactionMemoryBytes,
             MergeMemory = mergeMemory,
+            Disk = options.Disk,
 
             // Records that stayed in the first of two stores would count against its backlog.
             NoGainWithin = store is TwoStores ? TimeSpan.Zero : options.PassInterval,

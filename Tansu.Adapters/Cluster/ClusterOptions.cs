@@ -150,6 +150,9 @@ public sealed record ClusterOptions
     /// </summary>
     public StorePatience Patience { get; init; } = StorePatience.None;
 
+    /// <summary>The room on the disk of a directory; null for other stores.</summary>
+    public DiskRoom? Disk { get; init; }
+
     /// <summary>Opens links to other brokers (<c>--link-url</c>); null for none. The open cluster owns it.</summary>
     public ILinkNetwork? Links { get; init; }
 

@@ -1,3 +1,4 @@
+using Tansu.Adapters.Stores;
 using Tansu.Domain;
 
 namespace Tansu.Adapters.Compaction;
@@ -21,6 +22,9 @@ public sealed record CompactorOptions
 
     /// <summary>A pass whose jobs have taken this long together goes on with <c>CompactionLimits.Busy</c>.</summary>
     public TimeSpan BusyAfter { get; init; } = TimeSpan.MaxValue;
+
+    /// <summary>The room on the disk of a directory; null for other stores.</summary>
+    public DiskRoom? Disk { get; init; }
 
     /// <summary>Size limits of chunks and index pages.</summary>
     public CompactionLimits Limits { get; init; } = CompactionLimits.Default;

@@ -1,12 +1,13 @@
 using Tansu.Adapters.Log;
 using Tansu.Adapters.Stores;
 using Tansu.Adapters.Threads;
+using Tansu.Domain;
 
 namespace Tansu.Adapters.Compaction;
 
 /// <summary>
 /// Compacts as soon as the index takes too much of this broker's memory. It does so also in shards that other nodes
-/// lead, since those may have more memory.
+/// lead, since those may have more memory. Also makes room as soon as that is short on the disk of a directory.
 /// </summary>
 /// <param name="cluster">The cluster.</param>
 /// <param name="options">The clock, and the receiver of notices.</param>
@@ -18,17 +19,24 @@ internal sealed class UrgentCompaction(Cluster cluster, ClusterOptions options, 
 
     private readonly TroubleNotice _trouble = new(options.OnNotice ?? delegate { }, options.TimeProvider);
 
-    /// <summary>Shortens the index whenever it is large, until the broker stops.</summary>
+    /// <summary>The last attempt to make room, unless there has been ample room since.</summary>
+    private (long EndedAt, TimeSpan Took, long CatalogEntry, long ShardEntries)? _lastAttempt;
+
+    private long ShardEntries => cluster.Shards.Sum(static shard => shard.Replica.Current.EntryNumber);
+
+    /// <summary>Shortens the index whenever it is large, and makes room whenever it is short, until the broker stops.</summary>
     /// <param name="turn">Keeps passes apart, so that only one at a time needs memory.</param>
     public async Task RunAsync(SemaphoreSlim turn)
     {
         var signal = new WakeSignal(options.TimeProvider);
         using var registration = stopping.Register(signal.Wake);
         cluster.StateBudget.OnIndexLarge = signal.Wake;
+        options.Disk?.OnShort = signal.Wake;
         for (; !stopping.IsCancellationRequested; signal.Reset())
         {
-            if (!cluster.StateBudget.IsIndexLarge)
+            if (!cluster.StateBudget.IsIndexLarge && options.Disk is not { Level: > RoomLevel.Ample })
             {
+                _lastAttempt = null;
                 await signal.WaitAsync(Timeout.InfiniteTimeSpan);
                 continue;
             }
@@ -37,6 +45,7 @@ internal sealed class UrgentCompaction(Cluster cluster, ClusterOptions options, 
             await Task.Yield();
             await turn.WaitAsync(CancellationToken.None);
             var hasFreed = await ShortenAsync();
+            hasFreed |= options.Disk is { } disk && await MakeRoomAsync(disk);
             turn.Release();
             if (!hasFreed)
             {
@@ -74,5 +83,53 @@ internal sealed class UrgentCompaction(Cluster cluster, ClusterOptions options, 
         }
 
         return hasFreed;
+    }
+
+    /// <summary>Makes room if it is short and that may help. Returns whether it has made ample room. Never fails.</summary>
+    private async Task<bool> MakeRoomAsync(DiskRoom disk)
+    {
+        if (disk.Look() == RoomLevel.Ample || !IsDue(disk))
+        {
+            return false;
+        }
+
+        var clock = options.TimeProvider;
+        var (begun, catalogEntry) = (clock.GetTimestamp(), cluster.CatalogLog.EntryNumber);
+        await TryAsync(cluster.FinishRemovalsAsync(options.StoreTimeout));
+        foreach (var shard in cluster.Shards.TakeWhile(_ => !stopping.IsCancellationRequested))
+        {
+            await TryAsync(shard.Compactor.MakeRoomAsync(disk, stopping));
+        }
+
+        disk.NoteMade();
+        _lastAttempt = (clock.GetTimestamp(), clock.GetElapsedTime(begun), catalogEntry, ShardEntries);
+        return disk.Level == RoomLevel.Ample;
+
+        async Task TryAsync(Task work)
+        {
+            await work.Settled();
+            if (work.Exception?.InnerException is { } failure && !stopping.IsCancellationRequested)
+            {
+                _trouble.Tell($"compaction cannot make room on the disk: {Failures.Describe(failure)}");
+            }
+        }
+    }
+
+    /// <summary>
+    /// Whether to try again: at once for waiting producers, and soon after a change of the catalog, which every deletion
+    /// makes. A disk may stay short of room for months, so other changes wait as they do for a pass.
+    /// </summary>
+    private bool IsDue(DiskRoom disk)
+    {
+        if (disk.MustWait || _lastAttempt is not var (endedAt, took, catalogEntry, shardEntries))
+        {
+            return true;
+        }
+
+        var pause = cluster.CatalogLog.EntryNumber != catalogEntry ? TimeSpan.Zero
+            : ShardEntries == shardEntries ? options.PassInterval
+            : disk.Level >= RoomLevel.Full ? took * 3
+            : Housekeeping.LeastPause(options);
+        return options.TimeProvider.GetElapsedTime(endedAt) >= pause;
     }
 }

@@ -87,6 +87,7 @@ internal sealed class DirectoryLake(string directory) : ILakeFiles, IAsyncDispos
         {
             using (var handle = File.OpenHandle(temporary, FileMode.CreateNew, FileAccess.Write))
             {
+                PrivateFiles.LeaveToOwner(handle, temporary);
                 for (long position = 0; position < content.Length; position += MostBytesAtOnce)
                 {
                     var part = content.Slice(position, Math.Min(MostBytesAtOnce, content.Length - position));
@@ -124,6 +125,7 @@ internal sealed class DirectoryLake(string directory) : ILakeFiles, IAsyncDispos
         {
             CreateFolder(parent);
             Directory.CreateDirectory(folder);
+            PrivateFiles.LeaveToOwner(folder);
             DiskSync.SyncDirectory(parent);
         }
     }

@@ -26,7 +26,7 @@ public sealed partial class Replica<TState, TCommand, TEvent, TReply>
         {
             var known = Current;
             await RenewObjectsAsync(round, known);
-            round.RefuseWithoutRoom();
+            round.RefuseWithoutRoom(_options.Room.Disk);
             if (TryHandOver(round))
             {
                 return;

@@ -1,4 +1,5 @@
 using Tansu.Adapters.Stores;
+using Tansu.Domain;
 
 namespace Tansu.Adapters.Log;
 
@@ -28,6 +29,11 @@ internal sealed class RoomProbe(IBlobStore blobs, string logName, ReplicaOptions
     /// <exception cref="TimeoutException">The store did not answer in time.</exception>
     public async Task<StoreUnavailableException?> AskAsync(TimeSpan timeout)
     {
+        if (options.Room.Disk is { } disk && disk.Look() >= RoomLevel.Full)
+        {
+            return disk.MustWait ? null : disk.Refusal;
+        }
+
         if (options.Room.Failure is null)
         {
             return null;

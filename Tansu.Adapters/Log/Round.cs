@@ -14,6 +14,7 @@ internal sealed class Round<TState, TCommand, TEvent, TReply>(
     private readonly List<TEvent> _events = [];
     private readonly List<PendingCommand<TCommand, TReply>> _asked = new(commands.Count);
     private PayloadLayout _layout = PayloadLayout.Empty;
+    private (RoomLevel Level, StoreUnavailableException Refusal)? _fullDisk;
 
     public List<PendingCommand<TCommand, TReply>> Commands => commands;
 
@@ -92,6 +93,15 @@ internal sealed class Round<TState, TCommand, TEvent, TReply>(
             if (!budget.IsAmpleFor(Growth + growth) && budget.Judge(decider.PrecedenceOf(State, pending.Command), growth, Growth) is { } refusal)
             {
                 pending.Refuse(refusal);
+                isAnyRefused = true;
+                continue;
+            }
+
+            if (_fullDisk is var (level, noRoom)
+                && decision.Events.Length > 0
+                && !RoomPlan.admits(level, decider.PrecedenceOf(State, pending.Command), pending.HasRecords))
+            {
+                pending.Refuse(noRoom);
                 isAnyRefused = true;
                 continue;
             }
@@ -201,9 +211,14 @@ internal sealed class Round<TState, TCommand, TEvent, TReply>(
     /// <summary>Refuses all commands, since the store is full: none of them took effect or ever will.</summary>
     public void Refuse(StoreUnavailableException refusal) => commands.ForEach(pending => pending.Refuse(refusal));
 
-    /// <summary>Refuses the commands whose data object did not fit into the store. The other commands go on.</summary>
-    public void RefuseWithoutRoom()
+    /// <summary>
+    /// Refuses the commands whose data object did not fit into the store. If the disk is full, the next decision refuses
+    /// those that must not write to it.
+    /// </summary>
+    public void RefuseWithoutRoom(DiskRoom? disk)
     {
+        var level = disk?.Admit(RecordBytes()) ?? RoomLevel.Ample;
+        _fullDisk = level >= RoomLevel.Full ? (level, disk!.Refusal) : null;
         foreach (var pending in commands)
         {
             if (pending.DataObject?.Refusal is { } refusal)
@@ -219,6 +234,17 @@ internal sealed class Round<TState, TCommand, TEvent, TReply>(
         {
             pending.GiveUp(reason);
         }
+    }
+
+    private long RecordBytes()
+    {
+        long bytes = 0;
+        foreach (var pending in commands)
+        {
+            bytes += pending.Payload.Length;
+        }
+
+        return bytes;
     }
 
     private static List<DataObject> Distinct(List<PendingCommand<TCommand, TReply>> commands)

@@ -20,6 +20,9 @@ public sealed class StoreRoom
     /// <summary>Whether the store has been full for so long that writes fail at once.</summary>
     public bool IsFull => _isFull;
 
+    /// <summary>The room on the disk of a directory; null for stores that tell nothing before they are full.</summary>
+    public DiskRoom? Disk { get; init; }
+
     /// <summary>The size of the write that the store refused.</summary>
     internal long RefusedBytes { get; private set; }
 

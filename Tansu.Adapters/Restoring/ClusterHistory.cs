@@ -168,6 +168,7 @@ public sealed class ClusterHistory
     private static TimeSpan WantedOf(CatalogState catalog, IStore store, ClusterOptions options) =>
         catalog.Level < HistoryRules.Level || store.Limits.Forgets ? TimeSpan.Zero
         : catalog.History.KeptMs.TryGet(out var keptMs) ? TimeSpan.FromMilliseconds(keptMs)
+        : options.Disk is { Level: > RoomLevel.Ample } ? TimeSpan.Zero
         : options.UsualHistory;
 
     /// <summary>

@@ -35,6 +35,9 @@ public sealed record StoreOptions
     /// <summary>Whether a read-only File store opens a directory without a cluster object.</summary>
     public bool MayBeEmpty { get; init; }
 
+    /// <summary>Whether a File store keeps room for deleting (<see cref="DiskRoom"/>), as a broker's does.</summary>
+    public bool KeepsRoom { get; init; }
+
     /// <summary>The clock for the store's own timers, and for the ages of objects on the Memory store.</summary>
     public TimeProvider TimeProvider { get; init; } = TimeProvider.System;
 

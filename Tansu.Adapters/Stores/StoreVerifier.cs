@@ -1,3 +1,4 @@
+using System.Buffers;
 using System.Security.Cryptography;
 
 namespace Tansu.Adapters.Stores;
@@ -7,6 +8,12 @@ public static class StoreVerifier
 {
     private const int Writers = 32;
     private const int WritersAtStart = 16;
+
+    /// <summary>The second snapshot replaces a hint that was read, and not one that was written.</summary>
+    private const int Restarts = 2;
+
+    /// <summary>More than the first read of an object brings.</summary>
+    private const int SnapshotBytes = 300_000;
 
     /// <summary>How long to retry cleaning up while the store is unavailable.</summary>
     private static readonly StorePatience CleaningUp = new(TimeSpan.FromSeconds(30), null, TimeProvider.System);
@@ -44,6 +51,68 @@ public static class StoreVerifier
         return RunAsync(store, rounds, Writers, waitsForCleanUp: true, patience, cancellationToken);
     }
 
+    /// <summary>
+    /// Checks the reads that a restart needs: saves snapshots of a scratch log, opens the log anew, and loads them.
+    /// Then writes, reads, lists and deletes an object. Fails as <see cref="VerifyAsync"/> does.
+    /// </summary>
+    public static async Task VerifyRestartAsync(IStore store, StorePatience patience, CancellationToken cancellationToken)
+    {
+        ArgumentNullException.ThrowIfNull(store);
+        ArgumentNullException.ThrowIfNull(patience);
+        if (store.Limits.Forgets)
+        {
+            return;
+        }
+
+        var name = ScratchName();
+        try
+        {
+            for (var number = 1; number <= Restarts; number++)
+            {
+                var content = RandomNumberGenerator.GetBytes(SnapshotBytes);
+                await patience.DoAsync(() => SaveAsync(number, content), cancellationToken).ConfigureAwait(false);
+                await patience.DoAsync(() => LoadAsync(number, content), cancellationToken).ConfigureAwait(false);
+            }
+        }
+        finally
+        {
+            if (store is IScratchLogs scratch)
+            {
+                await CleanUpAsync(scratch, name, Restarts, Restarts, attempts: 0, cancellationToken).ConfigureAwait(false);
+            }
+        }
+
+        await DataStoreVerifier.VerifyAsync(store, rounds: 1, patience, cancellationToken).ConfigureAwait(false);
+
+        async Task SaveAsync(long number, byte[] content)
+        {
+            await using var log = await store.OpenLogAsync(name, cancellationToken).ConfigureAwait(false);
+            if ((await log.ReadHeadsAsync(number - 1, 1, cancellationToken).ConfigureAwait(false)).Count == 0
+                && await log.TryAppendAsync(number, new(content, 0, 1), default, cancellationToken).ConfigureAwait(false)
+                    != AppendOutcome.Appended)
+            {
+                throw new StoreUnavailableException($"{store.Description} did not confirm an entry; try again.");
+            }
+
+            await log.SaveSnapshotAsync(number, new ReadOnlySequence<byte>(content), cancellationToken).ConfigureAwait(false);
+        }
+
+        async Task LoadAsync(long number, byte[] content)
+        {
+            await using var log = await store.OpenLogAsync(name, cancellationToken).ConfigureAwait(false);
+            var loaded = await log.LoadSnapshotAsync(long.MaxValue, cancellationToken).ConfigureAwait(false);
+            var heads = await log.ReadHeadsAsync(0, Restarts, cancellationToken).ConfigureAwait(false);
+            if (loaded is not { } snapshot || !snapshot.Content.Span.SequenceEqual(content) || heads.Count == 0)
+            {
+                throw new StoreRefusedException(
+                    $"{store.Description} does not return snapshot {number} of a log, or its entries, as they were "
+                    + "written, so a broker could not start again. Use a store with consistent reads.");
+            }
+        }
+    }
+
+    private static string ScratchName() => "verify-" + Convert.ToHexStringLower(RandomNumberGenerator.GetBytes(8));
+
     private static async Task RunAsync(
         IStore store,
         int rounds,
@@ -54,7 +123,7 @@ public static class StoreVerifier
     {
         ArgumentNullException.ThrowIfNull(store);
         ArgumentNullException.ThrowIfNull(patience);
-        var name = "verify-" + Convert.ToHexStringLower(RandomNumberGenerator.GetBytes(8));
+        var name = ScratchName();
         var scratch = store as IScratchLogs;
         var log = scratch?.OpenScratch(name) ?? await store.OpenLogAsync(name, cancellationToken).ConfigureAwait(false);
         var attempts = 0;
@@ -77,7 +146,7 @@ public static class StoreVerifier
             await log.DisposeAsync().ConfigureAwait(false);
             if (scratch is not null)
             {
-                var cleaning = CleanUpAsync(scratch, name, rounds, attempts, cancellationToken);
+                var cleaning = CleanUpAsync(scratch, name, rounds, snapshots: 0, attempts, cancellationToken);
                 if (waitsForCleanUp)
                 {
                     await cleaning.ConfigureAwait(false);
@@ -98,14 +167,15 @@ public static class StoreVerifier
         }
     }
 
-    private static async Task CleanUpAsync(IScratchLogs scratch, string name, int rounds, int attempts, CancellationToken cancellationToken)
+    private static async Task CleanUpAsync(
+        IScratchLogs scratch, string name, int rounds, int snapshots, int attempts, CancellationToken cancellationToken)
     {
         try
         {
             await CleaningUp.RunAsync(
                 async () =>
                 {
-                    await scratch.DropAsync(name, rounds, attempts, cancellationToken).ConfigureAwait(false);
+                    await scratch.DropAsync(name, rounds, snapshots, attempts, cancellationToken).ConfigureAwait(false);
                     return true;
                 },
                 cancellationToken).ConfigureAwait(false);

@@ -73,6 +73,21 @@ public static class DiskCalls
         return Libc.FStatFs(handle, found) == 0 && LocalFileSystems.Contains(found[0]);
     }
 
+    /// <summary>Measures the file system of a directory, in bytes. Null if it tells no size.</summary>
+    public static (long TotalBytes, long FreeBytes)? MeasureDisk(string directory)
+    {
+        try
+        {
+            var drive = new DriveInfo(directory);
+            return drive.TotalSize is > 0 and var totalBytes ? (totalBytes, drive.AvailableFreeSpace) : null;
+        }
+        catch (Exception error) when (error is IOException or UnauthorizedAccessException or ArgumentException)
+        {
+            // A share of Windows has no drive.
+            return null;
+        }
+    }
+
     /// <summary>
     /// Drops the kernel's copy of a file, so that the next read comes from the disk. After a failed write, the kernel
     /// may call pages clean that the disk never got.

@@ -50,6 +50,15 @@ internal static unsafe partial class Libc
     [LibraryImport("libc", EntryPoint = "statx", StringMarshalling = StringMarshalling.Utf8)]
     public static partial int StatX(SafeFileHandle handle, string path, int flags, uint mask, uint* found);
 
+    [LibraryImport("libc", EntryPoint = "statx", StringMarshalling = StringMarshalling.Utf8)]
+    public static partial int StatX(int directory, string path, int flags, uint mask, uint* found);
+
+    [LibraryImport("libc", EntryPoint = "fchown")]
+    public static partial int FChown(SafeFileHandle handle, uint user, uint group);
+
+    [LibraryImport("libc", EntryPoint = "lchown", StringMarshalling = StringMarshalling.Utf8)]
+    public static partial int LChown(string path, uint user, uint group);
+
     [LibraryImport("libc", EntryPoint = "posix_fadvise")]
     public static partial int FAdvise(SafeFileHandle handle, long offset, long length, int advice);
 

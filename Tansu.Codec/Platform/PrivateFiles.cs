@@ -7,7 +7,10 @@ namespace Tansu.Codec.Platform;
 /// Creates files (0600) and directories (0700) that only the broker's user can read, because they hold records and the
 /// keys of users. In a directory with the set-group-ID bit they get the directory's rights for the group as well.
 /// </summary>
-/// <remarks>On Windows they inherit the rights of their directory.</remarks>
+/// <remarks>
+/// On Linux, root leaves each new file and directory to the owner of the directory around it, who is the broker's user.
+/// On Windows they inherit the rights of their directory.
+/// </remarks>
 public static class PrivateFiles
 {
     private const UnixFileMode User = UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute;
@@ -26,7 +29,19 @@ public static class PrivateFiles
         // A stream without a buffer owns nothing but its handle, and does not close it when it is collected.
         var options = new FileStreamOptions { Mode = mode, Access = access, Share = share, BufferSize = 0 };
         options.UnixCreateMode = (User | GroupRightsOf(Path.GetDirectoryName(path)!)) & ~Execute;
-        return new FileStream(path, options).SafeFileHandle;
+        if (mode == FileMode.OpenOrCreate && !Path.Exists(path) && OwnerAround(path) is not null)
+        {
+            // Give away only a file that this call has created, and never the target of a link.
+            options.Mode = FileMode.CreateNew;
+        }
+
+        var handle = new FileStream(path, options).SafeFileHandle;
+        if (options.Mode == FileMode.CreateNew)
+        {
+            LeaveToOwner(handle, path);
+        }
+
+        return handle;
     }
 
     /// <summary>Creates a file with a secret. Only its owner may read it, from the first byte on.</summary>
@@ -49,9 +64,32 @@ public static class PrivateFiles
         && (File.GetUnixFileMode(path) & (UnixFileMode.GroupRead | UnixFileMode.OtherRead)) != 0;
 
     /// <summary>Creates a directory in an existing one.</summary>
-    public static void CreateDirectory(string path) => _ = OperatingSystem.IsWindows()
-        ? Directory.CreateDirectory(path)
-        : Directory.CreateDirectory(path, User | GroupRightsOf(Path.GetDirectoryName(path)!));
+    public static void CreateDirectory(string path)
+    {
+        _ = OperatingSystem.IsWindows()
+            ? Directory.CreateDirectory(path)
+            : Directory.CreateDirectory(path, User | GroupRightsOf(Path.GetDirectoryName(path)!));
+        LeaveToOwner(path);
+    }
+
+    /// <summary>Gives a file that root has just created to the owner of its directory.</summary>
+    public static void LeaveToOwner(SafeFileHandle handle, string path)
+    {
+        if (OwnerAround(path) is var (user, group))
+        {
+            // Ignore the result: a file system that refuses has no owners, or does not know root.
+            _ = Libc.FChown(handle, user, group);
+        }
+    }
+
+    /// <summary>Gives a directory that root has just created to the owner of the directory around it.</summary>
+    public static void LeaveToOwner(string directory)
+    {
+        if (OwnerAround(directory) is var (user, group))
+        {
+            _ = Libc.LChown(directory, user, group);
+        }
+    }
 
     /// <summary>Closes a directory to other users. Earlier versions created files that everybody can read.</summary>
     public static void TryClose(string directory)
@@ -78,14 +116,45 @@ public static class PrivateFiles
 
     /// <summary>
     /// Lets the broker's user read and delete a file that root has written into the store, in a directory for such
-    /// files. The directory above still keeps other users out.
+    /// files, where root cannot give files away. The directory above still keeps other users out.
     /// </summary>
-    public static void LeaveToOwner(string path)
+    public static void OpenToOwner(string path)
     {
-        if (!OperatingSystem.IsWindows() && Environment.IsPrivilegedProcess)
+        if (!OperatingSystem.IsWindows() && !OperatingSystem.IsLinux() && Environment.IsPrivilegedProcess)
         {
             File.SetUnixFileMode(path, (User | Group | Others) & ~(Execute | UnixFileMode.OtherExecute));
             File.SetUnixFileMode(Path.GetDirectoryName(path)!, User | Group | Others);
+        }
+    }
+
+    /// <summary>
+    /// The owner of a path's directory. Null unless this process is root and the owner is not, or if the directory is
+    /// sticky: such a directory is for everybody.
+    /// </summary>
+    private static unsafe (uint User, uint Group)? OwnerAround(string path)
+    {
+        const int WorkingDirectory = -100;
+        const uint ModeAndOwner = 0x2 | 0x8 | 0x10;
+        if (!OperatingSystem.IsLinux() || !Environment.IsPrivilegedProcess)
+        {
+            return null;
+        }
+
+        // In struct statx the sixth 32 bits are the user, the seventh the group, and the eighth begin with the mode.
+        var found = stackalloc uint[64];
+        try
+        {
+            return Libc.StatX(WorkingDirectory, Path.GetDirectoryName(path)!, 0, ModeAndOwner, found) == 0
+                && (found[0] & ModeAndOwner) == ModeAndOwner
+                && found[5] != 0
+                && (*(ushort*)(found + 7) & (int)UnixFileMode.StickyBit) == 0
+                    ? (found[5], found[6])
+                    : null;
+        }
+        catch (EntryPointNotFoundException)
+        {
+            // An older C library lacks the call.
+            return null;
         }
     }
 

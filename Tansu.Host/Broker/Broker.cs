@@ -161,7 +161,9 @@ internal sealed class Broker(Cluster cluster, BrokerSettings settings, ILogger l
             S3TrimGrace = trimGrace > LeastTrimGrace ? trimGrace : LeastTrimGrace,
         };
         var store = await patience.RunAsync(
-            () => openStore?.Invoke(storeOptions) ?? StoreUrl.OpenAsync(url, storeOptions, cancellationToken), cancellationToken);
+            () => openStore?.Invoke(storeOptions) ?? StoreUrl.OpenAsync(url, storeOptions with { KeepsRoom = true }, cancellationToken),
+            cancellationToken);
+        var disk = (store as FileStore)?.Room;
         var stores = store;
         ILinkNetwork? links = null;
         LakeConnection? lake = null;
@@ -190,7 +192,10 @@ internal sealed class Broker(Cluster cluster, BrokerSettings settings, ILogger l
                 MaxBatchesPerEntry = memory.EntryBatches,
                 StateBytes = memory.StateBytes,
                 CompactionInterval = options.Get(BrokerFlags.CompactionInterval),
-                CompactionMemoryBytes = memory.CompactionBytes,
+                Disk = disk,
+
+                // A segment has half of this memory, and must fit into the working room of a small disk.
+                CompactionMemoryBytes = Math.Min(memory.CompactionBytes, Math.Max(1 << 20, disk?.WorkingBytes ?? long.MaxValue)),
                 Lake = lake,
                 WorkBytes = memory.WorkBytes,
                 LakeMemoryBytes = memory.LakeBytes,
@@ -238,7 +243,7 @@ internal sealed class Broker(Cluster cluster, BrokerSettings settings, ILogger l
                 await verifying;
                 var opened = await opening;
                 await await Task.WhenAny(meeting, Task.Delay(RegionPatience, timeProvider, cancellationToken));
-                var authorizer = new AclAuthorizer(settings.Acls, () => opened.Catalog);
+                var authorizer = new AclAuthorizer(settings.Acls, () => opened.Catalog) { OnOpened = Notice };
                 if (authorizer.IsClosedToAll)
                 {
                     log.Warning(

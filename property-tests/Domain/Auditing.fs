@@ -71,7 +71,7 @@ let private story =
         AlterOwnerConfigs(ofGroup, false), "change configs|group g|consumer.session.timeout.ms=50000"
         DeleteTopics [| ByName "a" |], "delete topic|a|"
         security (AddAcls(pattern, entries)), "create ACL|Topic a (prefix)|Allow Read for User:anna from *"
-        security (RemoveAcls(pattern, entries)), "delete ACL|Topic a (prefix)|Allow Read for User:anna from *"
+        security (RemoveAcls(pattern, entries)), "delete ACL|Topic a (prefix)|Allow Read for User:anna from *\nopen|cluster|its last ACL was deleted"
         addUser, "create user|anna|SCRAM-SHA-256"
         security (AlterCredential("anna", ScramVariant.Sha512, ValueSome keys)), "set password|anna|SCRAM-SHA-512"
         security (AlterCredential("anna", ScramVariant.Sha256, ValueNone)), "delete password|anna|SCRAM-SHA-256"
@@ -86,12 +86,65 @@ let private changesOf (decision: Decision<CatalogEvent, CatalogReply>) =
     | AuditedReply(_, changes) -> wordsOf changes
     | _ -> failtest "not the reply to Audited"
 
+/// Programs that repeat a change: the principal, address, action and subject of their n-th one.
+let private floods: (string * (int -> string * string * string * string)) list = [
+    "one topic", fun _ -> "User:olga", "10.0.0.7", "delete records", "repartition"
+    "many topics in turn", fun n -> "User:olga", "10.0.0.7", "delete records", $"repartition-{n % 300}"
+    "ever new subjects", fun n -> "User:olga", "10.0.0.7", "delete group", $"group-{n}"
+    "ever new addresses", fun n -> "User:olga", $"10.1.{n}", "delete records", "repartition"
+    "one machine", fun n -> "User:olga", "10.0.0.8", "delete records", $"topic-{n}"
+    "one user with many kinds", fun n -> "User:app", "10.0.0.7", $"action {n % 7}", $"topic-{n}"
+    "many users with one kind", fun n -> $"User:{n % 50}", "10.0.0.7", "delete offsets", $"group-{n}"
+]
+
+let private flooding (name: string, make: int -> string * string * string * string) =
+    testCase $"a flood from {name} pushes out only itself, by the fold of format level 2"
+    <| fun () ->
+        let state = ref { Catalog.initial with Level = 2 }
+        let written = ResizeArray<CatalogEvent>()
+
+        let record nowMs (principal, address, action, subject) =
+            let change = { Area = AuditArea.Data; Action = action; Subject = subject; Details = "" }
+            let actor = { ActingPrincipal = principal; ActingAddress = address }
+
+            let command = RecordChanges(actor, [| change |], nowMs)
+
+            for event in (Catalog.decide catalogSettings state.Value command (at nowMs)).Events do
+                state.Value <- Catalog.evolve catalogSettings state.Value event
+                written.Add event
+
+        record 0L ("User:olga", "10.0.0.7", "delete records", "payroll")
+        record 0L ("User:bert", "10.0.0.9", "delete group", "shop")
+
+        for n in 1..2100 do
+            record (int64 n) (make n)
+
+        let kept = Audit.all state.Value.Trail
+        Expect.equal [ for one in kept[..1] -> one.Change.Subject ] [ "payroll"; "shop" ] "the changes of people"
+        Expect.equal (Array.last kept).ChangedAtMs 2100L "the newest one"
+        Expect.equal (Array.distinct kept).Length Audit.MostOfArea "each record once"
+        Expect.isLessThan written.Count (2 * 2100) "the cost"
+
+        Expect.equal
+            [ for one in state.Value.Trail[AuditArea.Data] -> ChangeRecorded one ]
+            (written |> Seq.skip (written.Count - Audit.MostOfArea) |> List.ofSeq)
+            "a broker that keeps the last records written has the same trail"
+
 let tests =
     testList "audit" [
+        yield! List.map flooding floods
+
+        testCase "a flood of topics, in large requests, hides no deletion of a topic"
+        <| fun () ->
+            let floods = [ for round in 1..25 -> create [ for number in 1..100 -> $"t{round}-{number}" ] ]
+            let commands = create [ "a" ] :: DeleteTopics [| ByName "a" |] :: floods
+            Expect.contains (List.fold after Catalog.initial commands |> trailOf) "delete topic|a|" "the deletion"
+
         testCase "every kind of change is recorded with its author and time"
         <| fun () ->
             let state = List.fold after Catalog.initial (List.map fst story)
-            Expect.equal (trailOf state) (List.map snd story) "the words"
+            let words = story |> List.collect (fun (_, words) -> List.ofArray (words.Split '\n'))
+            Expect.equal (trailOf state) words "the words"
             Expect.all (Audit.all state.Trail) (fun one -> one.Actor = olga && one.ChangedAtMs = 5L) "who and when"
 
         testCase "a command that is refused, only judged or changes nothing leaves no record"

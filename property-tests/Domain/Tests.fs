@@ -18,6 +18,7 @@ let tests =
         Users.tests
         FormatLevels.tests
         Auditing.tests
+        Rooms.tests
         Laws.tests
         Compacting.tests
         Lakes.tests

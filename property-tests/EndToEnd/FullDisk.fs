@@ -43,6 +43,8 @@ type private SmallDisk(mebibytes: int) =
                     length <- RandomAccess.GetLength file
                     isFull <- true
 
+    member _.FreeMiB = DriveInfo(scratch.Path).AvailableFreeSpace >>> 20
+
     member _.MakeRoom() = File.Delete ballast
 
     interface IDisposable with
@@ -150,4 +152,127 @@ let private fullDisk =
                 Expect.equal (numbers ()) [ 1; 2; 8; 9 ] "nor later"
             })
 
-let tests = testList "full disk" [ fullDisk ]
+/// Broker on a disk of 64 MiB, with the topics `keep` and `junk`. Their records share entries and segments.
+type private Scene(flags: string list) =
+    let disk = new SmallDisk 64
+    let kept = ResizeArray<int>()
+
+    let start () =
+        let store = [ "--storage-engine"; $"file://{disk.Path}/store" ]
+        RealBroker.Start(disk.Path, [ "--listener-url"; "tcp://127.0.0.1:0" ] @ store @ flags)
+
+    let connect (broker: RealBroker) =
+        let config = ProducerConfig(LingerMs = 0.0, MessageSendMaxRetries = 0, RequestTimeoutMs = 60_000)
+        Clients.producer (Clients.configure config broker.Bootstrap)
+
+    let mutable broker = start ()
+    let mutable producer = connect broker
+
+    member _.Disk = disk
+    member _.Log = broker.Log
+
+    member _.Run(line: string) =
+        let ran = (CommandLine.Running.run broker.Bootstrap (List.ofArray (line.Split ' '))).Result
+        Expect.equal ran.ExitCode 0 $"{line}: {ran.Error}\n{broker.Log}"
+        ran.Output
+
+    /// Sends a record of 400 kB. False if it is refused.
+    member _.Send(topic: string, number: int) =
+        try
+            producer.ProduceAsync(TopicPartition(topic, Partition 0), message number).GetAwaiter().GetResult() |> ignore
+
+            if topic = "keep" then
+                kept.Add number
+
+            true
+        with :? ProduceException<byte array, byte array> as error when error.Error.Code = ErrorCode.KafkaStorageError ->
+            false
+
+    /// Sends records until one is refused, every fourth to `keep`. Returns how many were taken.
+    member this.SendUpTo(count: int) =
+        Seq.init count (fun number -> this.Send((if number % 4 = 0 then "keep" else "junk"), number))
+        |> Seq.takeWhile id
+        |> Seq.length
+
+    member _.Restart(between: unit -> unit) =
+        producer.Dispose()
+        broker.Terminate() |> ignore
+        (broker :> IDisposable).Dispose()
+        between ()
+        broker <- start ()
+        producer <- connect broker
+
+    /// Expects that the disk gets free space, that producers come back, and that `keep` has lost nothing.
+    member this.ExpectRoom(mebibytes: int64) =
+        let isFree () =
+            Thread.Sleep 20
+            disk.FreeMiB >= mebibytes
+
+        Expect.isTrue (SpinWait.SpinUntil(isFree, patience)) $"{disk.FreeMiB} MiB are free: {broker.Log}"
+        Expect.isTrue (this.Send("keep", 1_000_000)) $"a producer comes back: {broker.Log}"
+        let found = Clients.readAll broker.Bootstrap "keep" 0
+        Expect.equal [ for record in found -> numberOf record.Message ] (List.ofSeq kept) "the live records"
+
+    interface IDisposable with
+        member _.Dispose() =
+            producer.Dispose()
+            (broker :> IDisposable).Dispose()
+            (disk :> IDisposable).Dispose()
+
+let private deletions = [
+    "topic delete junk"
+    "topic delete-records junk --all --execute"
+    "config set --topic junk retention.bytes=0"
+]
+
+let private wayOut (deletion: string) =
+    testCase $"after producers have filled the disk, `{deletion}` makes room" (fun () ->
+        use scene = new Scene([])
+        Expect.isTrue (let taken = scene.SendUpTo 200 in taken > 120 && taken < 200) $"most is used: {scene.Log}"
+        Expect.isMatch scene.Log "(?s)WRN.* room is short.*WRN.* the store is full" "the warnings"
+        scene.Run deletion |> ignore
+        scene.ExpectRoom 12L)
+
+let private afterOthers (deletion: string) =
+    testCase $"a broker starts on a disk that another program has filled, and `{deletion}` makes room" (fun () ->
+        use scene = new Scene([])
+
+        for number in 1..60 do
+            Expect.isTrue (scene.Send("junk", number)) "while there is room"
+
+        Expect.equal (scene.SendUpTo 8) 8 "the records to keep"
+        scene.Restart scene.Disk.Fill
+        Expect.isFalse (scene.Send("keep", 99)) "no room"
+        scene.Run deletion |> ignore
+        scene.ExpectRoom 12L)
+
+let private setHistory (ending: string) =
+    testCase $"a history that was set stays on a full disk, until `{ending}`" (fun () ->
+        use scene = new Scene([ "--compaction-interval"; "1000" ])
+        scene.Run "cluster set-history 1d --execute" |> ignore
+        Expect.isLessThan (scene.SendUpTo 200) 200 "the disk is full"
+        scene.Run "topic delete junk" |> ignore
+        Expect.isFalse (scene.Send("keep", 999)) "the history keeps the records"
+        Expect.stringContains (scene.Run "topic list --deleted") "junk" "what can come back"
+        scene.Run ending |> ignore
+        scene.ExpectRoom 12L)
+
+let private bounded =
+    testCase "retention by size lets three times the disk pass, and no producer is refused" (fun () ->
+        use scene = new Scene([])
+        scene.Run "topic create junk --config retention.bytes=8000000" |> ignore
+        Expect.isTrue (scene.Send("keep", 0)) "a record that stays"
+
+        for number in 1..500 do
+            Expect.isTrue (scene.Send("junk", number)) $"record {number}: {scene.Log}"
+
+        scene.ExpectRoom 7L)
+
+let tests =
+    testList "full disk" [
+        fullDisk
+        yield! List.map wayOut deletions
+        afterOthers deletions.Head
+        yield! List.map setHistory [ "cluster set-history 0 --execute"; "erase" ]
+        bounded
+    ]

@@ -32,6 +32,7 @@ let tests =
             Quotas.tests
             Lane.file Crashes.tests
             FullDisk.tests
+            AsRoot.tests
             ManyBrokers.tests
             ZonedClients.tests
             OnAzure.tests

@@ -48,7 +48,7 @@ public sealed partial class Compactor
             scope.OnCounted = onCounted;
             await ClaimAsync(scope, TimeSpan.Zero);
             Interlocked.Increment(ref _deletions);
-            endMs = await EraseAsync(scope, cancellationToken) ? _replica.NowMs : null;
+            endMs = await EraseWithinRoomAsync(scope, cancellationToken) ? _replica.NowMs : null;
         });
         return endMs;
     }
@@ -189,10 +189,7 @@ public sealed partial class Compactor
         var search = new DeletedBytes(scope, _options, part => TryAsync(scope, part));
         await foreach (var objects in search.FindAsync(cancellationToken))
         {
-            await DoAsync(CompactionPlan.rewriteJobs(JobBytes, objects, scope.State), scope, cancellationToken);
-            await RewritePagesAsync(scope, objects, search.TimesOf(objects), cancellationToken);
-            await FreeAsync(scope, TimeSpan.MaxValue, cancellationToken);
-            await Keeper(scope).FileAsync(ShelvingPlan.released(scope.State), cancellationToken);
+            await EmptyAsync(scope, objects, search.TimesOf(objects), cancellationToken);
             var state = scope.State;
             var lookup = new LedgerLookup(_reader, state);
             var isRead = await TryAsync(scope, async () =>
@@ -208,6 +205,16 @@ public sealed partial class Compactor
         }
 
         return isComplete && search.IsComplete;
+    }
+
+    /// <summary>Makes garbage of the given objects, whose names have these times.</summary>
+    private async Task EmptyAsync(
+        CompactionScope scope, HashSet<string> objects, long[] timesMs, CancellationToken cancellationToken)
+    {
+        await DoAsync(CompactionPlan.rewriteJobs(JobBytes, objects, scope.State), scope, cancellationToken);
+        await RewritePagesAsync(scope, objects, timesMs, cancellationToken);
+        await FreeAsync(scope, TimeSpan.MaxValue, cancellationToken);
+        await Keeper(scope).FileAsync(ShelvingPlan.released(scope.State), cancellationToken);
     }
 
     /// <summary>

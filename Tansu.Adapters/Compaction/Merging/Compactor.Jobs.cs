@@ -216,7 +216,7 @@ public sealed partial class Compactor
         var isUrgent = _options.IsUrgent();
         _isHurried = isUrgent || wanted > share;
         scope.RestLeft -= rest;
-        if (rest > TimeSpan.Zero && !isUrgent)
+        if (rest > TimeSpan.Zero && !isUrgent && _options.Disk is not { Level: > RoomLevel.Ample })
         {
             await Task.Delay(rest, _options.TimeProvider, cancellationToken);
         }

@@ -44,7 +44,7 @@ internal sealed class AzureContainer(S3Http http, AzureSettings settings) : IObj
             Content = await response.Content.ReadAsStreamAsync(cancellationToken).ConfigureAwait(false),
             ContentLength = length,
             Length = content.ContentRange?.Length ?? length,
-            ETag = response.Headers.ETag?.ToString() ?? string.Empty,
+            ETag = ETagOf(response),
             LastModified = content.LastModified.GetValueOrDefault(),
         };
     }
@@ -65,14 +65,14 @@ internal sealed class AzureContainer(S3Http http, AzureSettings settings) : IObj
         }
         else if (condition.ETag is { } version)
         {
-            request.Headers.Add("If-Match", version);
+            request.Headers.TryAddWithoutValidation("If-Match", version);
         }
 
         request.Content = new StreamContent(content, 128 * 1024);
         request.Content.Headers.ContentLength = content.Length;
         request.Content.Headers.ContentType = new MediaTypeHeaderValue("application/octet-stream");
         using var response = await SendAsync(request, cancellationToken).ConfigureAwait(false);
-        return response.Headers.ETag?.ToString() ?? string.Empty;
+        return ETagOf(response);
     }
 
     public async Task DeleteAsync(string key, CancellationToken cancellationToken)
@@ -122,6 +122,10 @@ internal sealed class AzureContainer(S3Http http, AzureSettings settings) : IObj
         _http.Dispose();
         _tokens.Dispose();
     }
+
+    /// <summary>Returns the ETag as the server has written it. HTTP's parser would drop one without quotes.</summary>
+    private static string ETagOf(HttpResponseMessage response) =>
+        response.Headers.NonValidated.TryGetValues("ETag", out var values) ? values.ToString() : string.Empty;
 
     private static ObjectPage ReadPage(byte[] content)
     {

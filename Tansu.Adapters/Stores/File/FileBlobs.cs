@@ -11,6 +11,9 @@ internal sealed class FileBlobs(FileStoreContext context, string root) : IBlobSt
     /// <summary>Directories whose names are durable, so that further objects need no sync for them.</summary>
     private readonly ConcurrentDictionary<string, bool> _durableDirectories = new(StringComparer.Ordinal);
 
+    /// <summary>Whether the objects are the marks of logs, which a deletion cannot do without.</summary>
+    public bool HasMarks { get; init; }
+
     public async ValueTask PutAsync(string name, ReadOnlySequence<byte> content, CancellationToken cancellationToken)
     {
         var path = PathOf(name);
@@ -19,11 +22,17 @@ internal sealed class FileBlobs(FileStoreContext context, string root) : IBlobSt
                 $"Writing {path}",
                 () =>
                 {
-                    CreateDirectory(Path.GetDirectoryName(path)!);
-                    context.Write(() => DurableFile.Replace(context.TemporaryDirectory, path, ReadOnlyMemory<byte>.Empty, content));
+                    context.Room?.RequireForObject(content.Length);
+                    context.Write(
+                        () =>
+                        {
+                            CreateDirectory(Path.GetDirectoryName(path)!);
+                            DurableFile.Replace(context.TemporaryDirectory, path, ReadOnlyMemory<byte>.Empty, content);
+                        },
+                        isObject: !HasMarks);
                     if (context.Options.IsBesideBroker)
                     {
-                        PrivateFiles.LeaveToOwner(path);
+                        PrivateFiles.OpenToOwner(path);
                     }
 
                     return true;

@@ -106,7 +106,7 @@ internal sealed class FileLogWriter
         ResolveInGate();
         _context.Owner?.Check();
         var entryBytes = EntryFrame.Size + head.Length + payload.Length;
-        if (_rolling || (_active.Index.Count > 0 && _active.Index.End + entryBytes > _context.Options.FileRollBytes))
+        if (_rolling || (_active.Index.Count > 0 && _active.Index.End + entryBytes > _context.RollBytes))
         {
             _context.Write(Roll);
         }
@@ -118,11 +118,13 @@ internal sealed class FileLogWriter
         {
             isWritten = TryWrite(number, head, payload, location.Position, zeros);
         }
-        catch (IOException error) when (zeros > 0 && SystemErrors.IsFull(error))
+        catch (IOException error) when ((zeros > 0 || _context.Room is not null) && SystemErrors.IsFull(error))
         {
             // The disk may still have room for the entry without the zeros.
             zeros = 0;
-            isWritten = TryWrite(number, head, payload, location.Position, zeros);
+            isWritten = payload.Length <= BlockBytes
+                ? TryWriteWithReserve(number, head, payload, location.Position)
+                : TryWrite(number, head, payload, location.Position, zeros);
         }
 
         if (!isWritten || !IsStillOwner())
@@ -272,7 +274,7 @@ internal sealed class FileLogWriter
         }
 
         var ahead = entry.End + Math.Clamp(entry.End, LeastZerosAhead, MostZerosAhead);
-        return Math.Max(0, Math.Min(ahead / BlockBytes * BlockBytes, _context.Options.FileRollBytes) - entry.End);
+        return Math.Max(0, Math.Min(ahead / BlockBytes * BlockBytes, _context.RollBytes) - entry.End);
     }
 
     private bool TryWrite(long number, ReadOnlySequence<byte> head, ReadOnlySequence<byte> payload, long position, long zeros)
@@ -313,6 +315,14 @@ internal sealed class FileLogWriter
         {
             _buffers.Clear();
         }
+    }
+
+    /// <summary>Writes an entry that has no records to speak of: at most the markers of transactions.</summary>
+    private bool TryWriteWithReserve(long number, ReadOnlySequence<byte> head, ReadOnlySequence<byte> payload, long position)
+    {
+        var isWritten = false;
+        _context.Write(() => isWritten = TryWrite(number, head, payload, position, zeros: 0));
+        return isWritten;
     }
 
     private void AddBuffers(ReadOnlySequence<byte> data)

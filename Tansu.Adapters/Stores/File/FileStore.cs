@@ -26,7 +26,8 @@ public sealed class FileStore : IStore
         context.Owner = directoryLock?.Owner;
         Lost = context.Owner?.Lost ?? new TaskCompletionSource().Task;
         Blobs = new FileBlobs(context, Path.Combine(context.Directory, "objects"));
-        Marks = new FileBlobs(context, context.Directory);
+        Marks = new FileBlobs(context, context.Directory) { HasMarks = true };
+        Limits = Limits with { InlinePayloadBytes = (int)Math.Min(Limits.InlinePayloadBytes, Room?.FileBytes ?? int.MaxValue) };
     }
 
     /// <inheritdoc/>
@@ -46,6 +47,9 @@ public sealed class FileStore : IStore
 
     /// <inheritdoc/>
     public IBlobStore? Marks { get; }
+
+    /// <summary>The room on the disk; null without <see cref="StoreOptions.KeepsRoom"/>, or if it is not known.</summary>
+    public DiskRoom? Room => _context.Room;
 
     /// <summary>
     /// Fails with <see cref="StoreRefusedException"/> when another broker has taken over the directory despite the

@@ -12,8 +12,9 @@ internal sealed record FileStoreContext(string Directory, StoreOptions Options, 
     // start.
     private const int SharedThreads = 4;
     private const int ReaderThreads = 16;
+    private const long FirstPieceBytes = 64 * 1024;
 
-    /// <summary>Raised when a write fails because the disk is full.</summary>
+    /// <summary>Raised when room gets short, or a write fails because the disk is full.</summary>
     public event Action? Full;
 
     /// <summary>
@@ -21,6 +22,12 @@ internal sealed record FileStoreContext(string Directory, StoreOptions Options, 
     /// read-only.
     /// </summary>
     public DirectoryOwner? Owner { get; set; }
+
+    /// <summary>The room on the disk. Set once the directory is locked; null if the store keeps none.</summary>
+    public DiskRoom? Room { get; set; }
+
+    /// <summary>The size in bytes beyond which a log continues in a new file.</summary>
+    public long RollBytes => Math.Min(Options.FileRollBytes, Room?.FileBytes ?? long.MaxValue);
 
     /// <summary>The open log files.</summary>
     public OpenFiles OpenFiles { get; } = new(Math.Max(1, Options.MaxOpenFiles));
@@ -49,17 +56,27 @@ internal sealed record FileStoreContext(string Directory, StoreOptions Options, 
 
     public void TellFull() => Full?.Invoke();
 
-    /// <summary>Runs a write, and raises <see cref="Full"/> if the disk has no room for it.</summary>
-    public void Write(Action writing)
+    /// <summary>
+    /// Runs a write. If the disk has no room for it, raises <see cref="Full"/>, and tries again with ever larger pieces
+    /// of the reserve.
+    /// </summary>
+    public void Write(Action writing, bool isObject = false)
     {
-        try
+        for (var pieceBytes = FirstPieceBytes; ; pieceBytes *= 2)
         {
-            writing();
-        }
-        catch (IOException error) when (SystemErrors.IsFull(error))
-        {
-            TellFull();
-            throw;
+            try
+            {
+                writing();
+                return;
+            }
+            catch (IOException error) when (SystemErrors.IsFull(error))
+            {
+                TellFull();
+                if (Room?.TryUseReserve(pieceBytes, isObject) != true)
+                {
+                    throw;
+                }
+            }
         }
     }
 

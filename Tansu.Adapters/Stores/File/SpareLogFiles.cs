@@ -191,8 +191,8 @@ internal sealed class SpareLogFiles : IDisposable
         {
             using var handle = SharedFiles.OpenToRead(path);
             var length = RandomAccess.GetLength(handle);
-            return length >= Math.Max(_context.Options.FileRollBytes / 2, 2 * EntryFrame.BeginningBytes)
-                && length <= _context.Options.FileRollBytes
+            return length >= Math.Max(_context.RollBytes / 2, 2 * EntryFrame.BeginningBytes)
+                && length <= _context.RollBytes
                 && DiskCalls.CountNames(handle) == 1;
         }
         catch (Exception error) when (error is IOException or UnauthorizedAccessException)

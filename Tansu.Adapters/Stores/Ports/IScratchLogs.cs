@@ -12,9 +12,10 @@ internal interface IScratchLogs
     /// <summary>Deletes a scratch log, and the objects that checks of <c>If-Match</c> have left.</summary>
     /// <param name="name">The name of the scratch log.</param>
     /// <param name="entries">The number of entries in the log.</param>
+    /// <param name="snapshots">The number of first entries that have a snapshot.</param>
     /// <param name="attempts">The number of calls to <see cref="ReplacesOnlyWhatWasReadAsync"/>.</param>
     /// <param name="cancellationToken">Abandons the deletion.</param>
-    Task DropAsync(string name, long entries, int attempts, CancellationToken cancellationToken);
+    Task DropAsync(string name, long entries, int snapshots, int attempts, CancellationToken cancellationToken);
 
     /// <summary>
     /// Checks that the store replaces an object only if it is still the version that was read (<c>If-Match</c>).

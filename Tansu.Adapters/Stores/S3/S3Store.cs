@@ -210,13 +210,18 @@ public sealed class S3Store : IStore, IScratchLogs
         return log;
     }
 
-    async Task IScratchLogs.DropAsync(string name, long entries, int attempts, CancellationToken cancellationToken)
+    async Task IScratchLogs.DropAsync(string name, long entries, int snapshots, int attempts, CancellationToken cancellationToken)
     {
         var keys = new S3Keys(_client.Settings.Prefix, name);
         var deletedKeys = new List<string> { keys.Hint };
         for (var number = 1L; number <= entries; number++)
         {
             deletedKeys.Add(keys.Entry(number));
+        }
+
+        for (var number = 1L; number <= snapshots; number++)
+        {
+            deletedKeys.Add(keys.Snapshot(number));
         }
 
         for (var attempt = 1; attempt <= attempts; attempt++)

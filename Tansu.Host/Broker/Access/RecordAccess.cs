@@ -1,6 +1,7 @@
 using Tansu.Adapters;
 using Tansu.Adapters.Log;
 using Tansu.Adapters.Reading;
+using Tansu.Adapters.Stores;
 using Tansu.Adapters.Work;
 using Tansu.Domain;
 using Tansu.Host.Fetching;
@@ -31,6 +32,9 @@ internal sealed class RecordAccess(Broker broker) : TopicAccess(broker)
 
     /// <summary>Whether the log has room for another line about a refused request.</summary>
     public bool MayLogRefusal() => Broker.Refusals.MayWrite();
+
+    /// <inheritdoc cref="Cluster.Disk"/>
+    public DiskRoom? Disk => Broker.Cluster.Disk;
 
     /// <inheritdoc cref="Cluster.StateBudget"/>
     public StateBudget StateBudget => Broker.Cluster.StateBudget;

@@ -52,7 +52,8 @@ internal sealed class ProduceHandler(RecordAccess recordAccess, TransactionAcces
             return AppendCopiesAsync(context, request);
         }
 
-        var mustWait = NamesUnknown(context, request) || !TryRenewAtOnce() || recordAccess.StateBudget.MustWait(BatchesOf(request));
+        var mustWait = NamesUnknown(context, request) || !TryRenewAtOnce() || recordAccess.StateBudget.MustWait(BatchesOf(request))
+            || recordAccess.Disk is { MustWait: true };
         var plan = mustWait ? null : Judge(context, request);
         return plan is { MustEnterTransaction: false, MustRecompress: false, MustCheckSchemas: false }
             ? AppendAsync(context, request, plan, submitted: null)
@@ -71,7 +72,7 @@ internal sealed class ProduceHandler(RecordAccess recordAccess, TransactionAcces
         {
             if (plan is null)
             {
-                await recordAccess.StateBudget.WaitAsync(BatchesOf(request), TimeoutOf(request) / 2, context.Stopping);
+                await WaitForRoomAsync(context, request);
                 await (NamesUnknown(context, request) ? recordAccess.CatchUpCatalogAsync() : recordAccess.RenewConfigsAndAclsAsync());
                 plan = Judge(context, request);
             }
@@ -99,12 +100,17 @@ internal sealed class ProduceHandler(RecordAccess recordAccess, TransactionAcces
     private ValueTask<ProduceResponse?> AppendCopiesAsync(RequestContext context, ProduceRequest request) =>
         context.HoldFollowingAsync<ProduceResponse?>(async submitted =>
         {
-            await recordAccess.StateBudget.WaitAsync(BatchesOf(request), TimeoutOf(request) / 2, context.Stopping);
+            await WaitForRoomAsync(context, request);
             await (NamesUnknown(context, request) ? recordAccess.CatchUpCatalogAsync() : recordAccess.RenewConfigsAndAclsAsync());
             var appending = new CopyPlan(recordAccess, context, context.Version >= FirstVersionWithTopicIds, TimeoutOf(request)).AppendAsync(request);
             submitted.TrySetResult();
             return await appending;
         });
+
+    /// <summary>Waits while the broker makes room in memory or on its disk, for half the request's time at most.</summary>
+    private Task WaitForRoomAsync(RequestContext context, ProduceRequest request) => Task.WhenAll(
+        recordAccess.StateBudget.WaitAsync(BatchesOf(request), TimeoutOf(request) / 2, context.Stopping),
+        recordAccess.Disk?.WaitAsync(TimeoutOf(request) / 2, context.Stopping) ?? Task.CompletedTask);
 
     private static int BatchesOf(ProduceRequest request)
     {

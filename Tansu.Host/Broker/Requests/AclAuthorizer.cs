@@ -49,6 +49,9 @@ internal sealed class AclAuthorizer(AclSettings settings, Func<CatalogState> cat
     private readonly Lock _lock = new();
     private AclVerdicts? _current;
 
+    /// <summary>Gets a warning when a change, at any broker, lets everybody in where ACLs kept clients out.</summary>
+    public Action<string>? OnOpened { get; init; }
+
     /// <inheritdoc/>
     public bool IsOpenToAll => Current().IsOpen;
 
@@ -86,7 +89,13 @@ internal sealed class AclAuthorizer(AclSettings settings, Func<CatalogState> cat
             var security = catalog().Security;
             if (_current is null || !_current.AreBy(security) || _current.IsFull)
             {
-                Volatile.Write(ref _current, AclVerdicts.By(settings, security, _current));
+                var next = AclVerdicts.By(settings, security, _current);
+                if (_current is not null && next.DescribeOpening(_current) is { } opening)
+                {
+                    OnOpened?.Invoke(opening);
+                }
+
+                Volatile.Write(ref _current, next);
             }
 
             return _current;

@@ -23,17 +23,19 @@ internal sealed class AclVerdicts
     private readonly ConcurrentDictionary<Requester, OfRequester> _requesters = new(SameRequester.Instance);
     private readonly FSharpMap<ResourcePattern, FSharpSet<AclEntry>> _acls;
     private readonly bool _isClosed;
+    private readonly bool _allowsWithoutAcl;
     private readonly AclIndex _index;
     private readonly long _maxBytes;
     private long _bytes;
 
-    private AclVerdicts(SecurityState security, AclIndex index, bool isOpen, long maxBytes)
+    private AclVerdicts(SecurityState security, AclIndex index, AclSettings settings)
     {
         _acls = security.Acls;
         _isClosed = Security.isClosed(security);
         _index = index;
-        IsOpen = isOpen;
-        _maxBytes = maxBytes;
+        _allowsWithoutAcl = settings.AllowsWithoutAcl ?? false;
+        IsOpen = security.Acls.IsEmpty && settings.IsOpenWithoutAcls;
+        _maxBytes = settings.VerdictBytes;
     }
 
     /// <summary>Whether everybody may do everything.</summary>
@@ -60,7 +62,31 @@ internal sealed class AclVerdicts
         var index = previous is not null && previous.AreBy(security)
             ? previous._index
             : new AclIndex(new AclPolicy(settings.SuperUsers, settings.AllowsWithoutAcl ?? false), Security.acls(security));
-        return new AclVerdicts(security, index, security.Acls.IsEmpty && settings.IsOpenWithoutAcls, settings.VerdictBytes);
+        return new AclVerdicts(security, index, settings);
+    }
+
+    /// <summary>Says what is open to everybody now, and was not by earlier verdicts; null if nothing is.</summary>
+    public string? DescribeOpening(AclVerdicts before)
+    {
+        if (IsOpen && !before.IsOpen)
+        {
+            return $"{(before.HasAcls ? "The last ACL was deleted" : "A broker has opened the cluster")}, so every "
+                + "client that can connect may now read, write and delete everything. To close the cluster, create an "
+                + "ACL, or restart the brokers with SUPER_USERS or ALLOW_EVERYONE_IF_NO_ACL_FOUND=false";
+        }
+
+        if (_allowsWithoutAcl && !before._allowsWithoutAcl)
+        {
+            return "A broker has opened the cluster, so everybody may now use each resource that has no ACL";
+        }
+
+        var bare = _allowsWithoutAcl && !ReferenceEquals(_acls, before._acls)
+            ? before._acls.Keys.Where(pattern => !_acls.ContainsKey(pattern)).ToArray()
+            : [];
+        return bare is [var first, ..]
+            ? $"The last ACL of {first.Type} {first.Name}{(bare.Length > 1 ? $" and of {bare.Length - 1} more" : "")} was "
+                + "deleted. With ALLOW_EVERYONE_IF_NO_ACL_FOUND=true, everybody may use a resource that no ACL covers"
+            : null;
     }
 
     /// <summary>Whether the verdicts hold for this state of the catalog.</summary>

@@ -49,6 +49,7 @@ public static class VerifyStoreCommand
                 answer.Line($"{done} of {rounds} races: exactly one winner each, {Stopwatch.GetElapsedTime(begun).TotalSeconds:F1} s");
             }
 
+            await StoreVerifier.VerifyRestartAsync(store, patience, CancellationToken.None).ConfigureAwait(false);
             if (dataStore is not null)
             {
                 var data = await patience.RunAsync(

@@ -47,10 +47,15 @@ internal sealed class DirectoryLock : IDisposable
         {
             // A read-only store must not take over: that would end a broker that runs there although the lock was
             // granted.
-            var owner = context.Options.IsReadOnly
-                ? null
-                : DirectoryOwner.Claim(
-                    directory, context.Disk.IsLocal(handle, directory), context.Options.TimeProvider);
+            DirectoryOwner? owner = null;
+            if (!context.Options.IsReadOnly)
+            {
+                // The claim is the first write, and a broker must be able to start on a full disk.
+                context.Room = context.Options.KeepsRoom ? DiskRoom.Of(context) : null;
+                var isLocal = context.Disk.IsLocal(handle, directory);
+                context.Write(() => owner = DirectoryOwner.Claim(directory, isLocal, context.Options.TimeProvider));
+            }
+
             return new DirectoryLock(handle, owner);
         }
         catch

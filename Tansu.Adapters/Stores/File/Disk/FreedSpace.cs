@@ -41,6 +41,9 @@ internal sealed class FreedSpace : IAsyncDisposable
         _ = GiveBack(file);
     }
 
+    /// <summary>Completes when the files that were handed over before have given their space back.</summary>
+    public Task WaitAsync() => _thread.RunAsync("Giving back space", static () => true, CancellationToken.None);
+
     /// <summary>Frees all space at once from now on.</summary>
     public void Hurry() => _stopping.Cancel();
 

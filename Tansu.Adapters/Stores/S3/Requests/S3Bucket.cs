@@ -28,7 +28,7 @@ internal sealed class S3Bucket(S3Form form, S3Settings settings) : IObjectServer
             Content = response.ResponseStream,
             ContentLength = response.ContentLength,
             Length = LengthOf(response),
-            ETag = Unquoted(response.ETag),
+            ETag = S3OpaqueTags.Original(response.ETag),
             LastModified = Utc(response.LastModified),
         };
     }
@@ -64,7 +64,7 @@ internal sealed class S3Bucket(S3Form form, S3Settings settings) : IObjectServer
 
             return driver.PutObjectAsync(request, cancellationToken);
         }, isPut: true).ConfigureAwait(false);
-        return Unquoted(response.ETag);
+        return S3OpaqueTags.Original(response.ETag);
     }
 
     public async Task DeleteAsync(string key, CancellationToken cancellationToken)
@@ -131,8 +131,6 @@ internal sealed class S3Bucket(S3Form form, S3Settings settings) : IObjectServer
             ? length
             : response.ContentLength;
     }
-
-    private static string Unquoted(string? eTag) => (eTag ?? string.Empty).Trim('"');
 
     private static DateTimeOffset Utc(DateTime? time) => new(time.GetValueOrDefault().ToUniversalTime());
 

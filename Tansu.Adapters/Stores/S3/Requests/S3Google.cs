@@ -24,10 +24,7 @@ internal sealed class S3Google(HttpMessageHandler inner, AWSCredentials credenti
     private const string AmazonHeaders = "x-amz-";
     private const string GoogleHeaders = "x-goog-";
 
-    /// <summary>
-    /// Begins the ETag that stands for a generation. Because of the dash, the driver does not take the ETag for the
-    /// content's MD5.
-    /// </summary>
+    /// <summary>Begins the ETag that stands for a generation.</summary>
     private const string Generation = "generation-";
 
     /// <inheritdoc/>

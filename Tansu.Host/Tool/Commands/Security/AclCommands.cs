@@ -16,6 +16,11 @@ internal sealed class AclCommands(KafkaClient client, CommandOutput output)
         + "may do only what an ACL allows. To keep all rights for clients without authentication, "
         + "restart the brokers with SUPER_USERS=User:ANONYMOUS";
 
+    /// <summary>The warning after the deletion that has opened a cluster.</summary>
+    public const string LastAclWarning =
+        "that was the last ACL, so the cluster is open: every client that can connect may read, write and delete "
+        + "everything. To close it, create an ACL, or restart the brokers with SUPER_USERS";
+
     /// <summary>The number of a filter that lets everything pass.</summary>
     private const sbyte AnyNumber = 1;
 
@@ -52,8 +57,7 @@ internal sealed class AclCommands(KafkaClient client, CommandOutput output)
     /// <summary>Says that the first ACL closes an open cluster. At a terminal the operator has to agree.</summary>
     private async Task ConfirmIfFirstAsync(CancellationToken cancellationToken)
     {
-        var metadata = await client.RetryAsync(token => client.MetadataAsync([], token), cancellationToken);
-        if (await _admin.TryBrokerConfigAsync(metadata.ControllerId, BrokerConfigs.FirstAclName, cancellationToken) != "true")
+        if (!await IsOpenAsync(cancellationToken))
         {
             return;
         }
@@ -67,6 +71,13 @@ internal sealed class AclCommands(KafkaClient client, CommandOutput output)
                 throw new KafkaClientException("no ACL was created", isRetriable: false);
             }
         }
+    }
+
+    /// <summary>Whether the cluster serves everybody because it has no ACL.</summary>
+    private async Task<bool> IsOpenAsync(CancellationToken cancellationToken)
+    {
+        var metadata = await client.RetryAsync(token => client.MetadataAsync([], token), cancellationToken);
+        return await _admin.TryBrokerConfigAsync(metadata.ControllerId, BrokerConfigs.FirstAclName, cancellationToken) == "true";
     }
 
     /// <summary>Finds the ACLs that a deletion would delete.</summary>
@@ -120,6 +131,10 @@ internal sealed class AclCommands(KafkaClient client, CommandOutput output)
         }
 
         Write(deleted, "deleted");
+        if (deleted.Length > 0 && await IsOpenAsync(cancellationToken))
+        {
+            output.Notice(LastAclWarning);
+        }
     }
 
     private async Task ListAsync(AclChoice choice, CancellationToken cancellationToken)

@@ -60,6 +60,8 @@ type S3MockOptions = {
     /// If true, the second write of a key within a second is answered 429.
     limitsWritesOfOneKey: bool
     dialect: Dialect
+    /// Makes the ETag of a version from its number. Without it, the ETag is the MD5 of the content.
+    tagOf: (int64 -> string) option
 }
 
 /// Single region that keeps every promise, with the bucket `test`.
@@ -71,6 +73,7 @@ let ordinary = {
     honoursConditions = true
     limitsWritesOfOneKey = false
     dialect = Amazon
+    tagOf = None
 }
 
 let error status code =
@@ -127,7 +130,10 @@ type private Objects(options: S3MockOptions) =
             written = DateTimeOffset.UtcNow
             timestamp = Stopwatch.GetTimestamp()
             content = body
-            eTag = $"\"{Convert.ToHexStringLower(MD5.HashData(body |> Option.defaultValue [||]))}\""
+            eTag =
+                match options.tagOf with
+                | Some tagOf -> tagOf number
+                | None -> $"\"{Convert.ToHexStringLower(MD5.HashData(body |> Option.defaultValue [||]))}\""
         }
 
         let before =

@@ -24,8 +24,46 @@ let private atTwoRegions name body =
 
 let private forContract = lazy (new S3Mock(ordinary))
 
+/// ETags that are no MD5, each made from the number of its version.
+let private opaqueTags: (string * (int64 -> string)) list = [
+    "32 hexadecimal digits", fun number -> $"\"{number:D32}\""
+    "a short number", fun number -> $"\"{number}\""
+    "letters", fun number -> $"\"zZ+/{number}==\""
+    "no quotes", fun number -> $"0x8D{number}"
+    "a leading dash", fun number -> $"\"-{number}\""
+]
+
+let private withOpaqueTags (name: string, tagOf) =
+    testCaseTask $"a log with ETags of {name} is opened again, and its snapshots are read" (fun () ->
+        task {
+            use mock = new S3Mock({ ordinary with tagOf = Some tagOf })
+            use! store = openAt mock 0
+            do! StoreVerifier.VerifyAsync(store, 1, StorePatience.None, none)
+            do! StoreVerifier.VerifyRestartAsync(store, StorePatience.None, none)
+            Expect.exists mock.Requests (fun one -> one.method = "GET" && one.key.Contains "/snapshots/") "a read"
+            Expect.isEmpty mock.Keys "what the checks leave"
+        })
+
 let tests =
     testList "mock" [
+        yield! List.map withOpaqueTags opaqueTags
+
+        testCaseTask "verifying finds a server that does not return snapshots" (fun () ->
+            task {
+                use mock = new S3Mock(ordinary)
+                use! store = openAt mock 0
+
+                mock.Rule <-
+                    fun request ->
+                        if request.method = "GET" && request.key.Contains "/snapshots/" then
+                            Refuse(404, "NoSuchKey")
+                        else
+                            Serve
+
+                do!
+                    failsWith<StoreRefusedException> "a restart" (fun () ->
+                        StoreVerifier.VerifyRestartAsync(store, StorePatience.None, none))
+            })
         Contract.contract (
             "a mock",
             fun () ->

@@ -87,6 +87,34 @@ let private firstAcl =
             Expect.equal exitCode 0 log
         })
 
+let private lastAcl =
+    testCaseTask "the deletion of the last ACL is told by the tool, the log and the audit trail" (fun () ->
+        task {
+            use scratch = new Scratch()
+            use broker = launch scratch []
+            let! _ = Running.run broker.Bootstrap (words "acl create ANONYMOUS --operation alter --cluster")
+            let! _ = succeed broker.Bootstrap (words "acl create anna --producer --topic t")
+            let! _ = succeed broker.Bootstrap (words "acl delete anna")
+            let! deleted = Running.run broker.Bootstrap (words "acl delete ANONYMOUS")
+            Expect.equal deleted.ExitCode 0 deleted.Error
+            Expect.stringStarts deleted.Error "tansu: that was the last ACL, so the cluster is open" "the tool"
+            let! trail = succeed broker.Bootstrap (words "audit open")
+            Expect.isMatch trail "open +cluster +its last ACL was deleted" "the trail"
+            broker.Terminate() |> ignore
+            Expect.equal (Regex.Count(broker.Log, "WRN.* The last ACL was deleted, so every client")) 1 broker.Log
+        })
+
+let private lastAclOfResource =
+    testCaseTask "the log tells of a resource that is open to everybody because it has lost its last ACL" (fun () ->
+        task {
+            use scratch = new Scratch()
+            use broker = launch scratch [ "ALLOW_EVERYONE_IF_NO_ACL_FOUND", "true" ]
+            let! _ = succeed broker.Bootstrap (words "acl create anna --operation read --topic t --topic u")
+            let! _ = succeed broker.Bootstrap (words "acl delete anna --topic t")
+            broker.Terminate() |> ignore
+            Expect.isMatch broker.Log "WRN.* The last ACL of Topic t was deleted" "the log"
+        })
+
 let private atTerminal =
     testCaseTask "at a terminal the first ACL is created only after a yes" (fun () ->
         task {
@@ -191,4 +219,4 @@ let private audit =
             })
 
 let tests =
-    testList "guarding" [ staysClosed; firstAcl; Layer.slow atTerminal; audit ]
+    testList "guarding" [ staysClosed; firstAcl; lastAcl; lastAclOfResource; Layer.slow atTerminal; audit ]

@@ -1,0 +1,245 @@
+using Tansu.Codec.Platform;
+using Tansu.Domain;
+
+namespace Tansu.Adapters.Stores;
+
+/// <summary>
+/// Watches the room on the disk of a broker's directory, by the rules of <see cref="RoomPlan"/>. Keeps the reserve: a
+/// file that gives way to the writes of a deletion. Safe to use from any thread.
+/// </summary>
+public sealed class DiskRoom
+{
+    /// <summary>The name of the reserve in the store's directory.</summary>
+    internal const string ReserveFile = "room.reserve";
+
+    /// <summary>Smaller objects are notes, such as those of holds, which a deletion may need.</summary>
+    private const int SmallObjectBytes = 64 * 1024;
+
+    /// <summary>The largest age of a measurement that has found ample room. Other programs write too.</summary>
+    private static readonly TimeSpan MostAge = TimeSpan.FromMilliseconds(100);
+
+    /// <summary>A start stays cheap: the reserve is made with the first records, or after this time.</summary>
+    private static readonly TimeSpan StartDelay = TimeSpan.FromSeconds(10);
+
+    private readonly Lock _gate = new();
+    private readonly FileStoreContext _context;
+    private readonly TimeProvider _clock;
+    private readonly TroubleNotice _shortage;
+    private readonly string _path;
+    private readonly long _startedAt;
+    private long _measuredAt;
+    private long _totalBytes;
+    private long _freeBytes;
+
+    /// <summary>The length of the reserve; null if there is no such file yet.</summary>
+    private long? _reserveBytes;
+    private volatile RoomLevel _level;
+    private volatile bool _isRefusing;
+
+    private DiskRoom(FileStoreContext context, long totalBytes)
+    {
+        (_context, _clock, _totalBytes) = (context, context.Options.TimeProvider, totalBytes);
+        _shortage = new TroubleNotice(context.Notice, _clock) { Counted = "shortages" };
+        _path = Path.Combine(context.Directory, ReserveFile);
+        _reserveBytes = new FileInfo(_path) is { Exists: true } reserve ? reserve.Length : null;
+        _startedAt = _clock.GetTimestamp();
+        WorkingBytes = RoomPlan.workingBytes(totalBytes);
+        FileBytes = RoomPlan.fileBytes(totalBytes);
+    }
+
+    /// <inheritdoc cref="RoomPlan.workingBytes"/>
+    public long WorkingBytes { get; }
+
+    /// <summary>Whether producers have to wait, because the disk is full and the broker may still make room.</summary>
+    public bool MustWait => _level >= RoomLevel.Full && !_isRefusing;
+
+    /// <inheritdoc cref="RoomPlan.fileBytes"/>
+    internal long FileBytes { get; }
+
+    /// <summary>The level at the last measurement.</summary>
+    internal RoomLevel Level => _level;
+
+    /// <inheritdoc cref="RoomPlan.portionBytes"/>
+    internal long PortionBytes => RoomPlan.portionBytes(_totalBytes, _freeBytes);
+
+    /// <summary>Whether a pass makes room now. Objects may then take the working room, and half the reserve.</summary>
+    internal bool IsMakingRoom { get; set; }
+
+    /// <summary>Called when room has become short. Must not block or throw.</summary>
+    internal Action? OnShort { get; set; }
+
+    /// <summary>The reason for a refused write.</summary>
+    internal StoreUnavailableException Refusal => new(
+        $"the disk of {_context.Directory} is full ({_freeBytes >> 20} MiB are left, for deleting). Delete topics or "
+        + "records, lower a retention, shorten the history (`tansu cluster set-history 0`), or enlarge the disk.")
+    {
+        IsFull = true,
+    };
+
+    /// <summary>Waits until the broker has made room or has failed to, or the time is up. Never fails.</summary>
+    public async Task WaitAsync(TimeSpan atMost, CancellationToken stopping)
+    {
+        var begun = _clock.GetTimestamp();
+        while (MustWait && _clock.GetElapsedTime(begun) < atMost && !stopping.IsCancellationRequested)
+        {
+            await Task.Delay(MostAge / 5, _clock, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        }
+    }
+
+    /// <summary>Begins to watch a directory's disk; null if its file system tells no size.</summary>
+    internal static DiskRoom? Of(FileStoreContext context) =>
+        DiskCalls.MeasureDisk(context.Directory) is var (totalBytes, _) ? new DiskRoom(context, totalBytes) : null;
+
+    /// <summary>Measures the disk, and returns its level.</summary>
+    internal RoomLevel Look() => Measure(recordBytes: 0);
+
+    /// <summary>Returns the level by which to judge a round with this many bytes of records.</summary>
+    internal RoomLevel Admit(long recordBytes)
+    {
+        lock (_gate)
+        {
+            _freeBytes -= recordBytes;
+            if (_level == RoomLevel.Ample
+                && RoomPlan.level(_totalBytes, _freeBytes, isReserveUsed: false) == RoomLevel.Ample
+                && _clock.GetElapsedTime(_measuredAt) < MostAge)
+            {
+                return RoomLevel.Ample;
+            }
+        }
+
+        // Take the records that are under way while the broker makes room. Later ones wait.
+        var level = Measure(recordBytes);
+        return level == RoomLevel.Full && !_isRefusing && RoomPlan.fits(_totalBytes, _freeBytes, recordBytes)
+            ? RoomLevel.Short
+            : level;
+    }
+
+    /// <summary>Refuses an object that would take the room which making room needs.</summary>
+    /// <exception cref="StoreUnavailableException">The object does not fit.</exception>
+    internal void RequireForObject(long bytes)
+    {
+        Look();
+        if (!IsMakingRoom && bytes > SmallObjectBytes && !RoomPlan.fits(_totalBytes, _freeBytes, bytes))
+        {
+            throw Refusal;
+        }
+    }
+
+    /// <summary>Waits until deleted files have given their space back, and measures the disk.</summary>
+    internal async Task SettleAsync()
+    {
+        await _context.FreedSpace.WaitAsync().ConfigureAwait(false);
+        Look();
+    }
+
+    /// <summary>Notes that the broker has made all the room that it can. Producers no longer wait then.</summary>
+    internal void NoteMade()
+    {
+        lock (_gate)
+        {
+            if (_level >= RoomLevel.Full && !_isRefusing)
+            {
+                _isRefusing = true;
+                _context.Notice($"the store is full, and producers are told so until there is room: {Refusal.Message}");
+            }
+        }
+    }
+
+    /// <summary>
+    /// Gives up a piece of the reserve, and no more, since another program may take the rest. False if none is left.
+    /// </summary>
+    /// <param name="bytes">The size of the piece.</param>
+    /// <param name="isForObject">Whether to keep half of the reserve, for entries and snapshots.</param>
+    internal bool TryUseReserve(long bytes, bool isForObject)
+    {
+        lock (_gate)
+        {
+            _measuredAt = 0;
+            var wanted = RoomPlan.reserveBytes(_totalBytes);
+            var least = isForObject ? wanted / 2 : 0;
+            if (_reserveBytes is not { } length || length <= least || bytes > 2 * wanted || (isForObject && !IsMakingRoom))
+            {
+                return false;
+            }
+
+            Resize(Math.Max(least, length - bytes));
+            return _reserveBytes < length;
+        }
+    }
+
+    private RoomLevel Measure(long recordBytes)
+    {
+        RoomLevel before, level;
+        lock (_gate)
+        {
+            // Keep the last sizes while the file system does not answer.
+            (_totalBytes, _freeBytes) = DiskCalls.MeasureDisk(_context.Directory) ?? (_totalBytes, _freeBytes);
+            _measuredAt = _clock.GetTimestamp();
+            var wanted = RoomPlan.reserveBytes(_totalBytes);
+            var missing = wanted - (_reserveBytes ?? 0);
+            var isDue = _reserveBytes is not null || recordBytes > 0 || _clock.GetElapsedTime(_startedAt) > StartDelay;
+            if (missing > 0 && isDue && _freeBytes >= missing + wanted)
+            {
+                Resize(wanted);
+                _freeBytes -= missing;
+            }
+
+            before = _level;
+            _level = level = RoomPlan.level(_totalBytes, _freeBytes, isReserveUsed: _reserveBytes < wanted);
+            if (level < RoomLevel.Full && _isRefusing)
+            {
+                _isRefusing = false;
+                _context.Notice("the store has room again");
+            }
+        }
+
+        if (level > before && before == RoomLevel.Ample)
+        {
+            _shortage.Tell(
+                $"room is short on the disk of {_context.Directory}: {_freeBytes >> 20} of {_totalBytes >> 20} MiB are "
+                + "free. Unless `tansu cluster set-history` has set a history, the past is given up, and deleted topics "
+                + $"cannot come back. Below {WorkingBytes >> 20} MiB producers are refused.");
+            _context.TellFull();
+            OnShort?.Invoke();
+        }
+
+        return level;
+    }
+
+    /// <summary>Changes the length of the reserve, as far as the disk allows.</summary>
+    private void Resize(long bytes)
+    {
+        try
+        {
+            using var handle = PrivateFiles.Open(_path, FileMode.OpenOrCreate, FileAccess.Write, SharedFiles.WithAll);
+            try
+            {
+                var length = RandomAccess.GetLength(handle);
+                if (length > bytes)
+                {
+                    RandomAccess.SetLength(handle, bytes);
+
+                    // A file system with a journal uses freed blocks only after its next commit.
+                    DiskSync.SyncData(handle);
+                    return;
+                }
+
+                // Random bytes take their space also where the file system compresses.
+                var block = new byte[SmallObjectBytes];
+                for (; length < bytes; length += block.Length)
+                {
+                    Random.Shared.NextBytes(block);
+                    RandomAccess.Write(handle, block.AsSpan(0, (int)Math.Min(block.Length, bytes - length)), length);
+                }
+            }
+            finally
+            {
+                _reserveBytes = RandomAccess.GetLength(handle);
+            }
+        }
+        catch (Exception error) when (error is IOException or UnauthorizedAccessException)
+        {
+            // A quota may end before the disk does. The next measurement tries again.
+        }
+    }
+}
