@@ -185,7 +185,7 @@ public sealed class Table
     private static bool HasKafkaColumns(TableLog log) => Columns.TableColumns.Initial.All.All(
         own => log.Columns!.All.Any(column => column.Id == own.Id && column.Kind == own.Kind));
 
-    /// <summary>Whether a folder has only leftovers of brokers. Upkeep would delete other files as orphans.</summary>
+    /// <summary>Whether a folder has only leftovers of brokers. Other files may be those of another table.</summary>
     private static async Task<bool> IsFreeAsync(TableFolder folder, CancellationToken token)
     {
         await foreach (var file in folder.ListAsync(null, token))

@@ -20,9 +20,6 @@ internal sealed class Upkeep(
     /// <summary>The time for which a row may outlive the retention before its file is rewritten.</summary>
     private static readonly TimeSpan RetentionDelay = TimeSpan.FromDays(1);
 
-    /// <summary>The time that another program gets to commit a file. Iceberg's own tools allow the same.</summary>
-    private static readonly TimeSpan ForeignAge = TimeSpan.FromDays(3);
-
     private readonly TableLimits _limits = new(settings.MemoryBytes);
 
     /// <summary>Whether the last round has left work because of a limit.</summary>
@@ -45,7 +42,7 @@ internal sealed class Upkeep(
                     && await CommitAsync(await MergeAsync(columns, now, token), token)
                     && await areSettingsCurrent(token)
                     && await log.ExpireAsync(since, now, token)
-                    && (!sweeps || await SweepAsync(since, now, token))));
+                    && (!sweeps || await SweepAsync(since, token))));
     }
 
     private static DateTimeOffset Before(DateTimeOffset now, TimeSpan age) =>
@@ -210,7 +207,7 @@ internal sealed class Upkeep(
         static bool IsDue((int Count, bool IsWarm) small) => small.Count >= (small.IsWarm ? FilesToMerge : 2);
     }
 
-    private async Task<bool> SweepAsync(DateTimeOffset since, DateTimeOffset now, CancellationToken token)
+    private async Task<bool> SweepAsync(DateTimeOffset since, CancellationToken token)
     {
         HashSet<long> needed = [];
         await foreach (var path in log.NeededAsync(since, token))
@@ -221,11 +218,8 @@ internal sealed class Upkeep(
         List<string> orphans = [];
         await foreach (var file in log.Folder.ListAsync(null, token))
         {
-            var isDone = TableFolder.EpochOf(file.Path) is { } epoch
-                ? epoch < log.Epoch
-                : file.Modified < now - ForeignAge
-                    && Path.GetExtension(file.Path) is ".parquet" or ".avro"
-                    && !file.Path.Split('/').Any(part => part.StartsWith('_'));
+            // A file of another program has no epoch, and stays.
+            var isDone = TableFolder.EpochOf(file.Path) < log.Epoch;
             if (isDone && !needed.Contains(HashOf(file.Path)) && orphans.Count < MaxOrphans)
             {
                 orphans.Add(file.Path);

@@ -129,17 +129,17 @@ let tests =
             writer.Maintain()
             Expect.hasLength (lake.Paths |> List.filter _.EndsWith(".parquet")) 1 "the files after the history")
 
-        forKinds "another program's file stays for three days, and other kinds of files for ever" (fun kind ->
+        forKinds "the files of other programs stay, however old they are" (fun kind ->
             let lake = Lake()
             let writer = Writer(lake, kind, settingsOf kind false)
             writer.Step(1, 0.0)
             let foreign = [ "orders/README.md"; "orders/data/part-0.parquet" ]
             foreign |> List.iter (fun path -> lake[path] <- [| 1uy |])
 
-            for kept in [ foreign; [ foreign.Head ] ] do
-                lake.Clock.Now <- lake.Clock.Now.AddDays 2.0
+            for days in [ 2.0; 400.0 ] do
+                lake.Clock.Now <- lake.Clock.Now.AddDays days
                 writer.Maintain()
-                Expect.equal (lake.Paths |> List.filter (fun path -> List.contains path foreign)) kept "the files")
+                Expect.equal (lake.Paths |> List.filter (fun path -> List.contains path foreign)) foreign "the files")
 
         forKinds "a topic that was created again begins at offset 0, after the earlier rows" (fun kind ->
             let lake, settings = Lake(), settingsOf kind false
