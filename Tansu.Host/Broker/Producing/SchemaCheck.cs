@@ -10,7 +10,7 @@ using Tansu.Schemas;
 
 namespace Tansu.Host.Producing;
 
-/// <summary>A valid batch whose records must keep the schema rules of its topic (docs/schema-validation.md).</summary>
+/// <summary>A valid batch whose records must keep the schema rules of its topic (docs/schemas.md).</summary>
 /// <param name="Batch">The batch as the producer sent it.</param>
 /// <param name="Validation">The result of validating the batch, with its records.</param>
 /// <param name="Rules">The topic's rules.</param>
