@@ -583,7 +583,9 @@ module Catalog =
     /// The events that record changes; none below the level of the audit trail.
     let private recorded level trail nowMs actor changes =
         if level >= Audit.Level then
-            Audit.records nowMs actor changes |> Audit.keeping trail |> Array.map ChangeRecorded
+            Audit.records nowMs actor changes
+            |> Audit.keeping trail
+            |> Array.map ChangeRecorded
         else
             [||]
 

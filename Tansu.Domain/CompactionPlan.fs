@@ -618,7 +618,11 @@ module CompactionPlan =
         let last, _ =
             ((0L, 0L), bytesOf)
             ||> Seq.fold (fun (last, bytes) (KeyValue(entry, more)) ->
-                (if last = 0L || bytes + more <= portionBytes then entry else last), bytes + more)
+                (if last = 0L || bytes + more <= portionBytes then
+                     entry
+                 else
+                     last),
+                bytes + more)
 
         let ranges = ResizeArray<ChunkRange>()
 

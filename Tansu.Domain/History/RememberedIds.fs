@@ -38,7 +38,9 @@ module RememberedIds =
     /// The id of a new schema in a copy. An int32 has no room for a clock, so the id comes from the schema's hash, and
     /// lies above those that registries reach by counting.
     let schemaIdInCopy (hash: Guid) (isTaken: int -> bool) =
-        let rec free id = if isTaken id then free (id + 1) else id
+        let rec free id =
+            if isTaken id then free (id + 1) else id
+
         free (100_000_000 + (BitConverter.ToInt32(hash.ToByteArray(), 12) &&& 0x3FFFFFFF))
 
     /// The leader epoch of all partitions, from the starts of a cluster and its sources, the oldest first.

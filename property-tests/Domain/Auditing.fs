@@ -71,7 +71,8 @@ let private story =
         AlterOwnerConfigs(ofGroup, false), "change configs|group g|consumer.session.timeout.ms=50000"
         DeleteTopics [| ByName "a" |], "delete topic|a|"
         security (AddAcls(pattern, entries)), "create ACL|Topic a (prefix)|Allow Read for User:anna from *"
-        security (RemoveAcls(pattern, entries)), "delete ACL|Topic a (prefix)|Allow Read for User:anna from *\nopen|cluster|its last ACL was deleted"
+        security (RemoveAcls(pattern, entries)),
+        "delete ACL|Topic a (prefix)|Allow Read for User:anna from *\nopen|cluster|its last ACL was deleted"
         addUser, "create user|anna|SCRAM-SHA-256"
         security (AlterCredential("anna", ScramVariant.Sha512, ValueSome keys)), "set password|anna|SCRAM-SHA-512"
         security (AlterCredential("anna", ScramVariant.Sha256, ValueNone)), "delete password|anna|SCRAM-SHA-256"
@@ -136,14 +137,20 @@ let tests =
 
         testCase "a flood of topics, in large requests, hides no deletion of a topic"
         <| fun () ->
-            let floods = [ for round in 1..25 -> create [ for number in 1..100 -> $"t{round}-{number}" ] ]
+            let floods = [
+                for round in 1..25 -> create [ for number in 1..100 -> $"t{round}-{number}" ]
+            ]
+
             let commands = create [ "a" ] :: DeleteTopics [| ByName "a" |] :: floods
             Expect.contains (List.fold after Catalog.initial commands |> trailOf) "delete topic|a|" "the deletion"
 
         testCase "every kind of change is recorded with its author and time"
         <| fun () ->
             let state = List.fold after Catalog.initial (List.map fst story)
-            let words = story |> List.collect (fun (_, words) -> List.ofArray (words.Split '\n'))
+
+            let words =
+                story |> List.collect (fun (_, words) -> List.ofArray (words.Split '\n'))
+
             Expect.equal (trailOf state) words "the words"
             Expect.all (Audit.all state.Trail) (fun one -> one.Actor = olga && one.ChangedAtMs = 5L) "who and when"
 

@@ -44,7 +44,11 @@ let tests =
         <| fun () ->
             let append (state: ShardState) (entry: int64) =
                 let batches = [| batch (partition 0) 1; batch (partition 1) 1 |]
-                evolveShard state (decideShard 1L state (AppendBatches batches)).Events { EntryNumber = entry; TimeMs = 1L }
+
+                evolveShard state (decideShard 1L state (AppendBatches batches)).Events {
+                    EntryNumber = entry
+                    TimeMs = 1L
+                }
 
             let state = List.fold append Shard.initial [ 1L .. 5L ]
 

@@ -162,7 +162,9 @@ type private Scene(flags: string list) =
         RealBroker.Start(disk.Path, [ "--listener-url"; "tcp://127.0.0.1:0" ] @ store @ flags)
 
     let connect (broker: RealBroker) =
-        let config = ProducerConfig(LingerMs = 0.0, MessageSendMaxRetries = 0, RequestTimeoutMs = 60_000)
+        let config =
+            ProducerConfig(LingerMs = 0.0, MessageSendMaxRetries = 0, RequestTimeoutMs = 60_000)
+
         Clients.producer (Clients.configure config broker.Bootstrap)
 
     let mutable broker = start ()
@@ -172,14 +174,17 @@ type private Scene(flags: string list) =
     member _.Log = broker.Log
 
     member _.Run(line: string) =
-        let ran = (CommandLine.Running.run broker.Bootstrap (List.ofArray (line.Split ' '))).Result
+        let ran =
+            (CommandLine.Running.run broker.Bootstrap (List.ofArray (line.Split ' '))).Result
+
         Expect.equal ran.ExitCode 0 $"{line}: {ran.Error}\n{broker.Log}"
         ran.Output
 
     /// Sends a record of 400 kB. False if it is refused.
     member _.Send(topic: string, number: int) =
         try
-            producer.ProduceAsync(TopicPartition(topic, Partition 0), message number).GetAwaiter().GetResult() |> ignore
+            producer.ProduceAsync(TopicPartition(topic, Partition 0), message number).GetAwaiter().GetResult()
+            |> ignore
 
             if topic = "keep" then
                 kept.Add number

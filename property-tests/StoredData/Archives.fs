@@ -88,7 +88,9 @@ let siteFolder = "/tmp/tansu-site"
 
 let rec private site () =
     try
-        let turn = File.Open(siteFolder + ".lock", FileMode.OpenOrCreate, FileAccess.Read, FileShare.None)
+        let turn =
+            File.Open(siteFolder + ".lock", FileMode.OpenOrCreate, FileAccess.Read, FileShare.None)
+
         remove siteFolder
 
         directoryIn siteFolder siteFolder (fun () ->

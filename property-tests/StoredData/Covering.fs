@@ -153,7 +153,9 @@ let private noteShard (fields: Fields) (store: IStore) (isNewest: bool) (content
                 noteStored<IndexBranchContent> fields bytes |> ignore
 
         for part in state.LedgerParts do
-            bytesOf store part.Name 0L part.Length |> noteStored<LedgerPartContent> fields |> ignore
+            bytesOf store part.Name 0L part.Length
+            |> noteStored<LedgerPartContent> fields
+            |> ignore
 
 let private noteSnapshots (fields: Fields) (store: IStore) (log: IEventLog) =
     task {
@@ -179,12 +181,17 @@ let occurring (fields: Fields) (store: IStore) (further: string list) =
     task {
         let! cluster = store.FindClusterAsync none
         let shards = (noteStored<ClusterObject> fields (ReadOnlyMemory cluster)).ShardCount
-        let first = StoredLog.CatalogName :: [ for shard in 0 .. shards - 1 -> $"shard-{shard}" ]
+
+        let first =
+            StoredLog.CatalogName :: [ for shard in 0 .. shards - 1 -> $"shard-{shard}" ]
+
         let lines = ResizeArray<string>()
 
         for hold in store.Blobs.ListAsync("holds/", none).ToBlockingEnumerable() do
             if hold.Length > 0L then
-                bytesOf store hold.Name 0L (int hold.Length) |> noteStored<HoldObject> fields |> ignore
+                bytesOf store hold.Name 0L (int hold.Length)
+                |> noteStored<HoldObject> fields
+                |> ignore
 
         for name in List.distinct (first @ further) do
             let! log = store.OpenLogAsync(name, none)

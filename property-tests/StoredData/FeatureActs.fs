@@ -21,7 +21,8 @@ type Ports = { Bootstrap: string; RegistryPort: int }
 
 /// Returns the flags of a broker with a registry at this port, and with long sessions.
 let featureFlags (registryPort: int) =
-    [ "--schema-registry-listener-url"; $"tcp://127.0.0.1:{registryPort}" ] @ longSessions
+    [ "--schema-registry-listener-url"; $"tcp://127.0.0.1:{registryPort}" ]
+    @ longSessions
 
 let private http = new HttpClient()
 
@@ -32,9 +33,12 @@ let private Registrar = "registrar"
 /// Calls the registry, and returns the body of its answer.
 let private call (ports: Ports) (method: string) (path: string) (body: string) =
     task {
-        use request = new HttpRequestMessage(HttpMethod method, $"http://127.0.0.1:{ports.RegistryPort}{path}")
+        use request =
+            new HttpRequestMessage(HttpMethod method, $"http://127.0.0.1:{ports.RegistryPort}{path}")
 
-        let login = Encoding.UTF8.GetBytes $"""{Registrar}:{SecurityActs.passwordOf Registrar}"""
+        let login =
+            Encoding.UTF8.GetBytes $"""{Registrar}:{SecurityActs.passwordOf Registrar}"""
+
         request.Headers.Add("Authorization", $"Basic {Convert.ToBase64String login}")
 
         if not (isNull body) then
@@ -60,8 +64,12 @@ let private order (more: string) =
 let private schemas (ports: Ports) (name: string) =
     task {
         let! _ = register ports $"parts-{name}" (order "") ""
-        let referring = $$""","references":[{"name":"Order","subject":"parts-{{name}}","version":1}]"""
-        let! _ = register ports $"lists-{name}" """{"type":"array","items":"Order"}""" referring
+
+        let referring =
+            $$""","references":[{"name":"Order","subject":"parts-{{name}}","version":1}]"""
+
+        let! _ =
+            register ports $"lists-{name}" """{"type":"array","items":"Order"}""" referring
 
         let contract =
             ""","schemaType":"JSON","metadata":{"properties":{"owner":"shop"}},"ruleSet":{"domainRules":"""
@@ -98,7 +106,8 @@ let private settledTable (ports: Ports) (topic: string) =
         let mutable table = JsonElement()
         let watch = Diagnostics.Stopwatch.StartNew()
 
-        while table.ValueKind = JsonValueKind.Undefined || (Running.at "lag" table).ToString() <> "0" do
+        while table.ValueKind = JsonValueKind.Undefined
+              || (Running.at "lag" table).ToString() <> "0" do
             Expect.isLessThan watch.Elapsed patience $"the table of {topic} catches up: {table}"
             do! Task.Delay 50
             let! ran = Running.run ports.Bootstrap [ "lake"; "status"; topic; "--json" ]
@@ -114,13 +123,29 @@ let private writeOrders (ports: Ports) (name: string) (keys: string list) (isWid
 
         for kind in tableKinds do
             let topic = tableTopic name kind
-            let more = if isWider then """,{"name":"count","type":"int","default":0}""" else ""
+
+            let more =
+                if isWider then
+                    """,{"name":"count","type":"int","default":0}"""
+                else
+                    ""
+
             let! id = register ports $"{topic}-value" (order more) ""
             let batch = RecordBatchBuilder()
 
             for key in keys do
                 // Confluent's header, then 21 cents and a count of 1 as Avro.
-                let value = [| 0uy; 0uy; 0uy; byte (id >>> 8); byte id; 42uy; if isWider then 2uy |]
+                let value = [|
+                    0uy
+                    0uy
+                    0uy
+                    byte (id >>> 8)
+                    byte id
+                    42uy
+                    if isWider then
+                        2uy
+                |]
+
                 batch.Append(firstTimeMs, utf8 key, Nullable(ReadOnlyMemory value), ReadOnlySpan.Empty)
 
             do! produce client null (place topic 1) (batch.Build()) :> Task
@@ -136,7 +161,12 @@ let private tables (real: RealBroker) (ports: Ports) (name: string) =
 
         for format, mode in tableKinds do
             let configs =
-                [ $"tansu.lake={format}"; $"tansu.lake.mode={mode}"; "tansu.lake.commit.ms=100"; "retention.ms=-1" ]
+                [
+                    $"tansu.lake={format}"
+                    $"tansu.lake.mode={mode}"
+                    "tansu.lake.commit.ms=100"
+                    "retention.ms=-1"
+                ]
                 |> List.map ((+) " --config ")
                 |> String.concat ""
 
@@ -224,8 +254,13 @@ let featureLines (ports: Ports) (hasLake: bool) =
     task {
         use client = new DistantBroker(ports.Bootstrap)
         let! consumers, shares, streams, progress = describeKinds client
-        let groups = Seq.collect Seq.cast<obj> [ consumers :> Array; shares; streams; progress ]
-        let lines = ResizeArray [ for group in groups -> JsonSerializer.Serialize(group, withoutDefaults) ]
+
+        let groups =
+            Seq.collect Seq.cast<obj> [ consumers :> Array; shares; streams; progress ]
+
+        let lines =
+            ResizeArray [ for group in groups -> JsonSerializer.Serialize(group, withoutDefaults) ]
+
         let! subjects = call ports "GET" "/subjects?deleted=true&subjectPrefix=:*:" null
 
         for subject in JsonSerializer.Deserialize<string array> subjects do
@@ -270,7 +305,9 @@ let featuresGoOn (ports: Ports) (name: string) =
             let counts = Running.number "rows" table, Running.number "deadLetters" table
             Expect.equal counts ((if mode = "upsert" then 3L else 5L), 1L) $"rows and dead letters of {format}, {mode}"
 
-        let! ran = Running.run ports.Bootstrap [ "topic"; "undelete"; $"deleted-{name}"; "--execute" ]
+        let! ran =
+            Running.run ports.Bootstrap [ "topic"; "undelete"; $"deleted-{name}"; "--execute" ]
+
         Expect.equal ran.ExitCode 0 ran.Error
 
         let! fetched = fetchPartition client 1y (place $"deleted-{name}" 1) 1L

@@ -63,23 +63,41 @@ let private consumers (real: RealBroker) (broker: IBroker) (topic: string) =
             |> consumerBeat broker group id
 
         let! _ = join "passing" null
-        let! _ = consumerBeat broker group "passing" (ConsumerGroupHeartbeatRequest(MemberEpoch = -1))
+
+        let! _ =
+            consumerBeat broker group "passing" (ConsumerGroupHeartbeatRequest(MemberEpoch = -1))
+
         let! _ = join "restarted" "till-1"
 
         let! _ =
-            consumerBeat broker group "restarted" (ConsumerGroupHeartbeatRequest(MemberEpoch = -2, InstanceId = "till-1"))
+            consumerBeat
+                broker
+                group
+                "restarted"
+                (ConsumerGroupHeartbeatRequest(MemberEpoch = -2, InstanceId = "till-1"))
 
         let! first = join "first" "till-1"
         let! _ = join "second" null
-        let! told = consumerBeat broker group "first" (ConsumerGroupHeartbeatRequest(MemberEpoch = first.MemberEpoch))
+
+        let! told =
+            consumerBeat broker group "first" (ConsumerGroupHeartbeatRequest(MemberEpoch = first.MemberEpoch))
+
         Expect.isNotNull told.Assignment "the first member is told to give partitions up"
-        do! commit broker { Group = $"idle-{group}"; Member = ""; Instance = null; Generation = -1 } (place topic 1) 1L ""
+
+        do!
+            commit
+                broker
+                { Group = $"idle-{group}"; Member = ""; Instance = null; Generation = -1 }
+                (place topic 1)
+                1L
+                ""
     }
 
 /// Sends a worker's ShareFetch for partition 1 of a topic. Returns the answer for that partition.
 let private shareFetch (broker: IBroker) (group: string) (topicId: Guid) (epoch: int) batches =
     task {
-        let wanted = ShareFetchRequest.Partition(PartitionIndex = 1, AcknowledgementBatches = batches)
+        let wanted =
+            ShareFetchRequest.Partition(PartitionIndex = 1, AcknowledgementBatches = batches)
 
         let request =
             ShareFetchRequest(
@@ -113,12 +131,19 @@ let private workers (real: RealBroker) (broker: IBroker) (topic: string) =
 
         // The types are accept (1), release (2) and reject (3).
         let outcomes =
-            ShareFetchRequest.AcknowledgementBatch(FirstOffset = 1L, LastOffset = 4L, AcknowledgeTypes = [| 1y; 2y; 1y; 3y |])
+            ShareFetchRequest.AcknowledgementBatch(
+                FirstOffset = 1L,
+                LastOffset = 4L,
+                AcknowledgeTypes = [| 1y; 2y; 1y; 3y |]
+            )
 
         let! answer = fetch -1 [| outcomes |]
         Expect.equal answer.AcknowledgeErrorCode ErrorCode.None "the acknowledgement"
         let! _ = join $"former-{group}" "worker"
-        let! _ = shareBeat broker $"former-{group}" "worker" (ShareGroupHeartbeatRequest(MemberEpoch = -1))
+
+        let! _ =
+            shareBeat broker $"former-{group}" "worker" (ShareGroupHeartbeatRequest(MemberEpoch = -1))
+
         do! admin real $"group reset-offsets former-{group} --topic {topic} --to-latest --execute"
         do! admin real $"group delete-offsets former-{group} --topic {topic}"
     }
@@ -144,7 +169,9 @@ let private topologyOf (group: string) (topic: string) =
                 SubtopologyId = "1",
                 RepartitionSourceTopics = [| made "repartition" 4 |],
                 StateChangelogTopics = [| made "changelog" 0 |],
-                CopartitionGroups = [| StreamsGroupHeartbeatRequest.CopartitionGroup(RepartitionSourceTopics = [| 0s |]) |]
+                CopartitionGroups = [|
+                    StreamsGroupHeartbeatRequest.CopartitionGroup(RepartitionSourceTopics = [| 0s |])
+                |]
             )
         |]
     )
@@ -184,7 +211,8 @@ let private streams (real: RealBroker) (broker: IBroker) (topic: string) =
                 real
                 $"config set --group {group} streams.num.standby.replicas=1 streams.assignment.interval.ms=0 streams.initial.rebalance.delay.ms=0"
 
-        let told = Collections.Generic.SortedDictionary<string, StreamsGroupHeartbeatResponse>()
+        let told =
+            Collections.Generic.SortedDictionary<string, StreamsGroupHeartbeatResponse>()
 
         for id, rounds in [ "first", 3; "second", 3; "third", 1 ] do
             let! joined =
@@ -211,7 +239,11 @@ let private streams (real: RealBroker) (broker: IBroker) (topic: string) =
                     told[id] <- answer
 
         let node =
-            StreamsGroupTopologyDescriptionUpdateRequest.Node(Name = "source", NodeType = 1y, SourceTopics = [| topic |])
+            StreamsGroupTopologyDescriptionUpdateRequest.Node(
+                Name = "source",
+                NodeType = 1y,
+                SourceTopics = [| topic |]
+            )
 
         let description =
             StreamsGroupTopologyDescriptionUpdateRequest(
@@ -229,7 +261,9 @@ let private streams (real: RealBroker) (broker: IBroker) (topic: string) =
                     )
             )
 
-        let! described = broker.Ask<_, StreamsGroupTopologyDescriptionUpdateResponse>(description, 0)
+        let! described =
+            broker.Ask<_, StreamsGroupTopologyDescriptionUpdateResponse>(description, 0)
+
         Expect.equal described.ErrorCode ErrorCode.None described.ErrorMessage
 
         let! _ =
@@ -268,14 +302,20 @@ let describeKinds (broker: IBroker) =
         let! consumers =
             broker.Ask<_, ConsumerGroupDescribeResponse>(ConsumerGroupDescribeRequest(GroupIds = named "consumer"), 1)
 
-        let! shares = broker.Ask<_, ShareGroupDescribeResponse>(ShareGroupDescribeRequest(GroupIds = named "share"), 1)
+        let! shares =
+            broker.Ask<_, ShareGroupDescribeResponse>(ShareGroupDescribeRequest(GroupIds = named "share"), 1)
 
         let! streams =
-            let request = StreamsGroupDescribeRequest(GroupIds = named "streams", IncludeTopologyDescription = true)
+            let request =
+                StreamsGroupDescribeRequest(GroupIds = named "streams", IncludeTopologyDescription = true)
+
             broker.Ask<_, StreamsGroupDescribeResponse>(request, 1)
 
         let! progress =
-            let groups = [| for id in named "share" -> DescribeShareGroupOffsetsRequest.Group(GroupId = id) |]
+            let groups = [|
+                for id in named "share" -> DescribeShareGroupOffsetsRequest.Group(GroupId = id)
+            |]
+
             broker.Ask<_, DescribeShareGroupOffsetsResponse>(DescribeShareGroupOffsetsRequest(Groups = groups), 1)
 
         return consumers.Groups, shares.Groups, streams.Groups, progress.Groups
@@ -289,7 +329,9 @@ let membersGoOn (broker: IBroker) (topic: string) =
 
         for group in consumers do
             for one in group.Members do
-                let request = ConsumerGroupHeartbeatRequest(MemberEpoch = one.MemberEpoch, InstanceId = one.InstanceId)
+                let request =
+                    ConsumerGroupHeartbeatRequest(MemberEpoch = one.MemberEpoch, InstanceId = one.InstanceId)
+
                 do! consumerBeat broker group.GroupId one.MemberId request :> Task
 
         for group in streams do
@@ -297,10 +339,17 @@ let membersGoOn (broker: IBroker) (topic: string) =
                 let request = StreamsGroupHeartbeatRequest(MemberEpoch = one.MemberEpoch)
                 do! streamsBeat broker group.GroupId one.MemberId request :> Task
 
-        let queue = shares |> Array.find (fun group -> group.GroupId = $"workers-of-{topic}")
+        let queue =
+            shares |> Array.find (fun group -> group.GroupId = $"workers-of-{topic}")
+
         let worker = queue.Members[0]
-        do! shareBeat broker queue.GroupId "worker" (ShareGroupHeartbeatRequest(MemberEpoch = worker.MemberEpoch)) :> Task
-        let! fetched = shareFetch broker queue.GroupId worker.Assignment.TopicPartitions[0].TopicId 0 [||]
+
+        do!
+            shareBeat broker queue.GroupId "worker" (ShareGroupHeartbeatRequest(MemberEpoch = worker.MemberEpoch))
+            :> Task
+
+        let! fetched =
+            shareFetch broker queue.GroupId worker.Assignment.TopicPartitions[0].TopicId 0 [||]
 
         let delivered = [
             for range in fetched.AcquiredRecords do

@@ -112,7 +112,9 @@ let private read (home: Home) =
         let readOnly = StoreOptions(IsReadOnly = true)
         let isSite = home.Engine = Sites.part "store"
         use! store = home.Open readOnly
-        let! logs = occurring fields store (if isSite then [ "schemas"; "shard-2"; "shard-3" ] else [])
+
+        let! logs =
+            occurring fields store (if isSite then [ "schemas"; "shard-2"; "shard-3" ] else [])
 
         if isSite then
             use! fork = StoreUrl.OpenAsync(Sites.part "fork", readOnly, CancellationToken.None)
@@ -152,7 +154,9 @@ let private serveAt (clock: TimeProvider) (flags: string list) (port: int) (body
         let address = $"tcp://127.0.0.1:{port}"
 
         let options =
-            match CommandLine.Running.parse ([ "--listener-url"; address; "--advertised-listener-url"; address ] @ flags) with
+            match
+                CommandLine.Running.parse ([ "--listener-url"; address; "--advertised-listener-url"; address ] @ flags)
+            with
             | RunBroker(options, _) -> options
             | other -> failtest $"not the flags of a broker: %A{other}"
 
@@ -160,9 +164,23 @@ let private serveAt (clock: TimeProvider) (flags: string list) (port: int) (body
         let memory = MemoryPlan.For(options, 1L <<< 30)
         use listeners = new KafkaListeners(BrokerWiring.NetworkOf(options, memory), log)
         listeners.Bind options.Listeners
-        use! broker = Broker.StartAsync(options, memory, [| listeners.All[0].Listener |], log, clock, null, CancellationToken.None)
+
+        use! broker =
+            Broker.StartAsync(
+                options,
+                memory,
+                [| listeners.All[0].Listener |],
+                log,
+                clock,
+                null,
+                CancellationToken.None
+            )
+
         listeners.Start(BrokerWiring.DispatcherOf(broker, HandlerList.Create broker, options))
-        use registry = new HttpPort(options.Get BrokerFlags.SchemaRegistryListenerUrl, "the registry", null, 100, log, clock)
+
+        use registry =
+            new HttpPort(options.Get BrokerFlags.SchemaRegistryListenerUrl, "the registry", null, 100, log, clock)
+
         let site = new RegistrySite((fun () -> broker), options, true)
         registry.Start(fun _ -> site)
         do! body ()

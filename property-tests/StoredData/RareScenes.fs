@@ -82,7 +82,15 @@ let upgraded (archive: string) (program: Program) =
 /// records, which frees pages and changes the ledger.
 let shelved (program: Program) =
     task {
-        let flags = [ "--compaction-interval"; "100"; "--compaction-memory"; "1MiB"; "--gc-grace"; "604800000" ]
+        let flags = [
+            "--compaction-interval"
+            "100"
+            "--compaction-memory"
+            "1MiB"
+            "--gc-grace"
+            "604800000"
+        ]
+
         use real = program.Start flags
         use client = new DistantBroker(real.Bootstrap)
         do! admin real "cluster set-history 0 --execute"

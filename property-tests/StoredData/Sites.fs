@@ -27,7 +27,10 @@ let flagsOf (store: string) (registryPort: int) = [
 let private copyTo (program: Program) (command: string) (target: string) (more: string list) =
     task {
         let! ran =
-            program.Run([ command; part "store"; part target; "--data-store"; part "data"; "--yes" ] @ more)
+            program.Run(
+                [ command; part "store"; part target; "--data-store"; part "data"; "--yes" ]
+                @ more
+            )
 
         Expect.equal ran.exitCode 0 ran.error
     }

@@ -34,11 +34,24 @@ type private Started = { Real: RealBroker; Port: int; SecuredPort: int; Features
 /// Starts a broker. With `places`, the flags for a data store and a lake, it has the features of level 2.
 let private launch (places: string list) (program: Program) (securedPort: int) =
     let registryPort = Machine.freePort ()
-    let features = if places.IsEmpty then [] else places @ featureFlags registryPort
+
+    let features =
+        if places.IsEmpty then
+            []
+        else
+            places @ featureFlags registryPort
     // Passes save the snapshots of shards.
-    let real = startSecured program securedPort ([ "--compaction-interval"; "500" ] @ features)
+    let real =
+        startSecured program securedPort ([ "--compaction-interval"; "500" ] @ features)
+
     let ports = { Bootstrap = real.Bootstrap; RegistryPort = registryPort }
-    { Real = real; Port = program.Port; SecuredPort = securedPort; Features = if places.IsEmpty then None else Some ports }
+
+    {
+        Real = real
+        Port = program.Port
+        SecuredPort = securedPort
+        Features = if places.IsEmpty then None else Some ports
+    }
 
 let private withFeatures (started: Started) (act: Ports -> Task) =
     started.Features |> Option.map act |> Option.defaultValue Task.CompletedTask
@@ -120,7 +133,12 @@ let private upgradeBeside (older: Started) (newer: Started) =
 
         try
             let! refusal = Running.fail newer.Real.Bootstrap [ "cluster"; "upgrade" ]
-            Expect.stringContains refusal $"broker 1 cannot read format level {FormatLevel.Highest}" "the older broker is named"
+
+            Expect.stringContains
+                refusal
+                $"broker 1 cannot read format level {FormatLevel.Highest}"
+                "the older broker is named"
+
             do! until "both versions take records" (fun () -> min ofOlder.Count ofNewer.Count >= 3)
             do! admin newer.Real "cluster upgrade --force"
             expectTooOld (older.Real.WaitForExit()) older.Real.Log
@@ -141,7 +159,12 @@ let private backUp (older: Program) (newer: Program) (places: string list) (back
     task {
         let restore = [ "restore"; older.Home.Engine; backup; "--yes" ] @ List.take 2 places
 
-        for program, arguments in [ older, restore; newer, restore; older, [ "check"; "--storage-engine"; backup ] ] do
+        for program, arguments in
+            [
+                older, restore
+                newer, restore
+                older, [ "check"; "--storage-engine"; backup ]
+            ] do
             let! ran = program.Run arguments
             Expect.equal ran.exitCode 0 (ran.output + ran.error)
     }
@@ -156,7 +179,10 @@ let private upgrade (releasedLevel: int, commit: string) (kind: string) =
         let home = { home with Environment = home.Environment @ data.Environment }
 
         let places =
-            if releasedLevel > 1 then [ "--data-store"; data.Engine; "--lake-url"; $"file://{scratch.Path}/lake" ] else []
+            if releasedLevel > 1 then
+                [ "--data-store"; data.Engine; "--lake-url"; $"file://{scratch.Path}/lake" ]
+            else
+                []
 
         let launch = launch places
         use older = new Program(released, home, 3)
@@ -197,7 +223,9 @@ let private upgrade (releasedLevel: int, commit: string) (kind: string) =
         let! dump = newer.Run [ "dump"; "--storage-engine"; home.Engine ]
 
         if releasedLevel = 1 then
-            Expect.isTrue (dump.output.Contains "(hidden)" && not (dump.output.Contains "salt=")) "a dump hides the keys"
+            Expect.isTrue
+                (dump.output.Contains "(hidden)" && not (dump.output.Contains "salt="))
+                "a dump hides the keys"
 
         let third = launch older securedPort
         use _ = third.Real
@@ -233,7 +261,13 @@ let private upgrade (releasedLevel: int, commit: string) (kind: string) =
         stop fourth
 
         let! refused =
-            older.Run [ "--listener-url"; "tcp://127.0.0.1:0"; "--storage-engine"; home.Engine; yield! places ]
+            older.Run [
+                "--listener-url"
+                "tcp://127.0.0.1:0"
+                "--storage-engine"
+                home.Engine
+                yield! places
+            ]
 
         expectTooOld refused.exitCode (refused.output + refused.error)
 

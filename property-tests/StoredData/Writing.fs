@@ -43,7 +43,11 @@ let private scenes = [
     { Name = "file-secured"; Shards = 1; Play = SecurityActs.secured false }
     { Name = "postgres-secured"; Shards = 1; Play = SecurityActs.secured true }
     { Name = "s3-secured"; Shards = 1; Play = SecurityActs.secured true }
-    { Name = "file-upgraded"; Shards = 1; Play = RareScenes.upgraded (Path.Combine(folder, "7038a09", "file-secured.gz")) }
+    {
+        Name = "file-upgraded"
+        Shards = 1
+        Play = RareScenes.upgraded (Path.Combine(folder, "7038a09", "file-secured.gz"))
+    }
     { Name = "file-shelved"; Shards = 1; Play = RareScenes.shelved }
     { Name = "site"; Shards = 2; Play = Sites.play }
 ]
@@ -58,13 +62,15 @@ let private describe (reader: Program) (name: string) (port: int) (writtenUntilM
             let serve flags port body =
                 task {
                     use _ = reader.Start(flags, port)
-                    do! (body () : Task)
+                    do! (body (): Task)
                 }
                 :> Task
 
             return! Sites.siteLines serve writtenUntilMs
         else
-            use real = reader.Start([ "--compaction-interval"; "86400000" ], Machine.freePort (), port)
+            use real =
+                reader.Start([ "--compaction-interval"; "86400000" ], Machine.freePort (), port)
+
             use broker = new DistantBroker(real.Bootstrap)
             return! observe broker port writtenUntilMs
     }

@@ -111,8 +111,10 @@ let private put (store: IStore) name (bytes: byte[]) =
     finish (store.Blobs.PutAsync(name, ReadOnlySequence bytes, none).AsTask())
 
 let private bytesOf (store: IStore) name =
-    let found = wait (Linq.AsyncEnumerable.FirstAsync(store.Blobs.ListAsync(name, none)).AsTask())
-    let bytes = Array.zeroCreate<byte> (int found.Length)
+    let found =
+        wait (Linq.AsyncEnumerable.FirstAsync(store.Blobs.ListAsync(name, none)).AsTask())
+
+    let bytes = Array.zeroCreate<byte>(int found.Length)
     finish (store.Blobs.ReadAsync(name, 0L, Memory bytes, none).AsTask())
     bytes
 
@@ -126,7 +128,10 @@ let private damaged = [
             broker.Produce(broker.Topic "orders", 0, 0uy, String('x', 2500))
             let state = broker.Cluster.Shards[0].Replica.Current.State
             Expect.isNonEmpty state.Ledger.Parts "a ledger"
-            Expect.isTrue ((broker.Partition(broker.Topic "orders", 0)).Pages.Exists(fun page -> page.Depth > 0)) "a branch")
+
+            Expect.isTrue
+                ((broker.Partition(broker.Topic "orders", 0)).Pages.Exists(fun page -> page.Depth > 0))
+                "a branch")
 
         let objectsOf name =
             onBlobs world name (fun store -> listed store.Blobs "data/")
@@ -158,12 +163,16 @@ let private damaged = [
 
     withBackup true "damaged records or schemas in entries leave a backup as it was" (fun world ->
         withBroker world "source" (fun broker ->
-            let schema = SchemaRequest("AVRO", """{"type":"fixed","name":"Precious","size":1}""", [||])
+            let schema =
+                SchemaRequest("AVRO", """{"type":"fixed","name":"Precious","size":1}""", [||])
+
             wait (broker.Cluster.Schemas.RegisterAsync("a", schema)) |> ignore
             produce broker [ 13..40 ]
 
             for size in 1..30 do
-                let later = SchemaRequest("AVRO", $$"""{"type":"fixed","name":"F","size":{{size}}}""", [||])
+                let later =
+                    SchemaRequest("AVRO", $$"""{"type":"fixed","name":"F","size":{{size}}}""", [||])
+
                 wait (broker.Cluster.Schemas.RegisterAsync($"s{size}", later)) |> ignore)
 
         for text in [ "Precious"; "order-13" ] do
@@ -216,7 +225,10 @@ let private older = [
     for what, hasMarks, lost, since in
         [
             "records", true, (fun broker -> produce broker [ 13 ]), ignore
-            "records, and has got more since", true, (fun broker -> produce broker [ 13 ]), (fun b -> produce b [ 1..3 ])
+            "records, and has got more since",
+            true,
+            (fun broker -> produce broker [ 13 ]),
+            (fun b -> produce b [ 1..3 ])
             "a setting", true, configure, ignore
             "records of a backup without marks", false, (fun broker -> produce broker [ 13 ]), ignore
         ] do
@@ -226,7 +238,8 @@ let private older = [
             renew world false
 
             if not hasMarks then
-                Directory.GetFiles(pathOf world "backup/marks", "source.*") |> Array.iter File.Delete
+                Directory.GetFiles(pathOf world "backup/marks", "source.*")
+                |> Array.iter File.Delete
 
             copyFiles world "old" "source"
             withBroker world "source" since
@@ -269,7 +282,10 @@ let private repaired = [
         let struct (shard, _) = wait (opened.OpenShardAsync("shard-0", none))
         let key = (Seq.head shard.Current.State.Partitions).Key
         let command = DeleteRecords [| { Partition = key; BeforeOffset = 2L } |]
-        wait (shard.SubmitAsync(command, Tansu.Adapters.Log.Payload.None, CheckedStore.Timeout)) |> ignore
+
+        wait (shard.SubmitAsync(command, Tansu.Adapters.Log.Payload.None, CheckedStore.Timeout))
+        |> ignore
+
         Expect.isGreaterThan shard.Current.TimeMs world.Clock.NowMs "the entry is later"
         finish (opened.DisposeAsync().AsTask())
         world.Copy("backup", "out", None, false) |> ignore
@@ -294,7 +310,8 @@ let private levels = [
 
 let private foreign = [
     withBackup true "a restore and a broker leave a person's files alone" (fun world ->
-        let segment = Path.GetFileName(Directory.GetFiles(pathOf world "backup/objects/data/shard-0")[0])
+        let segment =
+            Path.GetFileName(Directory.GetFiles(pathOf world "backup/objects/data/shard-0")[0])
 
         let files = [
             for store in [ "source"; "backup"; "new" ] do
@@ -342,7 +359,8 @@ let private foreign = [
         let key = Path.Combine(directory.Path, "tls.key")
 
         let ensure host =
-            Tansu.Host.Network.TrialCertificate.Ensure(directory.Path, [ host ], log) |> ignore
+            Tansu.Host.Network.TrialCertificate.Ensure(directory.Path, [ host ], log)
+            |> ignore
 
         Directory.CreateDirectory directory.Path |> ignore
         File.WriteAllText(key, "mine")

@@ -436,4 +436,10 @@ let private copying = [
 ]
 
 let tests =
-    testList "restoring" [ Histories.tests; Returning.tests; Backups.tests; RunningClients.tests; yield! erasing @ keeping @ copying ]
+    testList "restoring" [
+        Histories.tests
+        Returning.tests
+        Backups.tests
+        RunningClients.tests
+        yield! erasing @ keeping @ copying
+    ]

@@ -43,7 +43,12 @@ let private withDesk (world: World) name (steps: Desk -> unit) =
     let store = wait (world.Open.Invoke(world.Url name, StoreOptions.Default, none))
 
     let options =
-        ClusterOptions(AdvertisedHost = name, AdvertisedPort = 9092, OpenParent = world.Open, TimeProvider = world.Clock)
+        ClusterOptions(
+            AdvertisedHost = name,
+            AdvertisedPort = 9092,
+            OpenParent = world.Open,
+            TimeProvider = world.Clock
+        )
 
     let desk = wait (Desk.Open(store = store, options = options))
 
@@ -82,7 +87,10 @@ let private ids = [
                     for subject in [ "a"; ":.test:a" ] do
                         let text = $$"""{"type":"fixed","name":"F","size":{{size.Value}}}"""
                         let request = SchemaRequest("AVRO", text, [||])
-                        let struct (version, _) = wait (broker.Cluster.Schemas.RegisterAsync(subject, request))
+
+                        let struct (version, _) =
+                            wait (broker.Cluster.Schemas.RegisterAsync(subject, request))
+
                         subject, version.Id
                 ])
             |> List.concat
@@ -92,7 +100,9 @@ let private ids = [
 
     withSource "a producer's retry is no duplicate in a copy, and its lost records are an error" (fun world source ->
         let send (broker: Broker) sequence =
-            let builder = RecordBatchBuilder(ProducerId = 7L, ProducerEpoch = 0s, BaseSequence = sequence)
+            let builder =
+                RecordBatchBuilder(ProducerId = 7L, ProducerEpoch = 0s, BaseSequence = sequence)
+
             builder.Append(0L, ReadOnlyMemory [| 1uy |], ReadOnlyMemory [| 1uy |], ReadOnlySpan.Empty)
             let bytes, topic = builder.Build(), broker.Topic "orders"
 
@@ -121,50 +131,69 @@ let private ids = [
 ]
 
 let private consumers = [
-    withSource "a consumer learns where the records of its leader epoch end, also in a copy of a copy" (fun world source ->
-        produce source 3
+    withSource
+        "a consumer learns where the records of its leader epoch end, also in a copy of a copy"
+        (fun world source ->
+            produce source 3
 
-        let firstEpoch =
-            use first = copyOf world "source" "first" false
-            produce first 2
-            world.Copy("first", "second", None, true) |> ignore
-            RememberedIds.leaderEpoch first.Cluster.Catalog.EpochStarts
+            let firstEpoch =
+                use first = copyOf world "source" "first" false
+                produce first 2
+                world.Copy("first", "second", None, true) |> ignore
+                RememberedIds.leaderEpoch first.Cluster.Catalog.EpochStarts
 
-        do
-            use second = new Broker(world, "second")
-            produce second 4
+            do
+                use second = new Broker(world, "second")
+                produce second 4
 
-        withDesk world "second" (fun desk ->
-            let metadata: MetadataResponse = wait (desk.Ask(MetadataRequest(Topics = null), 12))
-            let topic = metadata.Topics |> Array.find (fun topic -> topic.Name = "orders")
-            let epoch = topic.Partitions[0].LeaderEpoch
-            Expect.isGreaterThan epoch firstEpoch "the epoch"
+            withDesk world "second" (fun desk ->
+                let metadata: MetadataResponse = wait (desk.Ask(MetadataRequest(Topics = null), 12))
+                let topic = metadata.Topics |> Array.find (fun topic -> topic.Name = "orders")
+                let epoch = topic.Partitions[0].LeaderEpoch
+                Expect.isGreaterThan epoch firstEpoch "the epoch"
 
-            let fetch known offset =
-                let partition =
-                    FetchRequest.FetchPartition(CurrentLeaderEpoch = known, FetchOffset = offset, PartitionMaxBytes = 9999)
+                let fetch known offset =
+                    let partition =
+                        FetchRequest.FetchPartition(
+                            CurrentLeaderEpoch = known,
+                            FetchOffset = offset,
+                            PartitionMaxBytes = 9999
+                        )
 
-                let topics = [| FetchRequest.FetchTopic(Topic = "orders", Partitions = [| partition |]) |]
-                let response: FetchResponse = wait (desk.Ask(FetchRequest(Topics = topics), 12))
-                response.Responses[0].Partitions[0]
+                    let topics = [| FetchRequest.FetchTopic(Topic = "orders", Partitions = [| partition |]) |]
+                    let response: FetchResponse = wait (desk.Ask(FetchRequest(Topics = topics), 12))
+                    response.Responses[0].Partitions[0]
 
-            Expect.equal (fetch 0 5L).ErrorCode ErrorCode.FencedLeaderEpoch "a consumer of the source"
+                Expect.equal (fetch 0 5L).ErrorCode ErrorCode.FencedLeaderEpoch "a consumer of the source"
 
-            for offset in 0L .. 8L do
-                let bytes = (fetch epoch offset).Records.Joined().ToArray()
-                Expect.equal (Buffers.Binary.BinaryPrimitives.ReadInt32BigEndian(ReadOnlySpan(bytes, 12, 4))) epoch "a batch"
+                for offset in 0L .. 8L do
+                    let bytes = (fetch epoch offset).Records.Joined().ToArray()
 
-            let endOf asked =
-                let partition = OffsetForLeaderEpochRequest.OffsetForLeaderPartition(CurrentLeaderEpoch = epoch, LeaderEpoch = asked)
+                    Expect.equal
+                        (Buffers.Binary.BinaryPrimitives.ReadInt32BigEndian(ReadOnlySpan(bytes, 12, 4)))
+                        epoch
+                        "a batch"
 
-                let topics = [|
-                    OffsetForLeaderEpochRequest.OffsetForLeaderTopic(Topic = "orders", Partitions = [| partition |])
-                |]
+                let endOf asked =
+                    let partition =
+                        OffsetForLeaderEpochRequest.OffsetForLeaderPartition(
+                            CurrentLeaderEpoch = epoch,
+                            LeaderEpoch = asked
+                        )
 
-                let response: OffsetForLeaderEpochResponse = wait (desk.Ask(OffsetForLeaderEpochRequest(Topics = topics), 4))
-                response.Topics[0].Partitions[0].EndOffset
+                    let topics = [|
+                        OffsetForLeaderEpochRequest.OffsetForLeaderTopic(
+                            Topic = "orders",
+                            Partitions = [| partition |]
+                        )
+                    |]
 
-            Expect.equal (List.map endOf [ 0; firstEpoch; epoch; epoch + 1 ]) [ 3L; 5L; 9L; -1L ] "the ends"))
+                    let response: OffsetForLeaderEpochResponse =
+                        wait (desk.Ask(OffsetForLeaderEpochRequest(Topics = topics), 4))
+
+                    response.Topics[0].Partitions[0].EndOffset
+
+                Expect.equal (List.map endOf [ 0; firstEpoch; epoch; epoch + 1 ]) [ 3L; 5L; 9L; -1L ] "the ends"))
 
     withSource "members of groups that a copy lacks are told to join again" (fun world _ ->
         world.Copy("source", "copy", None, false) |> ignore

@@ -9,12 +9,18 @@ open Tansu.Adapters.Stores
 /// Blocks follow one another only while the clock stands still.
 let private stopped = {
     new System.TimeProvider() with
-        override _.GetUtcNow() = System.DateTimeOffset.UnixEpoch.AddYears 50
+        override _.GetUtcNow() =
+            System.DateTimeOffset.UnixEpoch.AddYears 50
 }
 
 let private openBroker (space: MemorySpace) port =
     let options =
-        ClusterOptions(AdvertisedHost = "localhost", AdvertisedPort = port, ProducerIdBlockSize = 3, TimeProvider = stopped)
+        ClusterOptions(
+            AdvertisedHost = "localhost",
+            AdvertisedPort = port,
+            ProducerIdBlockSize = 3,
+            TimeProvider = stopped
+        )
 
     Cluster.OpenAsync(new MemoryStore(space, StoreOptions.Default), options, CancellationToken.None)
 

@@ -63,7 +63,12 @@ let private catalogAt (level: int) (catalog: CatalogState) =
     if level > 2 then
         { catalog with Level = level }
     elif level > 1 then
-        { catalog with Level = level; EpochStarts = [||]; Lake = { catalog.Lake with RecordOrigins = Map.empty } }
+        {
+            catalog with
+                Level = level
+                EpochStarts = [||]
+                Lake = { catalog.Lake with RecordOrigins = Map.empty }
+        }
     else
         let topics = [| for topic in catalog.TopicsById.Values -> topic.Id, withoutSpreads topic |]
 

@@ -92,7 +92,10 @@ let private lastAcl =
         task {
             use scratch = new Scratch()
             use broker = launch scratch []
-            let! _ = Running.run broker.Bootstrap (words "acl create ANONYMOUS --operation alter --cluster")
+
+            let! _ =
+                Running.run broker.Bootstrap (words "acl create ANONYMOUS --operation alter --cluster")
+
             let! _ = succeed broker.Bootstrap (words "acl create anna --producer --topic t")
             let! _ = succeed broker.Bootstrap (words "acl delete anna")
             let! deleted = Running.run broker.Bootstrap (words "acl delete ANONYMOUS")
@@ -109,7 +112,10 @@ let private lastAclOfResource =
         task {
             use scratch = new Scratch()
             use broker = launch scratch [ "ALLOW_EVERYONE_IF_NO_ACL_FOUND", "true" ]
-            let! _ = succeed broker.Bootstrap (words "acl create anna --operation read --topic t --topic u")
+
+            let! _ =
+                succeed broker.Bootstrap (words "acl create anna --operation read --topic t --topic u")
+
             let! _ = succeed broker.Bootstrap (words "acl delete anna --topic t")
             broker.Terminate() |> ignore
             Expect.isMatch broker.Log "WRN.* The last ACL of Topic t was deleted" "the log"
@@ -219,4 +225,11 @@ let private audit =
             })
 
 let tests =
-    testList "guarding" [ staysClosed; firstAcl; lastAcl; lastAclOfResource; Layer.slow atTerminal; audit ]
+    testList "guarding" [
+        staysClosed
+        firstAcl
+        lastAcl
+        lastAclOfResource
+        Layer.slow atTerminal
+        audit
+    ]
