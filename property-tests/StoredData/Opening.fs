@@ -239,8 +239,35 @@ let private exceptions: (string * string) list = [
     "ChunksReplacedEvent.Chunks.Object", onlyObject
     "ChunksReplacedEvent.Pages.Object", onlyObject
     "PageFreedEvent.Page.Object", onlyObject
+
+    for part in [ "LedgerChangedEvent.OldParts"; "LedgerChangedEvent.NewParts"; "ShardSnapshot.LedgerParts" ] do
+        $"{part}.FromMs", "zero unless a shard has more than 16,384 objects"
+        $"{part}.IsErased", "an erasure leaves an unchanged part only in a large shard"
+
+    for field in [ "PageFreedEvent.Listed"; "IndexBranchContent.Pages" ] do
+        $"{field}.Depth", "zero unless a partition has more than 64 pages"
+
+    for field in
+        [
+            "ChunksReplacedEvent.Chunks.IsDataObject"
+            "ConsumerTargetsAssignedEvent.Dropped"
+            "GroupMemberAdmittedEvent.Protocols"
+            "GroupMemberAdmittedEvent.Protocols.Metadata"
+            "GroupMemberAdmittedEvent.Protocols.Name"
+            "LedgerChangedEvent.OldParts.GarbageCount"
+            "LedgerChangedEvent.OldParts.GarbageSinceMs"
+            "PageFreedEvent.Listed.Position"
+            "RestoreAbandonedEvent.TopicId"
+            "ShardSnapshot.DeadPages.Depth"
+            "StreamsTopologySetEvent.Subtopologies.Changelogs.PartitionCount"
+            "TableReportedEvent.MissedOffsets"
+            "TableReportedEvent.Problem"
+        ] do
+        field, "no scene gives it a value yet; only `stored values` tests it"
+
     "EntryHeader.LinkAddress", "a hint for links between brokers, which released versions skip"
     @"file: ^tmp/$", "for files that have no name yet; emptied at the start"
+    @"file: ^room\.reserve$", "no released version writes it, and it holds nothing"
 ]
 
 let private expectNone (what: string) (missing: string seq) =

@@ -79,7 +79,7 @@ let upgraded (archive: string) (program: Program) =
     }
 
 /// Writes a partition with so many segments that its index has branches, and its shard a ledger. Then deletes the first
-/// records, which frees pages and changes the ledger.
+/// records, which frees pages and changes the ledger, and writes enough for another branch.
 let shelved (program: Program) =
     task {
         let flags = [
@@ -96,8 +96,8 @@ let shelved (program: Program) =
         do! admin real "cluster set-history 0 --execute"
         do! admin real "topic create paged --config retention.ms=-1"
         do! pages real client [ 0 ] 1400
-        do! deleteRecords client (place "paged" 0) 1100L
-        do! pages real client [ 0 ] 8
+        do! deleteRecords client (place "paged" 0) 1300L
+        do! pages real client [ 0 ] 500
         real.Kill()
         return now ()
     }
