@@ -2,7 +2,7 @@ namespace Tansu.Domain
 
 /// The room on the disk of a directory. Each level includes the ones before it.
 type RoomLevel =
-    /// Nothing is given up.
+    /// The broker gives up nothing.
     | Ample = 0
     /// The default history, the grace of garbage and spare files are given up.
     | Short = 1

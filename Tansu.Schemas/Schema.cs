@@ -71,7 +71,8 @@ public abstract class Schema
     /// <param name="json">Gets the value.</param>
     /// <param name="isReadable">Whether decimals, dates, times and UUIDs are as people write them.</param>
     /// <exception cref="SchemaException">The datum does not fit.</exception>
-    public abstract void Decode(ReadOnlyMemory<byte> datum, bool isFramed, Utf8JsonWriter json, bool isReadable = false);
+    public abstract void Decode(
+        ReadOnlyMemory<byte> datum, bool isFramed, Utf8JsonWriter json, bool isReadable = false);
 
     /// <summary>Makes a datum of a JSON value.</summary>
     /// <exception cref="SchemaException">The value does not fit.</exception>

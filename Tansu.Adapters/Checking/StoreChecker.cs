@@ -41,10 +41,14 @@ public sealed class StoreChecker(Func<StoreOptions, Task<IStore>> openAsync, Sto
     /// <summary>The bytes of records that the check has read.</summary>
     public long CheckedBytes => Interlocked.Read(ref _checkedBytes);
 
-    /// <summary>Whether <see cref="CheckAsync"/> reads records. A restore has had them checked before it commits.</summary>
+    /// <summary>
+    /// Whether <see cref="CheckAsync"/> reads records. A restore has had them checked before it commits.
+    /// </summary>
     internal bool ReadsRecords { get; set; } = true;
 
-    /// <summary>Checks the records of a state that no log has yet, and returns the first finding; null for none.</summary>
+    /// <summary>
+    /// Checks the records of a state that no log has yet, and returns the first finding; null for none.
+    /// </summary>
     internal async Task<Finding?> CheckRecordsAsync(
         ShardState state, RecordsReader reader, CancellationToken cancellationToken)
     {
@@ -162,7 +166,8 @@ public sealed class StoreChecker(Func<StoreOptions, Task<IStore>> openAsync, Sto
             {
                 var known = (await opened.OpenCatalogAsync(cancellationToken)).Current;
                 _catalog = known.State;
-                await RequireWholeAsync(known.EntryNumber, () => Task.FromResult(LogGuard.FindEntries(_hasShardEntries)));
+                await RequireWholeAsync(
+                    known.EntryNumber, () => Task.FromResult(LogGuard.FindEntries(_hasShardEntries)));
                 if (await IsUnfinishedAsync(opened, known, cancellationToken))
                 {
                     Note(UnusedCopy.Unfinished(store).Message);

@@ -356,7 +356,8 @@ internal static class ClusterOpener
 
         async Task ProveAsync(LogGuard? begun, Func<Task>? catchUpAsync, CancellationToken token)
         {
-            await (begun?.ProveAtStartAsync(replica, () => LogGuard.FindObjectAsync(store.Blobs, log.Name, token), catchUpAsync, token)
+            await (begun?.ProveAtStartAsync(
+                replica, () => LogGuard.FindObjectAsync(store.Blobs, log.Name, token), catchUpAsync, token)
                 ?? Task.CompletedTask);
             observer.Guard = begun;
         }

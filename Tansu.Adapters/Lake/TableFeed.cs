@@ -131,7 +131,8 @@ internal sealed class TableFeed(Func<int, (Partition State, RecordsReader Reader
         try
         {
             using var records = new RecordReader(batch, maxDecompressedBytes);
-            for (var place = default(RecordReader.Place); TryRead(records, partition, ref place, out var record, out var problem);)
+            for (var place = default(RecordReader.Place);
+                TryRead(records, partition, ref place, out var record, out var problem);)
             {
                 if (record.Offset >= next)
                 {

@@ -101,7 +101,11 @@ internal sealed class DeadLetters(Cluster cluster, ClusterOptions options)
                         Header("offset", $"{offset}"),
                         Header("group", groupId),
                         Header("delivery.count", $"{letter.Dead.Deliveries}"),
-                        Header("message", letter.IsRejected ? "Offset rejected by client." : "Offset delivery count exceeded the threshold."),
+                        Header(
+                            "message",
+                            letter.IsRejected
+                                ? "Offset rejected by client."
+                                : "Offset delivery count exceeded the threshold."),
                     ]);
                 }
 

@@ -55,7 +55,8 @@ internal sealed class StoreMarks(IBlobStore objects, Action<string>? onDamage)
     }
 
     /// <summary>Reads an entry that a log of a backup's source has had, with its time; null if none is noted.</summary>
-    public async Task<(long Entry, long TimeMs)?> ReadSourceAsync(string logName, CancellationToken cancellationToken) =>
+    public async Task<(long Entry, long TimeMs)?> ReadSourceAsync(
+        string logName, CancellationToken cancellationToken) =>
         await ReadAsync(Source + logName, 2 * sizeof(long), cancellationToken) is { } content
             ? (BinaryPrimitives.ReadInt64LittleEndian(content),
                 BinaryPrimitives.ReadInt64LittleEndian(content.AsSpan(sizeof(long))))

@@ -55,7 +55,8 @@ public static class StoreVerifier
     /// Checks the reads that a restart needs: saves snapshots of a scratch log, opens the log anew, and loads them.
     /// Then writes, reads, lists and deletes an object. Fails as <see cref="VerifyAsync"/> does.
     /// </summary>
-    public static async Task VerifyRestartAsync(IStore store, StorePatience patience, CancellationToken cancellationToken)
+    public static async Task VerifyRestartAsync(
+        IStore store, StorePatience patience, CancellationToken cancellationToken)
     {
         ArgumentNullException.ThrowIfNull(store);
         ArgumentNullException.ThrowIfNull(patience);
@@ -78,7 +79,8 @@ public static class StoreVerifier
         {
             if (store is IScratchLogs scratch)
             {
-                await CleanUpAsync(scratch, name, Restarts, Restarts, attempts: 0, cancellationToken).ConfigureAwait(false);
+                await CleanUpAsync(scratch, name, Restarts, Restarts, attempts: 0, cancellationToken)
+                    .ConfigureAwait(false);
             }
         }
 
@@ -88,13 +90,15 @@ public static class StoreVerifier
         {
             await using var log = await store.OpenLogAsync(name, cancellationToken).ConfigureAwait(false);
             if ((await log.ReadHeadsAsync(number - 1, 1, cancellationToken).ConfigureAwait(false)).Count == 0
-                && await log.TryAppendAsync(number, new(content, 0, 1), default, cancellationToken).ConfigureAwait(false)
+                && await log.TryAppendAsync(number, new(content, 0, 1), default, cancellationToken)
+                    .ConfigureAwait(false)
                     != AppendOutcome.Appended)
             {
                 throw new StoreUnavailableException($"{store.Description} did not confirm an entry; try again.");
             }
 
-            await log.SaveSnapshotAsync(number, new ReadOnlySequence<byte>(content), cancellationToken).ConfigureAwait(false);
+            await log.SaveSnapshotAsync(number, new ReadOnlySequence<byte>(content), cancellationToken)
+                .ConfigureAwait(false);
         }
 
         async Task LoadAsync(long number, byte[] content)

@@ -34,7 +34,11 @@ internal sealed partial class RegistryClient
     /// <summary>Looks up a version of a subject, or the <see cref="Latest"/>.</summary>
     public async Task<RegisteredSchema?> VersionAsync(
         string subject, int version, bool withDeleted, CancellationToken cancellationToken) =>
-        await OwnAsync(subject, await SearchAsync(subject, version, withDeleted, cancellationToken), withDeleted, cancellationToken);
+        await OwnAsync(
+            subject,
+            await SearchAsync(subject, version, withDeleted, cancellationToken),
+            withDeleted,
+            cancellationToken);
 
     /// <summary>Does the same, but a subject of that name in another context may answer, as for serializers.</summary>
     public Task<RegisteredSchema?> SearchAsync(

@@ -161,7 +161,8 @@ internal sealed class Broker(Cluster cluster, BrokerSettings settings, ILogger l
             S3TrimGrace = trimGrace > LeastTrimGrace ? trimGrace : LeastTrimGrace,
         };
         var store = await patience.RunAsync(
-            () => openStore?.Invoke(storeOptions) ?? StoreUrl.OpenAsync(url, storeOptions with { KeepsRoom = true }, cancellationToken),
+            () => openStore?.Invoke(storeOptions)
+                ?? StoreUrl.OpenAsync(url, storeOptions with { KeepsRoom = true }, cancellationToken),
             cancellationToken);
         var disk = (store as FileStore)?.Room;
         var stores = store;
@@ -195,7 +196,8 @@ internal sealed class Broker(Cluster cluster, BrokerSettings settings, ILogger l
                 Disk = disk,
 
                 // A segment has half of this memory, and must fit into the working room of a small disk.
-                CompactionMemoryBytes = Math.Min(memory.CompactionBytes, Math.Max(1 << 20, disk?.WorkingBytes ?? long.MaxValue)),
+                CompactionMemoryBytes = Math.Min(
+                    memory.CompactionBytes, Math.Max(1 << 20, disk?.WorkingBytes ?? long.MaxValue)),
                 Lake = lake,
                 WorkBytes = memory.WorkBytes,
                 LakeMemoryBytes = memory.LakeBytes,

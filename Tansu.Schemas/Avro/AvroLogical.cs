@@ -29,7 +29,8 @@ internal enum LogicalKind
 /// <param name="Precision">The most digits of a decimal.</param>
 /// <param name="Scale">The digits after a decimal's point.</param>
 /// <param name="Size">The length of a fixed; null for other types.</param>
-internal sealed record AvroLogical(LogicalKind Kind, long UnitNanos = 1, int Precision = 0, int Scale = 0, int? Size = null)
+internal sealed record AvroLogical(
+    LogicalKind Kind, long UnitNanos = 1, int Precision = 0, int Scale = 0, int? Size = null)
 {
     private const long Milli = 1_000_000, Micro = 1000;
 
@@ -41,9 +42,12 @@ internal sealed record AvroLogical(LogicalKind Kind, long UnitNanos = 1, int Pre
     {
         LogicalKind.Date => "write a date such as \"2026-01-31\"",
         LogicalKind.Time => $"write a time such as \"12:30:45{Fraction}\", with no more digits",
-        LogicalKind.Timestamp => $"write a time with its zone, such as \"2026-01-31T12:30:45{Fraction}Z\", with no more digits",
-        LogicalKind.LocalTimestamp => $"write a time without a zone, such as \"2026-01-31T12:30:45{Fraction}\", with no more digits",
-        LogicalKind.Decimal => $"write a number with at most {Precision - Scale} digits before its point and {Scale} after it",
+        LogicalKind.Timestamp =>
+            $"write a time with its zone, such as \"2026-01-31T12:30:45{Fraction}Z\", with no more digits",
+        LogicalKind.LocalTimestamp =>
+            $"write a time without a zone, such as \"2026-01-31T12:30:45{Fraction}\", with no more digits",
+        LogicalKind.Decimal =>
+            $"write a number with at most {Precision - Scale} digits before its point and {Scale} after it",
         LogicalKind.BigDecimal => "write a number such as 4.50",
         LogicalKind.Uuid => "write a UUID such as \"123e4567-e89b-12d3-a456-426614174000\"",
         _ => "a duration, or a decimal without a valid precision and scale, takes only bytes: write each as \\u00XX",
@@ -77,10 +81,12 @@ internal sealed record AvroLogical(LogicalKind Kind, long UnitNanos = 1, int Pre
     }
 
     /// <summary>Whether a JSON string has an escape for each character, which marks it as bytes.</summary>
-    public static bool IsEscaped(ReadOnlySpan<byte> json, string text) => text is not "" && json.Length == 2 + (EscapeLength * text.Length);
+    public static bool IsEscaped(ReadOnlySpan<byte> json, string text) =>
+        text is not "" && json.Length == 2 + (EscapeLength * text.Length);
 
     /// <summary>Makes the JSON string that <see cref="IsEscaped"/>.</summary>
-    public static string Escaped(string text) => $"\"{string.Concat(text.Select(static letter => $"\\u{(int)letter:X4}"))}\"";
+    public static string Escaped(string text) =>
+        $"\"{string.Concat(text.Select(static letter => $"\\u{(int)letter:X4}"))}\"";
 
     /// <summary>
     /// Whether a string was more likely typed by a person than printed for bytes, such as "4.50", "4,50" or "n/a".
@@ -96,7 +102,8 @@ internal sealed record AvroLogical(LogicalKind Kind, long UnitNanos = 1, int Pre
         && Written.Number(text) is not null
         && !(text.Split('.') is [[.., >= '0' and <= '9'], [>= '0' and <= '9', ..]])
         && text.Length == (Size ?? text.Length)
-        && Written.DigitsOf(new BigInteger(Encoding.Latin1.GetBytes(text), isUnsigned: false, isBigEndian: true)) <= Precision;
+        && Written.DigitsOf(new BigInteger(Encoding.Latin1.GetBytes(text), isUnsigned: false, isBigEndian: true))
+            <= Precision;
 
     /// <summary>Reads a date or a time; null if the type has no such value.</summary>
     public long? NumberOf(string text)
@@ -117,12 +124,16 @@ internal sealed record AvroLogical(LogicalKind Kind, long UnitNanos = 1, int Pre
     {
         switch (Kind)
         {
-            case LogicalKind.Uuid when Guid.TryParseExact(text, "D", out var uuid) || Guid.TryParseExact(text, "N", out uuid):
+            case LogicalKind.Uuid when Guid.TryParseExact(text, "D", out var uuid)
+                || Guid.TryParseExact(text, "N", out uuid):
                 return uuid.ToByteArray(bigEndian: true);
-            case LogicalKind.Decimal when Written.Unscaled(text, Scale) is { } unscaled && Written.DigitsOf(unscaled) <= Precision:
+            case LogicalKind.Decimal when Written.Unscaled(text, Scale) is { } unscaled
+                && Written.DigitsOf(unscaled) <= Precision:
                 var least = unscaled.ToByteArray(isUnsigned: false, isBigEndian: true);
                 var padding = (Size ?? least.Length) - least.Length;
-                return padding is < 0 or > Written.MaxDigits ? null : [.. Enumerable.Repeat((byte)(unscaled.Sign < 0 ? 0xFF : 0), padding), .. least];
+                return padding is < 0 or > Written.MaxDigits
+                    ? null
+                    : [.. Enumerable.Repeat((byte)(unscaled.Sign < 0 ? 0xFF : 0), padding), .. least];
             case LogicalKind.BigDecimal when Written.Number(text) is var (digits, scale):
                 var bytes = new List<byte>();
                 bytes.AddVarint(Wire.ToZigZag(digits.GetByteCount()));
@@ -139,7 +150,9 @@ internal sealed record AvroLogical(LogicalKind Kind, long UnitNanos = 1, int Pre
     {
         LogicalKind.Date => Written.DateText(number),
         LogicalKind.Time => Written.TimeText((Int128)number * UnitNanos),
-        _ => Written.TimestampText((Int128)number * UnitNanos) is { } text ? text + (Kind == LogicalKind.Timestamp ? "Z" : "") : null,
+        _ => Written.TimestampText((Int128)number * UnitNanos) is { } text
+            ? text + (Kind == LogicalKind.Timestamp ? "Z" : "")
+            : null,
     };
 
     /// <summary>Prints a decimal or a UUID; null if the bytes are none.</summary>

@@ -46,7 +46,8 @@ internal ref partial struct AvroReader
     public static string? BigDecimalText(ReadOnlySpan<byte> bytes)
     {
         var reader = new AvroReader(bytes, json: null);
-        return reader.Number(out var length) && reader.Take(length, out var digits) && reader.Number(out var scale) && reader._rest.IsEmpty
+        return reader.Number(out var length) && reader.Take(length, out var digits) && reader.Number(out var scale)
+            && reader._rest.IsEmpty
             ? Written.NumberText(digits, scale)
             : null;
     }

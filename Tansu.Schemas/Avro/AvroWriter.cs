@@ -166,7 +166,8 @@ internal sealed class AvroWriter
         // A float would round a number of which a double keeps more digits.
         if (value.ValueKind == JsonValueKind.Number && _defaults == 0 && union.Positions!.ContainsKey("double")
             && value.TryGetSingle(out var single) && value.TryGetDouble(out var real)
-            && real != single && real != double.Parse(single.ToString(CultureInfo.InvariantCulture), CultureInfo.InvariantCulture))
+            && real != single
+            && real != double.Parse(single.ToString(CultureInfo.InvariantCulture), CultureInfo.InvariantCulture))
         {
             tries = tries.Where(one => union.Parts[one.Branch].Kind != AvroKind.Float);
         }
@@ -203,15 +204,22 @@ internal sealed class AvroWriter
     private bool LogicalBytes(AvroType type, AvroLogical logical, JsonElement value)
     {
         var text = value.GetString()!;
-        return !logical.LooksWritten(text) || AvroLogical.IsEscaped(JsonMarshal.GetRawUtf8Value(value), text) ? Bytes(type, text)
-            : _defaults > 0 ? Advise(value, "Avro reads the characters of this default as bytes, so give the field a value")
-            : logical.IsAmbiguous(text) ? Advise(value, $"it may be a number or bytes: write {text} without quotes, or the bytes as {AvroLogical.Escaped(text)}")
+        return !logical.LooksWritten(text) || AvroLogical.IsEscaped(JsonMarshal.GetRawUtf8Value(value), text)
+            ? Bytes(type, text)
+            : _defaults > 0
+                ? Advise(value, "Avro reads the characters of this default as bytes, so give the field a value")
+            : logical.IsAmbiguous(text)
+                ? Advise(
+                    value,
+                    $"it may be a number or bytes: write {text} without quotes, "
+                        + $"or the bytes as {AvroLogical.Escaped(text)}")
             : WrittenBytes(type, logical, value, text);
     }
 
-    private bool WrittenBytes(AvroType type, AvroLogical logical, JsonElement value, string text) => logical.BytesOf(text) is { } bytes
-        ? (type.Kind == AvroKind.Fixed || Number(bytes.Length)) && Raw(bytes)
-        : Advise(value, logical.Advice);
+    private bool WrittenBytes(AvroType type, AvroLogical logical, JsonElement value, string text) =>
+        logical.BytesOf(text) is { } bytes
+            ? (type.Kind == AvroKind.Fixed || Number(bytes.Length)) && Raw(bytes)
+            : Advise(value, logical.Advice);
 
     private bool Bytes(AvroType type, string text)
     {
@@ -266,7 +274,8 @@ internal sealed class AvroWriter
 
     private bool Mismatch(AvroType type, JsonElement value) => Fail($"{Brief(value)} does not fit {type}");
 
-    private bool Advise(JsonElement value, string advice) => Fail($"{Brief(value)} does not fit: {advice}", isAdvice: true);
+    private bool Advise(JsonElement value, string advice) =>
+        Fail($"{Brief(value)} does not fit: {advice}", isAdvice: true);
 
     private bool Within(string step)
     {

@@ -158,7 +158,8 @@ internal sealed class JsonEncoder(Message root)
 
     private Item ItemOf(Field field, JsonElement value, int depth) => (field.Type, value.ValueKind) switch
     {
-        (FieldType.Message, JsonValueKind.String or JsonValueKind.Number) when WrittenTypes.AdviceFor(field) is { } advice =>
+        (FieldType.Message, JsonValueKind.String or JsonValueKind.Number)
+            when WrittenTypes.AdviceFor(field) is { } advice =>
             field.With(WrittenTypes.MessageOf(field, value.ToString()) ?? throw Invalid($"must be {advice}")),
         (FieldType.Message or FieldType.Group, _) => field.With(Encode(field.Message!, value, depth + 1)),
         (FieldType.Bool, JsonValueKind.True or JsonValueKind.False) => field.With(value.GetBoolean() ? 1UL : 0),

@@ -41,7 +41,8 @@ internal static class WrittenTypes
 
         return items is null ? null : [.. bytes];
 
-        Item[] Numbers(params long[] numbers) => [.. numbers.Select((number, index) => parts[index].With((ulong)number))];
+        Item[] Numbers(params long[] numbers) =>
+            [.. numbers.Select((number, index) => parts[index].With((ulong)number))];
     }
 
     /// <summary>Prints a message; null if its type has no text, or its value is out of range.</summary>
@@ -56,21 +57,29 @@ internal static class WrittenTypes
             GoogleDecimal when partOf(1).Text is var text && Written.Number(text) is not null => text,
             Date when string.Create(CultureInfo.InvariantCulture, $"{Part(1):D4}-{Part(2):D2}-{Part(3):D2}") is var text
                 && Written.Date(text) is not null => text,
-            Time when (Part(1), Part(2), Part(3), Part(4)) is ( >= 0 and < 24, >= 0 and < 60, >= 0 and < 60, >= 0 and < 1_000_000_000) =>
+            Time when (Part(1), Part(2), Part(3), Part(4))
+                is ( >= 0 and < 24, >= 0 and < 60, >= 0 and < 60, >= 0 and < 1_000_000_000) =>
                 Written.TimeText((((Part(1) * 3600L) + (Part(2) * 60) + Part(3)) * Written.NanosPerSecond) + Part(4)),
             _ => null,
         };
     }
 
-    private static string? NameOf(Field field) => field.Message is { File.IsBuiltIn: true } message ? message.FullName : null;
+    private static string? NameOf(Field field) =>
+        field.Message is { File.IsBuiltIn: true } message ? message.FullName : null;
 
     // Readers such as Kafka Connect expect the scale that the field's option names.
     private static Item[]? DecimalOf(Field field, string text)
     {
         var (parts, precision) = (field.Message!.Fields, ProtobufNode.Parameter(field, "precision"));
-        var scale = ProtobufNode.Parameter(field, "scale") ?? (precision is null ? Written.Number(text)?.Scale : 0) ?? 0;
-        return Written.Unscaled(text, scale) is BigInteger unscaled && Written.DigitsOf(unscaled) is var digits && !(digits > precision)
-            ? [parts[0].With(unscaled.ToByteArray(isUnsigned: false, isBigEndian: true)), parts[1].With((ulong)digits), parts[2].With((ulong)scale)]
+        var scale = ProtobufNode.Parameter(field, "scale")
+            ?? (precision is null ? Written.Number(text)?.Scale : 0) ?? 0;
+        return Written.Unscaled(text, scale) is BigInteger unscaled && Written.DigitsOf(unscaled) is var digits
+            && !(digits > precision)
+            ? [
+                parts[0].With(unscaled.ToByteArray(isUnsigned: false, isBigEndian: true)),
+                parts[1].With((ulong)digits),
+                parts[2].With((ulong)scale),
+            ]
             : null;
     }
 }

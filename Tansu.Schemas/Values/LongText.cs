@@ -3,7 +3,9 @@ using System.Text.Json;
 
 namespace Tansu.Schemas.Values;
 
-/// <summary>Writes a datum's strings in pieces, since the writer takes six times a string's size to escape it.</summary>
+/// <summary>
+/// Writes a datum's strings in pieces, since the writer takes six times a string's size to escape it.
+/// </summary>
 internal static class LongText
 {
     private const int PieceBytes = 16 * 1024;

@@ -27,7 +27,8 @@ internal static class Written
     {
         var (mark, exponent) = (text.AsSpan().IndexOfAny('e', 'E'), 0);
         if (text.Length > MaxDigits + 16 || text.AsSpan().ContainsAnyExcept(NumberLetters)
-            || (mark >= 0 && !int.TryParse(text.AsSpan(mark + 1), NumberStyles.AllowLeadingSign, Invariant, out exponent))
+            || (mark >= 0
+                && !int.TryParse(text.AsSpan(mark + 1), NumberStyles.AllowLeadingSign, Invariant, out exponent))
             || exponent is > MaxDigits or < -MaxDigits)
         {
             return null;
@@ -109,7 +110,8 @@ internal static class Written
         var hasFraction = text is [_, _, _, _, _, _, _, _, '.', _, ..];
         var fraction = hasFraction ? text[9..].TrimEnd('0') : "";
         return fraction.Length <= 9 && !fraction.ContainsAnyExceptInRange('0', '9')
-            && TimeOnly.TryParseExact(hasFraction ? text[..8] : text, ClockFormats, Invariant, DateTimeStyles.None, out var time)
+            && TimeOnly.TryParseExact(
+                hasFraction ? text[..8] : text, ClockFormats, Invariant, DateTimeStyles.None, out var time)
             ? (time.Ticks * TimeSpan.NanosecondsPerTick) + long.Parse(fraction.ToString().PadRight(9, '0'), Invariant)
             : null;
     }
@@ -133,7 +135,8 @@ internal static class Written
         var clock = text[11..];
         var (zone, offset) = (clock.IndexOfAny("Zz+-"), TimeSpan.Zero);
         if (hasZone != (zone >= 0) || (hasZone && clock[zone..] is not ("Z" or "z")
-            && !(clock[zone] is '+' or '-' && TimeSpan.TryParseExact(clock[(zone + 1)..], ZoneFormats, Invariant, out offset))))
+            && !(clock[zone] is '+' or '-'
+                && TimeSpan.TryParseExact(clock[(zone + 1)..], ZoneFormats, Invariant, out offset))))
         {
             return null;
         }

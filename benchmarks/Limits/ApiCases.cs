@@ -54,7 +54,8 @@ internal static class ApiCases
         {
             var key = ApiKeys.All.First(api => api.Name == line[0]).Key;
             var (clock, answered) = (Stopwatch.StartNew(), 0);
-            foreach (var frame in new WideRequest(line, topicId, run.Size).Frames(served.First(api => api.ApiKey == key).MaxVersion))
+            foreach (var frame in new WideRequest(line, topicId, run.Size)
+                .Frames(served.First(api => api.ApiKey == key).MaxVersion))
             {
                 sent += Clients;
                 await LimitRun.SideBySideAsync(Clients, _ =>

@@ -57,7 +57,8 @@ internal static class HttpCases
             var answer = (Status: (int)response.StatusCode, Body: await response.Content.ReadAsByteArrayAsync());
             return answer.Status == 500 ? throw Failure(method, target, answer.Status, answer.Body) : answer;
         }
-        catch (HttpRequestException closed) when (body.Length > 0 && closed.HttpRequestError != HttpRequestError.ConnectionError)
+        catch (HttpRequestException closed)
+            when (body.Length > 0 && closed.HttpRequestError != HttpRequestError.ConnectionError)
         {
             return (0, []);
         }
@@ -76,8 +77,12 @@ internal static class HttpCases
         if (name is "registry-answers")
         {
             // Each of these subjects has the schema with the id 4.
-            await Parallel.ForAsync(0, 100 * run.Size, new ParallelOptions { MaxDegreeOfParallelism = 30 }, async (at, _) =>
-                await RegisterAsync(run, $"{at}".PadRight(500, 's'), LargeInputs.Schema("AVRO", "'int'")));
+            await Parallel.ForAsync(
+                0,
+                100 * run.Size,
+                new ParallelOptions { MaxDegreeOfParallelism = 30 },
+                async (at, _) =>
+                    await RegisterAsync(run, $"{at}".PadRight(500, 's'), LargeInputs.Schema("AVRO", "'int'")));
         }
         else if (name is not "registry-bodies")
         {
@@ -91,7 +96,8 @@ internal static class HttpCases
             }
 
             // The record has the first schema, and makes a table with the most columns.
-            run.CreateTopics(["avro"], 1, ("tansu.lake", "iceberg"), ("tansu.lake.schema", "id"), ("tansu.lake.commit.ms", "1000"));
+            run.CreateTopics(
+                ["avro"], 1, ("tansu.lake", "iceberg"), ("tansu.lake.schema", "id"), ("tansu.lake.commit.ms", "1000"));
             RecordCases.Produce(run, "avro", RecordCases.BatchOf([0, 0, 0, 0, 1, .. new byte[24_000]]));
             await RecordCases.UntilTablesAsync(run);
         }
@@ -117,7 +123,8 @@ internal static class HttpCases
                 var body = LargeInputs.Body(name.TrimEnd('!'));
                 var answers = await Task.WhenAll(
                     Enumerable.Range(0, run.Size).Select(_ => SendAsync(port, method, target, body, token)));
-                Array.ForEach(answers, answer => statuses[answer.Status] = statuses.GetValueOrDefault(answer.Status) + 1);
+                Array.ForEach(
+                    answers, answer => statuses[answer.Status] = statuses.GetValueOrDefault(answer.Status) + 1);
                 if (name.EndsWith('!') && !Array.Exists(answers, static answer => answer.Status == 200))
                 {
                     throw Failure(method, $"{target} {name}", answers[0].Status, answers[0].Body);
@@ -135,7 +142,10 @@ internal static class HttpCases
         var port = run.Broker.RegistryPort;
         var head = $"POST /subjects/avro HTTP/1.1\r\nHost: localhost\r\nContent-Length: {BodyBytes}\r\n\r\n";
         byte[][] requests =
-            [[.. Encoding.ASCII.GetBytes(head), .. new byte[100_000]], [.. "GET /schemas HTTP/1.1\r\nHost: localhost\r\n\r\n"u8]];
+        [
+            [.. Encoding.ASCII.GetBytes(head), .. new byte[100_000]],
+            [.. "GET /schemas HTTP/1.1\r\nHost: localhost\r\n\r\n"u8],
+        ];
         var stalled = new ConcurrentBag<SerialClient>();
         try
         {

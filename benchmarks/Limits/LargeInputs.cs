@@ -17,21 +17,32 @@ internal static class LargeInputs
         "metadata-zeros" => Contract($"[{Repeat("0", 1_000_000)}]"),
         "metadata-objects" => Contract($"[{Repeat("{}", 40_000)}]"),
         "avro" => Schema("AVRO", AvroRecord(24_000, static at => $"{{'name':'field_{at}','type':'string'}}")),
-        "avro-symbols" => Schema("AVRO", $"{{'type':'enum','name':'E','symbols':[{Join(110_000, static at => $"'s{at:x}'")}]}}"),
+        "avro-symbols" => Schema(
+            "AVRO", $"{{'type':'enum','name':'E','symbols':[{Join(110_000, static at => $"'s{at:x}'")}]}}"),
         "avro-zeros" => Schema("AVRO", $"{{'type':'int','x':[{Repeat("0", 250_000)}]}}"),
         "avro-aliases" => Schema(
-            "AVRO", $"{{'type':'fixed','size':1,'name':'{new string('n', 500)}.F','aliases':[{Join(7000, static at => $"'a{at}'")}]}}"),
+            "AVRO",
+            $"{{'type':'fixed','size':1,'name':'{new string('n', 500)}.F',"
+                + $"'aliases':[{Join(7000, static at => $"'a{at}'")}]}}"),
         "avro-nested" => Schema("AVRO", new string('[', 100_000)),
         "defaults" => Schema("AVRO", "{'type':'array','items':"
-            + AvroRecord(1, static _ => $"{{'name':'f','type':'string','default':'{new string('x', 100_000)}'}}") + "}"),
-        "json" => Schema("JSON", $"{{'properties':{{{Join(25_000, static at => $"'field_{at}':{{'type':'string'}}")}}}}}"),
+            + AvroRecord(1, static _ => $"{{'name':'f','type':'string','default':'{new string('x', 100_000)}'}}")
+            + "}"),
+        "json" => Schema(
+            "JSON", $"{{'properties':{{{Join(25_000, static at => $"'field_{at}':{{'type':'string'}}")}}}}}"),
         "json-subschemas" => Schema(
             "JSON", $"{{'enum':[{Join(99_000, static at => $"{at}")}],'anyOf':[{Repeat("{}", 29_000)}]}}"),
         "json-patterns" => Schema("JSON", "{'pattern':'a{49000}b{49000}'}"),
         "json-zeros" => Schema("JSON", $"{{'const':[{Repeat("0", 250_000)}]}}"),
-        "references" => Schema("JSON", "{'$ref':'r0'}", $",'references':[{Join(256, static at => $"{{'name':'r{at}','subject':'json','version':1}}")}]"),
+        "references" => Schema(
+            "JSON",
+            "{'$ref':'r0'}",
+            $",'references':[{Join(256, static at => $"{{'name':'r{at}','subject':'json','version':1}}")}]"),
         "protobuf" => Schema("PROTOBUF", "syntax = 'proto3';" + Join(
-            300, static at => $"message M{at} {{ {Join(100, static field => $"string field_{field} = {field + 1};", "\n")} }}", "\n")),
+            300,
+            static at =>
+                $"message M{at} {{ {Join(100, static field => $"string field_{field} = {field + 1};", "\n")} }}",
+            "\n")),
         "protobuf-messages" => Schema("PROTOBUF", Join(35_000, static at => $"message M{at}{{}}", "")),
         "protobuf-ranges" => Schema("PROTOBUF", $"message M {{ reserved {Repeat("1", 250_000)}; }}"),
         "protobuf-descriptor" => Schema("PROTOBUF", Convert.ToBase64String(Repeat([0x22, 0], 390_000))),
@@ -40,7 +51,9 @@ internal static class LargeInputs
 
     /// <summary>Makes the body that registers a schema, with further fields.</summary>
     public static byte[] Schema(string format, string text, string further = "") => Bytes(
-        $"{{'schemaType':'{format}','schema':'{text.Replace("'", "\\'", StringComparison.Ordinal).Replace("\n", "\\n", StringComparison.Ordinal)}'{further}}}");
+        $"{{'schemaType':'{format}','schema':'"
+        + text.Replace("'", "\\'", StringComparison.Ordinal).Replace("\n", "\\n", StringComparison.Ordinal)
+        + $"'{further}}}");
 
     public static string AvroRecord(int fields, Func<int, string> field) =>
         $"{{'type':'record','name':'R','fields':[{Join(fields, field)}]}}";
@@ -50,7 +63,8 @@ internal static class LargeInputs
 
     public static string Repeat(string item, int count) => string.Join(',', Enumerable.Repeat(item, count));
 
-    public static byte[] Repeat(byte[] item, int count) => [.. Enumerable.Repeat(item, count).SelectMany(static bytes => bytes)];
+    public static byte[] Repeat(byte[] item, int count) =>
+        [.. Enumerable.Repeat(item, count).SelectMany(static bytes => bytes)];
 
     public static byte[] Bytes(string json) => Encoding.UTF8.GetBytes(json.Replace('\'', '"'));
 

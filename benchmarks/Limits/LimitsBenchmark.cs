@@ -18,7 +18,8 @@ internal static class LimitsBenchmark
     {
         LimitCase[] cases =
         [
-            .. StateCases.All, .. RequestCases.All, .. ReadCases.All, .. ApiCases.All, .. HttpCases.All, .. RecordCases.All,
+            .. StateCases.All, .. RequestCases.All, .. ReadCases.All, .. ApiCases.All, .. HttpCases.All,
+            .. RecordCases.All,
         ];
         string[] names = [.. cases.Select(static one => one.Name)];
         string[] known = [.. names, .. Limits, .. Sizes];
@@ -50,7 +51,8 @@ internal static class LimitsBenchmark
     private static async Task<bool> PrintRowAsync(LimitCase one, string limit, int size, string directory)
     {
         var flags = one.Flags.Select(flag => flag.Replace(LimitCase.Directory, directory, StringComparison.Ordinal));
-        Task<OtherProcess> StartAsync() => OtherProcess.BrokerAsync($"file://{directory}/store", ["--memory-limit", limit, .. flags]);
+        Task<OtherProcess> StartAsync() =>
+            OtherProcess.BrokerAsync($"file://{directory}/store", ["--memory-limit", limit, .. flags]);
 
         var failures = new List<string>();
         string measured, note;

@@ -18,7 +18,8 @@ internal static class RecordCases
     private static readonly (string Topic, byte[] Schema)[] Schemas =
     [
         ("json", Schema("JSON", "{'properties':{'x':{'type':'array','uniqueItems':true},'y':{}}}")),
-        ("protobuf", Schema("PROTOBUF", "syntax = 'proto3'; message M { repeated M many = 1; M one = 2; string text = 3; }")),
+        ("protobuf", Schema(
+            "PROTOBUF", "syntax = 'proto3'; message M { repeated M many = 1; M one = 2; string text = 3; }")),
         ("avro", Schema("AVRO", "{'type':'record','name':'R','fields':[{'name':'next','type':['null','R']},"
             + "{'name':'nulls','type':{'type':'array','items':'null'}},{'name':'raw','type':'bytes'}]}")),
     ];
@@ -35,7 +36,8 @@ internal static class RecordCases
     {
         var builder = new RecordBatchBuilder { Codec = CompressionCodec.Zstd };
         var empty = new RecordHeader(default, null);
-        builder.Append(DateTimeOffset.UtcNow.ToUnixTimeMilliseconds(), null, value, [.. Enumerable.Repeat(empty, headers)]);
+        builder.Append(
+            DateTimeOffset.UtcNow.ToUnixTimeMilliseconds(), null, value, [.. Enumerable.Repeat(empty, headers)]);
         return builder.Build();
     }
 
@@ -46,7 +48,10 @@ internal static class RecordCases
         {
             Acks = -1,
             TimeoutMs = 30_000,
-            TopicData = [new() { Name = topic, PartitionData = [new() { Index = partition, Records = new RecordBytes(batch) }] }],
+            TopicData =
+            [
+                new() { Name = topic, PartitionData = [new() { Index = partition, Records = new RecordBytes(batch) }] },
+            ],
         };
         return run.Ask<ProduceRequest, ProduceResponse>(request, BrokerUnderTest.NamedVersion)
             .Responses[0].PartitionResponses[0].ErrorCode;
@@ -75,7 +80,8 @@ internal static class RecordCases
         (0, Bytes(new string('[', bytes))),
         (1, [0, .. Field(0x12, Repeat([0x0a, 0], bytes / 2))]),
         (1, [0, .. Field(0x12, Field(0x1a, new byte[bytes]))]),
-        (1, [0, .. Enumerable.Range(0, 60).Aggregate(Field(0x1a, new byte[bytes]), static (inner, _) => [0x12, 0, .. Field(0x12, inner)])]),
+        (1, [0, .. Enumerable.Range(0, 60)
+            .Aggregate(Field(0x1a, new byte[bytes]), static (inner, _) => [0x12, 0, .. Field(0x12, inner)])]),
         (2, [0, .. Varint(2L * 15 * bytes), 0, .. Varint(2L * bytes), .. new byte[bytes]]),
         (2, [2, 0, 0, .. Varint(2L * bytes), .. new byte[bytes], 0, 0]),
         (2, Repeat([2], bytes)),
@@ -99,7 +105,8 @@ internal static class RecordCases
 
             batches =
             [
-                .. Data(1000 * run.Size).Select(one => (Schemas[one.Schema].Topic, BatchOf([0, 0, 0, 0, ids[one.Schema], .. one.Datum]))),
+                .. Data(1000 * run.Size)
+                    .Select(one => (Schemas[one.Schema].Topic, BatchOf([0, 0, 0, 0, ids[one.Schema], .. one.Datum]))),
                 ("json", BatchOf([0, 0, 0, 0, ids[0], .. "{}"u8], headers: 500 * run.Size)),
             ];
         }
@@ -109,22 +116,29 @@ internal static class RecordCases
             var errors = new ErrorCode[batches.Length * Clients];
             foreach (var (index, (topic, batch)) in batches.Index())
             {
-                await LimitRun.SideBySideAsync(Clients, client => errors[(index * Clients) + client] = Produce(run, topic, batch));
+                await LimitRun.SideBySideAsync(
+                    Clients, client => errors[(index * Clients) + client] = Produce(run, topic, batch));
             }
 
             await UntilTablesAsync(run);
             foreach (var (topic, _) in Schemas)
             {
                 await Task.WhenAll(Enumerable.Range(0, Clients).Select(index => HttpCases.SendAsync(
-                    run.Broker.MetricsPort, "GET", $"/api/records?topic={topic}&partition=0&from={index * Clients}&decode=true", [])));
+                    run.Broker.MetricsPort,
+                    "GET",
+                    $"/api/records?topic={topic}&partition=0&from={index * Clients}&decode=true",
+                    [])));
             }
 
-            run.Note = string.Join(", ", errors.CountBy(static error => error).Select(static pair => $"{pair.Value} × {pair.Key}"))
+            run.Note = string.Join(
+                ", ", errors.CountBy(static error => error).Select(static pair => $"{pair.Value} × {pair.Key}"))
                 + $"; {await run.Broker.MetricAsync("tansu_lake_dead_letters")} dead letters";
         }
     }
 
-    /// <summary>Rejects a record in each partition, whose batch has 700,000 records, with copies as dead letters.</summary>
+    /// <summary>
+    /// Rejects a record in each partition, whose batch has 700,000 records, with copies as dead letters.
+    /// </summary>
     private static void RejectAll(LimitRun run)
     {
         const sbyte GroupResource = 32, Reject = 3;
@@ -141,7 +155,11 @@ internal static class RecordCases
         {
             ResourceType = GroupResource,
             ResourceName = Group,
-            Configs = [.. settings.Select(static one => new AlterConfigsRequest.AlterableConfig { Name = one.Name, Value = one.Value })],
+            Configs =
+            [
+                .. settings.Select(static one =>
+                    new AlterConfigsRequest.AlterableConfig { Name = one.Name, Value = one.Value }),
+            ],
         };
         MessageFrames.Check(run.Ask<AlterConfigsRequest, AlterConfigsResponse>(new() { Resources = [resource] }, 2));
         var builder = new RecordBatchBuilder { Codec = CompressionCodec.Zstd };
@@ -180,7 +198,8 @@ internal static class RecordCases
                 ForgottenTopicsData = index == 0 ? [] : [new() { TopicId = topicId, Partitions = [index - 1] }],
             };
             Ask<ShareFetchRequest, ShareFetchResponse>(fetch, 2);
-            rejections.Add(new() { PartitionIndex = index, AcknowledgementBatches = [new() { AcknowledgeTypes = [Reject] }] });
+            rejections.Add(
+                new() { PartitionIndex = index, AcknowledgementBatches = [new() { AcknowledgeTypes = [Reject] }] });
         }
 
         var all = new ShareAcknowledgeRequest

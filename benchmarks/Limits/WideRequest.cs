@@ -82,7 +82,9 @@ internal sealed class WideRequest(string[] line, Guid topicId, int size)
             }
             else if (field.PropertyType.GetElementType() is { } element)
             {
-                var count = given is "empty" ? 0 : own != shape.Wide ? 1 : shape.Names == Names.Long ? size / 200 : size;
+                var count = given is "empty" ? 0
+                    : own != shape.Wide ? 1
+                    : shape.Names == Names.Long ? size / 200 : size;
                 var array = Array.CreateInstance(element, count);
                 for (var at = 0; at < count; at++)
                 {
@@ -109,16 +111,20 @@ internal sealed class WideRequest(string[] line, Guid topicId, int size)
         {
             var known = given ?? (name.Contains("Group", StringComparison.Ordinal) ? Group : BrokerUnderTest.TopicName);
             var isName = given is null || name.Contains("Group", StringComparison.Ordinal) || name is "Name";
-            return !isVaried || !isName ? known : $"{known}-{index}".PadRight(shape.Names == Names.Long ? LongNameLength : 0, 'x');
+            return !isVaried || !isName
+                ? known
+                : $"{known}-{index}".PadRight(shape.Names == Names.Long ? LongNameLength : 0, 'x');
         }
 
         return IsMessage(type) ? Message(type, path, shape, index)
             : given is not null ? Convert.ChangeType(given, type, CultureInfo.InvariantCulture)
             : type == typeof(Guid) ? (isVaried ? Guid.NewGuid() : topicId)
             : type == typeof(RecordBytes) ? new RecordBytes(_batch)
-            : type == typeof(ReadOnlyMemory<byte>) ? new ReadOnlyMemory<byte>(new byte[shape.Names == Names.Long ? LongNameLength : 32])
+            : type == typeof(ReadOnlyMemory<byte>)
+                ? new ReadOnlyMemory<byte>(new byte[shape.Names == Names.Long ? LongNameLength : 32])
             : type == typeof(int) && name is "TimeoutMs" ? 10_000
-            : type == typeof(int) && name is "Index" or "Partition" or "PartitionIndex" or "Partitions" or "PartitionIndexes"
+            : type == typeof(int)
+                && name is "Index" or "Partition" or "PartitionIndex" or "Partitions" or "PartitionIndexes"
                 ? index % ApiCases.Partitions
             : null;
     }

@@ -110,7 +110,8 @@ internal sealed partial class OtherProcess : IDisposable
             else if (ListensLine().Match(line) is { Success: true } listens)
             {
                 _ = process.StandardOutput.ReadToEndAsync();
-                return new OtherProcess(process, int.Parse(listens.Groups[1].Value, CultureInfo.InvariantCulture), metricsPort)
+                return new OtherProcess(
+                    process, int.Parse(listens.Groups[1].Value, CultureInfo.InvariantCulture), metricsPort)
                 {
                     RegistryPort = registryPort,
                 };

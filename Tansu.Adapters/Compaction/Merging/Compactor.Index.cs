@@ -48,7 +48,8 @@ public sealed partial class Compactor
 
     /// <summary>
     /// Deletes what the history does not keep, without grace. Without a history it then moves live records out of files
-    /// with dead ones, and deletes these files after each portion. So it needs little room, however much there is to do.
+    /// with dead ones, and deletes these files after each portion. So it needs little room, however much there is to
+    /// do.
     /// </summary>
     /// <param name="scope">The pass.</param>
     /// <param name="disk">The disk.</param>
@@ -155,7 +156,9 @@ public sealed partial class Compactor
         }
     }
 
-    /// <summary>Erases as usual, which rewrites all before it deletes. If the disk has no room for that, in portions.</summary>
+    /// <summary>
+    /// Erases as usual, which rewrites all before it deletes. If the disk has no room for that, in portions.
+    /// </summary>
     private async Task<bool> EraseWithinRoomAsync(CompactionScope scope, CancellationToken cancellationToken)
     {
         if (_options.Disk is not { } disk)

@@ -27,8 +27,8 @@ public static class DataObjectName
         name.Split('/') is [_, var logName, _] && TryGetTime(logName, name, out var timeMs) ? timeMs : 0;
 
     /// <summary>
-    /// Whether a name lies among those of objects, but <see cref="Make"/> makes no such name. A person has put it there,
-    /// so it is never moved or deleted.
+    /// Whether a name lies among those of objects, but <see cref="Make"/> makes no such name. A person has put it
+    /// there, so it is never moved or deleted.
     /// </summary>
     internal static bool IsForeign(string name) =>
         name.Split('/') is ["data", var logName, ..] && !ObjectKey.TryParse(logName, name, out _);

@@ -77,7 +77,9 @@ internal sealed class ClusterMoment
         }
     }
 
-    /// <summary>Whether a log still has an entry that it once had, as far as its trimmed beginning allows to say.</summary>
+    /// <summary>
+    /// Whether a log still has an entry that it once had, as far as its trimmed beginning allows to say.
+    /// </summary>
     public async Task<bool> HasEntryAsync(string name, long entry, long timeMs, CancellationToken cancellationToken)
     {
         var end = LogEnds.GetValueOrDefault(name);
@@ -204,7 +206,8 @@ internal sealed class ClusterMoment
                 var past = await openAsync();
                 var latest = await past.ReadAsync(long.MaxValue, null, 0, cancellationToken);
                 await _patience.DoAsync(
-                    () => LogGuard.RequireWholeAsync(past.Log, latest.EntryNumber, mark, FindUseAsync, cancellationToken),
+                    () => LogGuard.RequireWholeAsync(
+                        past.Log, latest.EntryNumber, mark, FindUseAsync, cancellationToken),
                     cancellationToken);
                 return latest;
             }

@@ -124,7 +124,8 @@ internal sealed class CopyTarget : IAsyncDisposable
     {
         // Read all that may be damaged before the first entry, from which on brokers refuse the earlier moment.
         var momentMs = _moment.TimeMs;
-        foreach (var index in Enumerable.Range(0, shards.Length).Where(one => !_ends.ContainsKey(ClusterShard.LogName(one))))
+        foreach (var index in Enumerable.Range(0, shards.Length)
+            .Where(one => !_ends.ContainsKey(ClusterShard.LogName(one))))
         {
             await ReadEndAsync(await _past.ShardAsync(index, cancellationToken), cancellationToken);
         }
@@ -161,7 +162,8 @@ internal sealed class CopyTarget : IAsyncDisposable
         if (!_request.IsFork && Store.Marks is { } noted)
         {
             finishing.AddRange(_moment.LogEnds.Where(static end => end.Value.Entry > 0).Select(end => (Func<Task>)(() =>
-                new StoreMarks(noted, null).WriteSourceAsync(end.Key, end.Value.Entry, end.Value.TimeMs, cancellationToken))));
+                new StoreMarks(noted, null)
+                    .WriteSourceAsync(end.Key, end.Value.Entry, end.Value.TimeMs, cancellationToken))));
         }
 
         await Task.WhenAll(finishing.Select(finish => _request.Patience.DoAsync(finish, cancellationToken)));
@@ -271,7 +273,8 @@ internal sealed class CopyTarget : IAsyncDisposable
         {
             var marks = new StoreMarks(Store.Marks!, null);
             if (lacking is null
-                && await _request.Patience.RunAsync(() => marks.ReadSourceAsync(name, cancellationToken), cancellationToken)
+                && await _request.Patience.RunAsync(
+                    () => marks.ReadSourceAsync(name, cancellationToken), cancellationToken)
                     is var (entry, timeMs)
                 && !await _moment.HasEntryAsync(name, entry, timeMs, cancellationToken))
             {
@@ -326,7 +329,8 @@ internal sealed class CopyTarget : IAsyncDisposable
             }
             catch (Exception failure) when (failure is EntryMissingException or StoreRefusedException)
             {
-                _request.OnNotice?.Invoke($"entry {ofEntry.Key} of the target's schemas is damaged: copying them again");
+                _request.OnNotice?.Invoke(
+                    $"entry {ofEntry.Key} of the target's schemas is damaged: copying them again");
             }
         }
 

@@ -64,7 +64,8 @@ internal sealed class ObjectCopier(
         {
             await foreach (var portion in CompareAsync(cancellationToken).Where(IsOpen).Chunk(PortionObjects))
             {
-                var pieces = await ObjectPiece.FindAsync(reader, state, portion.Select(static one => one.Name), parallel);
+                var pieces = await ObjectPiece.FindAsync(
+                    reader, state, portion.Select(static one => one.Name), parallel);
                 await Parallel.ForEachAsync(portion, parallel, async (one, token) =>
                 {
                     var block = blocks.Rent(checked((int)Math.Max(1, Math.Max(one.InSource, one.InTarget))));
@@ -99,7 +100,8 @@ internal sealed class ObjectCopier(
             ? throw new BlobMissingException(one.Name, $"There is no object {one.Name}.")
             : memory[..(int)one.InSource];
         await ReadAsync(source, one.Name, 0, content, token);
-        if (pieces.Select(piece => piece.Check(content)).FirstOrDefault(static finding => finding is not null) is { } finding)
+        if (pieces.Select(piece => piece.Check(content)).FirstOrDefault(static finding => finding is not null)
+            is { } finding)
         {
             throw Damaged(one.Name, finding);
         }
@@ -141,8 +143,9 @@ internal sealed class ObjectCopier(
             ? Task.CompletedTask
             : request.Patience.DoAsync(() => store.ReadAsync(name, position, bytes, token).AsTask(), token);
 
-    private Task PutAsync(string name, ReadOnlyMemory<byte> content, CancellationToken token) => request.Patience.DoAsync(
-        () => target!.PutAsync(name, new ReadOnlySequence<byte>(content), token).AsTask(), token);
+    private Task PutAsync(string name, ReadOnlyMemory<byte> content, CancellationToken token) =>
+        request.Patience.DoAsync(
+            () => target!.PutAsync(name, new ReadOnlySequence<byte>(content), token).AsTask(), token);
 
     /// <summary>Enumerates the needed objects with their lengths in both stores, and notes the surplus.</summary>
     private async IAsyncEnumerable<Lengths> CompareAsync([EnumeratorCancellation] CancellationToken cancellationToken)
@@ -167,7 +170,8 @@ internal sealed class ObjectCopier(
 
             var inTarget = hasOurs && ours.Current.Name == name ? ours.Current.Length : Missing;
             hasOurs = inTarget == Missing ? hasOurs : await ours.MoveNextAsync();
-            yield return new(name, hasTheirs && theirs.Current.Name == name ? theirs.Current.Length : Missing, inTarget);
+            yield return new(
+                name, hasTheirs && theirs.Current.Name == name ? theirs.Current.Length : Missing, inTarget);
         }
 
         for (; hasOurs; hasOurs = await ours.MoveNextAsync())

@@ -24,7 +24,8 @@ internal readonly record struct ObjectPiece(int Position, int Length, object Ref
     public static async Task<Dictionary<string, List<ObjectPiece>>> FindAsync(
         RecordsReader reader, ShardState state, IEnumerable<string> names, ParallelOptions parallel)
     {
-        var found = names.ToDictionary(static name => name, static _ => new List<ObjectPiece>(), StringComparer.Ordinal);
+        var found = names.ToDictionary(
+            static name => name, static _ => new List<ObjectPiece>(), StringComparer.Ordinal);
         var (fromMs, toMs) = (found.Keys.Min(DataObjectName.TimeOf), found.Keys.Max(DataObjectName.TimeOf));
         Array.ForEach(state.Ledger.Parts, part => Add(part.ObjectName, new(0, part.Length, part)));
         state.DeadPages.ForEach(page => Meet(page));

@@ -97,9 +97,11 @@ internal sealed class DirectoryOwner : IDisposable
     public static void RequireOwnFile(string directory)
     {
         if (new FileInfo(PathIn(directory)) is { Exists: true } file
-            && (file.Length > 64 || SharedFiles.ReadAll(file.FullName).AsSpan().ContainsAnyExcept("0123456789abcdef \n\0"u8)))
+            && (file.Length > 64
+                || SharedFiles.ReadAll(file.FullName).AsSpan().ContainsAnyExcept("0123456789abcdef \n\0"u8)))
         {
-            throw new StoreRefusedException($"{file.FullName} is no file of Tansu. Move it, or name another directory.");
+            throw new StoreRefusedException(
+                $"{file.FullName} is no file of Tansu. Move it, or name another directory.");
         }
     }
 

@@ -157,7 +157,8 @@ public sealed class DiskRoom
             _measuredAt = 0;
             var wanted = RoomPlan.reserveBytes(_totalBytes);
             var least = isForObject ? wanted / 2 : 0;
-            if (_reserveBytes is not { } length || length <= least || bytes > 2 * wanted || (isForObject && !IsMakingRoom))
+            if (_reserveBytes is not { } length || length <= least || bytes > 2 * wanted
+                || (isForObject && !IsMakingRoom))
             {
                 return false;
             }
@@ -197,8 +198,8 @@ public sealed class DiskRoom
         {
             _shortage.Tell(
                 $"room is short on the disk of {_context.Directory}: {_freeBytes >> 20} of {_totalBytes >> 20} MiB are "
-                + "free. Unless `tansu cluster set-history` has set a history, the past is given up, and deleted topics "
-                + $"cannot come back. Below {WorkingBytes >> 20} MiB producers are refused.");
+                + "free. Unless `tansu cluster set-history` has set a history, the past is given up, "
+                + $"and deleted topics cannot come back. Below {WorkingBytes >> 20} MiB producers are refused.");
             _context.TellFull();
             OnShort?.Invoke();
         }

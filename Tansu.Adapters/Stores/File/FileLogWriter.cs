@@ -318,7 +318,8 @@ internal sealed class FileLogWriter
     }
 
     /// <summary>Writes an entry that has no records to speak of: at most the markers of transactions.</summary>
-    private bool TryWriteWithReserve(long number, ReadOnlySequence<byte> head, ReadOnlySequence<byte> payload, long position)
+    private bool TryWriteWithReserve(
+        long number, ReadOnlySequence<byte> head, ReadOnlySequence<byte> payload, long position)
     {
         var isWritten = false;
         _context.Write(() => isWritten = TryWrite(number, head, payload, position, zeros: 0));

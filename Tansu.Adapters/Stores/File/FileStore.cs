@@ -27,7 +27,10 @@ public sealed class FileStore : IStore
         Lost = context.Owner?.Lost ?? new TaskCompletionSource().Task;
         Blobs = new FileBlobs(context, Path.Combine(context.Directory, "objects"));
         Marks = new FileBlobs(context, context.Directory) { HasMarks = true };
-        Limits = Limits with { InlinePayloadBytes = (int)Math.Min(Limits.InlinePayloadBytes, Room?.FileBytes ?? int.MaxValue) };
+        Limits = Limits with
+        {
+            InlinePayloadBytes = (int)Math.Min(Limits.InlinePayloadBytes, Room?.FileBytes ?? int.MaxValue),
+        };
     }
 
     /// <inheritdoc/>
@@ -48,7 +51,9 @@ public sealed class FileStore : IStore
     /// <inheritdoc/>
     public IBlobStore? Marks { get; }
 
-    /// <summary>The room on the disk; null without <see cref="StoreOptions.KeepsRoom"/>, or if it is not known.</summary>
+    /// <summary>
+    /// The room on the disk; null without <see cref="StoreOptions.KeepsRoom"/>, or if it is not known.
+    /// </summary>
     public DiskRoom? Room => _context.Room;
 
     /// <summary>
@@ -205,7 +210,8 @@ public sealed class FileStore : IStore
         var firstOpened = File.GetLastWriteTimeUtc(Path.Combine(context.Directory, "lock"));
         foreach (var file in new DirectoryInfo(context.TemporaryDirectory).EnumerateFiles())
         {
-            if (Guid.TryParseExact(file.Name, "N", out var id) && id.Version == 4 && file.LastWriteTimeUtc >= firstOpened)
+            if (Guid.TryParseExact(file.Name, "N", out var id) && id.Version == 4
+                && file.LastWriteTimeUtc >= firstOpened)
             {
                 SharedFiles.Delete(file.FullName);
             }

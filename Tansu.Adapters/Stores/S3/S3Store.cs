@@ -210,7 +210,8 @@ public sealed class S3Store : IStore, IScratchLogs
         return log;
     }
 
-    async Task IScratchLogs.DropAsync(string name, long entries, int snapshots, int attempts, CancellationToken cancellationToken)
+    async Task IScratchLogs.DropAsync(
+        string name, long entries, int snapshots, int attempts, CancellationToken cancellationToken)
     {
         var keys = new S3Keys(_client.Settings.Prefix, name);
         var deletedKeys = new List<string> { keys.Hint };

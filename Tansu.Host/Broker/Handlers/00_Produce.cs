@@ -52,7 +52,8 @@ internal sealed class ProduceHandler(RecordAccess recordAccess, TransactionAcces
             return AppendCopiesAsync(context, request);
         }
 
-        var mustWait = NamesUnknown(context, request) || !TryRenewAtOnce() || recordAccess.StateBudget.MustWait(BatchesOf(request))
+        var mustWait = NamesUnknown(context, request) || !TryRenewAtOnce()
+            || recordAccess.StateBudget.MustWait(BatchesOf(request))
             || recordAccess.Disk is { MustWait: true };
         var plan = mustWait ? null : Judge(context, request);
         return plan is { MustEnterTransaction: false, MustRecompress: false, MustCheckSchemas: false }
@@ -107,7 +108,9 @@ internal sealed class ProduceHandler(RecordAccess recordAccess, TransactionAcces
             return await appending;
         });
 
-    /// <summary>Waits while the broker makes room in memory or on its disk, for half the request's time at most.</summary>
+    /// <summary>
+    /// Waits while the broker makes room in memory or on its disk, for half the request's time at most.
+    /// </summary>
     private Task WaitForRoomAsync(RequestContext context, ProduceRequest request) => Task.WhenAll(
         recordAccess.StateBudget.WaitAsync(BatchesOf(request), TimeoutOf(request) / 2, context.Stopping),
         recordAccess.Disk?.WaitAsync(TimeoutOf(request) / 2, context.Stopping) ?? Task.CompletedTask);

@@ -38,7 +38,8 @@ internal sealed class DescribeClientQuotasHandler(ClusterAccess broker) : Handle
         }));
         var matching = broker.Quotas.Quotas.Where(entry => ClientQuota.matches(filter, request.Strict, entry.Key));
         var partBytes = matching.SelectMany(static entry => ClientQuota.partsOf(entry.Key))
-            .Select(static part => (2 * MessageBudget.ItemBytes) + MessageBudget.ItemOf((part.Value as QuotaName.OneName)?.name));
+            .Select(static part =>
+                (2 * MessageBudget.ItemBytes) + MessageBudget.ItemOf((part.Value as QuotaName.OneName)?.name));
         await broker.Messages.HoldResponseAsync(context, partBytes, cancellationToken);
         return new DescribeClientQuotasResponse
         {

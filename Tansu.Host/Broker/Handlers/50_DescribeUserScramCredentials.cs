@@ -27,7 +27,9 @@ internal sealed class DescribeUserScramCredentialsHandler(ClusterAccess broker)
         if (request.Users is not { Length: > 0 })
         {
             await broker.Messages.HoldResponseAsync(
-                context, broker.Logins.Users.All.Select(static user => 2 * MessageBudget.ItemOf(user.Name)), cancellationToken);
+                context,
+                broker.Logins.Users.All.Select(static user => 2 * MessageBudget.ItemOf(user.Name)),
+                cancellationToken);
         }
 
         return new DescribeUserScramCredentialsResponse

@@ -56,13 +56,18 @@ internal sealed class DescribeShareGroupOffsetsHandler(GroupAccess groups, Topic
             select new DescribeShareGroupOffsetsRequest.Topic
             {
                 TopicName = topic.Name,
-                Partitions = [.. ShareState.progressIn(new(topic.Name, topic.Id.Value, topic.PartitionCount), share).Keys],
+                Partitions =
+                [
+                    .. ShareState.progressIn(new(topic.Name, topic.Id.Value, topic.PartitionCount), share).Keys,
+                ],
             }).ToArray();
 
     private DescribeShareGroupOffsetsResponse.Topic Describe(RequestContext context, ShareGroup share, DescribeShareGroupOffsetsRequest.Topic wanted)
     {
         var (topic, error) = topics.FindTopic(context, Operation.Describe, wanted.TopicName);
-        var known = topic is null ? null : ShareState.progressIn(new(topic.Name, topic.Id.Value, topic.PartitionCount), share);
+        var known = topic is null
+            ? null
+            : ShareState.progressIn(new(topic.Name, topic.Id.Value, topic.PartitionCount), share);
         return new DescribeShareGroupOffsetsResponse.Topic
         {
             TopicName = wanted.TopicName,

@@ -106,7 +106,8 @@ internal static class ContentMetrics
     }
 
     /// <summary>The partitions of a group. A committed offset counts like the start offset of a share group.</summary>
-    private static IEnumerable<(TopicPartition Key, SharePartition Progress)> PositionsOf(Group group, CatalogState catalog) =>
+    private static IEnumerable<(TopicPartition Key, SharePartition Progress)> PositionsOf(
+        Group group, CatalogState catalog) =>
         group.Offsets.Select(static committed => (committed.Key, SharePartitionModule.startingAt(committed.Value.Offset)))
             .Concat(ShareState.ofGroup(group).Progress.SelectMany(
                 topic => catalog.TopicsById.TryGetValue(TopicId.NewTopicId(topic.Key), out var known)
@@ -119,7 +120,8 @@ internal static class ContentMetrics
         Broker broker, string groupId, Group group, List<(string Group, string Topic, long Lag)> lags, HashSet<int> read)
     {
         var topics = 0;
-        foreach (var ofTopic in PositionsOf(group, broker.Cluster.Catalog).GroupBy(static position => position.Key.TopicId))
+        foreach (var ofTopic in PositionsOf(group, broker.Cluster.Catalog)
+            .GroupBy(static position => position.Key.TopicId))
         {
             if (!broker.Cluster.Catalog.TopicsById.TryGetValue(ofTopic.Key, out var topic))
             {

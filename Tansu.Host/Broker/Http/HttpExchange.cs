@@ -111,7 +111,9 @@ internal sealed class HttpExchange(HttpMemory? memory, HttpConnection connection
         }
     }
 
-    /// <summary>Closes the connection if its client is slow with these bytes while others wait for their memory.</summary>
+    /// <summary>
+    /// Closes the connection if its client is slow with these bytes while others wait for their memory.
+    /// </summary>
     private ITimer? Watch(HeldMemory? held, int bytes) => held is null ? null : connection.TimeProvider.CreateTimer(
         _ =>
         {

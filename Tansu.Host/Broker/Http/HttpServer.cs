@@ -153,7 +153,8 @@ internal sealed class HttpServer : IHttpApplication<IFeatureCollection>, IAsyncD
         var body = context.GetRequiredFeature<IHttpResponseBodyFeature>();
         for (var at = 0; withBody && at < answer.Body.Length; at += PieceBytes)
         {
-            await body.Writer.WriteAsync(answer.Body.AsMemory(at, Math.Min(PieceBytes, answer.Body.Length - at)), cancellationToken);
+            await body.Writer.WriteAsync(
+                answer.Body.AsMemory(at, Math.Min(PieceBytes, answer.Body.Length - at)), cancellationToken);
         }
 
         await body.CompleteAsync();

@@ -136,7 +136,8 @@ internal sealed class SchemaValidator(SchemaRegistry registry)
     {
         var (subject, state) = (rule.RuleSubject, _state!);
         var schema = rule.NamesSchema
-            ? await registry.FindAsync(state, id, guid, rule.AppendsTypeName ? null : SchemaSearch.demanded(id, guid, subject, state))
+            ? await registry.FindAsync(
+                state, id, guid, rule.AppendsTypeName ? null : SchemaSearch.demanded(id, guid, subject, state))
             : Registry.version(subject, Registry.Latest, false, state) is { IsOk: true } latest
                 ? await registry.ParsedAsync(state, subject, latest.ResultValue)
                 : null;

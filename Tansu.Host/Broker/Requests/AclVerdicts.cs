@@ -84,8 +84,9 @@ internal sealed class AclVerdicts
             ? before._acls.Keys.Where(pattern => !_acls.ContainsKey(pattern)).ToArray()
             : [];
         return bare is [var first, ..]
-            ? $"The last ACL of {first.Type} {first.Name}{(bare.Length > 1 ? $" and of {bare.Length - 1} more" : "")} was "
-                + "deleted. With ALLOW_EVERYONE_IF_NO_ACL_FOUND=true, everybody may use a resource that no ACL covers"
+            ? $"The last ACL of {first.Type} {first.Name}{(bare.Length > 1 ? $" and of {bare.Length - 1} more" : "")} "
+                + "was deleted. With ALLOW_EVERYONE_IF_NO_ACL_FOUND=true, everybody may use "
+                + "a resource that no ACL covers"
             : null;
     }
 

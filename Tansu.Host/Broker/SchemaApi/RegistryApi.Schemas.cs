@@ -28,7 +28,8 @@ internal sealed partial class RegistryApi
     private IEnumerable<Use> UsesOfId(RegistryState state, string text)
     {
         var (id, meant) = (RegistryCall.Number(text) ?? 0, SchemaSearch.resolve(AskedScope, state));
-        return SubjectName.contextOf(meant) is not "" && SubjectName.isSubject(meant) && SchemaSearch.owner(id, null, AskedScope, state) is ""
+        return SubjectName.contextOf(meant) is not "" && SubjectName.isSubject(meant)
+            && SchemaSearch.owner(id, null, AskedScope, state) is ""
             ? []
             : SchemaSearch.uses(id, null, AskedScope, state);
     }
@@ -38,12 +39,15 @@ internal sealed partial class RegistryApi
     /// might find a stranger's.
     /// </summary>
     private SchemaContent WithContexts(SchemaContent content, string subject) =>
-        SubjectName.contextOf(subject) == SubjectName.contextOf(AskedScope) && _call.Value("referenceFormat") is not "qualified"
+        SubjectName.contextOf(subject) == SubjectName.contextOf(AskedScope)
+            && _call.Value("referenceFormat") is not "qualified"
             ? content
             : new(
                 content.Format,
                 content.Text,
-                Array.ConvertAll(content.References, one => new SchemaReference(one.Name, SubjectName.ofReference(subject, one), one.Version)),
+                Array.ConvertAll(
+                    content.References,
+                    one => new SchemaReference(one.Name, SubjectName.ofReference(subject, one), one.Version)),
                 content.Metadata,
                 content.RuleSet);
 
@@ -63,11 +67,13 @@ internal sealed partial class RegistryApi
     private async Task<RegistryAnswer> GetByIdAsync(string id, bool isBare)
     {
         var (number, recent) = (RegistryCall.Number(id) ?? 0, await _schemas.RecentAsync());
-        var (state, uses) = await FindAsync(id, UsesOfId, SchemaSearch.isSettled(number, AskedScope, recent) ? recent : null);
+        var (state, uses) = await FindAsync(
+            id, UsesOfId, SchemaSearch.isSettled(number, AskedScope, recent) ? recent : null);
         var (subject, version) = uses.First();
         if (SchemaSearch.owner(number, null, AskedScope, state) is not "" and var owner && _access.MayRead(owner))
         {
-            (subject, version) = (owner, Registry.versions(owner, true, state).Last(one => one.SchemaGuid == version.SchemaGuid));
+            (subject, version) =
+                (owner, Registry.versions(owner, true, state).Last(one => one.SchemaGuid == version.SchemaGuid));
         }
 
         var (content, text) = await TextAsync(state, subject, version);
@@ -92,7 +98,8 @@ internal sealed partial class RegistryApi
         var (state, uses) = await FindAsync(guid, UsesOfGuid, await _schemas.RecentAsync());
         var (subject, version) = uses.First();
         var (content, text) = await TextAsync(state, subject, version);
-        return RegistryAnswer.Object(json => json.WriteSchema(version.SchemaGuid, WithContexts(content, subject), text));
+        return RegistryAnswer.Object(
+            json => json.WriteSchema(version.SchemaGuid, WithContexts(content, subject), text));
     }
 
     private async Task<RegistryAnswer> ListUsesAsync(string id, bool withVersions)

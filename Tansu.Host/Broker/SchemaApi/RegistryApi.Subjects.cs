@@ -78,7 +78,8 @@ internal sealed partial class RegistryApi
     private async Task<RegistryAnswer> GetVersionAsync(string name, string version, bool isBare)
     {
         var (state, subject) = await ReadAsync(name, Operation.Describe);
-        bool HasVersion(string one) => Registry.version(one, RegistryCall.Version(version), _call.Is("deleted"), state).IsOk;
+        bool HasVersion(string one) =>
+            Registry.version(one, RegistryCall.Version(version), _call.Is("deleted"), state).IsOk;
         subject = HasVersion(subject) ? subject : Namesakes(state, subject).FirstOrDefault(HasVersion) ?? subject;
         var found = VersionOf(state, subject, version, _call.Is("deleted"));
         return isBare
@@ -115,7 +116,8 @@ internal sealed partial class RegistryApi
         var (state, subject) = await ReadAsync(name, Operation.Describe);
         var (request, withDeleted) = (ReadSchema(subject), _call.Is("deleted"));
         bool Exists(string one) => Registry.version(one, Registry.Latest, withDeleted, state).IsOk;
-        bool MayRefer(string one) => Array.TrueForAll(request.References, used => _access.MayRead(SubjectName.ofReference(one, used)));
+        bool MayRefer(string one) =>
+            Array.TrueForAll(request.References, used => _access.MayRead(SubjectName.ofReference(one, used)));
         foreach (var one in Namesakes(state, subject).Where(MayRefer).Prepend(subject).Where(Exists))
         {
             try

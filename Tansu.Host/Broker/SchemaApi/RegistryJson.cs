@@ -62,7 +62,8 @@ internal static class RegistryJson
                 "compatibility" or "compatibilityLevel" => $"\"{ReadLevel(field.Value.GetString()!)}\"",
                 "normalize" or "validateFields" or "validateRules" => field.Value.GetBoolean() ? "true" : "false",
                 "alias" or "compatibilityGroup" => field.Value.GetString() is "" ? "" : field.Value.GetRawText(),
-                "defaultMetadata" or "overrideMetadata" or "defaultRuleSet" or "overrideRuleSet" => ReadContract(field.Value),
+                "defaultMetadata" or "overrideMetadata" or "defaultRuleSet" or "overrideRuleSet" =>
+                    ReadContract(field.Value),
                 _ => null,
             };
             if (value?.Length > MaxConfigValueLength)

@@ -132,7 +132,12 @@ internal sealed class LakeCatalogSite(Broker broker, LakeConnection lake) : IHtt
         var loads = lake.Catalog is not null && request.Path.Contains("/tables", StringComparison.Ordinal);
         Workspace.Use(loads ? Memory.Work.StepBytes : 0, "The table's metadata");
         var (status, body) = await IcebergCatalogApi.AnswerAsync(
-            request.Method, $"{request.Path[Root.Length..]}?{request.Query}", names, new MeteredFiles(lake.Files), lake.Catalog, cancellationToken);
+            request.Method,
+            $"{request.Path[Root.Length..]}?{request.Query}",
+            names,
+            new MeteredFiles(lake.Files),
+            lake.Catalog,
+            cancellationToken);
         return Json(status, body);
     }
 
@@ -154,7 +159,8 @@ internal sealed class LakeCatalogSite(Broker broker, LakeConnection lake) : IHtt
         public IAsyncEnumerable<LakeFile> ListAsync(string folder, CancellationToken cancellationToken) =>
             files.ListAsync(folder, cancellationToken);
 
-        public Task<bool> CreateAsync(string path, ReadOnlySequence<byte> content, CancellationToken cancellationToken) =>
+        public Task<bool> CreateAsync(
+            string path, ReadOnlySequence<byte> content, CancellationToken cancellationToken) =>
             throw new NotSupportedException();
 
         public Task PutAsync(string path, ReadOnlySequence<byte> content, CancellationToken cancellationToken) =>

@@ -93,12 +93,14 @@ internal sealed class ConsoleSchemas(Broker broker, ConnectionInfo user)
 
         // Ask a recent state first: many binary keys look like an id, and must not cost a request to the store.
         var state = await (_recent ??= Schemas.RecentAsync().AsTask());
-        if (schemaGuid is null && !SchemaSearch.isSettled(id, subject, state) && SchemaSearch.uses(id, null, subject, state).Any())
+        if (schemaGuid is null && !SchemaSearch.isSettled(id, subject, state)
+            && SchemaSearch.uses(id, null, subject, state).Any())
         {
             state = await StateAsync();
         }
 
-        return SchemaSearch.uses(id, schemaGuid, subject, state).Select(static use => use.Item1).FirstOrDefault(_access.MayRead) is { } readable
+        return SchemaSearch.uses(id, schemaGuid, subject, state).Select(static use => use.Item1)
+            .FirstOrDefault(_access.MayRead) is { } readable
             ? await Schemas.FindAsync(state, id, schemaGuid, readable)
             : null;
     }

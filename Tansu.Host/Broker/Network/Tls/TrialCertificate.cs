@@ -57,10 +57,13 @@ internal static class TrialCertificate
         return certificate.NotAfter > DateTime.Now && hosts.All(host => certificate.MatchesHostname(host));
     }
 
-    /// <summary>Refuses to replace a person's certificate or key. A key is ours only beside a certificate of ours.</summary>
+    /// <summary>
+    /// Refuses to replace a person's certificate or key. A key is ours only beside a certificate of ours.
+    /// </summary>
     private static void RequireOwnFiles(string directory)
     {
-        var present = Array.FindAll([CertificateFile, AuthorityFile], name => File.Exists(Path.Combine(directory, name)));
+        var present = Array.FindAll(
+            [CertificateFile, AuthorityFile], name => File.Exists(Path.Combine(directory, name)));
         if (present.Length == 0 ? File.Exists(Path.Combine(directory, KeyFile)) : !Array.TrueForAll(present, IsOwn))
         {
             throw new IOException("it has a certificate or a key that Tansu did not make. Name another directory.");

@@ -53,7 +53,9 @@ internal sealed class RecordDecoder(ConsoleSchemas schemas, string topic, int ma
 
         if (!_lookups.TryGetValue((isKey, framing.Id, framing.SchemaGuid), out var lookup))
         {
-            lookup = subject is null ? schemas.FindAsync(topic, isKey, framing.Id, framing.SchemaGuid) : schemas.LatestAsync(subject);
+            lookup = subject is null
+                ? schemas.FindAsync(topic, isKey, framing.Id, framing.SchemaGuid)
+                : schemas.LatestAsync(subject);
             _lookups.Add((isKey, framing.Id, framing.SchemaGuid), lookup);
             _spentBytes += LookupBytes;
         }

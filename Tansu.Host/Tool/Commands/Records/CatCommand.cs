@@ -57,7 +57,9 @@ public static class CatCommand
                 case ClientTask.ConsumeRecords consume:
                     using (var registry = consume.Item.Decodes ? Registries.ClientOf(settings) : null)
                     {
-                        var decoder = registry is null ? null : new RecordDecoder(registry, new(client), consume.Item.IsReadable, errors);
+                        var decoder = registry is null
+                            ? null
+                            : new RecordDecoder(registry, new(client), consume.Item.IsReadable, errors);
                         await new ConsumeCommand(client, consume.Item, decoder, output, errors)
                             .RunAsync(cancellationToken).ConfigureAwait(false);
                     }

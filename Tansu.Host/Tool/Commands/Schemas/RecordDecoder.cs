@@ -43,7 +43,8 @@ internal sealed class RecordDecoder(RegistryClient registry, KafkaAdmin admin, b
 
         // Small binary numbers look like the id 0, which no registry gives.
         var found = name.Guid is { } guid ? await registry.SchemaAsync(guid, cancellationToken)
-            : name.Id > 0 ? await registry.SchemaAsync(name.Id, await SubjectAsync(name, cancellationToken), cancellationToken)
+            : name.Id > 0 ? await registry.SchemaAsync(
+                name.Id, await SubjectAsync(name, cancellationToken), cancellationToken)
             : null;
         var shown = name.Guid is null ? $"schema {name.Id}" : $"schema {name.Guid}";
         try
@@ -101,7 +102,8 @@ internal sealed class RecordDecoder(RegistryClient registry, KafkaAdmin admin, b
     }
 
     private NamedSchema? Missing(string topic, in Record record, bool isKey) =>
-        TryRead(record, isKey, out var framing) && new NamedSchema(topic, isKey, framing.Id, framing.SchemaGuid) is var name
+        TryRead(record, isKey, out var framing)
+            && new NamedSchema(topic, isKey, framing.Id, framing.SchemaGuid) is var name
             && !_schemas.ContainsKey(name)
             ? name
             : null;
@@ -122,7 +124,8 @@ internal sealed class RecordDecoder(RegistryClient registry, KafkaAdmin admin, b
                 // Consumers need no ACL for DescribeConfigs.
             }
 
-            _subjects[(name.Topic, name.IsKey)] = subject = string.IsNullOrEmpty(subject) ? $"{name.Topic}-{part}" : subject;
+            _subjects[(name.Topic, name.IsKey)] = subject =
+                string.IsNullOrEmpty(subject) ? $"{name.Topic}-{part}" : subject;
         }
 
         return subject;

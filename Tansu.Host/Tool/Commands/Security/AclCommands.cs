@@ -77,7 +77,8 @@ internal sealed class AclCommands(KafkaClient client, CommandOutput output)
     private async Task<bool> IsOpenAsync(CancellationToken cancellationToken)
     {
         var metadata = await client.RetryAsync(token => client.MetadataAsync([], token), cancellationToken);
-        return await _admin.TryBrokerConfigAsync(metadata.ControllerId, BrokerConfigs.FirstAclName, cancellationToken) == "true";
+        return await _admin.TryBrokerConfigAsync(metadata.ControllerId, BrokerConfigs.FirstAclName, cancellationToken)
+            == "true";
     }
 
     /// <summary>Finds the ACLs that a deletion would delete.</summary>
