@@ -54,8 +54,8 @@ internal sealed class RegionRace(IScratchLogs store, string id, TimeProvider tim
 
     /// <summary>Deletes the slots. A later win then proves nothing, so call this only after the verdict.</summary>
     public Task DropAsync(CancellationToken cancellationToken) =>
-        Task.WhenAll(Enumerable.Range(1, Slots)
-            .Select(slot => store.DropAsync(NameOf(slot), 1, snapshots: 0, 0, cancellationToken)));
+        Task.WhenAll(Enumerable.Range(1, Slots).Select(
+            slot => store.DropAsync(NameOf(slot), 1, snapshots: 0, attempts: 0, cancellationToken)));
 
     private string NameOf(int slot) => $"verify-{id}-{slot}";
 }

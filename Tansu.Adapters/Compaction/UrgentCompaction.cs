@@ -24,9 +24,7 @@ internal sealed class UrgentCompaction(Cluster cluster, ClusterOptions options, 
 
     private long ShardEntries => cluster.Shards.Sum(static shard => shard.Replica.Current.EntryNumber);
 
-    /// <summary>
-    /// Shortens the index whenever it is large, and makes room whenever it is short, until the broker stops.
-    /// </summary>
+    /// <summary>Shortens a large index, and makes room on a disk that is short of it, until the broker stops.</summary>
     /// <param name="turn">Keeps passes apart, so that only one at a time needs memory.</param>
     public async Task RunAsync(SemaphoreSlim turn)
     {
@@ -87,9 +85,7 @@ internal sealed class UrgentCompaction(Cluster cluster, ClusterOptions options, 
         return hasFreed;
     }
 
-    /// <summary>
-    /// Makes room if it is short and that may help. Returns whether it has made ample room. Never fails.
-    /// </summary>
+    /// <summary>Makes room if that is due. Returns whether it has made ample room. Never fails.</summary>
     private async Task<bool> MakeRoomAsync(DiskRoom disk)
     {
         if (disk.Look() == RoomLevel.Ample || !IsDue(disk))
@@ -120,8 +116,8 @@ internal sealed class UrgentCompaction(Cluster cluster, ClusterOptions options, 
     }
 
     /// <summary>
-    /// Whether to try again: at once for waiting producers, and soon after a change of the catalog, which every
-    /// deletion makes. A disk may stay short of room for months, so other changes wait as they do for a pass.
+    /// Whether to try again: at once for waiting producers, and after a change of the catalog, which every deletion
+    /// makes. A disk may stay short of room for months, so other changes wait as they do for a pass.
     /// </summary>
     private bool IsDue(DiskRoom disk)
     {

@@ -128,7 +128,7 @@ internal sealed class ValueSchemas
                     async () => await _registry.FindAsync(_state, id, guid, user), CancellationToken.None);
             known = (found?.Schema, found is null ? $"The value names schema {(object?)guid ?? id}, which the registry does not have." : null);
         }
-        catch (SchemaException invalid)
+        catch (Exception invalid) when (invalid is SchemaException or WorkTooLargeException)
         {
             known = (null, $"Schema {(object?)guid ?? id} cannot be used: {invalid.Message}");
         }

@@ -212,8 +212,8 @@ internal sealed class Round<TState, TCommand, TEvent, TReply>(
     public void Refuse(StoreUnavailableException refusal) => commands.ForEach(pending => pending.Refuse(refusal));
 
     /// <summary>
-    /// Refuses the commands whose data object did not fit into the store. If the disk is full, the next decision
-    /// refuses those that must not write to it.
+    /// Refuses the commands whose data object did not fit into the store. On a full disk the next decision refuses
+    /// those that must not write to it.
     /// </summary>
     public void RefuseWithoutRoom(DiskRoom? disk)
     {

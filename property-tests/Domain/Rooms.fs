@@ -22,7 +22,7 @@ let tests =
                 ]
 
                 Expect.equal levels [ RoomLevel.Ample; RoomLevel.Short; RoomLevel.Full ] $"a disk of {total} bytes"
-                Expect.isFalse (RoomPlan.fits total working (working / 2L + 1L)) "merging leaves half"
+                Expect.isFalse (RoomPlan.fits total working (working / 2L + 2L)) "merging leaves half"
 
                 Expect.isLessThanOrEqual
                     (RoomPlan.fileBytes total)

@@ -52,9 +52,9 @@ let private commands =
             // Both commands make these files anew.
             File.Delete $"{scratch.Path}/store/lock"
             do! expect $"check --storage-engine {scratch.Store}"
-            File.Delete $"{scratch.Path}/store/cluster"
+            Directory.Delete($"{scratch.Path}/store/shard-0", true)
             do! expect $"check --repair --yes --storage-engine {scratch.Store}"
-            Expect.isTrue (File.Exists $"{scratch.Path}/store/cluster") "the repair has written"
+            Expect.isTrue (Directory.Exists $"{scratch.Path}/store/shard-0") "the repair has written"
         })
 
 let private lake =

@@ -159,6 +159,9 @@ public sealed class Erasures
     private async Task<string?> EraseShardsAsync(Erasure erasure)
     {
         void Count(CompactionCounts more) => erasure.Counts += more;
+
+        // End the holds first: on a full disk, each portion has to free the room for the next.
+        await EndHoldsAsync(erasure);
         var shards = _cluster.Shards;
         var ends = new long?[shards.Count];
         foreach (var shard in shards)
@@ -182,8 +185,7 @@ public sealed class Erasures
         {
             await Task.Delay(pause, _options.TimeProvider, _stopping);
             pause = pause < LongestPause ? pause * 2 : pause;
-            var ended = await _cluster.History.Holds.EndAllAsync(_stopping);
-            erasure.EndedHolds = [.. erasure.EndedHolds, .. ended];
+            await EndHoldsAsync(erasure);
             foreach (var shard in left.ToArray())
             {
                 var endMs = ends[shard.Index]!.Value;
@@ -197,6 +199,12 @@ public sealed class Erasures
         return Array.IndexOf(ends, null) is >= 0 and var failed
             ? $"log {ClusterShard.LogName(failed)} has records that cannot be rewritten; run tansu check"
             : left.Count > 0 ? $"the store keeps old parts of log {ClusterShard.LogName(left[0].Index)}" : null;
+    }
+
+    private async Task EndHoldsAsync(Erasure erasure)
+    {
+        var ended = await _cluster.History.Holds.EndAllAsync(_stopping);
+        erasure.EndedHolds = [.. erasure.EndedHolds, .. ended];
     }
 
     private async Task<TResult> InTurnAsync<TResult>(Func<Task<TResult>> work)

@@ -48,8 +48,7 @@ public sealed partial class Compactor
 
     /// <summary>
     /// Deletes what the history does not keep, without grace. Without a history it then moves live records out of files
-    /// with dead ones, and deletes these files after each portion. So it needs little room, however much there is to
-    /// do.
+    /// with dead ones, and deletes these files after each portion. So it needs little room.
     /// </summary>
     /// <param name="scope">The pass.</param>
     /// <param name="disk">The disk.</param>
@@ -127,7 +126,11 @@ public sealed partial class Compactor
         async Task EmptyObjectsAsync()
         {
             var (deletions, failures) = (Interlocked.Read(ref _deletions), scope.FailedReads);
-            if (!GoesOn() || deletions == _emptiedDeletions)
+
+            // A held object stays, so rewriting it would only take room.
+            if (!GoesOn()
+                || deletions == _emptiedDeletions
+                || (await _options.ListHoldsAsync(false, cancellationToken)).Length > 0)
             {
                 return;
             }
@@ -156,9 +159,7 @@ public sealed partial class Compactor
         }
     }
 
-    /// <summary>
-    /// Erases as usual, which rewrites all before it deletes. If the disk has no room for that, in portions.
-    /// </summary>
+    /// <summary>Erases as usual, or in portions if the disk has no room to rewrite all before deleting.</summary>
     private async Task<bool> EraseWithinRoomAsync(CompactionScope scope, CancellationToken cancellationToken)
     {
         if (_options.Disk is not { } disk)

@@ -51,9 +51,7 @@ public sealed class FileStore : IStore
     /// <inheritdoc/>
     public IBlobStore? Marks { get; }
 
-    /// <summary>
-    /// The room on the disk; null without <see cref="StoreOptions.KeepsRoom"/>, or if it is not known.
-    /// </summary>
+    /// <summary>The room on the disk; null without <see cref="StoreOptions.KeepsRoom"/>, or if unknown.</summary>
     public DiskRoom? Room => _context.Room;
 
     /// <summary>

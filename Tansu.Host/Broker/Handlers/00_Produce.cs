@@ -108,9 +108,7 @@ internal sealed class ProduceHandler(RecordAccess recordAccess, TransactionAcces
             return await appending;
         });
 
-    /// <summary>
-    /// Waits while the broker makes room in memory or on its disk, for half the request's time at most.
-    /// </summary>
+    /// <summary>Waits while the broker makes room in memory or on its disk, at most half the request's time.</summary>
     private Task WaitForRoomAsync(RequestContext context, ProduceRequest request) => Task.WhenAll(
         recordAccess.StateBudget.WaitAsync(BatchesOf(request), TimeoutOf(request) / 2, context.Stopping),
         recordAccess.Disk?.WaitAsync(TimeoutOf(request) / 2, context.Stopping) ?? Task.CompletedTask);
