@@ -240,7 +240,12 @@ let private exceptions: (string * string) list = [
     "ChunksReplacedEvent.Pages.Object", onlyObject
     "PageFreedEvent.Page.Object", onlyObject
 
-    for part in [ "LedgerChangedEvent.OldParts"; "LedgerChangedEvent.NewParts"; "ShardSnapshot.LedgerParts" ] do
+    for part in
+        [
+            "LedgerChangedEvent.OldParts"
+            "LedgerChangedEvent.NewParts"
+            "ShardSnapshot.LedgerParts"
+        ] do
         $"{part}.FromMs", "zero unless a shard has more than 16,384 objects"
         $"{part}.IsErased", "an erasure leaves an unchanged part only in a large shard"
 

@@ -1,3 +1,4 @@
+using System.Buffers;
 using System.Globalization;
 using System.Text;
 using Microsoft.Win32.SafeHandles;
@@ -28,6 +29,8 @@ namespace Tansu.Adapters.Stores;
 /// </remarks>
 internal sealed class DirectoryOwner : IDisposable
 {
+    private static readonly SearchValues<byte> HolderBytes = SearchValues.Create("0123456789abcdef \n\0"u8);
+
     /// <summary>How often a broker without commits checks that the directory is still its own.</summary>
     private static readonly TimeSpan LookInterval = TimeSpan.FromSeconds(1);
 
@@ -98,7 +101,7 @@ internal sealed class DirectoryOwner : IDisposable
     {
         if (new FileInfo(PathIn(directory)) is { Exists: true } file
             && (file.Length > 64
-                || SharedFiles.ReadAll(file.FullName).AsSpan().ContainsAnyExcept("0123456789abcdef \n\0"u8)))
+                || SharedFiles.ReadAll(file.FullName).AsSpan().ContainsAnyExcept(HolderBytes)))
         {
             throw new StoreRefusedException(
                 $"{file.FullName} is no file of Tansu. Move it, or name another directory.");

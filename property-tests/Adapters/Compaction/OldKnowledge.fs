@@ -309,7 +309,14 @@ let private ofPasses = [
 
             let commit (broker: Broker) offset =
                 let position: OffsetToCommit = { Partition = key; Offset = offset; LeaderEpoch = 0; Metadata = "" }
-                let positions = { PositionsOf = "g"; CommittedPositions = [| position |]; SharedPositions = [||] }
+
+                let positions = {
+                    PositionsOf = "g"
+                    CommittedPositions = [| position |]
+                    SharedPositions = [||]
+                    SettledPositions = [||]
+                }
+
                 broker.Submit(broker.Cluster.Shards[0], RestorePositions positions) |> ignore
 
             commit pair.Sleeper 1L
@@ -419,7 +426,7 @@ let private turn (pair: Pair) (lake: MemoryLake.Lake) =
             Lake = LakeConnection(lake.Files ignore, null, pair.Clock)
         )
 
-    let threads = TableThreads 1
+    let threads = Threads.OwnThreads("tables", 1)
     let job = TableJob(cluster, options, threads, topic, 1L <<< 20)
     job.Start(LakeRules.configOf topic.Configs, false, none)
     finish job.Turn
