@@ -158,8 +158,10 @@ public sealed class StoreChecker(Func<StoreOptions, Task<IStore>> openAsync, Sto
         var store = opened.Store;
 
         // Read the mark before the log, which a broker may make longer meanwhile.
-        var mark = await patience.RunAsync(
-            () => new StoreMarks(store.Marks!, Note).ReadEndAsync(name, cancellationToken), cancellationToken);
+        var mark = store.Marks is { } marks
+            ? await patience.RunAsync(
+                () => new StoreMarks(marks, Note).ReadEndAsync(name, cancellationToken), cancellationToken)
+            : null;
         try
         {
             if (name == Cluster.CatalogName)

@@ -121,7 +121,7 @@ let private bytesOf (store: IStore) name =
 let private damaged = [
     withBackup false "no damaged segment, data object, index page or part of the ledger reaches a backup" (fun world ->
         withBroker world "source" (fun broker ->
-            for round in 2..6 do
+            for round in 2..14 do
                 produce broker [ round * 10 + 3 .. round * 10 + 6 ]
                 broker.Pass()
 
@@ -159,7 +159,7 @@ let private damaged = [
 
         Expect.isGreaterThan tried.Count 20 "many objects are needed"
         renew world false
-        Expect.equal (check world "backup", count world "backup") ([], 33) "a whole source renews it")
+        Expect.equal (check world "backup", count world "backup") ([], 65) "a whole source renews it")
 
     withBackup true "damaged records or schemas in entries leave a backup as it was" (fun world ->
         withBroker world "source" (fun broker ->
@@ -185,11 +185,19 @@ let private damaged = [
         Expect.equal (count world "backup") 12 "the earlier moment")
 
     withBackup true "a checked run mends a backup, also from an object that is damaged elsewhere" (fun world ->
-        damage world "backup" "order-03"
-        damage world "source" "order-07"
+        withBroker world "source" (fun broker ->
+            broker.Create("pairs", 4, [ ("retention.ms", "-1") ])
+            // Both partitions are on one shard, so their chunks share a segment.
+            broker.Produce(broker.Topic "pairs", 0, 0uy, "left-chunk")
+            broker.Produce(broker.Topic "pairs", 3, 0uy, "right-chunk")
+            broker.Pass())
+
+        renew world false
+        damage world "backup" "left-chunk"
+        damage world "source" "right-chunk"
         renew world true
         Expect.isEmpty (check world "backup") "the backup is whole"
-        damage world "backup" "order-07"
+        damage world "backup" "right-chunk"
         refused "is damaged" (fun () -> renew world true))
 
     withBackup false "an unchecked run mends a short object, and one that a killed run has left" (fun world ->
@@ -256,7 +264,8 @@ let private older = [
         Directory.Delete(pathOf world "source/shard-0", true)
         refused "shard-0" (fun () -> renew world false)
         copyFiles world "whole" "source"
-        File.Copy(pathOf world "backup/marks/cluster", pathOf world "source/marks/cluster", true)
+        withBroker world "other" ignore
+        File.Copy(pathOf world "other/marks/cluster", pathOf world "source/marks/cluster", true)
         refused "differs from its copy" (fun () -> renew world false)
         Directory.Delete(pathOf world "source", true)
         refused "holds no cluster" (fun () -> renew world false)

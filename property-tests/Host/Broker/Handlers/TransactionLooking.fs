@@ -353,7 +353,7 @@ let tests =
                             "share.version", 2s
                             "streams.version", 1s
                             "transaction.version", 2s
-                            "tansu.format.level", 2s
+                            "tansu.format.level", 3s
                             "tansu.shard.count", 1s
                         ]
                         "in force"
@@ -373,7 +373,7 @@ let tests =
                                 "share.version", 0s, 2s
                                 "streams.version", 0s, 1s
                                 "transaction.version", 0s, 2s
-                            "tansu.format.level", 1s, 2s
+                            "tansu.format.level", 1s, 3s
                             "tansu.shard.count", 1s, 1024s
                         ]
                         "level 0 is for version 4"

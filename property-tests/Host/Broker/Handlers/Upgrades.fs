@@ -68,7 +68,7 @@ let tests =
                 do! close created
                 let! desk = join space FormatLevel.Highest
                 do! update desk 2s true ErrorCode.None
-                do! update desk 3s false ErrorCode.InvalidUpdateVersion
+                do! update desk (int16 FormatLevel.Highest + 1s) false ErrorCode.InvalidUpdateVersion
                 do! expectLevels desk 1 1 "before"
                 do! update desk 2s false ErrorCode.None
                 do! update desk 1s false ErrorCode.InvalidUpdateVersion

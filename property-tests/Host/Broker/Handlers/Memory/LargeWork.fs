@@ -206,7 +206,11 @@ let private http =
                 use port = new Port(desk)
 
                 for index in 1..16 do
-                    let text = "{'type':'int','doc':'" + String(char (int 'a' + index), 200_000) + "'}"
+                    let text =
+                        "{'type':'record','name':'R','fields':[],'doc':'"
+                        + String(char (int 'a' + index), 200_000)
+                        + "'}"
+
                     let! status, _ = port.Send($"/subjects/s{index}/versions", schema "AVRO" text)
                     Expect.equal status 200 "registered"
 
