@@ -95,9 +95,9 @@ let shelved (program: Program) =
         use client = new DistantBroker(real.Bootstrap)
         do! admin real "cluster set-history 0 --execute"
         do! admin real "topic create paged --config retention.ms=-1"
-        do! pages real client [ 0 ] 1400
-        do! deleteRecords client (place "paged" 0) 1300L
-        do! pages real client [ 0 ] 500
+        do! pages real client [ 0 ] 1150
+        do! deleteRecords client (place "paged" 0) 1100L
+        do! pages real client [ 0 ] 1200
         real.Kill()
         return now ()
     }

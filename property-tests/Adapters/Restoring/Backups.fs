@@ -194,7 +194,7 @@ let private damaged = [
 
         renew world false
         damage world "backup" "left-chunk"
-        damage world "source" "right-chunk"
+        damage world "source/objects" "right-chunk"
         renew world true
         Expect.isEmpty (check world "backup") "the backup is whole"
         damage world "backup" "right-chunk"

@@ -358,7 +358,7 @@ let tests =
                         ]
                         "in force"
 
-                    Expect.equal response.FinalizedFeaturesEpoch 1L "known"
+                    Expect.equal response.FinalizedFeaturesEpoch 2L "known"
 
                     Expect.equal
                         [

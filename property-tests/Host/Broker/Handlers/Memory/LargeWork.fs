@@ -205,7 +205,7 @@ let private http =
             task {
                 use port = new Port(desk)
 
-                for index in 1..16 do
+                for index in 1..25 do
                     let text =
                         "{'type':'record','name':'R','fields':[],'doc':'"
                         + String(char (int 'a' + index), 200_000)
