@@ -251,6 +251,7 @@ let private exceptions: (string * string) list = [
 
     for field in [ "PageFreedEvent.Listed"; "IndexBranchContent.Pages" ] do
         $"{field}.Depth", "zero unless a partition has more than 64 pages"
+        $"{field}.Position", "zero while each page has an object of its own"
 
     for field in
         [
@@ -261,7 +262,6 @@ let private exceptions: (string * string) list = [
             "GroupMemberAdmittedEvent.Protocols.Name"
             "LedgerChangedEvent.OldParts.GarbageCount"
             "LedgerChangedEvent.OldParts.GarbageSinceMs"
-            "PageFreedEvent.Listed.Position"
             "RestoreAbandonedEvent.TopicId"
             "ShardSnapshot.DeadPages.Depth"
             "StreamsTopologySetEvent.Subtopologies.Changelogs.PartitionCount"
