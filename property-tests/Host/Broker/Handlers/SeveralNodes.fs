@@ -18,19 +18,6 @@ let private lease = TimeSpan.FromSeconds 30.0
 
 let private shards = 8
 
-/// Opens a broker on the shared store, advertised at this port.
-let private join (space: MemorySpace) (time: ManualTime) port =
-    let options =
-        ClusterOptions(
-            AdvertisedHost = "localhost",
-            AdvertisedPort = port,
-            ShardCount = shards,
-            NodeLease = lease,
-            TimeProvider = time
-        )
-
-    Desk.Open(time = time, store = new MemoryStore(space, StoreOptions.Default), options = options)
-
 /// Advances the clock until a broker's step is done. After a conflict with another broker, the step waits some
 /// milliseconds of the test's clock.
 let private drive (time: ManualTime) (step: Task) =
@@ -53,6 +40,32 @@ let private drive (time: ManualTime) (step: Task) =
         do! step
     }
 
+/// Awaits a step that seldom meets a conflict. The clock moves only if the step stands still for it.
+let private unblocked (time: TimeProvider) (step: Task<'Result>) =
+    task {
+        let! _ = Task.WhenAny(step, Task.Delay(TimeSpan.FromSeconds 10.0))
+
+        match time with
+        | :? ManualTime as manual -> do! drive manual step
+        | _ -> ()
+
+        return! step
+    }
+
+/// Opens a broker on the shared store, advertised at this port.
+let private join (space: MemorySpace) (time: ManualTime) port =
+    let options =
+        ClusterOptions(
+            AdvertisedHost = "localhost",
+            AdvertisedPort = port,
+            ShardCount = shards,
+            NodeLease = lease,
+            TimeProvider = time
+        )
+
+    Desk.Open(time = time, store = new MemoryStore(space, StoreOptions.Default), options = options)
+    |> unblocked time
+
 let private look (time: ManualTime) (desk: Desk) =
     drive time (desk.Broker.Cluster.LookAtNodesAsync())
 
@@ -74,7 +87,9 @@ let private pass (time: ManualTime) (span: TimeSpan) (desks: Desk list) =
 
 /// Ends a broker as a kill does, so that the others are not told.
 let private kill (desk: Desk) =
-    (desk.Broker.Cluster :> IAsyncDisposable).DisposeAsync().AsTask()
+    task { do! (desk.Broker.Cluster :> IAsyncDisposable).DisposeAsync() }
+    |> unblocked desk.Broker.TimeProvider
+    :> Task
 
 let private stop (time: ManualTime) (desk: Desk) =
     drive time ((desk :> IAsyncDisposable).DisposeAsync().AsTask())
@@ -89,6 +104,7 @@ let private catalogEntries (space: MemorySpace) =
 
 let private metadata (desk: Desk) =
     desk.Ask<_, MetadataResponse>(MetadataRequest(Topics = null), 12)
+    |> unblocked desk.Broker.TimeProvider
 
 let private ports (desk: Desk) =
     task {
@@ -110,7 +126,7 @@ let private two () =
     task {
         let space, time = MemorySpace(), ManualTime()
         let! one = join space time 9001
-        let! _ = one.Create("t", shards, [])
+        let! _ = one.Create("t", shards, []) |> unblocked time
         let! other = join space time 9002
         do! pass time (lease * 2.0) [ one; other ]
         return space, time, one, other
