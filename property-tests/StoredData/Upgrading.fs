@@ -83,7 +83,10 @@ let private contentOf (started: Started) (users: string list) =
         | None -> return lines.Tail
         | Some ports ->
             let! features = featureLines ports true
-            return lines.Tail @ features
+            // The history lists the topic of `upgradeBeside` once the test has deleted it.
+            return
+                lines.Tail
+                @ List.filter (fun (line: string) -> not (line.Contains "name during,")) features
     }
 
 let private expectContent (what: string) (expected: string list) (started: Started) (users: string list) =
