@@ -146,7 +146,10 @@ let tests =
 
                         // A command that has created or deleted something may fail when it runs again with --json.
                         if not (List.contains "--json" arguments) then
-                            Expect.equal (ran.exitCode, ran.error) (0, "") line
+                            // In a script, a change that cannot be undone warns and goes on.
+                            let warnings = @"(?m)^tansu: warning: .*\n(tansu:   .*\n)*"
+                            let error = System.Text.RegularExpressions.Regex.Replace(ran.error, warnings, "")
+                            Expect.equal (ran.exitCode, error) (0, "") line
                             Expect.isNotEmpty ran.output line
                         elif ran.exitCode = 0 then
                             Running.json ran.output |> ignore
