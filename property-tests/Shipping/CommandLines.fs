@@ -158,7 +158,7 @@ let tests =
                     [
                         "dump --count 2 --json", 0
                         "transaction list --json", 0
-                        "transaction abort x", 1
+                        "transaction abort x --yes", 1
                     ] do
                     let arguments = words $"{line} -b {broker.Bootstrap}"
                     let! expected = Running.runIn [] arguments
