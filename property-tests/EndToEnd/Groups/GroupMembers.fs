@@ -101,8 +101,9 @@ let private commandLine family bootstrap group topic name =
             "topic.metadata.refresh.interval.ms=1000"
         ]
 
+        // Without -E, kcat ends if its first bootstrap address refuses before librdkafka has added the others.
         "kcat",
-        [ "-b"; bootstrap; "-G"; group; "-u"; "-f"; @"%p %o %s\n" ]
+        [ "-E"; "-b"; bootstrap; "-G"; group; "-u"; "-f"; @"%p %o %s\n" ]
         @ (settings |> List.collect (fun setting -> [ "-X"; setting ]))
         @ [ topic ]
     | Kafkajs ->
