@@ -1,7 +1,7 @@
 using System.Diagnostics;
 using Tansu.Codec.Platform;
+using Tansu.CommandLine;
 using Tansu.Host;
-using Tansu.Host.CommandLine;
 using Tansu.Host.Commands;
 using Tansu.Host.Commands.Perf;
 using Tansu.Host.Commands.Records;

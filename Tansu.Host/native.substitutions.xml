@@ -37,10 +37,10 @@
     <resource name="FSharpSignatureCompressedDataB.Tansu.Domain" action="remove" />
     <resource name="FSharpOptimizationCompressedData.Tansu.Domain" action="remove" />
   </assembly>
-  <assembly fullname="Tansu.Host.CommandLine">
-    <resource name="FSharpSignatureCompressedData.Tansu.Host.CommandLine" action="remove" />
-    <resource name="FSharpSignatureCompressedDataB.Tansu.Host.CommandLine" action="remove" />
-    <resource name="FSharpOptimizationCompressedData.Tansu.Host.CommandLine" action="remove" />
+  <assembly fullname="Tansu.CommandLine">
+    <resource name="FSharpSignatureCompressedData.Tansu.CommandLine" action="remove" />
+    <resource name="FSharpSignatureCompressedDataB.Tansu.CommandLine" action="remove" />
+    <resource name="FSharpOptimizationCompressedData.Tansu.CommandLine" action="remove" />
   </assembly>
   <!-- Argu brings along a reader of app.config, whose messages are not needed. -->
   <assembly fullname="System.Configuration.ConfigurationManager">

@@ -1,11 +1,11 @@
 using System.Diagnostics;
 using System.Globalization;
-using Tansu.Adapters;
-using Tansu.Adapters.Compaction;
-using Tansu.Adapters.Log;
 using Tansu.Adapters.Stores;
 using Tansu.Codec.Records;
 using Tansu.Domain;
+using Tansu.Engine;
+using Tansu.Engine.Compaction;
+using Tansu.Log;
 
 namespace Tansu.Benchmarks;
 

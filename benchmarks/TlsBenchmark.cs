@@ -8,7 +8,7 @@ using System.Security.Cryptography.X509Certificates;
 using Serilog;
 using Tansu.Codec;
 using Tansu.Codec.Records;
-using Tansu.Host.CommandLine;
+using Tansu.CommandLine;
 using Tansu.Host.Network;
 
 namespace Tansu.Benchmarks;

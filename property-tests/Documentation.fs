@@ -6,7 +6,7 @@ open System.IO
 open System.Text.RegularExpressions
 open Expecto
 open Serilog
-open Tansu.Adapters
+open Tansu.Engine
 open Tansu.Adapters.Stores
 open Tansu.Host
 open Tansu.Host.Handlers
@@ -19,7 +19,7 @@ let private ConfigurationPage = "docs/configuration.md"
 
 /// The broker's flags in a table for each group, as `BrokerFlags.fs` describes them.
 let private flagTables () =
-    let row (flag: Tansu.Host.CommandLine.BrokerFlag) =
+    let row (flag: Tansu.CommandLine.BrokerFlag) =
         // Some defaults are descriptions and not values.
         let isValue = not (flag.DefaultText.Contains ' ') || flag.DefaultText.Contains '<'
 
@@ -33,7 +33,7 @@ let private flagTables () =
         $"| `{flag.Name}` | `{flag.Variable}` | {defaultText} | {purpose} |"
 
     String.concat "\n" [
-        for title, flags in Tansu.Host.CommandLine.BrokerFlags.All |> List.groupBy _.Group do
+        for title, flags in Tansu.CommandLine.BrokerFlags.All |> List.groupBy _.Group do
             $"### {title}\n\n| flag | environment | default | purpose |\n|---|---|---|---|"
             yield! List.map row flags
             ""

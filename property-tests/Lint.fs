@@ -40,7 +40,7 @@ let tests =
             let reflective =
                 Regex(@"%[Aa]\b|(sprintf|printf|printfn|eprintf|eprintfn|failwithf|kprintf|bprintf)\s+""[^""]*%[^sO%]")
 
-            sources [ "Tansu.Domain"; "Tansu.Host/Tool/CommandLine" ] "fs"
+            sources [ "Tansu.Domain"; "Tansu.CommandLine" ] "fs"
             |> linesMatching reflective
             |> expectNone "reflective formatting"
 
@@ -48,7 +48,7 @@ let tests =
         // optimised, but production is.
         testCase "production F# has no task { }, which the optimiser breaks (write it in C#)"
         <| fun () ->
-            sources [ "Tansu.Domain"; "Tansu.Host/Tool/CommandLine" ] "fs"
+            sources [ "Tansu.Domain"; "Tansu.CommandLine" ] "fs"
             |> linesMatching (Regex @"\b(task|backgroundTask)\s*\{|^\s*(task|backgroundTask)$")
             |> expectNone "tasks"
 
@@ -91,6 +91,9 @@ let tests =
         <| fun () ->
             let projects = [
                 "Tansu.Adapters"
+                "Tansu.Log"
+                "Tansu.Engine"
+                "Tansu.CommandLine"
                 "Tansu.Host"
                 "Tansu.Codec"
                 "Tansu.Client"

@@ -1,5 +1,5 @@
 using System.Buffers.Binary;
-using Tansu.Adapters.Log;
+using Tansu.Adapters.Threads;
 using Tansu.Codec;
 
 namespace Tansu.Adapters.Links;

@@ -1,5 +1,4 @@
 using System.Collections.Concurrent;
-using Tansu.Adapters.Log;
 using Tansu.Adapters.Threads;
 using Tansu.Codec;
 
@@ -25,9 +24,7 @@ public sealed class Peers : IDisposable
     private const int MessagesVersion = 2;
 
     /// <summary>Brokers are linked only if this text is equal, so that messages need no versions.</summary>
-    private static readonly string Protocol =
-        $"{typeof(Peers).Assembly.GetName().Version}/{MessagesVersion}/{CommandWire.Fingerprint}";
-
+    private readonly string _protocol;
     private readonly Lock _lock = new();
     private readonly ILinkNetwork _network;
     private readonly TimeProvider _timeProvider;
@@ -48,13 +45,15 @@ public sealed class Peers : IDisposable
     /// <summary>Makes a broker's side of the links. Nothing is sent or accepted before <see cref="Start"/>.</summary>
     /// <param name="network">Opens the links. This object owns it.</param>
     /// <param name="id">A random number for this process.</param>
+    /// <param name="dialect">Names the forms of the services' messages. Only brokers with the same text link.</param>
     /// <param name="timeProvider">The clock.</param>
     /// <param name="onNotice">Receives one line if brokers cannot be linked. Must not throw.</param>
-    public Peers(ILinkNetwork network, Guid id, TimeProvider timeProvider, Action<string>? onNotice)
+    public Peers(ILinkNetwork network, Guid id, string dialect, TimeProvider timeProvider, Action<string>? onNotice)
     {
         ArgumentNullException.ThrowIfNull(network);
         ArgumentNullException.ThrowIfNull(timeProvider);
         (_network, _timeProvider) = (network, timeProvider);
+        _protocol = $"{typeof(Peers).Assembly.GetName().Version}/{MessagesVersion}/{dialect}";
         Self = new PeerCard(id, network.Address, -1, null);
         _contacts = new Contacts(DialAsync, card => Changed?.Invoke(card, PeerChange.Gone), timeProvider, onNotice);
         _timer = timeProvider.CreateTimer(_ => OnTick(), null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
@@ -173,13 +172,13 @@ public sealed class Peers : IDisposable
         var (isLeaving, problem) = (false, "it closed the link");
         try
         {
-            peer.Send(MessageKind.Hello, body: Greetings.Hello(Protocol, Self));
+            peer.Send(MessageKind.Hello, body: Greetings.Hello(_protocol, Self));
             if (!TryOpen(peer, ended) || await peer.ReceiveAsync() is not { Kind: MessageKind.Hello } hello)
             {
                 return;
             }
 
-            if (Greetings.ReadHello(hello.Body, Protocol) is not { } card)
+            if (Greetings.ReadHello(hello.Body, _protocol) is not { } card)
             {
                 problem = "it is another version of Tansu";
                 return;

@@ -1,4 +1,4 @@
-using Tansu.Adapters.Reading;
+using Tansu.Adapters.Memory;
 
 namespace Tansu.Adapters.Stores;
 

@@ -1,5 +1,3 @@
-using Tansu.Adapters.Log;
-
 namespace Tansu.Adapters.Threads;
 
 /// <summary>
@@ -9,11 +7,6 @@ namespace Tansu.Adapters.Threads;
 internal struct Backoff(TimeSpan first, TimeSpan longest, TimeProvider timeProvider, Random random)
 {
     private int _attempt;
-
-    public Backoff(ReplicaOptions options, TimeSpan longest)
-        : this(options.FirstBackoff, longest, options.TimeProvider, options.Random)
-    {
-    }
 
     public Task WaitAsync(CancellationToken cancellationToken)
     {

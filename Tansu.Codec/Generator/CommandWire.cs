@@ -76,7 +76,7 @@ internal sealed class CommandWire
             #nullable disable
             using Tansu.Codec;
 
-            namespace Tansu.Adapters.Log;
+            namespace Tansu.Log;
 
             internal static partial class CommandWire
             {

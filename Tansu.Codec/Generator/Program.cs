@@ -6,7 +6,7 @@ using Tansu.Codec.Generator;
 // files that differ, and exits with code 1.
 //
 // Usage: --commands <Tansu.Domain.dll> <output file>
-// Writes the codec of the domain's commands and replies. The build of Tansu.Adapters calls this.
+// Writes the codec of the domain's commands and replies. The build of Tansu.Log calls this.
 var check = args.Contains("--check");
 var paths = args.Where(argument => argument is not ("--check" or "--commands")).ToArray();
 if (paths.Length != 2)

@@ -1,6 +1,6 @@
-using Tansu.Adapters.Log;
 using Tansu.Adapters.Stores;
 using Tansu.Domain;
+using Tansu.Log;
 
 namespace Tansu.Host;
 

@@ -4,7 +4,7 @@ using Serilog;
 using Tansu.Adapters.Stores;
 using Tansu.Adapters.Threads;
 using Tansu.Codec.Platform;
-using Tansu.Host.CommandLine;
+using Tansu.CommandLine;
 using Tansu.Host.Handlers;
 using Tansu.Host.Http;
 using Tansu.Host.Memory;

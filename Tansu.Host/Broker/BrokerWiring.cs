@@ -1,4 +1,4 @@
-using Tansu.Host.CommandLine;
+using Tansu.CommandLine;
 using Tansu.Host.Login;
 using Tansu.Host.Memory;
 using Tansu.Host.Network;

@@ -5,7 +5,7 @@ using Serilog.Core;
 using Serilog.Events;
 using Tansu.Host.Escaping;
 using Tansu.Host.WebConsole;
-using LogLevel = Tansu.Host.CommandLine.LogLevel;
+using LogLevel = Tansu.CommandLine.LogLevel;
 
 namespace Tansu.Host;
 

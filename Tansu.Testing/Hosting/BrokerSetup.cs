@@ -1,9 +1,9 @@
 using Serilog;
 using Serilog.Events;
-using Tansu.Adapters.Restoring;
 using Tansu.Adapters.Stores;
+using Tansu.CommandLine;
+using Tansu.Engine.Restoring;
 using Tansu.Host;
-using Tansu.Host.CommandLine;
 using Tansu.Host.Escaping;
 
 namespace Tansu.Testing.Hosting;

@@ -1,10 +1,10 @@
-using Tansu.Adapters.Restoring;
 using Tansu.Adapters.Stores;
 using Tansu.Client;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
+using Tansu.CommandLine;
 using Tansu.Domain;
-using Tansu.Host.CommandLine;
+using Tansu.Engine.Restoring;
 using Tansu.Host.Commands;
 using Tansu.Host.Http;
 using Tansu.Host.SchemaApi;

@@ -1,7 +1,7 @@
 using System.Buffers.Binary;
 using System.Net;
 using System.Net.Sockets;
-using Tansu.Host.CommandLine;
+using Tansu.CommandLine;
 
 namespace Tansu.Testing.Hosting;
 

@@ -1,7 +1,7 @@
-using Tansu.Adapters;
 using Tansu.Client;
+using Tansu.CommandLine;
+using Tansu.Engine;
 using Tansu.Host;
-using Tansu.Host.CommandLine;
 using Tansu.Host.Commands;
 using Tansu.Host.Handlers;
 using Tansu.Host.Memory;

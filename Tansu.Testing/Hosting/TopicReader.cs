@@ -2,7 +2,7 @@ using System.Text;
 using Tansu.Client;
 using Tansu.Codec;
 using Tansu.Codec.Records;
-using Tansu.Host.CommandLine;
+using Tansu.CommandLine;
 using Tansu.Host.Commands.Records;
 
 namespace Tansu.Testing.Hosting;

@@ -3,9 +3,9 @@ using System.Collections.Immutable;
 using System.Globalization;
 using Microsoft.FSharp.Collections;
 using Microsoft.FSharp.Core;
-using Tansu.Adapters.Log;
 using Tansu.Adapters.Stores;
 using Tansu.Domain;
+using Tansu.Log;
 
 namespace Tansu.Benchmarks;
 

@@ -1,7 +1,7 @@
 using System.Collections.Immutable;
-using Tansu.Adapters.Log;
 using Tansu.Codec.Records;
 using Tansu.Domain;
+using Tansu.Log;
 
 namespace Tansu.Benchmarks;
 

@@ -1,8 +1,8 @@
 using System.Buffers;
 using System.Collections.Concurrent;
 using System.Globalization;
-using Tansu.Adapters.Log;
 using Tansu.Adapters.Stores;
+using Tansu.Log;
 
 namespace Tansu.Benchmarks;
 

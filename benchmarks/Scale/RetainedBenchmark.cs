@@ -1,13 +1,13 @@
 using System.Buffers;
 using System.Globalization;
 using Microsoft.FSharp.Core;
-using Tansu.Adapters;
-using Tansu.Adapters.Compaction;
-using Tansu.Adapters.Log;
-using Tansu.Adapters.Reading;
 using Tansu.Adapters.Stores;
 using Tansu.Domain;
+using Tansu.Engine;
+using Tansu.Engine.Compaction;
+using Tansu.Engine.Reading;
 using Tansu.Host.Handlers;
+using Tansu.Log;
 
 namespace Tansu.Benchmarks;
 

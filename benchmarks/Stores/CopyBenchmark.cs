@@ -3,12 +3,12 @@ using System.Diagnostics;
 using System.Globalization;
 using System.Net;
 using Microsoft.FSharp.Collections;
-using Tansu.Adapters;
-using Tansu.Adapters.Log;
-using Tansu.Adapters.Restoring;
 using Tansu.Adapters.Stores;
 using Tansu.Codec.Records;
 using Tansu.Domain;
+using Tansu.Engine;
+using Tansu.Engine.Restoring;
+using Tansu.Log;
 
 namespace Tansu.Benchmarks;
 

@@ -95,7 +95,7 @@ let private timeless finished = {
 /// Command with all its flags, each with the value 0. Argu reads all of them before `--timeout-ms` refuses its value.
 let private everything (command: string) =
     match Running.parse (words command @ [ "--help" ]) with
-    | Tansu.Host.CommandLine.Print text ->
+    | Tansu.CommandLine.Print text ->
         Regex.Matches(text, @"^ {4}(--[a-z-]+)( <)?", RegexOptions.Multiline)
         |> Seq.collect (fun found -> found.Groups[1].Value :: (if found.Groups[2].Success then [ "0" ] else []))
         |> List.ofSeq
@@ -171,7 +171,7 @@ let tests =
                 use scratch = new Scratch()
 
                 let arguments = [
-                    for flag in Tansu.Host.CommandLine.BrokerFlags.All do
+                    for flag in Tansu.CommandLine.BrokerFlags.All do
                         flag.Name
                         // The broker reads all flags before it refuses the value of the last one.
                         "x"

@@ -6,8 +6,8 @@ open System
 open System.Collections.Generic
 open System.Threading
 open System.Threading.Tasks
-open Tansu.Adapters.Log
-open Tansu.Adapters.Reading
+open Tansu.Log
+open Tansu.Engine.Reading
 open Tansu.Adapters.Stores
 open Tansu.Domain
 

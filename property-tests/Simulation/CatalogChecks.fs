@@ -3,7 +3,7 @@ namespace Tansu.PropertyTests.Simulation
 
 open System
 open System.Collections.Generic
-open Tansu.Adapters.Log
+open Tansu.Log
 open Tansu.Adapters.Stores
 open Tansu.Codec
 open Tansu.Domain

@@ -5,13 +5,13 @@ open System
 open System.Collections.Generic
 open System.Threading
 open System.Threading.Tasks
-open Tansu.Adapters.Compaction
-open Tansu.Adapters.Groups
+open Tansu.Engine.Compaction
+open Tansu.Engine.Groups
 open Tansu.Adapters.Links
-open Tansu.Adapters.Log
-open Tansu.Adapters.Reading
+open Tansu.Log
+open Tansu.Engine.Reading
 open Tansu.Adapters.Stores
-open Tansu.Adapters.Transactions
+open Tansu.Engine.Transactions
 open Tansu.Domain
 
 /// Store of the cluster, and the judge that sees everything.
@@ -124,7 +124,7 @@ type Broker(number: int, cluster: World) =
     let scheduler = cluster.Scheduler
     let settings = cluster.Settings
     let mutable incarnation = 0
-    let mutable shardSet = Unchecked.defaultof<Tansu.Adapters.ShardSet>
+    let mutable shardSet = Unchecked.defaultof<Tansu.Engine.ShardSet>
     let mutable port: LinkPort = null
     let mutable peers: Peers = null
     let mutable isStopping = false
@@ -259,7 +259,7 @@ type Broker(number: int, cluster: World) =
 
     /// Opens the catalog, and creates the run's topics if it does not have them. Several brokers may try at once.
     member private this.OpenCatalog
-        (itsProcess: Process, objects: IObjects, observer: Tansu.Adapters.ShardSet)
+        (itsProcess: Process, objects: IObjects, observer: Tansu.Engine.ShardSet)
         : Task<CatalogReplica> =
         let rules = Topics.catalogSettings settings
         let options = this.ReplicaOptions(itsProcess, 0)
@@ -469,7 +469,7 @@ type Broker(number: int, cluster: World) =
             let id = Array.zeroCreate<byte> 16
             random.NextBytes id
             port <- cluster.NewPort(number, itsProcess)
-            peers <- new Peers(port, Guid id, itsProcess.Time, (fun text -> cluster.Judge.Note $"{this.Name}: {text}"))
+            peers <- new Peers(port, Guid id, "", itsProcess.Time, (fun text -> cluster.Judge.Note $"{this.Name}: {text}"))
             cluster.LinkChecks.OnLinked this.Id
 
         let objects =
@@ -493,7 +493,7 @@ type Broker(number: int, cluster: World) =
                         opened[index] <- shard
 
                         return
-                            Tansu.Adapters.ClusterShard(
+                            Tansu.Engine.ClusterShard(
                                 index,
                                 shard.Replica,
                                 shard.Reader,
@@ -504,14 +504,14 @@ type Broker(number: int, cluster: World) =
                     }
 
                 let options =
-                    Tansu.Adapters.ClusterOptions(
+                    Tansu.Engine.ClusterOptions(
                         AdvertisedHost = this.Name,
                         AdvertisedPort = 0,
                         TimeProvider = itsProcess.Time
                     )
 
                 let shards =
-                    new Tansu.Adapters.ShardSet(
+                    new Tansu.Engine.ShardSet(
                         Topics.catalogSettings settings,
                         options,
                         Func<_, _, _, _> openShard,

@@ -4,7 +4,7 @@ namespace Tansu.PropertyTests.Simulation
 open System
 open System.Collections.Generic
 open System.Threading.Tasks
-open Tansu.Adapters.Log
+open Tansu.Log
 
 /// Connection of a client to one incarnation of a broker. Requests arrive in order or never. After a timeout the
 /// client opens another connection.

@@ -4,7 +4,7 @@ namespace Tansu.PropertyTests.Simulation
 open System
 open System.Threading
 open System.Threading.Tasks
-open Tansu.Adapters.Log
+open Tansu.Log
 open Tansu.Adapters.Stores
 
 /// The objects of a run in the first store and, if the run has one, in the data store.

@@ -6,8 +6,9 @@ open System
 open System.Collections.Concurrent
 open System.Threading
 open System.Threading.Tasks
-open Tansu.Adapters.Compaction
-open Tansu.Adapters.Log
+open Tansu.Adapters.Stores
+open Tansu.Engine.Compaction
+open Tansu.Log
 open Tansu.Domain
 
 /// Result of a run.

@@ -3,7 +3,8 @@ namespace Tansu.PropertyTests.Simulation
 
 open System
 open System.Collections.Generic
-open Tansu.Adapters.Log
+open Tansu.Adapters.Stores
+open Tansu.Log
 open Tansu.Domain
 
 /// Numbers of replacements by kind, to see that runs cover all of them.

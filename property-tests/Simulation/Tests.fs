@@ -7,7 +7,7 @@ open System.Diagnostics
 open System.Threading
 open System.Threading.Tasks
 open Expecto
-open Tansu.Adapters.Compaction
+open Tansu.Engine.Compaction
 open Tansu.PropertyTests
 
 /// First seed of this run.

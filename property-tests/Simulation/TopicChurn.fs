@@ -3,7 +3,7 @@ module Tansu.PropertyTests.Simulation.TopicChurn
 
 open System
 open System.Threading.Tasks
-open Tansu.Adapters.Log
+open Tansu.Log
 open Tansu.Domain
 open Tansu.PropertyTests.Simulation.Actors
 

@@ -1,11 +1,11 @@
-/// Requests of transactional producers in the simulation. Like the handlers, they call `Tansu.Adapters.Transactions`,
+/// Requests of transactional producers in the simulation. Like the handlers, they call `Tansu.Engine.Transactions`,
 /// and turn its replies into what a client understands.
 module Tansu.PropertyTests.Simulation.TransactionRequests
 
 open System
 open System.Threading.Tasks
-open Tansu.Adapters.Log
-open Tansu.Adapters.Transactions
+open Tansu.Log
+open Tansu.Engine.Transactions
 open Tansu.Domain
 
 /// Answer as a client understands it.

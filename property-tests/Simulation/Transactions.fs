@@ -5,7 +5,7 @@ module Tansu.PropertyTests.Simulation.Transactions
 open System
 open System.Threading.Tasks
 open Tansu.Adapters.Stores
-open Tansu.Adapters.Transactions
+open Tansu.Engine.Transactions
 open Tansu.Domain
 open Tansu.PropertyTests.Simulation.TransactionRequests
 

@@ -10,12 +10,12 @@ open System.Text.RegularExpressions
 open System.Threading
 open System.Threading.Tasks
 open Expecto
-open Tansu.Adapters
+open Tansu.Engine
 open Tansu.Adapters.Stores
 open Tansu.Codec
 open Tansu.Codec.Messages
 open Tansu.Host
-open Tansu.Host.CommandLine
+open Tansu.CommandLine
 open Tansu.Host.Handlers
 open Tansu.Host.Http
 open Tansu.Host.Memory

@@ -6,10 +6,10 @@ open System.IO
 open System.Threading
 open System.Threading.Tasks
 open Expecto
-open Tansu.Adapters.Checking
-open Tansu.Adapters.Compaction
-open Tansu.Adapters.Log
-open Tansu.Adapters.Reading
+open Tansu.Engine.Checking
+open Tansu.Engine.Compaction
+open Tansu.Log
+open Tansu.Engine.Reading
 open Tansu.Adapters.Stores
 open Tansu.Codec.Records
 open Tansu.Domain

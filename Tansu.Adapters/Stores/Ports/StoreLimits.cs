@@ -33,7 +33,7 @@ public sealed record StoreLimits(int InlinePayloadBytes, TimeSpan DefaultCommitI
 
     /// <summary>
     /// The number of entries after which a snapshot is worthwhile
-    /// (<see cref="Log.ReplicaOptions.SnapshotEveryEntries"/>).
+    /// (<c>Log.ReplicaOptions.SnapshotEveryEntries</c>).
     /// </summary>
     /// <remarks>
     /// A start reads up to about this many entries, at worst one by one. The number is large where such reads are cheap

@@ -1,7 +1,6 @@
 using System.Buffers;
 using System.Runtime.CompilerServices;
 using Tansu.Adapters.Threads;
-using Tansu.Codec.Storage;
 using Tansu.Domain;
 
 namespace Tansu.Adapters.Stores;
@@ -93,10 +92,9 @@ public sealed class DataStoreConnection(Func<CancellationToken, Task<IStore>> op
     }
 
     /// <summary>Says which store is the right one. Call this before any request.</summary>
-    /// <param name="cluster">The cluster object.</param>
+    /// <param name="owner">The name of the cluster.</param>
     /// <param name="attached">The catalog's data store; null to label an empty store as the cluster's.</param>
-    internal void Expect(ClusterObject cluster, DataStore? attached) =>
-        (_owner, Attached) = (ClusterIdentity.NameOf(cluster), attached);
+    internal void Expect(string owner, DataStore? attached) => (_owner, Attached) = (owner, attached);
 
     /// <summary>Opens the store and checks its label, unless that has succeeded before.</summary>
     /// <exception cref="StoreRefusedException">The store refuses, or is not the cluster's.</exception>

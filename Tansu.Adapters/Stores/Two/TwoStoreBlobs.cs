@@ -1,7 +1,6 @@
 using System.Buffers;
 using System.Runtime.CompilerServices;
-using Tansu.Adapters.Compaction;
-using Tansu.Adapters.Log;
+using Tansu.Adapters.Memory;
 
 namespace Tansu.Adapters.Stores;
 

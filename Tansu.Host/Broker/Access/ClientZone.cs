@@ -1,6 +1,6 @@
 using System.Net;
-using Tansu.Adapters.Nodes;
-using Tansu.Host.CommandLine;
+using Tansu.CommandLine;
+using Tansu.Engine.Nodes;
 using Tansu.Host.Requests;
 
 namespace Tansu.Host.Access;

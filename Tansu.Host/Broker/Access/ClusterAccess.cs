@@ -1,7 +1,7 @@
-using Tansu.Adapters;
-using Tansu.Adapters.Nodes;
 using Tansu.Codec;
 using Tansu.Domain;
+using Tansu.Engine;
+using Tansu.Engine.Nodes;
 using Tansu.Host.Login;
 using Tansu.Host.Quotas;
 using Tansu.Host.Requests;

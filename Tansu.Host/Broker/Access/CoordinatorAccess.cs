@@ -1,6 +1,6 @@
-using Tansu.Adapters;
 using Tansu.Adapters.Stores;
 using Tansu.Codec;
+using Tansu.Engine;
 using Tansu.Host.Requests;
 
 namespace Tansu.Host.Access;

@@ -1,6 +1,6 @@
-using Tansu.Adapters;
 using Tansu.Codec;
 using Tansu.Domain;
+using Tansu.Engine;
 using Tansu.Host.Configs;
 using Tansu.Host.Requests;
 

@@ -1,11 +1,12 @@
-using Tansu.Adapters;
-using Tansu.Adapters.Log;
-using Tansu.Adapters.Reading;
+using Tansu.Adapters.Memory;
 using Tansu.Adapters.Stores;
-using Tansu.Adapters.Work;
 using Tansu.Domain;
+using Tansu.Engine;
+using Tansu.Engine.Reading;
+using Tansu.Engine.Work;
 using Tansu.Host.Fetching;
 using Tansu.Host.Producing;
+using Tansu.Log;
 
 namespace Tansu.Host.Access;
 

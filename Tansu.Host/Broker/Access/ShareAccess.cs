@@ -1,8 +1,8 @@
-using Tansu.Adapters;
-using Tansu.Adapters.Groups;
-using Tansu.Adapters.Shares;
 using Tansu.Codec;
 using Tansu.Domain;
+using Tansu.Engine;
+using Tansu.Engine.Groups;
+using Tansu.Engine.Shares;
 using Tansu.Host.Requests;
 using Tansu.Host.Shares;
 

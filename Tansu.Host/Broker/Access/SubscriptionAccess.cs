@@ -1,6 +1,6 @@
 using System.Collections.Concurrent;
-using Tansu.Adapters.Groups;
 using Tansu.Domain;
+using Tansu.Engine.Groups;
 using Tansu.Host.Requests;
 
 namespace Tansu.Host.Access;

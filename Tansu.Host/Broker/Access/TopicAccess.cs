@@ -1,7 +1,7 @@
-using Tansu.Adapters;
-using Tansu.Adapters.Lake;
 using Tansu.Codec;
 using Tansu.Domain;
+using Tansu.Engine;
+using Tansu.Engine.Lake;
 using Tansu.Host.Configs;
 using Tansu.Host.Requests;
 

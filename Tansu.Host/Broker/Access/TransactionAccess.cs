@@ -1,7 +1,7 @@
-using Tansu.Adapters;
-using Tansu.Adapters.Transactions;
 using Tansu.Codec;
 using Tansu.Domain;
+using Tansu.Engine;
+using Tansu.Engine.Transactions;
 using Tansu.Host.Requests;
 
 namespace Tansu.Host.Access;

@@ -1,6 +1,6 @@
 using System.Globalization;
+using Tansu.CommandLine;
 using Tansu.Domain;
-using Tansu.Host.CommandLine;
 using Tansu.Host.Handlers;
 
 namespace Tansu.Host.Configs;

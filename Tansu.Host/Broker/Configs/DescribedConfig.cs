@@ -1,5 +1,5 @@
 using Tansu.Domain;
-using LogLevel = Tansu.Host.CommandLine.LogLevel;
+using LogLevel = Tansu.CommandLine.LogLevel;
 
 namespace Tansu.Host.Configs;
 

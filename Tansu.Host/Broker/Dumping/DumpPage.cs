@@ -1,4 +1,4 @@
-using Tansu.Adapters.Log;
+using Tansu.Log;
 using Item = Tansu.Codec.Messages.DescribeConfigsResponse.DescribeConfigsResourceResult;
 
 namespace Tansu.Host.Dumping;

@@ -3,9 +3,9 @@ using System.Globalization;
 using System.Text;
 using System.Text.Encodings.Web;
 using System.Text.Json;
-using Tansu.Adapters.Log;
 using Tansu.Domain;
 using Tansu.Host.Escaping;
+using Tansu.Log;
 
 namespace Tansu.Host.Dumping;
 

@@ -1,12 +1,12 @@
-using Tansu.Adapters;
-using Tansu.Adapters.Groups;
-using Tansu.Adapters.Reading;
 using Tansu.Adapters.Stores;
 using Tansu.Adapters.Threads;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Codec.Records;
 using Tansu.Domain;
+using Tansu.Engine;
+using Tansu.Engine.Groups;
+using Tansu.Engine.Reading;
 using Tansu.Host.Access;
 using Tansu.Host.Handlers;
 using Tansu.Host.Requests;

@@ -1,7 +1,7 @@
 using System.Diagnostics;
-using Tansu.Adapters;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
+using Tansu.Engine;
 using Tansu.Host.Access;
 using Tansu.Host.Fetching;
 using Tansu.Host.Requests;

@@ -1,9 +1,9 @@
-using Tansu.Adapters;
-using Tansu.Adapters.Reading;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Codec.Records;
 using Tansu.Domain;
+using Tansu.Engine;
+using Tansu.Engine.Reading;
 using Tansu.Host.Access;
 using Tansu.Host.Requests;
 

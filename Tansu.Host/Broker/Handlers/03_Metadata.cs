@@ -1,9 +1,9 @@
 using Microsoft.FSharp.Collections;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
+using Tansu.CommandLine;
 using Tansu.Domain;
 using Tansu.Host.Access;
-using Tansu.Host.CommandLine;
 using Tansu.Host.Requests;
 
 namespace Tansu.Host.Handlers;

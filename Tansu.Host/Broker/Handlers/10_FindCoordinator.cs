@@ -1,7 +1,7 @@
-using Tansu.Adapters.Nodes;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
+using Tansu.Engine.Nodes;
 using Tansu.Host.Access;
 using Tansu.Host.Requests;
 

@@ -1,10 +1,10 @@
 using Microsoft.FSharp.Collections;
-using Tansu.Adapters.Groups;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
+using Tansu.CommandLine;
 using Tansu.Domain;
+using Tansu.Engine.Groups;
 using Tansu.Host.Access;
-using Tansu.Host.CommandLine;
 using Tansu.Host.Requests;
 
 namespace Tansu.Host.Handlers;

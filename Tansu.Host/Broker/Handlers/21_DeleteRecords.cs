@@ -1,12 +1,12 @@
-using Tansu.Adapters;
-using Tansu.Adapters.Groups;
-using Tansu.Adapters.Log;
 using Tansu.Adapters.Stores;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
+using Tansu.Engine;
+using Tansu.Engine.Groups;
 using Tansu.Host.Access;
 using Tansu.Host.Requests;
+using Tansu.Log;
 
 namespace Tansu.Host.Handlers;
 

@@ -1,8 +1,8 @@
-using Tansu.Adapters.Groups;
-using Tansu.Adapters.Transactions;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
+using Tansu.Engine.Groups;
+using Tansu.Engine.Transactions;
 using Tansu.Host.Access;
 using Tansu.Host.Requests;
 

@@ -1,8 +1,8 @@
 using Tansu.Codec;
 using Tansu.Codec.Messages;
+using Tansu.CommandLine;
 using Tansu.Domain;
 using Tansu.Host.Access;
-using Tansu.Host.CommandLine;
 using Tansu.Host.Configs;
 using Tansu.Host.Dumping;
 using Tansu.Host.Erasing;

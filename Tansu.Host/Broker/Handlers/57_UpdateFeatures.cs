@@ -1,7 +1,7 @@
-using Tansu.Adapters;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
+using Tansu.Engine;
 using Tansu.Host.Access;
 using Tansu.Host.Configs;
 using Tansu.Host.Requests;

@@ -1,11 +1,11 @@
 using Microsoft.FSharp.Core;
-using Tansu.Adapters;
-using Tansu.Adapters.Log;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
+using Tansu.Engine;
 using Tansu.Host.Access;
 using Tansu.Host.Requests;
+using Tansu.Log;
 
 namespace Tansu.Host.Handlers;
 

@@ -1,7 +1,7 @@
-using Tansu.Adapters.Groups;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
+using Tansu.Engine.Groups;
 using Tansu.Host.Access;
 using Tansu.Host.Requests;
 

@@ -1,13 +1,13 @@
 using System.Globalization;
 using Microsoft.FSharp.Collections;
 using Microsoft.FSharp.Core;
-using Tansu.Adapters;
-using Tansu.Adapters.Log;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
+using Tansu.Engine;
 using Tansu.Host.Access;
 using Tansu.Host.Requests;
+using Tansu.Log;
 using static Tansu.Codec.Messages.StreamsGroupHeartbeatResponse;
 
 namespace Tansu.Host.Handlers;

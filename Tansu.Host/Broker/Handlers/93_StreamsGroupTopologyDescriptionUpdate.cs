@@ -1,9 +1,9 @@
-using Tansu.Adapters.Log;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
 using Tansu.Host.Access;
 using Tansu.Host.Requests;
+using Tansu.Log;
 
 namespace Tansu.Host.Handlers;
 

@@ -1,5 +1,5 @@
-using Tansu.Adapters.Nodes;
 using Tansu.Domain;
+using Tansu.Engine.Nodes;
 
 namespace Tansu.Host.Handlers;
 

@@ -1,10 +1,10 @@
-using Tansu.Adapters.Log;
 using Tansu.Adapters.Stores;
 using Tansu.Codec;
 using Tansu.Domain;
 using Tansu.Host.Access;
 using Tansu.Host.Configs;
 using Tansu.Host.Requests;
+using Tansu.Log;
 
 namespace Tansu.Host.Handlers;
 

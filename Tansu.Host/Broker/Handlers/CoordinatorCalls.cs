@@ -1,9 +1,9 @@
 using System.Diagnostics;
-using Tansu.Adapters.Log;
 using Tansu.Codec;
 using Tansu.Domain;
 using Tansu.Host.Access;
 using Tansu.Host.Requests;
+using Tansu.Log;
 
 namespace Tansu.Host.Handlers;
 

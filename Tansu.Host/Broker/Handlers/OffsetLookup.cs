@@ -1,7 +1,7 @@
-using Tansu.Adapters;
-using Tansu.Adapters.Reading;
 using Tansu.Codec.Records;
 using Tansu.Domain;
+using Tansu.Engine;
+using Tansu.Engine.Reading;
 
 namespace Tansu.Host.Handlers;
 

@@ -1,5 +1,5 @@
-using Tansu.Adapters.Nodes;
 using Tansu.Domain;
+using Tansu.Engine.Nodes;
 using Tansu.Host.Access;
 
 namespace Tansu.Host.Handlers;

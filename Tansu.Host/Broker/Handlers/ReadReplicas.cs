@@ -1,8 +1,8 @@
 using Tansu.Codec;
 using Tansu.Codec.Messages;
+using Tansu.CommandLine;
 using Tansu.Domain;
 using Tansu.Host.Access;
-using Tansu.Host.CommandLine;
 using Tansu.Host.Fetching;
 using Tansu.Host.Requests;
 

@@ -1,6 +1,6 @@
 using System.Buffers;
-using Tansu.Adapters.Nodes;
 using Tansu.Codec;
+using Tansu.Engine.Nodes;
 using Tansu.Host.Access;
 using Tansu.Host.Requests;
 

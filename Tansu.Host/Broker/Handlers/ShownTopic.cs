@@ -1,7 +1,7 @@
 using System.Runtime.CompilerServices;
-using Tansu.Adapters.Groups;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
+using Tansu.Engine.Groups;
 
 namespace Tansu.Host.Handlers;
 

@@ -1,7 +1,7 @@
 using Microsoft.FSharp.Collections;
-using Tansu.Adapters.Groups;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
+using Tansu.Engine.Groups;
 using static Tansu.Codec.Messages.StreamsGroupHeartbeatRequest;
 using Subtopology = Tansu.Domain.Subtopology;
 

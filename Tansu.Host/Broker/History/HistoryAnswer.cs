@@ -1,10 +1,10 @@
-using Tansu.Adapters.Log;
-using Tansu.Adapters.Restoring;
 using Tansu.Client;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
+using Tansu.Engine.Restoring;
 using Tansu.Host.Access;
 using Tansu.Host.Requests;
+using Tansu.Log;
 using Item = Tansu.Codec.Messages.DescribeConfigsResponse.DescribeConfigsResourceResult;
 using Result = Tansu.Codec.Messages.DescribeConfigsResponse.DescribeConfigsResult;
 

@@ -1,8 +1,8 @@
 using Microsoft.FSharp.Core;
-using Tansu.Adapters.Groups;
-using Tansu.Adapters.Restoring;
 using Tansu.Client;
 using Tansu.Domain;
+using Tansu.Engine.Groups;
+using Tansu.Engine.Restoring;
 using Tansu.Host.Commands;
 using Tansu.Host.Handlers;
 

@@ -1,15 +1,15 @@
 using System.Globalization;
-using Tansu.Adapters;
-using Tansu.Adapters.Compaction;
 using Tansu.Adapters.Links;
-using Tansu.Adapters.Log;
-using Tansu.Adapters.Reading;
 using Tansu.Adapters.Stores;
 using Tansu.Codec;
 using Tansu.Domain;
+using Tansu.Engine;
+using Tansu.Engine.Compaction;
+using Tansu.Engine.Reading;
 using Tansu.Host.Login;
 using Tansu.Host.Network;
 using Tansu.Host.Requests;
+using Tansu.Log;
 
 namespace Tansu.Host.Http;
 

@@ -1,5 +1,5 @@
-using Tansu.Adapters;
 using Tansu.Domain;
+using Tansu.Engine;
 using Tansu.Host.Handlers;
 
 namespace Tansu.Host.Http;

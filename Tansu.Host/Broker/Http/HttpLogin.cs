@@ -1,7 +1,7 @@
 using System.Text;
 using Tansu.Codec;
+using Tansu.CommandLine;
 using Tansu.Domain;
-using Tansu.Host.CommandLine;
 using Tansu.Host.Network;
 using Tansu.Host.Requests;
 

@@ -1,5 +1,6 @@
-using Tansu.Adapters.Reading;
-using Tansu.Adapters.Work;
+using Tansu.Adapters.Memory;
+using Tansu.Engine.Reading;
+using Tansu.Engine.Work;
 
 namespace Tansu.Host.Http;
 

@@ -13,7 +13,7 @@ internal interface IHttpSite
     bool Has(string path);
 
     /// <summary>Answers a request. The caller calls <see cref="HttpAnswer.OnEnd"/>.</summary>
-    /// <remarks>Runs in a <see cref="Adapters.Work.Workspace"/>, and so may be given up and called again.</remarks>
+    /// <remarks>Runs in a <c>Workspace</c>, and so may be given up and called again.</remarks>
     Task<HttpAnswer> AnswerAsync(HttpRequest request, CancellationToken cancellationToken);
 
     /// <summary>Makes the answer to a request that gets no memory: not now, or never.</summary>

@@ -1,7 +1,7 @@
 using System.Globalization;
 using System.Text;
 using Tansu.Adapters.Stores;
-using Tansu.Adapters.Work;
+using Tansu.Engine.Work;
 
 namespace Tansu.Host.Http;
 

@@ -1,5 +1,5 @@
-using Tansu.Adapters.Lake;
 using Tansu.Domain;
+using Tansu.Engine.Lake;
 
 namespace Tansu.Host.Http;
 

@@ -2,9 +2,9 @@ using System.Net;
 using System.Text;
 using Serilog;
 using Serilog.Events;
-using Tansu.Adapters;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
+using Tansu.Engine;
 using Tansu.Host.Network;
 using Tansu.Host.Requests;
 

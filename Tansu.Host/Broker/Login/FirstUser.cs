@@ -1,8 +1,8 @@
 using Microsoft.FSharp.Collections;
 using Tansu.Adapters.Stores;
 using Tansu.Codec.Text;
+using Tansu.CommandLine;
 using Tansu.Domain;
-using Tansu.Host.CommandLine;
 
 namespace Tansu.Host.Login;
 

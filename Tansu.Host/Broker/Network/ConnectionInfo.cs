@@ -1,6 +1,6 @@
 using System.Net;
-using Tansu.Adapters.Log;
 using Tansu.Host.Quotas;
+using Tansu.Log;
 
 namespace Tansu.Host.Network;
 

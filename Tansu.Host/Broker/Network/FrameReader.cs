@@ -1,8 +1,9 @@
 using System.Buffers;
 using System.Buffers.Binary;
 using System.Runtime.CompilerServices;
-using Tansu.Adapters.Reading;
+using Tansu.Adapters.Memory;
 using Tansu.Codec;
+using Tansu.Engine.Reading;
 using Tansu.Host.Memory;
 
 namespace Tansu.Host.Network;

@@ -3,7 +3,7 @@ using System.Net;
 using System.Net.Sockets;
 using Serilog;
 using Serilog.Events;
-using Tansu.Host.CommandLine;
+using Tansu.CommandLine;
 using Tansu.Host.Memory;
 
 namespace Tansu.Host.Network;

@@ -1,6 +1,6 @@
 using System.Net;
 using System.Net.Sockets;
-using Tansu.Host.CommandLine;
+using Tansu.CommandLine;
 
 namespace Tansu.Host.Network;
 

@@ -1,5 +1,5 @@
 using System.Net;
-using Tansu.Host.CommandLine;
+using Tansu.CommandLine;
 using Tansu.Host.Memory;
 
 namespace Tansu.Host.Network;

@@ -1,14 +1,14 @@
-using Tansu.Adapters.Groups;
-using Tansu.Adapters.Log;
 using Tansu.Adapters.Stores;
 using Tansu.Adapters.Threads;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Codec.Records;
 using Tansu.Domain;
+using Tansu.Engine.Groups;
 using Tansu.Host.Access;
 using Tansu.Host.Handlers;
 using Tansu.Host.Requests;
+using Tansu.Log;
 
 namespace Tansu.Host.Producing;
 

@@ -1,17 +1,17 @@
 using System.Runtime.InteropServices;
-using Tansu.Adapters;
-using Tansu.Adapters.Groups;
-using Tansu.Adapters.Log;
 using Tansu.Adapters.Stores;
 using Tansu.Adapters.Threads;
-using Tansu.Adapters.Transactions;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Codec.Records;
 using Tansu.Domain;
+using Tansu.Engine;
+using Tansu.Engine.Groups;
+using Tansu.Engine.Transactions;
 using Tansu.Host.Access;
 using Tansu.Host.Handlers;
 using Tansu.Host.Requests;
+using Tansu.Log;
 
 namespace Tansu.Host.Producing;
 

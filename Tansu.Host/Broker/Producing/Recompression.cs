@@ -1,5 +1,6 @@
-using Tansu.Adapters.Reading;
+using Tansu.Adapters.Memory;
 using Tansu.Codec.Records;
+using Tansu.Engine.Reading;
 using Tansu.Host.Requests;
 
 namespace Tansu.Host.Producing;

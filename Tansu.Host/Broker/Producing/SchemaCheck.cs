@@ -1,9 +1,9 @@
 using Tansu.Adapters.Stores;
-using Tansu.Adapters.Work;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Codec.Records;
 using Tansu.Domain.Schemas;
+using Tansu.Engine.Work;
 using Tansu.Host.Access;
 using Tansu.Host.Requests;
 using Tansu.Schemas;

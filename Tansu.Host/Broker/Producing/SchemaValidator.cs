@@ -1,7 +1,7 @@
-using Tansu.Adapters.Schemas;
-using Tansu.Adapters.Work;
 using Tansu.Codec.Records;
 using Tansu.Domain.Schemas;
+using Tansu.Engine.Schemas;
+using Tansu.Engine.Work;
 using Tansu.Schemas;
 
 namespace Tansu.Host.Producing;

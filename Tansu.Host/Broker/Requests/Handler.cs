@@ -1,7 +1,8 @@
 using System.Diagnostics;
-using Tansu.Adapters.Reading;
+using Tansu.Adapters.Memory;
 using Tansu.Adapters.Stores;
 using Tansu.Codec;
+using Tansu.Engine.Reading;
 using Tansu.Host.Network;
 
 namespace Tansu.Host.Requests;

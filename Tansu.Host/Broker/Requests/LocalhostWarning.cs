@@ -1,9 +1,9 @@
 using System.Net;
 using System.Net.NetworkInformation;
 using Serilog;
-using Tansu.Adapters.Nodes;
+using Tansu.CommandLine;
 using Tansu.Domain;
-using Tansu.Host.CommandLine;
+using Tansu.Engine.Nodes;
 using Tansu.Host.Network;
 
 namespace Tansu.Host.Requests;

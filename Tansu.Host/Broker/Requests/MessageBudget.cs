@@ -1,6 +1,7 @@
 using System.Text;
-using Tansu.Adapters.Reading;
+using Tansu.Adapters.Memory;
 using Tansu.Codec;
+using Tansu.Engine.Reading;
 
 namespace Tansu.Host.Requests;
 

@@ -1,8 +1,9 @@
 using System.Net;
 using Serilog;
 using Serilog.Events;
-using Tansu.Adapters.Reading;
+using Tansu.Adapters.Memory;
 using Tansu.Codec;
+using Tansu.Engine.Reading;
 using Tansu.Host.Network;
 using Tansu.Host.Quotas;
 

@@ -1,6 +1,6 @@
 using System.Text.Encodings.Web;
 using System.Text.Json;
-using Tansu.Adapters.Work;
+using Tansu.Engine.Work;
 
 namespace Tansu.Host.SchemaApi;
 

@@ -1,9 +1,9 @@
 using System.Text;
 using System.Text.Json;
-using Tansu.Adapters.Schemas;
-using Tansu.Adapters.Work;
 using Tansu.Domain;
 using Tansu.Domain.Schemas;
+using Tansu.Engine.Schemas;
+using Tansu.Engine.Work;
 
 namespace Tansu.Host.SchemaApi;
 

@@ -1,7 +1,7 @@
 using System.Text;
-using Tansu.Adapters.Schemas;
 using Tansu.Domain;
 using Tansu.Domain.Schemas;
+using Tansu.Engine.Schemas;
 using Tansu.Schemas;
 
 namespace Tansu.Host.SchemaApi;

@@ -1,12 +1,12 @@
 using System.Text.Json;
 using Microsoft.FSharp.Core;
 using Serilog.Events;
-using Tansu.Adapters.Log;
-using Tansu.Adapters.Schemas;
 using Tansu.Adapters.Stores;
 using Tansu.Domain;
 using Tansu.Domain.Schemas;
+using Tansu.Engine.Schemas;
 using Tansu.Host.Http;
+using Tansu.Log;
 using Tansu.Schemas;
 
 namespace Tansu.Host.SchemaApi;

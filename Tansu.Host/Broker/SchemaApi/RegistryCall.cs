@@ -1,7 +1,7 @@
 using System.Globalization;
-using Tansu.Adapters.Schemas;
 using Tansu.Domain;
 using Tansu.Domain.Schemas;
+using Tansu.Engine.Schemas;
 
 namespace Tansu.Host.SchemaApi;
 

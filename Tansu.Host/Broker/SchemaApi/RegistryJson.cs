@@ -1,9 +1,9 @@
 using System.Runtime.InteropServices;
 using System.Text.Json;
 using Microsoft.FSharp.Collections;
-using Tansu.Adapters.Schemas;
-using Tansu.Adapters.Work;
 using Tansu.Domain.Schemas;
+using Tansu.Engine.Schemas;
+using Tansu.Engine.Work;
 using Tansu.Schemas;
 
 namespace Tansu.Host.SchemaApi;

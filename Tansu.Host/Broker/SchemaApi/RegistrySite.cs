@@ -1,7 +1,7 @@
 using System.Net;
 using Tansu.Codec;
+using Tansu.CommandLine;
 using Tansu.Domain;
-using Tansu.Host.CommandLine;
 using Tansu.Host.Http;
 using Tansu.Host.Network;
 

@@ -1,6 +1,6 @@
-using Tansu.Adapters.Schemas;
 using Tansu.Domain;
 using Tansu.Domain.Schemas;
+using Tansu.Engine.Schemas;
 using Tansu.Host.Network;
 using Tansu.Host.Requests;
 

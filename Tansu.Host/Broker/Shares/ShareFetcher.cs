@@ -1,11 +1,11 @@
 using System.Diagnostics;
-using Tansu.Adapters;
-using Tansu.Adapters.Reading;
-using Tansu.Adapters.Shares;
 using Tansu.Adapters.Stores;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
+using Tansu.Engine;
+using Tansu.Engine.Reading;
+using Tansu.Engine.Shares;
 using Tansu.Host.Access;
 using Tansu.Host.Fetching;
 using Tansu.Host.Handlers;

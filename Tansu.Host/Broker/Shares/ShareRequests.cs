@@ -1,6 +1,6 @@
-using Tansu.Adapters.Shares;
 using Tansu.Codec;
 using Tansu.Domain;
+using Tansu.Engine.Shares;
 using Tansu.Host.Access;
 using Tansu.Host.Handlers;
 using Tansu.Host.Requests;

@@ -1,5 +1,5 @@
-using Tansu.Adapters.Shares;
 using Tansu.Domain;
+using Tansu.Engine.Shares;
 
 namespace Tansu.Host.Shares;
 

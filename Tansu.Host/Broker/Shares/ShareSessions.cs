@@ -1,6 +1,6 @@
-using Tansu.Adapters.Shares;
 using Tansu.Codec;
 using Tansu.Domain;
+using Tansu.Engine.Shares;
 using Tansu.Host.Requests;
 
 namespace Tansu.Host.Shares;

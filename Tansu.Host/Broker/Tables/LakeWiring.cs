@@ -1,6 +1,6 @@
 using Tansu.Adapters.Lake;
 using Tansu.Adapters.Stores;
-using Tansu.Host.CommandLine;
+using Tansu.CommandLine;
 using Tansu.Lake;
 
 namespace Tansu.Host.Tables;

@@ -1,9 +1,9 @@
 using System.Buffers;
 using System.Text;
 using System.Text.Json;
-using Tansu.Adapters.Lake;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
+using Tansu.Engine.Lake;
 using Tansu.Host.Access;
 using Tansu.Host.Commands;
 using Tansu.Host.Requests;

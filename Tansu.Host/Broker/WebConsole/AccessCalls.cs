@@ -1,7 +1,7 @@
 using Tansu.Client;
 using Tansu.Codec.Messages;
+using Tansu.CommandLine;
 using Tansu.Domain;
-using Tansu.Host.CommandLine;
 using Tansu.Host.Commands;
 using Tansu.Host.Commands.Security;
 using Tansu.Host.Configs;

@@ -2,7 +2,7 @@ using System.Buffers;
 using System.Text.Json;
 using Tansu.Adapters.Links;
 using Tansu.Adapters.Threads;
-using Tansu.Host.CommandLine;
+using Tansu.CommandLine;
 using Tansu.Host.Requests;
 
 namespace Tansu.Host.WebConsole;

@@ -1,6 +1,6 @@
 using System.Text.Json;
 using Tansu.Client;
-using Tansu.Host.CommandLine;
+using Tansu.CommandLine;
 using Tansu.Host.Commands;
 using Tansu.Host.Commands.Records;
 using Tansu.Host.Http;

@@ -1,8 +1,8 @@
 using System.Text.Json;
-using Tansu.Adapters.Schemas;
-using Tansu.Adapters.Work;
 using Tansu.Domain;
 using Tansu.Domain.Schemas;
+using Tansu.Engine.Schemas;
+using Tansu.Engine.Work;
 using Tansu.Host.Commands;
 using Tansu.Host.Http;
 using Tansu.Host.Network;

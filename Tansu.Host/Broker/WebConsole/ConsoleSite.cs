@@ -1,6 +1,6 @@
-using Tansu.Adapters.Schemas;
 using Tansu.Adapters.Stores;
-using Tansu.Host.CommandLine;
+using Tansu.CommandLine;
+using Tansu.Engine.Schemas;
 using Tansu.Host.Http;
 using Tansu.Host.Memory;
 using Tansu.Host.Requests;

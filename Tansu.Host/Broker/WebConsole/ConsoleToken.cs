@@ -1,7 +1,7 @@
 using System.Security.Cryptography;
 using System.Text;
 using Serilog.Events;
-using Tansu.Host.CommandLine;
+using Tansu.CommandLine;
 using Tansu.Host.Http;
 using Tansu.Host.Network;
 

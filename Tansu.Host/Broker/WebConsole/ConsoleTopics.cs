@@ -1,10 +1,10 @@
 using System.Text.Json;
 using Microsoft.FSharp.Collections;
-using Tansu.Adapters.Groups;
-using Tansu.Adapters.Reading;
 using Tansu.Codec.Records;
+using Tansu.CommandLine;
 using Tansu.Domain;
-using Tansu.Host.CommandLine;
+using Tansu.Engine.Groups;
+using Tansu.Engine.Reading;
 using Tansu.Host.Handlers;
 using Tansu.Host.Http;
 using Tansu.Host.Network;

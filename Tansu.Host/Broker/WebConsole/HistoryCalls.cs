@@ -1,5 +1,5 @@
 using Tansu.Client;
-using Tansu.Host.CommandLine;
+using Tansu.CommandLine;
 using Tansu.Host.Commands;
 using Tansu.Host.Http;
 

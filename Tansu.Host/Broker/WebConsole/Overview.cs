@@ -1,6 +1,6 @@
 using System.Text.Json;
+using Tansu.CommandLine;
 using Tansu.Domain;
-using Tansu.Host.CommandLine;
 using Tansu.Host.Commands;
 using Tansu.Host.Http;
 

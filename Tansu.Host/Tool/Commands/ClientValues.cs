@@ -1,7 +1,7 @@
 using Tansu.Client;
+using Tansu.CommandLine;
 using Tansu.Domain;
-using Tansu.Host.CommandLine;
-using ConfigChange = Tansu.Host.CommandLine.ConfigChange;
+using ConfigChange = Tansu.CommandLine.ConfigChange;
 
 namespace Tansu.Host.Commands;
 

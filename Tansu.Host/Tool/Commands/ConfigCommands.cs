@@ -1,6 +1,6 @@
 using Tansu.Client;
 using Tansu.Codec;
-using Tansu.Host.CommandLine;
+using Tansu.CommandLine;
 using Config = Tansu.Codec.Messages.DescribeConfigsResponse.DescribeConfigsResourceResult;
 
 namespace Tansu.Host.Commands;

@@ -1,12 +1,12 @@
 using System.Globalization;
 using Tansu.Client;
 using Tansu.Codec;
+using Tansu.CommandLine;
 using Tansu.Domain;
-using Tansu.Host.CommandLine;
 using Tansu.Host.Commands.Records;
 using static Tansu.Host.Commands.HistoryText;
-using ConfigChange = Tansu.Host.CommandLine.ConfigChange;
-using ConfigOwner = Tansu.Host.CommandLine.ConfigOwner;
+using ConfigChange = Tansu.CommandLine.ConfigChange;
+using ConfigOwner = Tansu.CommandLine.ConfigOwner;
 
 namespace Tansu.Host.Commands;
 

@@ -1,9 +1,9 @@
-using Tansu.Adapters.Log;
 using Tansu.Adapters.Stores;
 using Tansu.Client;
 using Tansu.Codec;
-using Tansu.Host.CommandLine;
+using Tansu.CommandLine;
 using Tansu.Host.Dumping;
+using Tansu.Log;
 
 namespace Tansu.Host.Commands;
 

@@ -1,7 +1,7 @@
 using System.Text.Json;
 using Tansu.Client;
 using Tansu.Codec;
-using Tansu.Host.CommandLine;
+using Tansu.CommandLine;
 using ListedGroup = Tansu.Codec.Messages.ListGroupsResponse.ListedGroup;
 
 namespace Tansu.Host.Commands;

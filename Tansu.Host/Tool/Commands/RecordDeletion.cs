@@ -1,6 +1,6 @@
 using Tansu.Client;
 using Tansu.Codec;
-using Tansu.Host.CommandLine;
+using Tansu.CommandLine;
 using static Tansu.Host.Commands.TopicCommands;
 
 namespace Tansu.Host.Commands;

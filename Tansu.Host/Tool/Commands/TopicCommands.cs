@@ -4,7 +4,7 @@ using System.IO.Enumeration;
 using Tansu.Client;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
-using Tansu.Host.CommandLine;
+using Tansu.CommandLine;
 using Tansu.Host.Handlers;
 using MetadataTopic = Tansu.Codec.Messages.MetadataResponse.MetadataResponseTopic;
 

@@ -1,5 +1,5 @@
 using Tansu.Client;
-using Tansu.Host.CommandLine;
+using Tansu.CommandLine;
 using static Tansu.Host.Commands.TopicCommands;
 using DescribedTransaction = Tansu.Codec.Messages.DescribeTransactionsResponse.TransactionStateData;
 

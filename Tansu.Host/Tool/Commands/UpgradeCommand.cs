@@ -1,7 +1,7 @@
 using System.Text.Json;
 using Tansu.Client;
+using Tansu.CommandLine;
 using Tansu.Domain;
-using Tansu.Host.CommandLine;
 
 namespace Tansu.Host.Commands;
 

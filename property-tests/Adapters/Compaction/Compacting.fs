@@ -1,13 +1,13 @@
 /// Compactor passes over replicas of one shard in a memory store: segments, rests between jobs, damaged and lost
-/// objects, compaction by key. Tests Tansu.Adapters/Compaction.
+/// objects, compaction by key. Tests Tansu.Engine/Compaction.
 module Tansu.PropertyTests.Replica.Compacting
 
 open System
 open System.Threading
 open System.Threading.Tasks
 open Expecto
-open Tansu.Adapters.Compaction
-open Tansu.Adapters.Log
+open Tansu.Engine.Compaction
+open Tansu.Log
 open Tansu.Adapters.Stores
 open Tansu.Codec.Records
 open Tansu.Domain

@@ -4,7 +4,7 @@ module Tansu.PropertyTests.Compaction.CompactingLaws
 open System
 open System.Collections.Generic
 open Expecto
-open Tansu.Adapters.Log
+open Tansu.Log
 open Tansu.Codec
 open Tansu.Domain
 open Tansu.PropertyTests

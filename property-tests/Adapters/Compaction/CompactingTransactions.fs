@@ -6,8 +6,8 @@ open System
 open System.Threading
 open System.Threading.Tasks
 open Expecto
-open Tansu.Adapters.Log
-open Tansu.Adapters.Transactions
+open Tansu.Log
+open Tansu.Engine.Transactions
 open Tansu.Codec.Records
 open Tansu.Domain
 open Tansu.PropertyTests.Replica.Rig

@@ -7,8 +7,8 @@ open System.Diagnostics
 open System.Threading
 open System.Threading.Tasks
 open Expecto
-open Tansu.Adapters
-open Tansu.Adapters.Log
+open Tansu.Engine
+open Tansu.Log
 open Tansu.Adapters.Stores
 open Tansu.Codec.Records
 open Tansu.Domain

@@ -1,5 +1,5 @@
 /// The bytes of deleted records leave every store by the deadline, or at once on request. The tests look for the bytes.
-/// Tests Tansu.Adapters/Compaction/Erasing.
+/// Tests Tansu.Engine/Compaction/Erasing.
 module Tansu.PropertyTests.Replica.Erasing
 
 open System
@@ -8,8 +8,8 @@ open System.IO
 open System.Text
 open System.Threading.Tasks
 open Expecto
-open Tansu.Adapters
-open Tansu.Adapters.Log
+open Tansu.Engine
+open Tansu.Log
 open Tansu.Adapters.Stores
 open Tansu.Codec.Records
 open Tansu.Domain

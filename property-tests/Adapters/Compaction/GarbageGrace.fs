@@ -3,8 +3,8 @@ module Tansu.PropertyTests.Replica.GarbageGrace
 
 open System
 open Expecto
-open Tansu.Adapters.Compaction
-open Tansu.Adapters.Log
+open Tansu.Engine.Compaction
+open Tansu.Log
 open Tansu.Adapters.Stores
 open Tansu.Domain
 open Tansu.PropertyTests

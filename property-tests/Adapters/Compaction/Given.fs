@@ -4,7 +4,7 @@ module Tansu.PropertyTests.Compaction.Given
 
 open System
 open Expecto
-open Tansu.Adapters.Compaction
+open Tansu.Engine.Compaction
 open Tansu.Codec.Records
 open Tansu.PropertyTests.Codec.RecordsSamples
 

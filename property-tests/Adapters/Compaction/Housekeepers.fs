@@ -6,8 +6,8 @@ open System.Collections.Concurrent
 open System.Threading
 open System.Threading.Tasks
 open Expecto
-open Tansu.Adapters
-open Tansu.Adapters.Compaction
+open Tansu.Engine
+open Tansu.Engine.Compaction
 open Tansu.Adapters.Stores
 open Tansu.PropertyTests.Host
 open Tansu.PropertyTests.Replica.Rig

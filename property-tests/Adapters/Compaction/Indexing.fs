@@ -4,7 +4,7 @@ module Tansu.PropertyTests.Compaction.Indexing
 open System
 open Expecto
 open FsCheck.FSharp
-open Tansu.Adapters.Compaction
+open Tansu.Engine.Compaction
 open Tansu.Codec.Records
 open Tansu.PropertyTests
 open Tansu.PropertyTests.Codec.RecordsSamples

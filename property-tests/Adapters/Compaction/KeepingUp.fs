@@ -1,13 +1,13 @@
 /// Merging under load: jobs side by side and on other brokers, chunks that need no second merge, and records that
-/// expire too soon to be rewritten. Tests Tansu.Adapters/Compaction/Merging.
+/// expire too soon to be rewritten. Tests Tansu.Engine/Compaction/Merging.
 module Tansu.PropertyTests.Replica.KeepingUp
 
 open System
 open System.Threading
 open System.Threading.Tasks
 open Expecto
-open Tansu.Adapters.Compaction
-open Tansu.Adapters.Log
+open Tansu.Engine.Compaction
+open Tansu.Log
 open Tansu.Adapters.Stores
 open Tansu.Domain
 open Tansu.PropertyTests

@@ -5,7 +5,7 @@ open System
 open System.Collections.Generic
 open Expecto
 open FsCheck.FSharp
-open Tansu.Adapters.Compaction
+open Tansu.Engine.Compaction
 open Tansu.PropertyTests
 open Tansu.PropertyTests.Codec.RecordsSamples
 open Tansu.PropertyTests.Compaction.Given

@@ -5,8 +5,9 @@ open System
 open System.Threading
 open System.Threading.Tasks
 open Expecto
-open Tansu.Adapters.Compaction
-open Tansu.Adapters.Reading
+open Tansu.Adapters.Memory
+open Tansu.Engine.Compaction
+open Tansu.Engine.Reading
 open Tansu.Adapters.Stores
 open Tansu.Domain
 open Tansu.PropertyTests

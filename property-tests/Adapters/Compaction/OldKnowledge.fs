@@ -5,9 +5,10 @@ open System
 open System.Collections.Concurrent
 open System.Threading.Tasks
 open Expecto
-open Tansu.Adapters
+open Tansu.Engine.Lake
+open Tansu.Engine
 open Tansu.Adapters.Lake
-open Tansu.Adapters.Restoring
+open Tansu.Engine.Restoring
 open Tansu.Adapters.Stores
 open Tansu.Domain
 open Tansu.PropertyTests.Lake

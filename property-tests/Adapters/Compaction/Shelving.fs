@@ -1,5 +1,5 @@
 /// Index pages and counts of objects leave the state, and no needed object is deleted for that. Tests the folders
-/// Index and Garbage of Tansu.Adapters/Compaction.
+/// Index and Garbage of Tansu.Engine/Compaction.
 module Tansu.PropertyTests.Replica.Shelving
 
 open System
@@ -9,8 +9,8 @@ open System.Text
 open System.Threading
 open System.Threading.Tasks
 open Expecto
-open Tansu.Adapters.Compaction
-open Tansu.Adapters.Log
+open Tansu.Engine.Compaction
+open Tansu.Log
 open Tansu.Adapters.Stores
 open Tansu.Codec.Records
 open Tansu.Domain
@@ -65,7 +65,7 @@ type private Scene(?level: int) =
     let log = store.OpenLogAsync("shard-0", none).Result
 
     let reader =
-        Tansu.Adapters.Reading.RecordsReader(0, log, blobs, Tansu.Adapters.Reading.RecordCache 0L, 0)
+        Tansu.Engine.Reading.RecordsReader(0, log, blobs, Tansu.Engine.Reading.RecordCache 0L, 0)
 
     let replica =
         ShardReplica.OpenAsync(
@@ -73,7 +73,7 @@ type private Scene(?level: int) =
             blobs,
             ShardDecider(settings, defaultArg level FormatLevel.Highest),
             ShardCodec(),
-            Tansu.Adapters.Reading.ShardObserver(reader, Tansu.Adapters.Reading.PartitionWaiters()),
+            Tansu.Engine.Reading.ShardObserver(reader, Tansu.Engine.Reading.PartitionWaiters()),
             ReplicaOptions(TimeProvider = time),
             none
         )

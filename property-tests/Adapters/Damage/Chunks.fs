@@ -6,8 +6,8 @@ open System
 open System.Buffers
 open System.Threading
 open Expecto
-open Tansu.Adapters.Compaction
-open Tansu.Adapters.Reading
+open Tansu.Engine.Compaction
+open Tansu.Engine.Reading
 open Tansu.Adapters.Stores
 open Tansu.Codec.Records
 open Tansu.Domain

@@ -84,7 +84,7 @@ let private serve (place: Place) (whole: Parts) (name: string) =
             return true
     }
 
-let private repairs (place: Place) (findings: Tansu.Adapters.Checking.Finding list) =
+let private repairs (place: Place) (findings: Tansu.Engine.Checking.Finding list) =
     task {
         do! repair place findings
         let! again = check place

@@ -142,7 +142,7 @@ let private lostEnds = [
             do! place.Write whole
 
             do!
-                Tansu.Adapters.Checking
+                Tansu.Engine.Checking
                     .StoreRepairer(place.Open, StorePatience.None)
                     .RepairAsync(findings, (fun finding isDone -> Expect.isFalse isDone finding.Problem), none)
 

@@ -3,8 +3,8 @@ module Tansu.PropertyTests.Damage.Salvaging
 
 open System
 open Expecto
-open Tansu.Adapters.Checking
-open Tansu.Adapters.Reading
+open Tansu.Engine.Checking
+open Tansu.Engine.Reading
 open Tansu.Codec.Records
 open Tansu.Domain
 open Tansu.PropertyTests.Damage.Chunks

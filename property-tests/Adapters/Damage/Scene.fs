@@ -4,11 +4,11 @@ module Tansu.PropertyTests.Damage.Scene
 open System
 open System.Threading.Tasks
 open Expecto
-open Tansu.Adapters
-open Tansu.Adapters.Checking
-open Tansu.Adapters.Compaction
-open Tansu.Adapters.Log
-open Tansu.Adapters.Reading
+open Tansu.Engine
+open Tansu.Engine.Checking
+open Tansu.Engine.Compaction
+open Tansu.Log
+open Tansu.Engine.Reading
 open Tansu.Adapters.Stores
 open Tansu.Codec.Records
 open Tansu.Domain

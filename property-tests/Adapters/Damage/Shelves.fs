@@ -5,8 +5,8 @@ module Tansu.PropertyTests.Damage.Shelves
 open System
 open System.Threading.Tasks
 open Expecto
-open Tansu.Adapters
-open Tansu.Adapters.Compaction
+open Tansu.Engine
+open Tansu.Engine.Compaction
 open Tansu.Adapters.Stores
 open Tansu.Domain
 open Tansu.PropertyTests.Damage.Places

@@ -5,7 +5,7 @@ module Tansu.PropertyTests.Replica.GroupWaking
 open System
 open System.Collections.Generic
 open Expecto
-open Tansu.Adapters.Groups
+open Tansu.Engine.Groups
 open Tansu.Domain
 open Tansu.PropertyTests.Host
 

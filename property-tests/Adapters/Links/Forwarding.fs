@@ -5,8 +5,8 @@ open System
 open System.Threading
 open System.Threading.Tasks
 open Expecto
-open Tansu.Adapters.Log
-open Tansu.Adapters.Reading
+open Tansu.Log
+open Tansu.Engine.Reading
 open Tansu.Adapters.Stores
 open Tansu.Codec
 open Tansu.Domain

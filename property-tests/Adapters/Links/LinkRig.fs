@@ -8,7 +8,7 @@ open System.Net.Sockets
 open System.Threading.Tasks
 open Expecto
 open Tansu.Adapters.Links
-open Tansu.Adapters.Log
+open Tansu.Log
 open Tansu.Adapters.Stores
 open Tansu.PropertyTests.Host
 open Tansu.PropertyTests.Replica.Rig
@@ -47,6 +47,7 @@ type Links(blobs: IBlobStore, rack: string) =
         new Peers(
             new TcpLinkNetwork(socket, string endpoint, blobs),
             nextId (),
+            "rig",
             time,
             (fun line -> notices.Enqueue line)
         )

@@ -5,8 +5,8 @@ open System
 open System.Threading.Tasks
 open Expecto
 open Tansu.Adapters.Links
-open Tansu.Adapters.Log
-open Tansu.Adapters.Shares
+open Tansu.Log
+open Tansu.Engine.Shares
 open Tansu.Domain
 open Tansu.PropertyTests.Replica.LinkRig
 open Tansu.PropertyTests.Replica.Rig

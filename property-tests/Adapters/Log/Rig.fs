@@ -6,8 +6,8 @@ open System.Buffers
 open System.Threading
 open System.Threading.Tasks
 open Expecto
-open Tansu.Adapters.Log
-open Tansu.Adapters.Reading
+open Tansu.Log
+open Tansu.Engine.Reading
 open Tansu.Adapters.Stores
 open Tansu.Codec.Records
 open Tansu.Domain

@@ -6,7 +6,7 @@ open System.Buffers
 open System.Threading
 open System.Threading.Tasks
 open Expecto
-open Tansu.Adapters.Log
+open Tansu.Log
 open Tansu.Adapters.Stores
 open Tansu.Codec
 open Tansu.Domain

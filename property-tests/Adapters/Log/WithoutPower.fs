@@ -4,8 +4,8 @@ module Tansu.PropertyTests.Replica.WithoutPower
 open System
 open System.Collections.Concurrent
 open Expecto
-open Tansu.Adapters.Compaction
-open Tansu.Adapters.Log
+open Tansu.Engine.Compaction
+open Tansu.Log
 open Tansu.Adapters.Stores
 open Tansu.PropertyTests
 open Tansu.PropertyTests.Replica.Rig

@@ -3,7 +3,7 @@ module Tansu.PropertyTests.Replica.NodeRegistries
 
 open System
 open Expecto
-open Tansu.Adapters.Nodes
+open Tansu.Engine.Nodes
 open Tansu.Domain
 open Tansu.PropertyTests.Host
 

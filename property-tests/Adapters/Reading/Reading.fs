@@ -1,4 +1,4 @@
-/// Reading records from the cache or the store, and the long polls that wait for them. Tests Tansu.Adapters/Reading.
+/// Reading records from the cache or the store, and the long polls that wait for them. Tests Tansu.Engine/Reading.
 module Tansu.PropertyTests.Replica.Reading
 
 open System
@@ -6,8 +6,8 @@ open System.Collections.Generic
 open System.Threading
 open System.Threading.Tasks
 open Expecto
-open Tansu.Adapters.Log
-open Tansu.Adapters.Reading
+open Tansu.Log
+open Tansu.Engine.Reading
 open Tansu.Adapters.Stores
 open Tansu.Adapters.Threads
 open Tansu.Codec.Records
@@ -301,7 +301,7 @@ let private waiting =
                 use hears = one.waiters.Register [ partition 5 ]
 
                 let! _ =
-                    one.replica.SubmitAsync(RemoveTopics [| topic |], Tansu.Adapters.Log.Payload.None, patience)
+                    one.replica.SubmitAsync(RemoveTopics [| topic |], Tansu.Log.Payload.None, patience)
 
                 do! hears.Changed.WaitAsync patience
             })

@@ -1,14 +1,14 @@
 /// Reading ahead for consumers that are behind: few requests, bounded memory, an untouched record cache, and checked
-/// bytes. Tests Tansu.Adapters/Reading/Ahead.
+/// bytes. Tests Tansu.Engine/Reading/Ahead.
 module Tansu.PropertyTests.Replica.ReadingAhead
 
 open System
 open System.Threading
 open System.Threading.Tasks
 open Expecto
-open Tansu.Adapters.Compaction
-open Tansu.Adapters.Log
-open Tansu.Adapters.Reading
+open Tansu.Engine.Compaction
+open Tansu.Log
+open Tansu.Engine.Reading
 open Tansu.Adapters.Stores
 open Tansu.Codec.Records
 open Tansu.Domain

@@ -7,8 +7,8 @@ open System.Collections.Concurrent
 open System.Threading
 open System.Threading.Tasks
 open Expecto
-open Tansu.Adapters.Log
-open Tansu.Adapters.Reading
+open Tansu.Log
+open Tansu.Engine.Reading
 open Tansu.Adapters.Stores
 open Tansu.Domain
 open Tansu.PropertyTests.Replica.LinkRig

@@ -5,9 +5,9 @@ open System
 open System.Buffers
 open System.IO
 open Expecto
-open Tansu.Adapters.Checking
-open Tansu.Adapters.Restoring
-open Tansu.Adapters.Schemas
+open Tansu.Engine.Checking
+open Tansu.Engine.Restoring
+open Tansu.Engine.Schemas
 open Tansu.Adapters.Stores
 open Tansu.Domain
 open Tansu.PropertyTests.Restoring.World
@@ -292,7 +292,7 @@ let private repaired = [
         let key = (Seq.head shard.Current.State.Partitions).Key
         let command = DeleteRecords [| { Partition = key; BeforeOffset = 2L } |]
 
-        wait (shard.SubmitAsync(command, Tansu.Adapters.Log.Payload.None, CheckedStore.Timeout))
+        wait (shard.SubmitAsync(command, Tansu.Log.Payload.None, CheckedStore.Timeout))
         |> ignore
 
         Expect.isGreaterThan shard.Current.TimeMs world.Clock.NowMs "the entry is later"

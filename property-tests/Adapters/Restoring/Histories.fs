@@ -3,7 +3,7 @@ module Tansu.PropertyTests.Restoring.Histories
 
 open System
 open Expecto
-open Tansu.Adapters.Restoring
+open Tansu.Engine.Restoring
 open Tansu.Domain
 open Tansu.PropertyTests
 open Tansu.PropertyTests.Restoring.World

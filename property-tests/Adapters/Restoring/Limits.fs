@@ -6,7 +6,7 @@ open System.Buffers
 open System.IO
 open System.Threading.Tasks
 open Expecto
-open Tansu.Adapters.Restoring
+open Tansu.Engine.Restoring
 open Tansu.Adapters.Stores
 open Tansu.Domain
 open Tansu.PropertyTests.Restoring.World
@@ -130,7 +130,7 @@ let private keeping = [
         let garbage = List.ofSeq shard.Replica.Current.State.Garbage.Keys
 
         let large =
-            Tansu.Adapters.Compaction.CompactorOptions(
+            Tansu.Engine.Compaction.CompactorOptions(
                 History = (fun () -> TimeSpan.FromDays 7.0),
                 MostRest = TimeSpan.Zero,
                 TimeProvider = world.Clock
@@ -139,7 +139,7 @@ let private keeping = [
         let log = wait (broker.Store.OpenLogAsync("shard-0", none).AsTask())
 
         let compactor =
-            Tansu.Adapters.Compaction.Compactor(
+            Tansu.Engine.Compaction.Compactor(
                 shard.Replica,
                 shard.Reader,
                 log,
@@ -368,7 +368,7 @@ let private copying = [
             let log = wait (store.OpenLogAsync("shard-0", none).AsTask())
 
             let codec =
-                Tansu.Adapters.Log.EntryCodec(Tansu.Adapters.Log.ShardCodec(), "shard-0")
+                Tansu.Log.EntryCodec(Tansu.Log.ShardCodec(), "shard-0")
 
             let head =
                 codec.EncodeRestored(Unchecked.defaultof<_>, world.Clock.NowMs + 5L, Shard.initial)
@@ -382,7 +382,7 @@ let private copying = [
             expectRefused<StoreRefusedException> "has not finished" (fun () -> start world "backup")
 
             let checker =
-                Tansu.Adapters.Checking.StoreChecker(
+                Tansu.Engine.Checking.StoreChecker(
                     (fun options -> world.Open.Invoke(world.Url "backup", options, none)),
                     StorePatience.None
                 )

@@ -6,7 +6,7 @@ open System.IO
 open System.Threading.Tasks
 open Expecto
 open Microsoft.FSharp.Reflection
-open Tansu.Adapters.Restoring
+open Tansu.Engine.Restoring
 open Tansu.Adapters.Stores
 open Tansu.Domain
 open Tansu.PropertyTests.Restoring.World

@@ -3,9 +3,9 @@ module Tansu.PropertyTests.Restoring.RunningClients
 
 open System
 open Expecto
-open Tansu.Adapters
-open Tansu.Adapters.Log
-open Tansu.Adapters.Schemas
+open Tansu.Engine
+open Tansu.Log
+open Tansu.Engine.Schemas
 open Tansu.Adapters.Stores
 open Tansu.Codec
 open Tansu.Codec.Messages

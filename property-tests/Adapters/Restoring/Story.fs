@@ -4,7 +4,7 @@ module Tansu.PropertyTests.Restoring.Story
 open System
 open System.Collections.Generic
 open Expecto
-open Tansu.Adapters.Transactions
+open Tansu.Engine.Transactions
 open Tansu.Domain
 open Tansu.PropertyTests.Restoring.World
 
@@ -83,7 +83,7 @@ type Story(world: World, random: Random, skewsMs: int64[]) =
         let number = random.Next topic.PartitionCount
         topic, number, ({ TopicId = topic.Id; Partition = number }: TopicPartition)
 
-    let skewed (shard: Tansu.Adapters.ClusterShard) act =
+    let skewed (shard: Tansu.Engine.ClusterShard) act =
         world.Clock.SkewMs <- skewsMs[shard.Index]
         act ()
         world.Clock.SkewMs <- 0L

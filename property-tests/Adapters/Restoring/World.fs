@@ -7,10 +7,10 @@ open System.IO
 open System.Threading
 open System.Threading.Tasks
 open Expecto
-open Tansu.Adapters
-open Tansu.Adapters.Compaction
-open Tansu.Adapters.Log
-open Tansu.Adapters.Restoring
+open Tansu.Engine
+open Tansu.Engine.Compaction
+open Tansu.Log
+open Tansu.Engine.Restoring
 open Tansu.Adapters.Stores
 open Tansu.Codec.Records
 open Tansu.Domain

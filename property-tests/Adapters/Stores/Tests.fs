@@ -23,7 +23,7 @@ let private twoStores () =
     let connection =
         new DataStoreConnection((fun _ -> Task.FromResult<IStore>(new MemoryStore())), System.TimeProvider.System)
 
-    connection.Expect(Tansu.Codec.Storage.ClusterObject(), Unchecked.defaultof<_>)
+    connection.Expect("a cluster", Unchecked.defaultof<_>)
     Task.FromResult<IStore>(new TwoStores(new MemoryStore(), connection))
 
 let tests =

@@ -5,7 +5,7 @@ open System
 open System.Threading
 open System.Threading.Tasks
 open Expecto
-open Tansu.Adapters.Log
+open Tansu.Log
 open Tansu.Adapters.Stores
 open Tansu.Adapters.Threads
 open Tansu.PropertyTests.Host

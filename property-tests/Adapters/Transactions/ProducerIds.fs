@@ -3,7 +3,7 @@ module Tansu.PropertyTests.Replica.ProducerIds
 
 open System.Threading
 open Expecto
-open Tansu.Adapters
+open Tansu.Engine
 open Tansu.Adapters.Stores
 
 /// Blocks follow one another only while the clock stands still.

@@ -7,7 +7,7 @@ open Expecto
 open Tansu.Codec
 open Tansu.Codec.Messages
 open Tansu.Host
-open Tansu.Host.CommandLine
+open Tansu.CommandLine
 open Tansu.Host.Memory
 open Tansu.PropertyTests.EndToEnd.FlagRig
 open Tansu.PropertyTests.Handlers.Desk

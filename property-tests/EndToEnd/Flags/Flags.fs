@@ -2,7 +2,7 @@
 module Tansu.PropertyTests.EndToEnd.Flags
 
 open Expecto
-open Tansu.Host.CommandLine
+open Tansu.CommandLine
 
 let private rows =
     StoreFlags.rows

@@ -375,7 +375,7 @@ let private refusals =
                 $"{catalog} --lake-catalog-properties token=SECRET"
             ] do
             match Running.parse ("broker" :: words line) with
-            | Tansu.Host.CommandLine.Refuse(text, 2) ->
+            | Tansu.CommandLine.Refuse(text, 2) ->
                 Expect.stringContains text "--lake-" "the flag"
                 Expect.isFalse (text.Contains "SECRET") text
             | other -> failtest $"{line}: {other}"

@@ -4,10 +4,10 @@ module Tansu.PropertyTests.EndToEnd.LoginBroker
 open System
 open System.Threading
 open Serilog
-open Tansu.Adapters
+open Tansu.Engine
 open Tansu.Adapters.Stores
 open Tansu.Host
-open Tansu.Host.CommandLine
+open Tansu.CommandLine
 open Tansu.Host.Handlers
 open Tansu.Host.Login
 open Tansu.Host.Network

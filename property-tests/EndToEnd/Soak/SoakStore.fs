@@ -5,9 +5,9 @@ open System
 open System.Collections.Generic
 open System.Threading
 open System.Threading.Tasks
-open Tansu.Adapters
-open Tansu.Adapters.Log
-open Tansu.Adapters.Reading
+open Tansu.Engine
+open Tansu.Log
+open Tansu.Engine.Reading
 open Tansu.Adapters.Stores
 open Tansu.Domain
 open Tansu.PropertyTests.Replica

@@ -5,7 +5,7 @@ open System
 open System.IO
 open System.Text.Json
 open Expecto
-open Tansu.Host.CommandLine
+open Tansu.CommandLine
 open Tansu.Host.Commands
 
 /// Parses a command line with these environment variables and no `.env` file.

@@ -8,8 +8,9 @@ open System.Collections.Generic
 open System.IO
 open System.Threading
 open System.Threading.Tasks
+open Tansu.Engine.Lake
 open Tansu.Adapters.Lake
-open Tansu.Adapters.Reading
+open Tansu.Engine.Reading
 open Tansu.Adapters.Stores
 open Tansu.Domain
 open Tansu.Lake

@@ -4,7 +4,7 @@ module Tansu.PropertyTests.Simulation.LinkControls
 open System
 open System.Buffers.Binary
 open Tansu.Adapters.Links
-open Tansu.Adapters.Log
+open Tansu.Log
 open Tansu.Codec
 
 /// Whether a control takes a safeguard from the links. The others run without links.

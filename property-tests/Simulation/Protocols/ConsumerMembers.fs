@@ -79,7 +79,7 @@ type private Member
         connection.Close()
         connection <- Connection(cluster, client, cluster.AnyBroker())
 
-    let callWithin timeout (request: Tansu.Adapters.Groups.GroupCoordinator -> Task<'Reply>) : Task<'Reply option> =
+    let callWithin timeout (request: Tansu.Engine.Groups.GroupCoordinator -> Task<'Reply>) : Task<'Reply option> =
         task {
             if random.Next 10 = 0 then
                 reconnect ()
@@ -100,7 +100,7 @@ type private Member
 
     let call request = callWithin clientPatience request
 
-    let known (groups: Tansu.Adapters.Groups.GroupCoordinator) =
+    let known (groups: Tansu.Engine.Groups.GroupCoordinator) =
         groups.Find groupId |> Option.ofObj |> Option.defaultValue Group.initial
 
     let restart (memberId: string) =
@@ -269,7 +269,7 @@ type private Member
         task {
             let acknowledged = cluster.Judge.CommitsAcknowledged groupId
 
-            let fetch (groups: Tansu.Adapters.Groups.GroupCoordinator) =
+            let fetch (groups: Tansu.Engine.Groups.GroupCoordinator) =
                 task {
                     do! groups.CatchUpAsync patience
 

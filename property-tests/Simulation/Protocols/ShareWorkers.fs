@@ -6,8 +6,8 @@ open System
 open System.Collections.Generic
 open System.Threading
 open System.Threading.Tasks
-open Tansu.Adapters.Reading
-open Tansu.Adapters.Shares
+open Tansu.Engine.Reading
+open Tansu.Engine.Shares
 open Tansu.Domain
 open Tansu.PropertyTests.Simulation.Actors
 

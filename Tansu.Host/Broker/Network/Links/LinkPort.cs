@@ -3,7 +3,7 @@ using System.Net.Sockets;
 using Serilog;
 using Tansu.Adapters.Links;
 using Tansu.Adapters.Stores;
-using Tansu.Host.CommandLine;
+using Tansu.CommandLine;
 
 namespace Tansu.Host.Network;
 

@@ -1,7 +1,8 @@
 using System.Net.Sockets;
 using Serilog.Events;
-using Tansu.Adapters.Reading;
+using Tansu.Adapters.Memory;
 using Tansu.Codec.Platform;
+using Tansu.Engine.Reading;
 
 namespace Tansu.Host.Network;
 

@@ -3,7 +3,7 @@ using System.Net.Security;
 using System.Security.Authentication;
 using System.Security.Cryptography.X509Certificates;
 using Serilog;
-using Tansu.Host.CommandLine;
+using Tansu.CommandLine;
 
 namespace Tansu.Host.Network;
 

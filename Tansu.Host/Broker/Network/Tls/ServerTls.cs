@@ -1,5 +1,5 @@
 using Serilog;
-using Tansu.Host.CommandLine;
+using Tansu.CommandLine;
 
 namespace Tansu.Host.Network;
 

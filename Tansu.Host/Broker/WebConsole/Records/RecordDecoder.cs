@@ -1,9 +1,9 @@
 using System.Runtime.ExceptionServices;
 using System.Text.Encodings.Web;
 using System.Text.Json;
-using Tansu.Adapters.Schemas;
-using Tansu.Adapters.Work;
 using Tansu.Codec.Records;
+using Tansu.Engine.Schemas;
+using Tansu.Engine.Work;
 using Tansu.Host.Producing;
 using Tansu.Schemas;
 

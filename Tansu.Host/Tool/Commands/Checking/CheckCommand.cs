@@ -1,9 +1,9 @@
 using System.Diagnostics;
 using System.Globalization;
 using System.Text.Json;
-using Tansu.Adapters.Checking;
 using Tansu.Adapters.Stores;
-using Tansu.Host.CommandLine;
+using Tansu.CommandLine;
+using Tansu.Engine.Checking;
 using Tansu.Host.Commands.Mirror;
 
 namespace Tansu.Host.Commands;

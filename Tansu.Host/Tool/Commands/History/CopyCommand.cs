@@ -1,9 +1,9 @@
 using System.Diagnostics;
 using System.Text.Json;
-using Tansu.Adapters.Checking;
-using Tansu.Adapters.Restoring;
 using Tansu.Adapters.Stores;
-using Tansu.Host.CommandLine;
+using Tansu.CommandLine;
+using Tansu.Engine.Checking;
+using Tansu.Engine.Restoring;
 using Tansu.Host.Commands.Mirror;
 using static Tansu.Host.Commands.HistoryText;
 using static Tansu.Host.Commands.TopicCommands;

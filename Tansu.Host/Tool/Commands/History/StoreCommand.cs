@@ -1,7 +1,7 @@
-using Tansu.Adapters.Restoring;
 using Tansu.Adapters.Stores;
 using Tansu.Client;
-using Tansu.Host.CommandLine;
+using Tansu.CommandLine;
+using Tansu.Engine.Restoring;
 using Tansu.Host.History;
 
 namespace Tansu.Host.Commands;

@@ -2,8 +2,8 @@ using System.Globalization;
 using Tansu.Client;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
+using Tansu.CommandLine;
 using Tansu.Domain;
-using Tansu.Host.CommandLine;
 using Tansu.Host.Configs;
 
 namespace Tansu.Host.Commands.Mirror;

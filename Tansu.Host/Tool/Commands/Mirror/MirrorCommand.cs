@@ -1,7 +1,7 @@
 using System.Diagnostics;
 using Tansu.Client;
 using Tansu.Codec;
-using Tansu.Host.CommandLine;
+using Tansu.CommandLine;
 using Tansu.Host.Commands.Schemas;
 using Tansu.Host.Commands.Security;
 

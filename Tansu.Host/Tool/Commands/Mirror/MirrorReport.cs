@@ -1,5 +1,5 @@
 using System.Text.Json;
-using Tansu.Host.CommandLine;
+using Tansu.CommandLine;
 
 namespace Tansu.Host.Commands.Mirror;
 

@@ -2,7 +2,7 @@ using System.IO.Enumeration;
 using Tansu.Client;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
-using Tansu.Host.CommandLine;
+using Tansu.CommandLine;
 using Tansu.Host.Configs;
 
 namespace Tansu.Host.Commands.Mirror;

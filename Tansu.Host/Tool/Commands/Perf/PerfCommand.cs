@@ -3,7 +3,7 @@ using System.Text.Json;
 using Tansu.Client;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
-using Tansu.Host.CommandLine;
+using Tansu.CommandLine;
 using Tansu.Host.Commands.Records;
 
 namespace Tansu.Host.Commands.Perf;

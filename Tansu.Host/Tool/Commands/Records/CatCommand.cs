@@ -1,6 +1,6 @@
 using Tansu.Client;
 using Tansu.Codec.Platform;
-using Tansu.Host.CommandLine;
+using Tansu.CommandLine;
 using Tansu.Host.Commands.Schemas;
 
 namespace Tansu.Host.Commands.Records;

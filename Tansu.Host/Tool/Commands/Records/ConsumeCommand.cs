@@ -2,7 +2,7 @@ using System.Diagnostics;
 using Tansu.Client;
 using Tansu.Codec.Platform;
 using Tansu.Codec.Records;
-using Tansu.Host.CommandLine;
+using Tansu.CommandLine;
 using Tansu.Host.Commands.Schemas;
 
 namespace Tansu.Host.Commands.Records;

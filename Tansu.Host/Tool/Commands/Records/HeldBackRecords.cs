@@ -1,5 +1,5 @@
 using Tansu.Client;
-using Tansu.Host.CommandLine;
+using Tansu.CommandLine;
 using Tansu.Host.Escaping;
 
 namespace Tansu.Host.Commands.Records;

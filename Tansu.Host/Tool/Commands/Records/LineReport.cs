@@ -1,5 +1,5 @@
 using Tansu.Client;
-using Tansu.Host.CommandLine;
+using Tansu.CommandLine;
 
 namespace Tansu.Host.Commands.Records;
 

@@ -1,4 +1,4 @@
-using Tansu.Host.CommandLine;
+using Tansu.CommandLine;
 
 namespace Tansu.Host.Commands.Records;
 

@@ -5,7 +5,7 @@ using System.Runtime.InteropServices;
 using Tansu.Client;
 using Tansu.Codec;
 using Tansu.Codec.Records;
-using Tansu.Host.CommandLine;
+using Tansu.CommandLine;
 using Tansu.Host.Commands.Schemas;
 
 namespace Tansu.Host.Commands.Records;

@@ -1,7 +1,7 @@
 using System.Text;
 using System.Text.Unicode;
 using Tansu.Codec.Records;
-using Tansu.Host.CommandLine;
+using Tansu.CommandLine;
 using Tansu.Host.Commands.Schemas;
 
 namespace Tansu.Host.Commands.Records;

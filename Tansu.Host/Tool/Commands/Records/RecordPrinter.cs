@@ -4,7 +4,7 @@ using System.Text.Json;
 using System.Text.Unicode;
 using Tansu.Client;
 using Tansu.Codec.Records;
-using Tansu.Host.CommandLine;
+using Tansu.CommandLine;
 using Tansu.Host.Commands.Schemas;
 
 namespace Tansu.Host.Commands.Records;

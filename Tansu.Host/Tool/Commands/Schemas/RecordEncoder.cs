@@ -1,7 +1,7 @@
 using System.Text.Json;
 using Tansu.Client;
 using Tansu.Codec.Records;
-using Tansu.Host.CommandLine;
+using Tansu.CommandLine;
 using Tansu.Host.Commands.Security;
 using Tansu.Schemas;
 

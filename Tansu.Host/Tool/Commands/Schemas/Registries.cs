@@ -1,6 +1,6 @@
 using System.Diagnostics;
 using Tansu.Client;
-using Tansu.Host.CommandLine;
+using Tansu.CommandLine;
 using Tansu.Host.Commands.Security;
 
 namespace Tansu.Host.Commands.Schemas;

@@ -1,8 +1,8 @@
 using System.Text.Json;
 using Tansu.Client;
 using Tansu.Codec.Messages;
+using Tansu.CommandLine;
 using Tansu.Domain;
-using Tansu.Host.CommandLine;
 using Tansu.Host.Configs;
 
 namespace Tansu.Host.Commands;

@@ -2,7 +2,7 @@ using System.Globalization;
 using System.Text.Json;
 using Tansu.Client;
 using Tansu.Codec;
-using Tansu.Host.CommandLine;
+using Tansu.CommandLine;
 using Tansu.Host.Dumping;
 
 namespace Tansu.Host.Commands;

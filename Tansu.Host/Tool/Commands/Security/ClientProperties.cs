@@ -1,7 +1,7 @@
 using System.Security.Authentication;
 using System.Text;
 using Tansu.Client;
-using Tansu.Host.CommandLine;
+using Tansu.CommandLine;
 
 namespace Tansu.Host.Commands.Security;
 

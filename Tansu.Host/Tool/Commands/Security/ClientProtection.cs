@@ -1,6 +1,6 @@
 using System.Text;
 using Tansu.Client;
-using Tansu.Host.CommandLine;
+using Tansu.CommandLine;
 
 namespace Tansu.Host.Commands.Security;
 

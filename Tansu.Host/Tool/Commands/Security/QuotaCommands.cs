@@ -1,7 +1,7 @@
 using System.Globalization;
 using Tansu.Client;
 using Tansu.Codec.Messages;
-using Tansu.Host.CommandLine;
+using Tansu.CommandLine;
 using QuotaEntry = Tansu.Codec.Messages.DescribeClientQuotasResponse.EntryData;
 
 namespace Tansu.Host.Commands.Security;

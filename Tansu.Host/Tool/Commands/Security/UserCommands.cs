@@ -2,7 +2,7 @@ using System.Globalization;
 using Tansu.Client;
 using Tansu.Codec.Platform;
 using Tansu.Codec.Text;
-using Tansu.Host.CommandLine;
+using Tansu.CommandLine;
 
 namespace Tansu.Host.Commands;
 

@@ -4,7 +4,7 @@ module Tansu.PropertyTests.Replica.StoredGroups
 open System
 open System.Collections.Immutable
 open Expecto
-open Tansu.Adapters.Log
+open Tansu.Log
 open Tansu.Codec
 open Tansu.Codec.Storage
 open Tansu.Domain

@@ -3,7 +3,7 @@ module Tansu.PropertyTests.Replica.StoredTransactions
 
 open System
 open Expecto
-open Tansu.Adapters.Log
+open Tansu.Log
 open Tansu.Codec
 open Tansu.Codec.Storage
 open Tansu.Domain

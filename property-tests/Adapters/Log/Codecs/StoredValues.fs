@@ -3,7 +3,7 @@ module Tansu.PropertyTests.Replica.StoredValues
 
 open System
 open Expecto
-open Tansu.Adapters.Log
+open Tansu.Log
 open Tansu.Codec
 open Tansu.Domain
 open Tansu.PropertyTests

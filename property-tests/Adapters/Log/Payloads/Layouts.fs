@@ -5,7 +5,7 @@ open System
 open System.Threading
 open System.Threading.Tasks
 open Expecto
-open Tansu.Adapters.Log
+open Tansu.Log
 open Tansu.Codec.Records
 open Tansu.Domain
 open Tansu.PropertyTests

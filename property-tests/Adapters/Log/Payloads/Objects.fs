@@ -6,8 +6,8 @@ open System.Buffers
 open System.Threading
 open System.Threading.Tasks
 open Expecto
-open Tansu.Adapters
-open Tansu.Adapters.Log
+open Tansu.Engine
+open Tansu.Log
 open Tansu.Adapters.Stores
 open Tansu.Domain
 open Tansu.PropertyTests.Host

@@ -9,7 +9,7 @@ open System.Threading
 open System.Threading.Tasks
 open Expecto
 open Npgsql
-open Tansu.Adapters
+open Tansu.Engine
 open Tansu.Adapters.Stores
 open Tansu.PropertyTests.Stores.Helpers
 open Tansu.PropertyTests.Stores.PostgresServer

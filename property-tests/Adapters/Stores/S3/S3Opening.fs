@@ -5,7 +5,7 @@ open System
 open System.Threading
 open System.Threading.Tasks
 open Expecto
-open Tansu.Adapters
+open Tansu.Engine
 open Tansu.Adapters.Stores
 open Tansu.Codec.Records
 open Tansu.PropertyTests
@@ -169,7 +169,7 @@ let tests =
                 Expect.stringStarts store.Description $"s3 {place} at http://127.0.0.1:" "description"
 
                 Expect.stringContains
-                    (" " + Tansu.Host.CommandLine.BrokerFlags.CommitInterval.DefaultText)
+                    (" " + Tansu.CommandLine.BrokerFlags.CommitInterval.DefaultText)
                     $" {store.Limits.DefaultCommitInterval.TotalMilliseconds} for s3"
                     "the help names the interval"
 

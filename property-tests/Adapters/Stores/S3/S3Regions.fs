@@ -4,8 +4,8 @@ module Tansu.PropertyTests.Stores.S3Regions
 open System
 open System.Threading.Tasks
 open Expecto
-open Tansu.Adapters
-open Tansu.Adapters.Checking
+open Tansu.Engine
+open Tansu.Engine.Checking
 open Tansu.Adapters.Stores
 open Tansu.PropertyTests.Stores.Helpers
 open Tansu.PropertyTests.Stores.S3Mock

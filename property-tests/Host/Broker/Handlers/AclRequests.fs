@@ -7,7 +7,7 @@ open System.Threading
 open Expecto
 open Serilog
 open Serilog.Core
-open Tansu.Adapters
+open Tansu.Engine
 open Tansu.Adapters.Stores
 open Tansu.Codec
 open Tansu.Codec.Messages

@@ -4,7 +4,7 @@ module Tansu.PropertyTests.Handlers.AddedShards
 open System
 open System.Threading.Tasks
 open Expecto
-open Tansu.Adapters
+open Tansu.Engine
 open Tansu.Adapters.Stores
 open Tansu.Codec
 open Tansu.Codec.Messages

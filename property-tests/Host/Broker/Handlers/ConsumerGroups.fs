@@ -4,7 +4,7 @@ module Tansu.PropertyTests.Handlers.ConsumerGroups
 open System
 open System.Threading.Tasks
 open Expecto
-open Tansu.Adapters
+open Tansu.Engine
 open Tansu.Codec
 open Tansu.Codec.Messages
 open Tansu.Host.Requests

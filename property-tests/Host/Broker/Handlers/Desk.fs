@@ -6,7 +6,7 @@ open System.Threading
 open System.Threading.Tasks
 open Expecto
 open Serilog
-open Tansu.Adapters
+open Tansu.Engine
 open Tansu.Adapters.Stores
 open Tansu.Host
 open Tansu.Host.Handlers
@@ -94,7 +94,7 @@ type Desk private (broker: Broker, handlers: ApiTable, stopping: CancellationTok
                         AdvertisedHost = "localhost",
                         AdvertisedPort = 9092,
                         GroupInitialRebalanceDelay =
-                            Tansu.Host.CommandLine.BrokerFlags.GroupInitialRebalanceDelay.Default
+                            Tansu.CommandLine.BrokerFlags.GroupInitialRebalanceDelay.Default
                     ))
 
             let! cluster = Cluster.OpenAsync(store, options, CancellationToken.None)

@@ -5,7 +5,7 @@ open System
 open System.Collections.Concurrent
 open System.Threading.Tasks
 open Expecto
-open Tansu.Adapters
+open Tansu.Engine
 open Tansu.Adapters.Stores
 open Tansu.Codec
 open Tansu.Codec.Messages
@@ -122,7 +122,7 @@ let tests =
                             replica.WantSnapshot()
 
                             let! _ =
-                                replica.SubmitAsync(ClaimCompaction(1L, 0L), Tansu.Adapters.Log.Payload.None, patience)
+                                replica.SubmitAsync(ClaimCompaction(1L, 0L), Tansu.Log.Payload.None, patience)
 
                             do! replica.LastSave
 

@@ -50,7 +50,7 @@ let private once =
 
             let spare = desk.Broker.Messages.HeldBytes - bytes[0].Length
             Expect.isTrue (spare >= 0L && spare < 100L) "counted once"
-            let others = Tansu.Adapters.Nodes.LiveNodes(nodes.All, [| -1 |], nodes.ShardCount)
+            let others = Tansu.Engine.Nodes.LiveNodes(nodes.All, [| -1 |], nodes.ShardCount)
             Expect.isFalse (uses.Head.Shows(shown, others, 12s)) "not with other leaders"
             uses |> List.iter _.Dispose()
             Expect.equal desk.Broker.Messages.HeldBytes 0L "given back"

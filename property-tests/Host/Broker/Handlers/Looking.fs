@@ -170,8 +170,8 @@ let private metadata =
 
         testCaseTask "creates nothing when the broker is told not to" (fun () ->
             task {
-                let flag = Tansu.Host.CommandLine.BrokerFlags.AutoCreateTopics
-                let options = Tansu.Host.CommandLine.BrokerOptions.Defaults.With(flag, false)
+                let flag = Tansu.CommandLine.BrokerFlags.AutoCreateTopics
+                let options = Tansu.CommandLine.BrokerOptions.Defaults.With(flag, false)
                 let! desk = Desk.Open(settings = BrokerSettings(Options = options))
                 let! answer = ask desk 9 [ "new" ]
                 Expect.equal answer [ "new", ErrorCode.UnknownTopicOrPartition, 0 ] "unknown"

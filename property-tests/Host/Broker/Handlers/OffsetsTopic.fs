@@ -6,8 +6,8 @@ open System
 open System.Collections.Immutable
 open System.Threading
 open Expecto
-open Tansu.Adapters.Groups
-open Tansu.Adapters.Log
+open Tansu.Engine.Groups
+open Tansu.Log
 open Tansu.Codec
 open Tansu.Codec.Messages
 open Tansu.Codec.Records
@@ -419,7 +419,7 @@ let private expiring =
     testCaseTask "an offset expires while its group reads other topics, and gets a tombstone" (fun () ->
         task {
             let options =
-                Tansu.Adapters.ClusterOptions(
+                Tansu.Engine.ClusterOptions(
                     AdvertisedHost = "localhost",
                     AdvertisedPort = 9092,
                     CompactionInterval = TimeSpan.FromMilliseconds 50.0,

@@ -5,8 +5,8 @@ open System
 open System.Threading
 open System.Threading.Tasks
 open Expecto
-open Tansu.Adapters
-open Tansu.Adapters.Log
+open Tansu.Engine
+open Tansu.Log
 open Tansu.Adapters.Stores
 open Tansu.PropertyTests.Handlers.Desk
 open Tansu.PropertyTests.Handlers.GroupRig

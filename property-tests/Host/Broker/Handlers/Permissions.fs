@@ -6,7 +6,7 @@ open System.Collections.Concurrent
 open System.Collections.Generic
 open System.Reflection
 open Expecto
-open Tansu.Adapters
+open Tansu.Engine
 open Tansu.Domain
 open Tansu.Host
 open Tansu.Host.Fetching

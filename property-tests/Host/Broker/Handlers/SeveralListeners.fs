@@ -8,12 +8,12 @@ open System.Threading
 open Expecto
 open Serilog
 open Serilog.Events
-open Tansu.Adapters
-open Tansu.Adapters.Nodes
+open Tansu.Engine
+open Tansu.Engine.Nodes
 open Tansu.Adapters.Stores
 open Tansu.Codec.Messages
 open Tansu.Domain
-open Tansu.Host.CommandLine
+open Tansu.CommandLine
 open Tansu.Host.Network
 open Tansu.Host.Requests
 open Tansu.PropertyTests.Handlers.Desk

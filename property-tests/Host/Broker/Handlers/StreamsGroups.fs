@@ -3,7 +3,7 @@ module Tansu.PropertyTests.Handlers.StreamsGroups
 
 open System
 open Expecto
-open Tansu.Adapters
+open Tansu.Engine
 open Tansu.Codec
 open Tansu.Codec.Messages
 open Tansu.Host.Requests

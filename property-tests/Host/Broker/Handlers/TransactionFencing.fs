@@ -5,10 +5,10 @@ open System
 open System.Collections.Concurrent
 open System.Threading.Tasks
 open Expecto
-open Tansu.Adapters
-open Tansu.Adapters.Log
+open Tansu.Engine
+open Tansu.Log
 open Tansu.Adapters.Stores
-open Tansu.Adapters.Transactions
+open Tansu.Engine.Transactions
 open Tansu.Codec
 open Tansu.Codec.Messages
 open Tansu.Domain

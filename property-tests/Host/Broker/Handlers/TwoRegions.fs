@@ -5,7 +5,7 @@ module Tansu.PropertyTests.Handlers.TwoRegions
 open System
 open System.Threading.Tasks
 open Expecto
-open Tansu.Adapters
+open Tansu.Engine
 open Tansu.Codec
 open Tansu.Codec.Messages
 open Tansu.PropertyTests.Handlers.Desk

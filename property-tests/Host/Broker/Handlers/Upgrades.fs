@@ -3,7 +3,7 @@ module Tansu.PropertyTests.Handlers.Upgrades
 
 open System
 open Expecto
-open Tansu.Adapters
+open Tansu.Engine
 open Tansu.Adapters.Stores
 open Tansu.Codec
 open Tansu.Codec.Messages

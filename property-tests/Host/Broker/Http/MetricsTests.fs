@@ -13,11 +13,11 @@ open System.Threading
 open System.Threading.Tasks
 open Expecto
 open Serilog
-open Tansu.Adapters
+open Tansu.Engine
 open Tansu.Adapters.Stores
 open Tansu.Host
 open Tansu.Host.Handlers
-open Tansu.Host.CommandLine
+open Tansu.CommandLine
 open Tansu.Host.Http
 open Tansu.Host.Login
 open Tansu.Host.Network
@@ -128,7 +128,7 @@ type private Scene(time: TimeProvider, auth: MetricsAuth) =
             metrics.Open(broker, apis)
         }
 
-    member _.Connect(endpoint: Tansu.Host.CommandLine.Endpoint) =
+    member _.Connect(endpoint: Tansu.CommandLine.Endpoint) =
         let socket =
             new Socket(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp, NoDelay = true)
 
@@ -575,7 +575,7 @@ let private hostile =
         <| fun () ->
             task {
                 use scene = scene ()
-                let taken: Tansu.Host.CommandLine.Endpoint = { Host = "127.0.0.1"; Port = scene.Http.BaseAddress.Port }
+                let taken: Tansu.CommandLine.Endpoint = { Host = "127.0.0.1"; Port = scene.Http.BaseAddress.Port }
 
                 let message =
                     try

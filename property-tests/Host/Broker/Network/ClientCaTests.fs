@@ -10,7 +10,7 @@ open System.Security.Cryptography.X509Certificates
 open Expecto
 open Serilog
 open Serilog.Events
-open Tansu.Host.CommandLine
+open Tansu.CommandLine
 open Tansu.Host.Network
 open Tansu.PropertyTests.Host.Fixture
 open Tansu.PropertyTests.Host.TlsFiles

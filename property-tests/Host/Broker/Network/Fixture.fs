@@ -16,7 +16,7 @@ open Serilog
 open Serilog.Core
 open Serilog.Events
 open Tansu.Codec
-open Tansu.Host.CommandLine
+open Tansu.CommandLine
 open Tansu.Host.Network
 
 /// Longest wait of a test for one step; far more than any step takes.

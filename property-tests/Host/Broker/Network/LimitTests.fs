@@ -7,7 +7,8 @@ open System.Threading
 open System.Threading.Tasks
 open Expecto
 open Serilog.Events
-open Tansu.Adapters.Reading
+open Tansu.Adapters.Memory
+open Tansu.Engine.Reading
 open Tansu.Adapters.Stores
 open Tansu.Host.Memory
 open Tansu.Host.Network

@@ -5,7 +5,8 @@ open System
 open System.Threading
 open System.Threading.Tasks
 open Expecto
-open Tansu.Adapters.Reading
+open Tansu.Adapters.Memory
+open Tansu.Engine.Reading
 open Tansu.Host.Network
 open Tansu.PropertyTests.Host.Fixture
 

@@ -7,7 +7,7 @@ open System.Net
 open System.Security.Cryptography
 open System.Security.Cryptography.X509Certificates
 open Serilog
-open Tansu.Host.CommandLine
+open Tansu.CommandLine
 open Tansu.Host.Network
 
 /// Certificate with its key, as text and ready for a client.

@@ -12,7 +12,7 @@ open System.Threading.Tasks
 open Expecto
 open Serilog
 open Serilog.Events
-open Tansu.Host.CommandLine
+open Tansu.CommandLine
 open Tansu.Host.Network
 open Tansu.PropertyTests.EndToEnd
 open Tansu.PropertyTests.Host.Fixture

@@ -12,7 +12,7 @@ open Confluent.Kafka
 open Expecto
 open Tansu.Codec
 open Tansu.Codec.Messages
-open Tansu.Host.CommandLine
+open Tansu.CommandLine
 open Tansu.Client
 open Tansu.PropertyTests
 open Tansu.PropertyTests.Replica.Rig

@@ -9,7 +9,7 @@ open Tansu.Codec
 open Tansu.Codec.Messages
 open Tansu.Codec.Records
 open Tansu.Client
-open Tansu.Host.CommandLine
+open Tansu.CommandLine
 open Tansu.PropertyTests.CommandLine.FakeBrokers
 
 let private recordAt (offset: int64) =

@@ -14,7 +14,7 @@ open Expecto
 open Tansu.Codec
 open Tansu.Codec.Messages
 open Tansu.Client
-open Tansu.Host.CommandLine
+open Tansu.CommandLine
 open Tansu.PropertyTests
 open Tansu.PropertyTests.Host
 open Tansu.PropertyTests.CommandLine.FakeBrokers

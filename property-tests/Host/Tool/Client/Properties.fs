@@ -6,7 +6,7 @@ open System.IO
 open System.Text
 open Expecto
 open Tansu.Client
-open Tansu.Host.CommandLine
+open Tansu.CommandLine
 open Tansu.Host.Commands.Security
 
 /// File that is deleted with the value.

@@ -6,7 +6,7 @@ open System.IO
 open System.Threading
 open Expecto
 open Tansu.Client
-open Tansu.Host.CommandLine
+open Tansu.CommandLine
 open Tansu.Host.Commands
 open Tansu.Host.Commands.Records
 open Tansu.PropertyTests

@@ -3,7 +3,7 @@ module Tansu.PropertyTests.Host.ListenerTests
 
 open System
 open Expecto
-open Tansu.Host.CommandLine
+open Tansu.CommandLine
 open Tansu.PropertyTests
 
 let private parse (listeners: string) (advertised: string) =

@@ -4,7 +4,7 @@ module Tansu.PropertyTests.Host.OptionTests
 open System
 open System.Collections.Generic
 open Expecto
-open Tansu.Host.CommandLine
+open Tansu.CommandLine
 open Tansu.PropertyTests
 
 let private parse (arguments: string list) (environment: (string * string) list) (dotEnv: string) =
@@ -194,7 +194,7 @@ let private everySetting =
         testCase "the lower layers are tested with the defaults of the flags"
         <| fun () ->
             let cluster =
-                Tansu.Adapters.ClusterOptions(AdvertisedHost = "h", AdvertisedPort = 1)
+                Tansu.Engine.ClusterOptions(AdvertisedHost = "h", AdvertisedPort = 1)
 
             let settings = Tansu.Host.BrokerSettings()
             let memory = Tansu.Host.Memory.MemoryPlan.For(defaults, 1L <<< 40)

@@ -4,7 +4,7 @@ module Tansu.PropertyTests.CommandLine.Parsing
 open System
 open System.Text.RegularExpressions
 open Expecto
-open Tansu.Host.CommandLine
+open Tansu.CommandLine
 open Tansu.PropertyTests
 open Tansu.PropertyTests.CommandLine.Running
 

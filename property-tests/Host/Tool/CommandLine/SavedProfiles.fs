@@ -3,7 +3,7 @@ module Tansu.PropertyTests.CommandLine.SavedProfiles
 
 open System.IO
 open Expecto
-open Tansu.Host.CommandLine
+open Tansu.CommandLine
 open Tansu.PropertyTests.EndToEnd.RealBroker
 open Tansu.PropertyTests.CommandLine.Running
 

@@ -10,7 +10,7 @@ open System.Text
 open System.Threading
 open Expecto
 open Tansu.Codec.Text
-open Tansu.Host.CommandLine
+open Tansu.CommandLine
 open Tansu.Host.Commands.Security
 open Tansu.PropertyTests
 open Tansu.PropertyTests.EndToEnd.RealBroker

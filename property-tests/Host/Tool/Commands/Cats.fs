@@ -8,7 +8,7 @@ open System.Text
 open System.Threading
 open System.Threading.Tasks
 open Expecto
-open Tansu.Host.CommandLine
+open Tansu.CommandLine
 open Tansu.Host.Commands.Records
 open Tansu.PropertyTests
 open Tansu.PropertyTests.EndToEnd

@@ -9,7 +9,7 @@ open System.Text.RegularExpressions
 open Confluent.Kafka
 open Expecto
 open Tansu.Host.Commands
-open Tansu.Host.CommandLine
+open Tansu.CommandLine
 open Tansu.PropertyTests.EndToEnd
 open Tansu.PropertyTests.EndToEnd.RealBroker
 open Tansu.PropertyTests.CommandLine.Running

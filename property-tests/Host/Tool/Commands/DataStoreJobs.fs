@@ -125,7 +125,7 @@ let private secrets =
             ] do
             for command in [ "broker"; "check"; "verify-store" ] do
                 match Running.parse [ command; "--data-store"; url ] with
-                | Tansu.Host.CommandLine.Refuse(text, 2) ->
+                | Tansu.CommandLine.Refuse(text, 2) ->
                     Expect.stringContains text "--data-store" "the flag"
                     Expect.isFalse (text.Contains "SECRET") text
                 | other -> failtest $"{command} takes {url}: {other}"

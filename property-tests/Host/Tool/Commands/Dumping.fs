@@ -6,10 +6,10 @@ open System.IO
 open System.Security.Cryptography
 open System.Threading
 open Expecto
-open Tansu.Adapters.Log
+open Tansu.Log
 open Tansu.Host.Commands
 open Tansu.Codec
-open Tansu.Host.CommandLine
+open Tansu.CommandLine
 open Tansu.PropertyTests.EndToEnd.RealBroker
 open Tansu.PropertyTests.Stores
 open Tansu.PropertyTests.CommandLine.Running
@@ -246,7 +246,7 @@ let private everyType =
     <| fun () ->
         let types (codec: string) =
             let enum =
-                typeof<StoredLog>.Assembly.GetType($"Tansu.Adapters.Log.{codec}+EventType", true)
+                typeof<StoredLog>.Assembly.GetType($"Tansu.Log.{codec}+EventType", true)
 
             [ for value in Enum.GetValues enum -> Convert.ToSByte value ]
 

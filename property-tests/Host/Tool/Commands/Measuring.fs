@@ -4,7 +4,7 @@ module Tansu.PropertyTests.CommandLine.Measuring
 open System.IO
 open System.Threading
 open Expecto
-open Tansu.Host.CommandLine
+open Tansu.CommandLine
 open Tansu.Host.Commands.Perf
 open Tansu.PropertyTests.EndToEnd.RealBroker
 open Tansu.PropertyTests.CommandLine.Running

@@ -8,14 +8,14 @@ open System.Net.Sockets
 open System.Threading
 open System.Threading.Tasks
 open Expecto
-open Tansu.Adapters
+open Tansu.Engine
 open Tansu.Adapters.Stores
 open Tansu.Client
 open Tansu.Codec
 open Tansu.Codec.Messages
 open Tansu.Codec.Records
 open Tansu.Host
-open Tansu.Host.CommandLine
+open Tansu.CommandLine
 open Tansu.Host.Handlers
 open Tansu.Host.Network
 open Tansu.Host.Requests

@@ -10,7 +10,7 @@ open FsCheck
 open FsCheck.FSharp
 open Tansu.Codec.Records
 open Tansu.Client
-open Tansu.Host.CommandLine
+open Tansu.CommandLine
 open Tansu.Host.Commands.Perf
 open Tansu.Host.Commands.Records
 open Tansu.PropertyTests

@@ -6,7 +6,7 @@ open System.IO
 open System.Text
 open System.Threading
 open Expecto
-open Tansu.Host.CommandLine
+open Tansu.CommandLine
 open Tansu.Host.Commands.Records
 open Tansu.PropertyTests.EndToEnd.RealBroker
 open Tansu.PropertyTests.CommandLine.Running

@@ -5,8 +5,8 @@ module Tansu.PropertyTests.Fuzz.FuzzedRequests
 open System
 open System.Threading.Tasks
 open Expecto
-open Tansu.Adapters
-open Tansu.Adapters.Log
+open Tansu.Engine
+open Tansu.Log
 open Tansu.Adapters.Stores
 open Tansu.Codec
 open Tansu.Codec.Messages

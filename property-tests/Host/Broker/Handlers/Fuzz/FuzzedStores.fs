@@ -7,7 +7,7 @@ open System.Buffers.Binary
 open System.IO
 open System.Threading.Tasks
 open Expecto
-open Tansu.Adapters.Log
+open Tansu.Log
 open Tansu.Adapters.Stores
 open Tansu.Codec
 open Tansu.Codec.Records

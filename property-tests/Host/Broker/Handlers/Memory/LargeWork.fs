@@ -10,15 +10,15 @@ open System.Text
 open System.Threading
 open System.Threading.Tasks
 open Expecto
-open Tansu.Adapters
+open Tansu.Engine
 open Tansu.Adapters.Lake
-open Tansu.Adapters.Schemas
+open Tansu.Engine.Schemas
 open Tansu.Adapters.Stores
-open Tansu.Adapters.Work
+open Tansu.Engine.Work
 open Tansu.Codec
 open Tansu.Codec.Messages
 open Tansu.Codec.Records
-open Tansu.Host.CommandLine
+open Tansu.CommandLine
 open Tansu.Host.Http
 open Tansu.Host.SchemaApi
 open Tansu.PropertyTests
@@ -397,7 +397,7 @@ let private records =
                 let cluster = desk.Broker.Cluster
 
                 let letters =
-                    Tansu.Adapters.Shares.DeadLetters(
+                    Tansu.Engine.Shares.DeadLetters(
                         cluster,
                         ClusterOptions(AdvertisedHost = "localhost", AdvertisedPort = 9092)
                     )

@@ -4,13 +4,13 @@ module Tansu.PropertyTests.Handlers.Zones
 open System
 open System.Net
 open Expecto
-open Tansu.Adapters
+open Tansu.Engine
 open Tansu.Adapters.Stores
 open Tansu.Codec
 open Tansu.Codec.Messages
 open Tansu.Host
 open Tansu.Host.Access
-open Tansu.Host.CommandLine
+open Tansu.CommandLine
 open Tansu.PropertyTests.Handlers.Desk
 open Tansu.PropertyTests.Host
 

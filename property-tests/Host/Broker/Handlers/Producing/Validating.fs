@@ -4,8 +4,8 @@ module Tansu.PropertyTests.Handlers.Validating
 open System
 open System.Threading.Tasks
 open Expecto
-open Tansu.Adapters
-open Tansu.Adapters.Schemas
+open Tansu.Engine
+open Tansu.Engine.Schemas
 open Tansu.Adapters.Stores
 open Tansu.Codec
 open Tansu.Codec.Messages

@@ -3,6 +3,7 @@ module Tansu.PropertyTests.Handlers.RegistryContexts
 
 open System
 open Expecto
+open Tansu.Engine.Lake
 open Tansu.Adapters.Lake
 open Tansu.Adapters.Stores
 open Tansu.Domain

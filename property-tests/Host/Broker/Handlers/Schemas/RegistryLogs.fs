@@ -6,10 +6,10 @@ open System.IO
 open System.Threading
 open System.Threading.Tasks
 open Expecto
-open Tansu.Adapters
-open Tansu.Adapters.Checking
-open Tansu.Adapters.Log
-open Tansu.Adapters.Schemas
+open Tansu.Engine
+open Tansu.Engine.Checking
+open Tansu.Log
+open Tansu.Engine.Schemas
 open Tansu.Adapters.Stores
 open Tansu.Codec
 open Tansu.Domain

@@ -6,7 +6,7 @@ open System.Net
 open System.Text
 open System.Text.Json.Nodes
 open Expecto
-open Tansu.Adapters
+open Tansu.Engine
 open Tansu.Adapters.Stores
 open Tansu.Host.SchemaApi
 open Tansu.PropertyTests.Handlers.Desk

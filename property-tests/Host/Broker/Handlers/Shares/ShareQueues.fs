@@ -6,7 +6,7 @@ open System.Text
 open System.Threading
 open System.Threading.Tasks
 open Expecto
-open Tansu.Adapters
+open Tansu.Engine
 open Tansu.Codec
 open Tansu.Codec.Messages
 open Tansu.Codec.Records

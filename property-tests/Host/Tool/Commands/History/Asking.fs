@@ -7,7 +7,7 @@ open System.Text.RegularExpressions
 open System.Threading
 open Confluent.Kafka
 open Expecto
-open Tansu.Host.CommandLine
+open Tansu.CommandLine
 open Tansu.Host.Commands
 open Tansu.PropertyTests.EndToEnd
 open Tansu.PropertyTests.EndToEnd.RealBroker

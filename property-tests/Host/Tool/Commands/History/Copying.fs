@@ -5,7 +5,7 @@ open System.IO
 open System.Text.RegularExpressions
 open System.Threading
 open Expecto
-open Tansu.Host.CommandLine
+open Tansu.CommandLine
 open Tansu.PropertyTests
 open Tansu.PropertyTests.EndToEnd
 open Tansu.PropertyTests.EndToEnd.RealBroker

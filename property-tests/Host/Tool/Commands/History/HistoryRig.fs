@@ -4,9 +4,9 @@ module Tansu.PropertyTests.CommandLine.HistoryRig
 open System.IO
 open System.Threading
 open Expecto
-open Tansu.Adapters
+open Tansu.Engine
 open Tansu.Adapters.Stores
-open Tansu.Host.CommandLine
+open Tansu.CommandLine
 open Tansu.Host.Commands
 open Tansu.PropertyTests.EndToEnd.RealBroker
 open Tansu.PropertyTests.CommandLine.Running

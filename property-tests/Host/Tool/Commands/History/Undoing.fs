@@ -8,7 +8,7 @@ open Tansu.Client
 open Tansu.Codec
 open Tansu.Codec.Messages
 open Tansu.Host.Commands
-open Tansu.Host.CommandLine
+open Tansu.CommandLine
 open Tansu.PropertyTests
 open Tansu.PropertyTests.EndToEnd.RealBroker
 open Tansu.PropertyTests.Stores

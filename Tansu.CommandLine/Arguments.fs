@@ -1,0 +1,31 @@
+namespace Tansu.CommandLine
+
+open Argu
+
+/// The limits of `tansu verify-store`.
+module internal Verification =
+    /// The default number of races.
+    [<Literal>]
+    let DefaultRounds = 100
+
+    /// The largest number of races that users may ask for.
+    [<Literal>]
+    let MaxRounds = 1_000_000
+
+/// The flags of `tansu verify-store`, for Argu.
+[<NoComparison; NoEquality>]
+type internal VerifyArgument =
+    | Storage_Engine of url: string
+    | Data_Store of url: string
+    | Rounds of count: string
+    | Json
+
+    interface IArgParserTemplate with
+        member argument.Usage =
+            match argument with
+            | Storage_Engine _ ->
+                $"The store to check. [environment: {BrokerFlags.StorageEngine.Variable}; default: {BrokerFlags.StorageEngine.DefaultText}]"
+            | Data_Store _ -> $"A data store to check too. [environment: {BrokerFlags.DataStore.Variable}]"
+            | Rounds _ ->
+                $"The number of rounds. In each, several writers race to append the same entry, and exactly one must win. [default: {Verification.DefaultRounds}]"
+            | Json -> "Print one JSON document instead of text."

@@ -1,0 +1,570 @@
+namespace Tansu.CommandLine
+
+/// The commands for a cluster, with their flags.
+module internal ClientCommands =
+    [<Literal>]
+    let BootstrapServer = "--bootstrap-server"
+
+    [<Literal>]
+    let BootstrapVariable = "BOOTSTRAP_SERVER"
+
+    [<Literal>]
+    let DefaultBootstrapServer = "localhost:9092"
+
+    [<Literal>]
+    let DefaultTimeoutMs = 30000
+
+    [<Literal>]
+    let CommandConfig = "--command-config"
+
+    [<Literal>]
+    let CommandConfigVariable = "COMMAND_CONFIG"
+
+    [<Literal>]
+    let Profile = "--profile"
+
+    [<Literal>]
+    let DefaultForkKeep = "7d"
+
+    let private flag name value purpose : ClientFlag = { Flag = name; Value = value; Purpose = purpose }
+
+    let private common = [
+        flag
+            BootstrapServer
+            "host"
+            $"The brokers to connect to first: host:port, separated by commas. For TLS or SASL, put tls://, sasl+tcp:// or sasl+tls:// in front. Alias: -b. [environment: {BootstrapVariable}; default: {DefaultBootstrapServer}]"
+        flag
+            CommandConfig
+            "file"
+            $"A Kafka client properties file with the TLS and SASL settings. Without it, they come from the variables BOOTSTRAP_USER, BOOTSTRAP_PASSWORD, BOOTSTRAP_MECHANISM, BOOTSTRAP_TOKEN and BOOTSTRAP_CA. [environment: {CommandConfigVariable}]"
+        flag
+            "--timeout-ms"
+            "milliseconds"
+            $"How long to retry before failing, in milliseconds or with a unit such as 5s. [default: {DefaultTimeoutMs}]"
+        flag "--json" "" "Print one JSON document instead of tables."
+    ]
+
+    let private command name purpose flags : ClientCommand = { Name = name; Purpose = purpose; Flags = flags @ common }
+
+    let private scope =
+        flag
+            "--topic"
+            "name:partitions"
+            "A topic, or some of its partitions, such as orders:0,2; may be given several times."
+
+    let private execute =
+        flag "--execute" "" "Apply the change. Without this flag the command is a dry run."
+
+    let private pastTimes =
+        "just before a time such as 2026-01-31T12:00:00Z, a while ago such as -10m, or now. With a time from `tansu audit`, that change is left out."
+
+    let private owners = [
+        flag "--topic" "name" "The configurations of this topic."
+        flag
+            "--broker"
+            "id|default"
+            "The configurations of the broker with this id; 'default' means the cluster-wide defaults."
+        flag "--group" "name" "The configurations of this consumer group."
+    ]
+
+    let private topics = [
+        command "topic create" "Create topics." [
+            flag "" "name" "The topic to create, also as --topic; may be given several times."
+            flag "--partitions" "count" "The number of partitions. Alias: -p. [default: the broker's num.partitions]"
+            flag
+                "--replication-factor"
+                "count"
+                "The number of replicas of each partition. [default: the broker's default.replication.factor]"
+            flag
+                "--config"
+                "name=value"
+                "A configuration of the topic, such as retention.ms=7d; may be given several times."
+            flag
+                "--assignment"
+                "brokers"
+                "The broker ids of each partition's replicas, instead of --partitions and --replication-factor: 0:1,1:0 is two partitions with two replicas each. Alias: --replica-assignment."
+            flag "--if-not-exists" "" "Do not fail if the topic exists; leave it unchanged."
+        ]
+        command "topic list" "List the topics with their sizes." [
+            flag
+                ""
+                "pattern"
+                "A part of a topic's name, or a pattern with * and ?, such as 'orders-*'; may be given several times. [default: all]"
+            flag "--deleted" "" "List the deleted topics that `tansu topic undelete` can bring back, the newest first."
+        ]
+        command "topic describe" "Show partitions, leaders, offsets and configurations of topics." [
+            flag "" "name" "The topic to describe; may be given several times. [default: all]"
+        ]
+        command "topic alter" "Add partitions to topics, or change their configurations." [
+            flag "" "name" "The topic to alter; may be given several times."
+            flag "--partitions" "count" "The new total number of partitions. It can only grow."
+            flag "--config" "name=value" "A configuration to set, such as retention.ms=7d; may be given several times."
+            flag "--delete-config" "name" "A configuration to reset to its default; may be given several times."
+        ]
+        command "topic delete" "Delete topics with all their records. On Tansu, `tansu topic undelete` undoes that." [
+            flag "" "name" "The topic to delete, with all its records; may be given several times."
+            flag "--if-exists" "" "Do not fail if the topic does not exist."
+        ]
+        command "topic delete-records" "Delete the oldest records of topics." [
+            flag
+                ""
+                "name:partitions"
+                "A topic, or some of its partitions, such as orders:0,2; may be given several times."
+            flag
+                "--before"
+                "position"
+                "Delete the records before this offset, or before a time such as 2026-01-31T12:00:00Z."
+            flag "--older-than" "duration" "Delete the records that are older than this, such as 12h or 7d."
+            flag "--all" "" "Delete all records."
+            execute
+        ]
+        command "topic undelete" "Bring a deleted topic of Tansu back, with its records, configs and committed offsets." [
+            flag "" "name" "The topic. Its last deletion counts, and must lie within the cluster's history."
+            flag "--as" "name" "The name of the new topic. [default: the old name]"
+            execute
+        ]
+        command "topic restore" "Make a new topic from a topic of Tansu as it was at a moment." [
+            flag "" "name" "The name that the topic had at that moment."
+            flag "--at" "time" $"The moment, within the cluster's history: {pastTimes}"
+            flag "--as" "name" "The name of the new topic. [default: the old name, if it is free]"
+            execute
+        ]
+    ]
+
+    let private groups = [
+        command "group list" "List the consumer groups." [
+            flag "--state" "name" "Only groups in this state, such as Stable or Empty; separate several by commas."
+            flag "--type" "name" "Only groups of these types: classic, consumer, share or streams."
+            flag "--lag" "" "Also show the total lag of each group."
+        ]
+        command "group describe" "Show members, assignments, committed offsets and lag of consumer groups." [
+            flag "" "name" "The group to describe; may be given several times. [default: all]"
+            flag "--members" "" "Show only the members, without offsets and lag."
+        ]
+        command "group reset-offsets" "Set the committed offsets of consumer groups that have no active members." [
+            flag "" "name" "The group, which must have no active members; may be given several times."
+            scope
+            flag "--all-topics" "" "All topics for which the group has committed offsets."
+            flag "--to-earliest" "" "Reset to the earliest offset of each partition."
+            flag "--to-latest" "" "Reset to the latest offset of each partition, skipping all records."
+            flag
+                "--to-current"
+                ""
+                "Keep the committed offsets, but move those that are out of range to the nearest valid offset."
+            flag "--to-offset" "offset" "Reset to this offset, or to the nearest valid one if it is out of range."
+            flag
+                "--to-datetime"
+                "time"
+                "Reset to the first record at or after this time, such as 2026-01-31T12:00:00Z. A time without a zone is UTC."
+            flag "--shift-by" "records" "Move the committed offsets forward by this number, or back if it is negative."
+            flag
+                "--by-duration"
+                "duration"
+                "Reset to the first record that is at most this old, such as 90m, 7d or PT1H30M."
+            flag "--as-of" "time" $"Reset to the offsets that a group of Tansu had committed {pastTimes}"
+            execute
+            flag "--dry-run" "" "Only show the new offsets. This is the default."
+        ]
+        command "group delete" "Delete consumer groups that have no active members." [
+            flag "" "name" "The group to delete, with its offsets; may be given several times."
+        ]
+        command "group delete-offsets" "Delete committed offsets of a consumer group." [
+            flag "" "name" "The group, which must not be subscribed to the topic."
+            scope
+        ]
+    ]
+
+    let private transactions = [
+        command "transaction list" "List the transactional ids, and how long their transactions have been open." [
+            flag "--state" "name" "Only transactions in this state, such as Ongoing; separate several by commas."
+        ]
+        command "transaction abort" "Abort open transactions, and fence their producers." [
+            flag "" "transactional-id" "The transactional id; may be given several times."
+        ]
+    ]
+
+    let private cluster = [
+        command "cluster" "Show the brokers of a cluster with their versions and stores, sizes, history and forks." []
+        command
+            "cluster upgrade"
+            "Raise the format level of a Tansu cluster. Older versions cannot open its store afterwards."
+            [
+                flag "--dry-run" "" "Only show what the upgrade would bring."
+                flag "--force" "" "Upgrade although older brokers still run. They end when they read the new level."
+            ]
+        command "cluster add-shards" "Add shards to a Tansu cluster, for new topics and new partitions. Nothing moves." [
+            flag "" "count" "How many shards to add. Shards cannot be removed."
+            flag "--dry-run" "" "Only check that the shards can be added."
+        ]
+        command "cluster set-history" "Set the time within which a Tansu cluster can undelete, restore and fork." [
+            flag "" "length" "A time of up to 366d, such as 12h or 7d; 0 for no history; or 'default' for --gc-grace."
+            execute
+        ]
+        command "audit" "Show who has changed topics, configs, ACLs, users and quotas of a Tansu cluster, and when." [
+            flag "" "word" "Only changes that contain this word, such as a topic or a user; may be given several times."
+            flag "--count" "changes" "How many of the newest changes to show. [default: 100]"
+        ]
+    ]
+
+    let private configs = [
+        command "config get" "Show configurations of a topic, a broker or a consumer group." [
+            flag
+                ""
+                "name"
+                "The configuration to show; may be given several times. [default: all that are set explicitly]"
+            yield! owners
+            flag "--all" "" "Also show the configurations that have their default values."
+            flag "--describe" "" "Also show the type, the synonyms and the documentation of each configuration."
+        ]
+        command "config set" "Set or delete configurations of a topic, a broker or a consumer group." [
+            flag
+                ""
+                "name=value"
+                "The configuration to set; an empty value resets it to its default; may be given several times."
+            yield! owners
+            flag "--delete" "name" "A configuration to reset to its default; may be given several times."
+        ]
+    ]
+
+    let private users = [
+        command "user create" "Create a user for SASL authentication (SCRAM and PLAIN), or change a user's password." [
+            flag "" "name" "The user."
+            flag "--password-file" "path" "The file with the password. [default: standard input]"
+        ]
+        command "user list" "List the users that have SCRAM credentials." []
+        command "user delete" "Delete users." [ flag "" "name" "The user to delete; may be given several times." ]
+    ]
+
+    let private resources = [
+        flag "--topic" "name" "The topic, or '*' for all; may be given several times."
+        flag "--group" "name" "The consumer group, or '*' for all; may be given several times."
+        flag "--transactional-id" "name" "The transactional id, or '*' for all; may be given several times."
+        flag "--cluster" "" "The cluster resource."
+    ]
+
+    let private grants = [
+        yield! resources
+        flag "--producer" "" "The ACLs that a producer needs on the topics and the transactional id."
+        flag "--consumer" "" "The ACLs that a consumer needs on the topics and the group."
+        flag "--operation" "name" "An operation, such as read, write, describe or all; separate several by commas."
+        flag "--prefixed" "" "Treat the resource names as prefixes (pattern type PREFIXED)."
+        flag "--deny" "" "Deny instead of allow. A deny ACL overrides every allow ACL."
+        flag "--host" "address" "The IP address of the clients, or a range such as 10.0.0.0/8. [default: all]"
+    ]
+
+    let private acls = [
+        command "acl create" "Create ACLs that allow or deny operations on resources." [
+            flag "" "user" "The principal, or '*' for all users; may be given several times."
+            yield! grants
+        ]
+        command "acl list" "List ACLs." [
+            flag "" "user" "Only the ACLs of this principal; may be given several times."
+            yield! resources
+        ]
+        command "acl delete" "Delete the ACLs that match all given arguments." [
+            flag "" "user" "The principal; may be given several times."
+            yield! grants
+        ]
+    ]
+
+    let private quotas =
+        let entity = [
+            flag "--user" "name" "The user; 'default' means each user without quotas of its own."
+            flag "--client-id" "name" "The client id, or 'default'. With --user, that user's clients with this id."
+            flag "--ip" "address" "The address of clients, or 'default'."
+        ]
+
+        [
+            command "quota set" "Set quotas of a user, a client id or an address." [
+                flag
+                    ""
+                    "name=value"
+                    "A quota, such as producer_byte_rate=10MB: also consumer_byte_rate, request_percentage, controller_mutation_rate, and with --ip connection_creation_rate; may be given several times."
+                yield! entity
+            ]
+            command "quota list" "List all client quotas, or those of a user, a client id or an address." entity
+            command "quota delete" "Delete quotas of a user, a client id or an address." [
+                flag "" "name" "The quota to delete; may be given several times. [default: all]"
+                yield! entity
+            ]
+        ]
+
+    let private profiles =
+        let command name purpose flags : ClientCommand = {
+            Name = name
+            Purpose = purpose
+            Flags = flags @ (common |> List.filter (fun flag -> flag.Flag = "--json"))
+        }
+
+        [
+            command "profile create" "Save the connection that the flags and variables describe, with its passwords." [
+                flag "" "name" "The profile. An existing one is replaced."
+                yield!
+                    common
+                    |> List.filter (fun flag -> flag.Flag = BootstrapServer || flag.Flag = CommandConfig)
+                RecordCommands.registry "none"
+            ]
+            command "profile list" "List the profiles with their clusters and users." []
+            command "profile use" "Choose the profile of all commands that name no cluster." [
+                flag "" "name" "The profile, or 'none'."
+            ]
+            command "profile delete" "Delete a profile." [ flag "" "name" "The profile." ]
+        ]
+
+    let private withProfile (command: ClientCommand) =
+        let profile =
+            flag
+                Profile
+                "name"
+                $"A connection that `tansu profile create` has saved, or 'none'. [environment: {Variables.Profile}; default: as `tansu profile use` has chosen]"
+
+        match command.Name with
+        | "mirror"
+        | "check" -> command
+        | _ -> { command with Flags = command.Flags @ [ profile ] }
+
+    let private schemas =
+        let command name purpose flags : ClientCommand = {
+            Name = name
+            Purpose = purpose
+            Flags = [
+                yield! flags
+                RecordCommands.registry RegistrySettings.DefaultUrl
+                yield!
+                    common
+                    |> List.filter (fun flag -> flag.Flag <> BootstrapServer && flag.Flag <> CommandConfig)
+            ]
+        }
+
+        let file = [
+            flag "" "subject" "The subject, such as orders-value for the values of the topic orders."
+            flag "" "file" "The file with the schema; /dev/stdin for standard input."
+            flag "--type" "format" "avro, json or protobuf. [default: by the file's name and content]"
+            flag
+                "--reference"
+                "name=subject:version"
+                "A schema that this one refers to by this name. Without a version, the latest; may be given several times."
+            flag "--normalize" "" "Ignore differences that have no meaning, such as the order of JSON properties."
+        ]
+
+        [
+            command "schema register" "Register a schema as the next version of a subject." file
+            command "schema list" "List subjects with their latest versions." [
+                flag "" "pattern" "Only subjects that fit, with * and ?; may be given several times."
+            ]
+            command "schema show" "Print a schema." [
+                flag "" "subject" "The subject."
+                flag "--version" "number" "The version. [default: the latest]"
+                flag "--id" "id" "The schema with this id, instead of a subject's."
+            ]
+            command "schema check" "Check that a schema is compatible with a subject, and register nothing." file
+            command "schema delete" "Delete subjects or versions. Their ids still serve to read old records." [
+                flag "" "subject" "The subject; may be given several times."
+                flag "--version" "number" "Only this version."
+                flag "--permanent" "" "Delete the ids too. Records with these ids can then no longer be read."
+            ]
+        ]
+
+    /// The flags with which `tansu dump` asks a broker instead of opening the store.
+    let private dumpThroughBroker = [
+        flag
+            BootstrapServer
+            "host"
+            "Read through this Tansu broker instead of opening the store. The user must be authorized to ALTER the cluster. Alias: -b."
+        yield!
+            common
+            |> List.filter (fun flag -> flag.Flag <> BootstrapServer && flag.Flag <> "--json")
+    ]
+
+    let private dump = { RecordCommands.dump with Flags = RecordCommands.dump.Flags @ dumpThroughBroker }
+
+    let private records =
+        let shared = common |> List.filter (fun flag -> flag.Flag <> "--json")
+
+        RecordCommands.all
+        |> List.map (fun given -> { given with Flags = given.Flags @ shared })
+
+    let private mirror: ClientCommand = {
+        Name = "mirror"
+        Purpose =
+            "Copy topics, records and committed offsets to another cluster. If the target is Tansu, records keep their offsets."
+        Flags = [
+            flag
+                ""
+                "from"
+                "The source cluster: host:port, separated by commas. For TLS or SASL, put tls://, sasl+tcp:// or sasl+tls:// in front."
+            flag "" "to" "The target cluster, in the same form."
+            flag
+                "--topic"
+                "pattern"
+                "A topic, or a pattern with * and ?; may be given several times. Alias: -t. [default: all]"
+            flag
+                "--rename"
+                "old=new"
+                "Rename a topic at the target, or several by a pattern such as 'shop.*=eu.*'; may be given several times."
+            flag
+                "--config"
+                "name=value"
+                "A topic configuration for the target, which overrides the source's; may be given several times."
+            flag "--follow" "" "Keep copying new records until Ctrl+C, then copy the rest and verify the copy."
+            flag "--no-check" "" "Do not verify the copy by reading it back."
+            flag "--renumber" "" "Let the target assign new offsets. A Kafka target always does."
+            flag "--acls" "" "Copy the ACLs too."
+            flag "--quotas" "" "Copy the client quotas too."
+            flag "--dry-run" "" "Only show what would be copied and what would be left behind."
+            flag "--from-profile" "name" "A saved profile with the source cluster, in place of its address."
+            flag "--to-profile" "name" "A saved profile with the target cluster, in place of its address."
+            flag
+                "--from-config"
+                "file"
+                "A Kafka client properties file for the source. Without it, the variables FROM_BOOTSTRAP_USER, FROM_BOOTSTRAP_PASSWORD and so on apply. [environment: FROM_COMMAND_CONFIG]"
+            flag
+                "--to-config"
+                "file"
+                "A Kafka client properties file for the target. Without it, the variables TO_BOOTSTRAP_USER, TO_BOOTSTRAP_PASSWORD and so on apply. [environment: TO_COMMAND_CONFIG]"
+            flag
+                "--from-registry"
+                "url"
+                "Copy the schemas of this registry too, with their ids. Without the two clusters, copy only them. The variables FROM_SCHEMA_REGISTRY_USER and so on apply. [environment: FROM_SCHEMA_REGISTRY_URL]"
+            flag
+                "--to-registry"
+                "url"
+                "The registry that gets the schemas. The variables TO_SCHEMA_REGISTRY_USER and so on apply. [environment: TO_SCHEMA_REGISTRY_URL]"
+            yield!
+                common
+                |> List.filter (fun flag -> flag.Flag <> BootstrapServer && flag.Flag <> CommandConfig)
+        ]
+    }
+
+    let private erase =
+        command
+            "erase"
+            "Erase the bytes of deleted topics and records from Tansu's store now, and wait until they are gone. \
+             This also gives up the history and ends all forks. \
+             The user must be authorized to ALTER the cluster."
+            []
+
+    let private lake =
+        command "lake status" "Show the tables of a Tansu cluster: their lag, rows, files, dead letters and problems." [
+            flag "" "topic" "The topic whose table to show; may be given several times. [default: all]"
+        ]
+
+    /// The commands that copy a cluster from store to store.
+    let private copies =
+        let json = flag "--json" "" "Print one JSON document."
+
+        let command name purpose flags : ClientCommand = { Name = name; Purpose = purpose; Flags = flags @ [ json ] }
+
+        let stores (target: string) = [
+            flag "" "from" "The store of the cluster: a URL as for --storage-engine, or a directory. Brokers may run."
+            flag "" "to" target
+            flag "--at" "time" $"The moment, within the cluster's history: {pastTimes} [default: now]"
+            flag "--data-store" "url" "The data store of the source, if it has one."
+        ]
+
+        let parent = flag "" "parent" "The store of the cluster that was forked."
+
+        [
+            command
+                "restore"
+                "Copy a whole Tansu cluster, as it was at a moment, into another store. This is also the backup."
+                [
+                    yield!
+                        stores
+                            "The store of the copy: an empty one, or an earlier copy on which no broker has run. Only new objects are copied then."
+                    flag "--no-check" "" "Do not read the whole copy back at the end."
+                ]
+            command "fork" "Make a new Tansu cluster that reads the records of another one, without copying them." [
+                yield! stores "The store of the fork, which must be empty."
+                flag "--keep" "duration" $"The fork ends after this time. [default: {DefaultForkKeep}]"
+            ]
+            command "fork list" "List the forks of a cluster, and its restores that are running." [ parent ]
+            command "fork release" "End a fork, so that its parent may delete the records that only the fork needs." [
+                parent
+                flag "" "id" "The fork, as `tansu fork list` shows it."
+            ]
+        ]
+
+    /// Lines that show the usual uses of a command.
+    let examples (command: string) =
+        match command with
+        | "cluster set-history" -> [ "tansu cluster set-history 7d --execute" ]
+        | "topic undelete" -> [ "tansu topic list --deleted"; "tansu topic undelete orders --execute" ]
+        | "topic restore" -> [
+            "tansu topic restore orders --at -10m --as orders-before --execute"
+            "tansu topic restore orders --at 2026-01-31T12:00:00.123Z --as orders-before"
+          ]
+        | "group reset-offsets" -> [
+            "tansu group reset-offsets shop --topic orders --to-earliest --execute"
+            "tansu group reset-offsets shop --all-topics --as-of -10m --execute"
+          ]
+        | "restore" -> [
+            "tansu restore ./tansu-data s3://bucket/backup --yes --no-check"
+            "tansu restore s3://bucket/prod s3://bucket/before --at -10m"
+          ]
+        | "fork"
+        | "fork list"
+        | "fork release" -> [
+            "tansu fork s3://bucket/prod ./trial --keep 1d"
+            "tansu fork list s3://bucket/prod"
+            "tansu fork release s3://bucket/prod 0f8fad5b-d9cb-469f-a165-70867728950e"
+          ]
+        | _ -> []
+
+    /// The commands whose change may be for good. `Consequences.cs` says when it is, and what is lost.
+    let private irreversible = [
+        "cluster upgrade"
+        "cluster add-shards"
+        "cluster set-history"
+        "topic alter"
+        "topic delete"
+        "topic delete-records"
+        "group reset-offsets"
+        "group delete"
+        "group delete-offsets"
+        "transaction abort"
+        "config set"
+        "user delete"
+        "acl delete"
+        "schema delete"
+        "profile delete"
+        "erase"
+        "check"
+        "restore"
+        "fork"
+        "fork release"
+    ]
+
+    let private withConsent (command: ClientCommand) =
+        let missing =
+            [
+                flag "--dry-run" "" "Only show the plan, and change nothing."
+                flag "--yes" "" "Do not ask before a change that cannot be undone."
+            ]
+            |> List.filter (fun wanted -> command.Flags |> List.forall (fun known -> known.Flag <> wanted.Flag))
+
+        if List.contains command.Name irreversible then
+            { command with Flags = command.Flags @ missing }
+        else
+            command
+
+    /// All commands, in the order of the help.
+    let all: ClientCommand list =
+        cluster
+        @ topics
+        @ groups
+        @ transactions
+        @ configs
+        @ users
+        @ acls
+        @ quotas
+        @ schemas
+        @ records
+        @ [ lake; erase; mirror; dump; RecordCommands.check ]
+        |> List.map withProfile
+        |> List.append (profiles @ copies)
+        |> List.map withConsent
+
+    /// Finds a command by its name.
+    let tryFind (name: string) =
+        all |> List.tryFind (fun command -> command.Name = name)

@@ -1,0 +1,439 @@
+namespace Tansu.CommandLine
+
+open System
+open System.Collections.Generic
+open System.IO
+open System.Runtime.CompilerServices
+open System.Text.RegularExpressions
+open Argu
+open Tansu.Codec.Text
+
+/// The result of reading a command line.
+[<NoComparison>]
+type Command =
+    /// Run a broker. `dotEnv` has the variables of the `.env` file that the environment does not set itself.
+    | RunBroker of options: BrokerOptions * dotEnv: IReadOnlyDictionary<string, string>
+    /// Check a store with a number of races. `dotEnv` is as for a broker.
+    | VerifyStore of
+        storageEngine: string *
+        dataStore: (string | null) *
+        rounds: int *
+        json: bool *
+        dotEnv: IReadOnlyDictionary<string, string>
+    /// Print the content of a store. `dotEnv` is as for a broker.
+    | DumpStore of storageEngine: string * task: DumpTask * dotEnv: IReadOnlyDictionary<string, string>
+    /// Find damage in a store. `dotEnv` is as for a broker.
+    | CheckStore of storageEngine: string * task: CheckTask * dotEnv: IReadOnlyDictionary<string, string>
+    /// Run a client command on a cluster.
+    | UseCluster of settings: ClientSettings * task: ClientTask
+    /// Print a text to standard output, and exit with code 0.
+    | Print of text: string
+    /// Print a text to standard error, and exit with a code: 2 for wrong usage or values, 1 for an unreadable `.env`.
+    | Refuse of text: string * exitCode: int
+    /// Restore or fork a cluster, or manage its forks. `dotEnv` is as for a broker.
+    | UseStores of task: StoreTask * json: bool * dotEnv: IReadOnlyDictionary<string, string>
+
+/// A command before its values are read.
+[<NoComparison; NoEquality>]
+type internal ParsedArguments =
+    /// The flags of a broker, or if `rounds` is given, of a check of its store.
+    | Server of flags: Map<string, string> * rounds: (string * bool) option
+    /// The arguments of a client command.
+    | Client of command: string * typed: ClientReading.TypedFlags
+    /// A shell asks for names, as `Completion.Names` describes.
+    | Completing of kind: string * start: string * connection: ClientReading.TypedFlags
+    /// Wrong usage that Argu accepts.
+    | WrongArguments of line: string
+
+/// Splits the arguments of the commands of the tool with Argu.
+module internal ArgumentParsing =
+    // Argu reads a union by reflection when it parses one, so create a parser only for the typed command.
+    let private results<'Argument when 'Argument :> IArgParserTemplate> (command: string) (arguments: string array) =
+        let parser =
+            ArgumentParser.Create<'Argument>(programName = $"tansu {command}", errorHandler = ExceptionExiter())
+
+        parser.ParseCommandLine(arguments).GetAllResults()
+
+    // Find mistakes that Argu lets pass. It accepts flags of other commands, treats unknown flags as arguments, and
+    // takes a value after a switch.
+    let private mistake (command: ClientCommand) (arguments: string array) (typed: ClientReading.TypedFlags) =
+        let isKnown flag =
+            command.Flags |> List.exists (fun known -> known.Flag = flag)
+
+        let isValued (flag: string) =
+            arguments
+            |> Array.exists (fun argument ->
+                argument.StartsWith(flag + "=", StringComparison.Ordinal)
+                && argument.Length > flag.Length + 1)
+
+        typed
+        |> List.tryPick (fun (flag, value) ->
+            if flag = "" && (value.StartsWith '-' || not (isKnown "")) then
+                Some $"unrecognized argument: '{value}'"
+            elif not (isKnown flag) then
+                Some $"unrecognized argument: '{flag}'"
+            elif flag <> "" && value = "" && isValued flag then
+                Some $"{flag} takes no value"
+            else
+                None)
+
+    let private client (command: ClientCommand) (arguments: string array) =
+        let typed =
+            Array.collect BrokerArguments.split arguments
+            |> List.ofArray
+            |> Habits.spelledOut command.Flags
+            |> Array.ofList
+            |> results<ClientArgument> command.Name
+            |> List.map (ClientArgument.FlagAndValue >> Habits.asArgument command)
+
+        match mistake command arguments typed with
+        | Some line -> WrongArguments line
+        | None -> Client(command.Name, typed)
+
+    let private verifyStore arguments =
+        let folder (flags, rounds, json) argument =
+            match argument with
+            | VerifyArgument.Storage_Engine url -> Map.add BrokerFlags.StorageEngine.Name url flags, rounds, json
+            | VerifyArgument.Data_Store url -> Map.add BrokerFlags.DataStore.Name url flags, rounds, json
+            | VerifyArgument.Rounds rounds -> flags, rounds, json
+            | VerifyArgument.Json -> flags, rounds, true
+
+        let flags, rounds, json =
+            results<VerifyArgument> "verify-store" (Array.collect BrokerArguments.split arguments)
+            |> List.fold folder (Map.empty, $"{Verification.DefaultRounds}", false)
+
+        Server(flags, Some(rounds, json))
+
+    /// Returns the flags that a command takes.
+    let flagsOf (command: string) =
+        (if command = "broker" then [ "--help"; "--version" ] else [])
+        @ List.map _.Flag (Help.flagsOf command)
+
+    /// Splits the arguments of a command.
+    let parse (command: string) (arguments: string array) =
+        match command with
+        | "verify-store" -> verifyStore arguments
+        | _ ->
+            match ClientCommands.tryFind command with
+            | Some command -> client command arguments
+            | None -> invalidArg (nameof command) command
+
+/// The `tansu` command line.
+[<AbstractClass; Sealed>]
+type CommandLine private () =
+    static let maxArguments = 1000
+
+    // Argu prints the whole help after its error message, so keep only the first line.
+    static let firstLine (message: string) =
+        let line = (message.Split([| '\n' |])[0]).Trim()
+
+        if line.StartsWith("ERROR: ", StringComparison.Ordinal) then
+            line.Substring "ERROR: ".Length
+        else
+            line
+
+    static let refuseWith (hint: string) (command: string) (line: string) =
+        let ended =
+            if line.EndsWith '.' || line.EndsWith '?' then
+                line
+            else
+                line + "."
+
+        Refuse($"tansu: {ended}{hint} Try '{command} --help'.", 2)
+
+    static let refuse command line = refuseWith "" command line
+
+    static let refuseArguments (command: string) (line: string) =
+        let hint =
+            match line.Split '\'' with
+            | [| "unrecognized argument: "; typed; _ |] -> Spelling.hint typed (ArgumentParsing.flagsOf command)
+            | _ -> ""
+
+        refuseWith hint $"tansu {command}" line
+
+    // Argu is slow to start. A broker must not load it, so no other method may inline this one.
+    [<MethodImpl(MethodImplOptions.NoInlining)>]
+    static let parseCommand (command: string) (arguments: string array) : Choice<ParsedArguments, Command> =
+        try
+            match ArgumentParsing.parse command arguments with
+            | WrongArguments line -> Choice2Of2(refuseArguments command line)
+            | parsed -> Choice1Of2 parsed
+        with :? ArguParseException as refusal ->
+            if refusal.ErrorCode = ErrorCode.HelpText then
+                Choice2Of2(Print refusal.Message)
+            else
+                Choice2Of2(refuseArguments command (firstLine refusal.Message))
+
+    static let parseBroker (arguments: string array) =
+        match BrokerArguments.read arguments with
+        | BrokerArguments.Flags flags -> Choice1Of2(Server(flags, None))
+        | BrokerArguments.HelpWanted -> Choice2Of2(Print(Help.ofBroker ()))
+        | BrokerArguments.Mistake line -> Choice2Of2(refuseArguments "broker" line)
+
+    static let complete (line: string) =
+        match Completion.offer line with
+        | Completion.Words words -> Choice2Of2(Print(String.concat "\n" words))
+        | Completion.Names(kind, start, connection) -> Choice1Of2(Completing(kind, start, connection))
+
+    // Flags of all commands may stand before the command.
+    static let commandFirst (arguments: string array) =
+        match Habits.leadingFlags (List.ofArray arguments) with
+        | flags, (first :: _ as rest) when not (first.StartsWith '-') -> Array.ofList (rest @ flags)
+        | _ -> arguments
+
+    // Without a command, or with flags only, the command is `broker`.
+    static let parseWords (version: string) (arguments: string array) : Choice<ParsedArguments, Command> =
+        let isHelp argument =
+            Array.contains argument [| "--help"; "-h"; "help" |]
+
+        let first = arguments[0]
+
+        if isHelp first then
+            Choice2Of2(Print(Help.ofAll version))
+        elif first = "--version" || first = "version" then
+            Choice2Of2(Print $"tansu {version}")
+        elif first.StartsWith("-", StringComparison.Ordinal) then
+            parseBroker arguments
+        // Handle these before the help's lists are made, which a broker does not need.
+        elif first = "broker" then
+            parseBroker arguments[1..]
+        elif first = "verify-store" then
+            parseCommand first arguments[1..]
+        elif first = "__complete" && arguments.Length = 2 then
+            complete arguments[1]
+        elif first = "completion" then
+            match arguments[1..] with
+            | [| "bash" | "zsh" |] -> Choice2Of2(Print(Completion.script ()))
+            | rest when Array.exists isHelp rest -> Choice2Of2(Print(Help.ofCompletion ()))
+            | _ -> Choice2Of2(refuse "tansu completion" "'completion' needs a shell: bash or zsh")
+        // `cluster` and `fork` are groups, and commands by themselves.
+        elif
+            not (Help.isGroup first)
+            || (first = "cluster"
+                && (arguments.Length = 1 || arguments[1].StartsWith '-' || isHelp arguments[1]))
+            || (first = "fork"
+                && (arguments.Length = 1 || not (List.contains arguments[1] (Help.choices first))))
+        then
+            match ClientCommands.tryFind first with
+            | None -> Choice2Of2(refuseWith (Help.commandHint first) "tansu" $"there is no command '{first}'")
+            | Some command when Array.exists isHelp arguments[1..] -> Choice2Of2(Print(Help.ofCommand command))
+            | Some _ -> parseCommand first arguments[1..]
+        elif arguments.Length = 1 then
+            let choices = String.concat ", " (Help.choices first)
+            Choice2Of2(refuse $"tansu {first}" $"'{first}' needs one of its commands: {choices}")
+        elif isHelp arguments[1] then
+            Choice2Of2(Print(Help.ofGroup first))
+        else
+            match ClientCommands.tryFind $"{first} {arguments[1]}" with
+            | None ->
+                let hint = Spelling.hint arguments[1] (Help.choices first)
+                Choice2Of2(refuseWith hint $"tansu {first}" $"there is no command '{first} {arguments[1]}'")
+            | Some command when
+                arguments
+                |> Array.exists (fun argument -> argument = "--help" || argument = "-h")
+                ->
+                Choice2Of2(Print(Help.ofCommand command))
+            | Some command -> parseCommand command.Name arguments[2..]
+
+    static let settle (variable: string -> string option) (dotEnv: Map<string, string>) (parsed: ParsedArguments) =
+        // The environment takes precedence over the file. An empty variable counts as not set.
+        let merged name =
+            match variable name with
+            | Some value when value <> "" -> Some value
+            | _ -> dotEnv |> Map.tryFind name |> Option.filter (fun value -> value <> "")
+
+        // Libraries read the process's environment, which others may see. They need no password of a user.
+        let missing =
+            dotEnv
+            |> Map.filter (fun name _ -> (variable name).IsNone && name <> BrokerFlags.AdminPasswordVariable)
+
+        let withStore flags next =
+            match Configuration.broker { Flag = flags; Variable = merged } with
+            | Error line -> Refuse($"tansu: {line}", 2)
+            | Ok options -> next options
+
+        let withVariables apply readTask command typed =
+            let read variable =
+                ClientReading.read readTask command variable typed
+
+            match ClientReading.readBy apply typed |> Result.bind read with
+            | Ok(settings, task) -> UseCluster(settings, task)
+            | Error line -> refuse $"tansu {command}" line
+
+        let withCluster readTask command typed =
+            withVariables (ProfileReading.applied merged) readTask command typed
+
+        match parsed with
+        | WrongArguments line -> refuse "tansu" line
+        | Completing("profile", start, _) ->
+            ProfileReading.folder merged
+            |> Option.map (fun folder -> Profiles(folder).Names)
+            |> Option.defaultValue [||]
+            |> Array.filter _.StartsWith(start, StringComparison.Ordinal)
+            |> String.concat "\n"
+            |> Print
+        | Completing(kind, start, connection) ->
+            // The shell takes no keys while it waits, so the default is short.
+            let typed =
+                if ClientReading.has "--timeout-ms" connection then
+                    connection
+                else
+                    ("--timeout-ms", "2s") :: connection
+
+            withCluster (fun _ _ -> CompleteNames((kind = "group"), start)) "completion" typed
+        | Client("dump", typed) ->
+            let engine flag =
+                typed
+                |> List.tryPick (fun (name, value) -> if name = flag then Some value else None)
+
+            // Only flags choose a broker: BOOTSTRAP_SERVER may be set for other commands while no broker runs.
+            let asksBroker =
+                ClientReading.has ClientCommands.BootstrapServer typed
+                || ClientReading.has ClientCommands.CommandConfig typed
+                || ClientReading.has ClientCommands.Profile typed
+
+            match RecordReading.dump typed with
+            | Ok _ when asksBroker && ClientReading.has BrokerFlags.StorageEngine.Name typed ->
+                refuse "tansu dump" "either --storage-engine or a broker may be given"
+            | Ok task when asksBroker -> withCluster (fun _ _ -> DumpThroughBroker task) "dump" typed
+            | Ok task ->
+                withStore engine (fun options -> DumpStore(options.Get BrokerFlags.StorageEngine, task, missing))
+            | Error line -> refuse "tansu dump" line
+        | Client("check", typed) ->
+            let has flag = ClientReading.has flag typed
+
+            if has "--yes" && not (has "--repair") then
+                refuse "tansu check" "--yes needs --repair"
+            elif has "--yes" && has "--dry-run" then
+                refuse "tansu check" "either --yes or --dry-run may be given"
+            else
+                withStore (Map typed).TryFind (fun options ->
+                    let task = {
+                        Repair = has "--repair"
+                        IsConfirmed = has "--yes"
+                        OnlyPlansRepair = has "--dry-run"
+                        Json = has "--json"
+                        DataStoreUrl = options.Get BrokerFlags.DataStore
+                    }
+
+                    CheckStore(options.Get BrokerFlags.StorageEngine, task, missing))
+        | Client("restore" | "fork" | "fork list" | "fork release" as command, typed) ->
+            match StoreReading.read command typed with
+            | Ok task -> UseStores(task, ClientReading.has "--json" typed, missing)
+            | Error line -> refuse $"tansu {command}" line
+        | Client("mirror", typed) ->
+            match MirrorReading.read merged typed with
+            | Ok(settings, task) -> UseCluster(settings, task)
+            | Error line -> refuse "tansu mirror" line
+        | Client(command, typed) when command.StartsWith("schema ", StringComparison.Ordinal) ->
+            withCluster SchemaReading.task command typed
+        | Client(command, typed) when command.StartsWith("quota ", StringComparison.Ordinal) ->
+            withCluster QuotaReading.task command typed
+        | Client(command, typed) when command.StartsWith("profile ", StringComparison.Ordinal) ->
+            withVariables (fun _ -> merged) (ProfileReading.task merged) command typed
+        | Client(command, typed) -> withCluster RecordReading.task command typed
+        | Server(flags, rounds) ->
+            withStore flags.TryFind (fun options ->
+                match rounds with
+                | None -> RunBroker(options, missing)
+                | Some(rounds, json) ->
+                    match Value.wholeNumber 1 Verification.MaxRounds rounds with
+                    | Ok rounds ->
+                        let dataStore = options.Get BrokerFlags.DataStore
+                        VerifyStore(options.Get BrokerFlags.StorageEngine, dataStore, rounds, json, missing)
+                    | Error allowed -> Refuse($"tansu: --rounds: allowed is {allowed}", 2))
+
+    // A URL in the wrong place would come back in the message, with its password.
+    static let withoutSecrets (arguments: string array) (command: Command) =
+        let hide (text: string) (argument: string) =
+            if Regex.IsMatch(argument, ":/.*:.*@|://.*password=") then
+                text.Replace(argument, argument.Substring(0, argument.IndexOf ':') + "://…")
+            else
+                text
+
+        match command with
+        | Refuse(text, exitCode) ->
+            Refuse(Array.collect BrokerArguments.split arguments |> Array.fold hide text, exitCode)
+        | _ -> command
+
+    /// Reads a command line. `variable` reads the process's environment, and returns null for a variable that is not
+    /// set. `dotEnvText` is the text of the `.env` file; null if there is none.
+    static member Parse
+        (arguments: string array, version: string, variable: Func<string, string | null>, dotEnvText: string | null)
+        : Command =
+        let variable name =
+            variable.Invoke name |> Option.ofObj |> Option.map Value.unquoted
+
+        let flags =
+            if arguments.Length = 0 then
+                Choice1Of2(Server(Map.empty, None))
+            elif arguments.Length > maxArguments then
+                Choice2Of2(Refuse($"tansu: more than {maxArguments} arguments", 2))
+            else
+                parseWords version (commandFirst arguments)
+
+        match flags with
+        | Choice2Of2 command -> withoutSecrets arguments command
+        | Choice1Of2 flags ->
+            match DotEnv.parse (dotEnvText |> Option.ofObj |> Option.defaultValue "") with
+            | Error line -> Refuse($"tansu: {line}", 1)
+            | Ok dotEnv -> settle variable dotEnv flags |> withoutSecrets arguments
+
+    /// Returns a warning for each variable whose name is nearly one that the command reads. `names` are those of the
+    /// process's environment. The other parameters are as for `Parse`.
+    static member NearMisses
+        (command: Command, names: string seq, variable: Func<string, string | null>, dotEnvText: string)
+        : string list =
+        let known =
+            match command with
+            | Print _ -> []
+            | UseCluster _ -> Variables.ofClients ()
+            | Refuse _ -> Variables.ofClients () @ Variables.ofBroker ()
+            | RunBroker _
+            | VerifyStore _
+            | DumpStore _
+            | UseStores _
+            | CheckStore _ -> Variables.ofBroker ()
+
+        let dotEnv = DotEnv.parse dotEnvText |> Result.defaultValue Map.empty
+
+        let isSet name =
+            dotEnv.ContainsKey name || not (String.IsNullOrEmpty(variable.Invoke name))
+
+        Variables.nearMisses known isSet ".env" dotEnv.Keys
+        @ Variables.nearMisses known isSet "the environment" names
+
+    /// Reads a command line with this process's environment and the `.env` file of a folder.
+    static member ParseHere(arguments: string array, version: string, folder: string) : Command =
+        CommandLine.ParseHere(arguments, version, folder, Action<string> ignore)
+
+    /// Reads a command line in the same way, and gives `warn` the lines of `NearMisses`.
+    static member ParseHere(arguments: string array, version: string, folder: string, warn: Action<string>) : Command =
+        let path = Path.Combine(folder, ".env")
+
+        try
+            let file = FileInfo path
+
+            // A file has at least as many bytes as characters, so a huge file can be refused without reading it.
+            if file.Exists && file.Length > 4L * int64 DotEnv.MaxCharacters then
+                Refuse($"tansu: {path} has {file.Length} bytes, which is too many", 1)
+            else
+                let text =
+                    if file.Exists then
+                        TextFiles.Decode(File.ReadAllBytes path)
+                    else
+                        ""
+
+                let variable =
+                    Func<string, string | null>(fun name -> Environment.GetEnvironmentVariable name)
+
+                let command = CommandLine.Parse(arguments, version, variable, text)
+                let names = Environment.GetEnvironmentVariables().Keys |> Seq.cast<string>
+
+                for line in CommandLine.NearMisses(command, names, variable, text) do
+                    warn.Invoke line
+
+                command
+        with
+        | :? IOException
+        | :? UnauthorizedAccessException -> Refuse($"tansu: {path} cannot be read", 1)

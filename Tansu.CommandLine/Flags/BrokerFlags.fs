@@ -1,0 +1,757 @@
+/// Declares every flag of the broker. Reading flags and variables, `tansu broker --help` and the tables of
+/// docs/configuration.md all follow from these declarations, in their order.
+[<RequireQualifiedAccess>]
+module Tansu.CommandLine.BrokerFlags
+
+open System
+
+let private declared = ResizeArray<BrokerFlag>()
+
+/// Declares a flag and its variable: `--cluster-id` has `CLUSTER_ID`.
+let private flag (group: string) (name: string) (kind: Kind<'value>) (fallback: Fallback<'value>) (purpose: string) =
+    let flag = BrokerFlag<'value>(group, name, kind, fallback, purpose)
+    declared.Add flag
+    flag
+
+let private explained (details: string) (flag: BrokerFlag<'value>) =
+    flag.Details <- details
+    flag
+
+/// The environment variable with the password of the first user. It has no flag, because everybody on a machine can
+/// read the flags of its programs.
+[<Literal>]
+let AdminPasswordVariable = "ADMIN_PASSWORD"
+
+let private metricsAddress = { Endpoint = { Host = "::"; Port = 9100 }; Encrypts = false }
+
+let private store = "Store and cluster"
+
+let StorageEngine =
+    flag
+        store
+        "--storage-engine"
+        (Kind.make "url" Value.storageEngine)
+        (Default "file://./tansu-data")
+        "The store for all records and metadata: file:///dir, file://./dir, s3://bucket/prefix, \
+         azure://account/container/prefix or postgres://user@host/database. memory:// keeps data until the broker \
+         stops. null:// discards records, for benchmarks."
+    |> explained "See [Stores](#stores)."
+
+let DataStore =
+    flag
+        store
+        "--data-store"
+        (Kind.make "url" Value.dataStore)
+        (Unset "no second store")
+        "A second, cheap store for all but the newest records: s3://bucket/prefix, azure://account/container/prefix \
+         or file:///dir. Once a cluster has one, every broker needs it."
+    |> explained "See [two stores](data-store.md)."
+
+let DataStoreBacklog =
+    flag
+        store
+        "--data-store-backlog"
+        (Kind.bytes 1048576L 1099511627776L)
+        (Default "10GiB")
+        "Producers are refused while more records than this wait for the data store, for example because it is away."
+
+let ClusterId =
+    flag
+        store
+        "--cluster-id"
+        (Kind.make "id" Value.clusterId)
+        (Unset "a random id")
+        "The id of a new cluster. An existing cluster keeps its id."
+
+let Shards =
+    flag
+        store
+        "--shards"
+        (Kind.count 1 1024)
+        (Default "1")
+        "The number of shards of a new cluster. A shard is a log in the store that many partitions share. An existing \
+         cluster gets more with `tansu cluster add-shards`."
+
+let CommitInterval =
+    flag
+        store
+        "--commit-interval"
+        (Kind.optional (Kind.milliseconds 0 60000))
+        (Unset "30 for s3 and azure, 0 for other stores")
+        "The minimum time between two writes to one shard. A longer time means fewer requests to the store, and \
+         higher produce latency."
+    |> explained "See [what it costs](sizing.md#what-it-costs)."
+
+let NodeLease =
+    flag
+        store
+        "--node-lease-ms"
+        (Kind.optional (Kind.milliseconds 1000 3600000))
+        (Unset "9000 for postgres, 30000 for other stores")
+        "A broker that writes no heartbeat to the store for this long is removed from the metadata that clients get. \
+         Set the same value on all brokers. Kafka: broker.session.timeout.ms."
+
+/// The variable in which Fly.io names a machine's region. The region is the default of `--rack`.
+[<Literal>]
+let RegionVariable = "FLY_REGION"
+
+let Rack =
+    let rack =
+        flag
+            store
+            "--rack"
+            (Kind.make "zone" Value.clusterId)
+            (Unset "the value of FLY_REGION, or no zone")
+            "The zone of this broker. Clients that say their zone are sent to brokers in it. Kafka: broker.rack."
+
+    rack.Variable <- "BROKER_RACK"
+    rack |> explained "See [zones](many-brokers.md#zones)."
+
+let private subnets (text: string) =
+    let read = [|
+        for item in text.Split ',' do
+            match item.Trim().Split '=' with
+            | [| zone; ranges |] when (Value.clusterId zone).IsOk ->
+                for range in ranges.Split '+' ->
+                    Listeners.tryRange range |> Option.map (fun subnet -> struct (zone, subnet))
+            | _ -> yield None
+    |]
+
+    if Array.forall Option.isSome read then
+        Ok(Array.choose id read)
+    else
+        Error "zones with their subnets, such as a=10.0.0.0/20+10.1.0.0/20,b=10.0.16.0/20"
+
+let RackCidrs =
+    flag
+        store
+        "--rack-cidrs"
+        (Kind.make "zone=cidr,..." subnets)
+        (Described([||], "not set"))
+        "The subnets of each zone, such as a=10.0.0.0/20+10.1.0.0/20,b=10.0.16.0/20. They give a zone to clients that \
+         do not say one. Set the same value on all brokers."
+    |> explained "See [zones](many-brokers.md#zones)."
+
+let private listeners = "Listeners"
+
+let ListenerUrl =
+    flag
+        listeners
+        "--listener-url"
+        (Kind.make "url" Listeners.parse)
+        (Described(Listeners.usual false, Listeners.usualAddress.Url))
+        "The address on which the broker accepts Kafka clients, or a list name=tcp://host:port,... of several. The \
+         scheme is tcp, tls, sasl+tcp or sasl+tls. Port 0 picks a free port. With ?proxy-from=10.0.0.0/8 after a URL, \
+         connections from these addresses must use the PROXY protocol. Kafka: listeners."
+    |> explained "See [Several addresses](#several-addresses)."
+
+let AdvertisedListenerUrl =
+    flag
+        listeners
+        "--advertised-listener-url"
+        (Kind.make "url" Value.anyText)
+        (Unset "tcp://localhost:<port of the listener>")
+        "The address that clients are told to connect to. Several listeners need a list name=tcp://host:port,... with \
+         the same names. Kafka: advertised.listeners."
+
+[<Literal>]
+let private LinkPort = 9096
+
+let LinkUrl =
+    flag
+        listeners
+        "--link-url"
+        (Kind.make "url" (Value.endpointOrNone LinkPort))
+        (Described(
+            ({ Host = "::"; Port = LinkPort }: Endpoint | null),
+            "the private address, and port 9096 or a free one"
+        ))
+        "The address on which the broker accepts links from other brokers of its store, or none for no links. Links are \
+         authenticated and encrypted, and make many brokers faster. The broker of a directory has none."
+    |> explained "See [Links between brokers](many-brokers.md#links)."
+
+let AdvertisedLinkUrl =
+    flag
+        listeners
+        "--advertised-link-url"
+        (Kind.make
+            "url"
+            (Value.endpointOn LinkPort 1
+             >> Result.map (fun endpoint -> (endpoint: Endpoint | null))))
+        (Unset "the address of --link-url")
+        "The address at which other brokers reach this one. Set it where a port mapping or NAT lies between them."
+
+let MetricsListenerUrl =
+    flag
+        listeners
+        "--metrics-listener-url"
+        (Kind.make "url" (Value.httpAddressOrNone metricsAddress.Endpoint.Port))
+        (Described((metricsAddress: HttpAddress | null), metricsAddress.Url))
+        "The HTTP address for /metrics, /health/live, /health/ready and the web console, or none to turn them off. \
+         With tls:// the port speaks HTTPS. Port 0 picks a free port."
+    |> explained "If this flag is not set and the default port is in use, the broker runs without metrics."
+
+let MetricsAuthentication =
+    flag
+        listeners
+        "--metrics-auth"
+        (Kind.make "none|metrics|all" Value.metricsAuth)
+        (Default "none")
+        "The paths of the metrics port that require HTTP basic authentication: none, metrics (/metrics), or all (also \
+         /health). Without tls://, passwords travel unencrypted."
+    |> explained
+        "The users are those of the Kafka listeners. A user must be a super user, or have an ACL that allows DESCRIBE \
+         on the cluster. See [monitoring](monitoring.md#authentication)."
+
+let SchemaRegistryListenerUrl =
+    flag
+        listeners
+        "--schema-registry-listener-url"
+        (Kind.make "url" (Value.httpAddressOrNone 8081))
+        (Described((null: HttpAddress | null), "none"))
+        "The HTTP address of the schema registry, such as tcp://0.0.0.0:8081. With tls:// the port speaks HTTPS. Port \
+         0 picks a free port."
+    |> explained "See [schemas](schemas.md)."
+
+let WebConsole =
+    flag
+        listeners
+        "--web-console"
+        Kind.boolean
+        (Default "true")
+        "Whether the metrics port also serves the web console and its API."
+    |> explained "See [who may use it](console.md#who-may-use-it)."
+
+/// The value of `--web-console-token` with which the broker makes a token.
+[<Literal>]
+let RandomToken = "random"
+
+let private consoleToken (text: string) : Result<string | null, string> =
+    let isToken =
+        text.Length >= 16
+        && text.Length <= 256
+        && text |> String.forall (fun one -> one > ' ' && one <= '~')
+
+    if isToken || text = RandomToken then
+        Ok text
+    else
+        Error "random, or 16 to 256 ASCII characters without spaces, as from `openssl rand -hex 16`"
+
+let WebConsoleToken =
+    flag
+        listeners
+        "--web-console-token"
+        (Kind.make "token" consoleToken)
+        (Unset "no token, and only localhost gets the whole console")
+        "A token that opens the web console from any address, and that localhost then needs too. With random, the \
+         broker makes a token and shows it once. Give a token of your own only in the variable."
+    |> explained "It opens no cluster that has authentication or ACLs. See [a token](console.md#a-token)."
+
+let private tls = "TLS"
+
+let TlsCertificate =
+    flag
+        tls
+        "--tls-certificate"
+        (Kind.text "files")
+        (Unset "not set")
+        "The broker's certificates with their chains: PEM files or directories, separated by commas."
+    |> explained
+        "A client gets the certificate for the server name that it asks for (SNI), or else the first. The broker \
+         reloads changed files within seconds."
+
+let TlsKey =
+    flag
+        tls
+        "--tls-key"
+        (Kind.text "files")
+        (Unset "the keys in the files or directories of --tls-certificate")
+        "The private keys of the certificates: PEM files, separated by commas."
+
+let TlsSelfSigned =
+    flag
+        tls
+        "--tls-self-signed"
+        (Kind.text "directory")
+        (Unset "not set")
+        "A directory in which the broker creates its own CA and certificate, for trying TLS out. Clients must trust \
+         the file ca.crt there."
+
+let TlsClientAuthentication =
+    flag
+        tls
+        "--tls-client-auth"
+        (Kind.optional (Kind.make "none|wanted|required" Value.tlsClientAuth))
+        (Unset "required if --tls-client-ca is set, otherwise none")
+        "Whether clients authenticate with a certificate (mTLS). With wanted, the certificate is optional. Kafka: \
+         ssl.client.auth."
+
+let TlsClientCa =
+    flag
+        tls
+        "--tls-client-ca"
+        (Kind.text "files")
+        (Unset "not set")
+        "The CA certificates that client certificates are verified against: PEM files, separated by commas."
+
+let TlsPrincipalMappingRules =
+    flag
+        tls
+        "--tls-principal-mapping-rules"
+        (Kind.make "rules" Ok)
+        (Default "DEFAULT")
+        "The rules that map the subject of a client certificate to a principal. Kafka: ssl.principal.mapping.rules."
+
+let private authentication = "Authentication"
+
+let AdminUser =
+    flag
+        authentication
+        "--admin-user"
+        (Kind.text "name")
+        (Unset "not set")
+        "A super user, whom the broker creates if the cluster has no users yet. The password comes from the variable \
+         ADMIN_PASSWORD or from --admin-password-file."
+    |> explained "Existing users and their passwords are not changed."
+
+let AdminPasswordFile =
+    flag
+        authentication
+        "--admin-password-file"
+        (Kind.text "path")
+        (Unset "not set")
+        "A file with the password of --admin-user, such as a Docker or Kubernetes secret."
+
+let SaslMechanisms =
+    flag
+        authentication
+        "--sasl-enabled-mechanisms"
+        (Kind.make "names" Value.mechanisms)
+        (Described([||], "PLAIN,SCRAM-SHA-256,SCRAM-SHA-512"))
+        "The SASL mechanisms that clients may use, separated by commas. OAUTHBEARER requires --oauth-jwks-url, which \
+         also adds it to the default. Kafka: sasl.enabled.mechanisms."
+
+let ConnectionsMaxReauth =
+    flag
+        authentication
+        "--connections-max-reauth-ms"
+        (Kind.milliseconds 0 Int32.MaxValue)
+        (Default "0")
+        "SASL clients must re-authenticate after this long; 0 means never. Kafka: connections.max.reauth.ms."
+
+let FailedAuthenticationDelay =
+    flag
+        authentication
+        "--failed-authentication-delay-ms"
+        (Kind.milliseconds 0 60000)
+        (Default "100")
+        "How long the broker delays its response to a failed authentication. Kafka: \
+         connection.failed.authentication.delay.ms."
+    |> explained
+        "Each further failure from the same IP address doubles the delay, up to 5 seconds. A successful \
+         authentication resets it."
+
+let OauthJwksUrl =
+    flag
+        authentication
+        "--oauth-jwks-url"
+        (Kind.make "url" Value.keysUrl)
+        (Unset "not set")
+        "The JWKS document with the public keys that verify OAUTHBEARER tokens: https://host/path or file:///path. \
+         Kafka: sasl.oauthbearer.jwks.endpoint.url."
+
+let OauthIssuer =
+    flag
+        authentication
+        "--oauth-issuer"
+        (Kind.text "name")
+        (Unset "any issuer")
+        "The issuer (iss) that a token must have. Kafka: sasl.oauthbearer.expected.issuer."
+
+let OauthAudience =
+    flag
+        authentication
+        "--oauth-audience"
+        (Kind.text "names")
+        (Unset "any audience")
+        "The audiences (aud), separated by commas, of which a token must have one. \
+         Kafka: sasl.oauthbearer.expected.audience."
+    |> explained "Set it if the issuer also issues tokens for other services."
+
+let OauthPrincipalClaim =
+    flag
+        authentication
+        "--oauth-principal-claim"
+        (Kind.make "name" Value.someText)
+        (Default "sub")
+        "The claim of a token that holds the user name. Kafka: sasl.oauthbearer.sub.claim.name."
+
+let OauthClockSkew =
+    flag
+        authentication
+        "--oauth-clock-skew-seconds"
+        (Kind.seconds 0 3600)
+        (Default "30")
+        "The allowed difference between the clocks of the token issuer and the broker. Kafka: \
+         sasl.oauthbearer.clock.skew.seconds."
+
+let private authorization = "Authorization"
+
+let SuperUsers =
+    flag
+        authorization
+        "--super-users"
+        (Kind.make "users" Value.users)
+        (Described(Set.empty, "not set"))
+        "The principals that may do everything, regardless of ACLs, separated by semicolons: User:root;User:ops. \
+         Kafka: super.users."
+    |> explained "`User:ANONYMOUS` is the principal of every client that has not authenticated."
+
+let AllowEveryoneIfNoAclFound =
+    flag
+        authorization
+        "--allow-everyone-if-no-acl-found"
+        (Kind.optional Kind.boolean)
+        (Unset "true while there is no SASL listener, no super user and no ACL, otherwise false")
+        "Whether every client may access a resource that has no ACL. If false, only super users may. Kafka: \
+         allow.everyone.if.no.acl.found."
+    |> explained "`tansu acl create` and Kafka's `kafka-acls` create ACLs."
+
+let OpenCluster =
+    flag
+        authorization
+        "--open-cluster"
+        Kind.boolean
+        (Default "false")
+        "Open a cluster again that has required authentication. Without this a broker that lacks the settings of the \
+         others allows only what ACLs and super users allow."
+
+let private memory = "Memory"
+
+let MemoryLimit =
+    flag
+        memory
+        "--memory-limit"
+        (Kind.optional (Kind.bytes 201326592L 1125899906842624L))
+        (Unset "the memory of the container or the machine")
+        "The memory that the broker may use, such as 256MiB; at least 192MiB. At the limit, the broker slows clients \
+         down."
+
+let CacheBytes =
+    flag
+        memory
+        "--cache-bytes"
+        (Kind.optional (Kind.bytes 0L 1099511627776L))
+        (Unset "64MiB, scaled down if the memory limit is below 1408MiB")
+        "The size of the record cache, which serves fetches without reading the store."
+
+let CompactionMemory =
+    flag
+        memory
+        "--compaction-memory"
+        (Kind.optional (Kind.bytes 1048576L 17179869184L))
+        (Unset "32MiB, scaled down if the memory limit is below 384MiB")
+        "The memory for merging records into segments and for log compaction. With less memory, compacting a topic \
+         takes more passes."
+
+let MaxRequestBytes =
+    flag
+        memory
+        "--max-request-bytes"
+        (Kind.optional (Kind.bytes 1024L 1073741824L |> Kind.map int))
+        (Unset "100MiB, scaled down if the memory limit is below 528MiB")
+        "The maximum size of a request. Kafka: socket.request.max.bytes."
+
+let private connections = "Connections"
+
+let MaxConnections =
+    flag
+        connections
+        "--max-connections"
+        (Kind.optional (Kind.count 1 Int32.MaxValue))
+        (Unset "20000, scaled down if the memory limit is below 2628MiB (5753MiB with TLS)")
+        "The maximum number of open connections. The broker closes further ones at once. Kafka: max.connections."
+
+let MaxConnectionsPerIp =
+    flag
+        connections
+        "--max-connections-per-ip"
+        (Kind.count 1 Int32.MaxValue)
+        (Default "2147483647")
+        "The maximum number of open connections from one IP address. The broker closes further ones at once. Kafka: \
+         max.connections.per.ip."
+
+let ConnectionIdle =
+    flag
+        connections
+        "--connection-idle-ms"
+        (Kind.milliseconds 1000 604800000)
+        (Default "600000")
+        "The broker closes a connection that is idle for this long. Kafka: connections.max.idle.ms."
+
+let SlowClient =
+    flag
+        connections
+        "--slow-client-ms"
+        (Kind.milliseconds 1000 604800000)
+        (Default "60000")
+        "The broker closes a connection if its client reads less than 256KiB of pending responses in this time."
+
+let private topics = "Topics"
+
+let AutoCreateTopics =
+    flag
+        topics
+        "--auto-create-topics"
+        Kind.boolean
+        (Default "true")
+        "Whether the broker creates a topic when a client asks for one that does not exist. Kafka: \
+         auto.create.topics.enable."
+
+let DefaultPartitions =
+    flag
+        topics
+        "--default-partitions"
+        (Kind.count 1 10000)
+        (Default "1")
+        "The number of partitions of a topic that is created automatically, or without a partition count. Kafka: \
+         num.partitions."
+
+let CompactionInterval =
+    flag
+        topics
+        "--compaction-interval"
+        (Kind.milliseconds 100 86400000)
+        (Default "300000")
+        "How often the broker applies retention, compacts topics and merges new records into segments. Under heavy \
+         writes it does so sooner. Kafka: log.retention.check.interval.ms."
+
+let GcGrace =
+    flag
+        topics
+        "--gc-grace"
+        (Kind.milliseconds 0 604800000)
+        (Default "3600000")
+        "How long the broker waits before it deletes objects from the store that merging, compaction or retention \
+         made obsolete. It is also the length of the history, unless `tansu cluster set-history` has set one."
+
+let EraseWithin =
+    flag
+        topics
+        "--erase-within"
+        (Kind.milliseconds 1000 2073600000)
+        (Default "86400000")
+        "The time within which the bytes of deleted topics and records leave the store. Keep it at least three times \
+         --gc-grace, or it takes longer. `tansu erase` erases them at once. If given, it limits the history and \
+         forks to a little under a quarter of it. If not, the time counts from their end."
+
+let private groups = "Consumer groups"
+
+let GroupInitialRebalanceDelay =
+    flag
+        groups
+        "--group-initial-rebalance-delay-ms"
+        (Kind.milliseconds 0 300000)
+        (Default "200")
+        "How long the first rebalance of an empty group waits for more consumers. Each consumer that joins restarts \
+         the wait. Kafka: group.initial.rebalance.delay.ms."
+
+let GroupMinSessionTimeout =
+    flag
+        groups
+        "--group-min-session-timeout-ms"
+        (Kind.milliseconds 1 86400000)
+        (Default "6000")
+        "The minimum session.timeout.ms that a consumer may use. Kafka: group.min.session.timeout.ms."
+
+let GroupMaxSessionTimeout =
+    flag
+        groups
+        "--group-max-session-timeout-ms"
+        (Kind.milliseconds 1 86400000)
+        (Default "1800000")
+        "The maximum session.timeout.ms that a consumer may use. Kafka: group.max.session.timeout.ms."
+
+let GroupConsumerSessionTimeout =
+    flag
+        groups
+        "--group-consumer-session-timeout-ms"
+        (Kind.milliseconds 1 86400000)
+        (Default "45000")
+        "How long a consumer with group.protocol=consumer may be silent before its group removes it. Kafka: \
+         group.consumer.session.timeout.ms."
+
+let GroupConsumerHeartbeatInterval =
+    flag
+        groups
+        "--group-consumer-heartbeat-interval-ms"
+        (Kind.milliseconds 1 86400000)
+        (Default "5000")
+        "How often a consumer with group.protocol=consumer sends a heartbeat, and so learns of a rebalance. Kafka: \
+         group.consumer.heartbeat.interval.ms."
+
+let GroupShareSessionTimeout =
+    flag
+        groups
+        "--group-share-session-timeout-ms"
+        (Kind.milliseconds 1 86400000)
+        (Default "45000")
+        "How long a member of a share group may be silent before the group removes it. Kafka: \
+         group.share.session.timeout.ms."
+
+let GroupShareHeartbeatInterval =
+    flag
+        groups
+        "--group-share-heartbeat-interval-ms"
+        (Kind.milliseconds 1 86400000)
+        (Default "5000")
+        "How often a member of a share group sends a heartbeat, and so learns its partitions. Kafka: \
+         group.share.heartbeat.interval.ms."
+
+let GroupShareLockDuration =
+    flag
+        groups
+        "--group-share-record-lock-duration-ms"
+        (Kind.milliseconds 1000 3600000)
+        (Default "30000")
+        "How long a member of a share group has for a record before it is delivered again. Kafka: \
+         group.share.record.lock.duration.ms."
+
+let GroupShareDeliveryLimit =
+    flag
+        groups
+        "--group-share-delivery-count-limit"
+        (Kind.count 2 25)
+        (Default "5")
+        "How often a share group delivers a record before it gives it up. Kafka: \
+         group.share.delivery.count.limit."
+
+let GroupShareMaxLocks =
+    flag
+        groups
+        "--group-share-partition-max-record-locks"
+        (Kind.count 100 10000)
+        (Default "2000")
+        "How many records of a partition a share group has in flight at most. Kafka: \
+         group.share.partition.max.record.locks."
+
+let GroupStreamsSessionTimeout =
+    flag
+        groups
+        "--group-streams-session-timeout-ms"
+        (Kind.milliseconds 1 86400000)
+        (Default "45000")
+        "How long a member of a streams group may be silent before the group removes it. Kafka: \
+         group.streams.session.timeout.ms."
+
+let GroupStreamsHeartbeatInterval =
+    flag
+        groups
+        "--group-streams-heartbeat-interval-ms"
+        (Kind.milliseconds 1 86400000)
+        (Default "5000")
+        "How often a member of a streams group sends a heartbeat, and so learns its tasks. Kafka: \
+         group.streams.heartbeat.interval.ms."
+
+let GroupStreamsStandbyReplicas =
+    flag
+        groups
+        "--group-streams-num-standby-replicas"
+        (Kind.count 0 2)
+        (Default "0")
+        "How many standby tasks a streams group has for each stateful task. Kafka: \
+         group.streams.num.standby.replicas."
+
+let GroupMaxSize =
+    flag
+        groups
+        "--group-max-size"
+        (Kind.count 1 Int32.MaxValue)
+        (Default "2147483647")
+        "The maximum number of members of a consumer group. Kafka: group.max.size."
+
+let OffsetsRetention =
+    flag
+        groups
+        "--offsets-retention-minutes"
+        (Kind.minutes 1 Int32.MaxValue)
+        (Default "10080")
+        "How long committed offsets are kept after their group has become empty. Kafka: offsets.retention.minutes."
+
+let OffsetMetadataMaxBytes =
+    flag
+        groups
+        "--offset-metadata-max-bytes"
+        (Kind.bytes 0L 1048576L |> Kind.map int)
+        (Default "4096")
+        "The maximum size of the metadata of a committed offset. Kafka: offset.metadata.max.bytes."
+
+let private transactions = "Transactions"
+
+let TransactionMaxTimeout =
+    flag
+        transactions
+        "--transaction-max-timeout-ms"
+        (Kind.milliseconds 1 Int32.MaxValue)
+        (Default "900000")
+        "The maximum transaction.timeout.ms that a producer may use. Kafka: transaction.max.timeout.ms."
+
+let TransactionalIdExpiration =
+    flag
+        transactions
+        "--transactional-id-expiration-ms"
+        (Kind.milliseconds 1000 Int32.MaxValue)
+        (Default "604800000")
+        "How long an unused transactional id is kept. Kafka: transactional.id.expiration.ms."
+
+let private tables = "Tables"
+
+let LakeUrl =
+    flag
+        tables
+        "--lake-url"
+        (Kind.make "url" Value.dataStore)
+        (Unset "no lake")
+        "The place for the Iceberg and Delta tables of topics that set tansu.lake: s3://bucket/prefix, \
+         azure://account/container/prefix or file:///dir."
+    |> explained "See [tables](lake.md)."
+
+let LakeCatalogUrl =
+    flag
+        tables
+        "--lake-catalog-url"
+        (Kind.make "url" Value.catalogUrl)
+        (Unset "no external catalog")
+        "An Iceberg REST catalog that gets the commits of Iceberg tables. Set the same value on all brokers."
+    |> explained "See [an external catalog](lake.md#an-external-catalog)."
+
+let LakeCatalogProperties =
+    flag
+        tables
+        "--lake-catalog-properties"
+        (Kind.make "name=value,..." Value.catalogProperties)
+        (Described(Map.empty, "not set"))
+        "Properties for that catalog: warehouse and namespace; for OAuth token, or credential with oauth2-server-uri \
+         and scope; for SigV4 rest.signing-region and rest.signing-name. Give a token or a credential only in the \
+         variable."
+
+let private logging = "Logging"
+
+let LoggingLevel =
+    flag
+        logging
+        "--log-level"
+        (Kind.make "level" Value.logLevel)
+        (Default "information")
+        "The lowest level that is logged: verbose, debug, information, warning, error or fatal."
+
+let SlowRequest =
+    flag
+        logging
+        "--slow-request-ms"
+        (Kind.milliseconds 0 Int32.MaxValue)
+        (Default "0")
+        "The broker logs each request that takes at least this long, with the time of each phase; 0 turns this off."
+
+/// All flags that are declared above.
+let All = List.ofSeq declared

@@ -1,0 +1,260 @@
+namespace Tansu.CommandLine
+
+/// A flag or argument of a command.
+type internal ClientFlag = {
+    /// The flag, such as `--partitions`; empty for an argument without a flag.
+    Flag: string
+    /// The name of the value, such as `count`; empty for a switch.
+    Value: string
+    /// The purpose, for the help.
+    Purpose: string
+}
+
+/// A command for a cluster.
+type internal ClientCommand = {
+    /// The name of one or two words, such as `topic create`.
+    Name: string
+    /// The purpose, in one sentence.
+    Purpose: string
+    /// The flags, in the order of the help.
+    Flags: ClientFlag list
+}
+
+/// The commands that write, read and measure records, and `dump`.
+module internal RecordCommands =
+    let private flag name value purpose : ClientFlag = { Flag = name; Value = value; Purpose = purpose }
+
+    let private command name purpose flags : ClientCommand = { Name = name; Purpose = purpose; Flags = flags }
+
+    /// The flag for the schema registry. `fallback` says what applies without it.
+    let registry (fallback: string) =
+        flag
+            "--registry"
+            "url"
+            $"The schema registry: Tansu's, or any with Confluent's API. The variables SCHEMA_REGISTRY_USER, SCHEMA_REGISTRY_PASSWORD, SCHEMA_REGISTRY_TOKEN and SCHEMA_REGISTRY_CA secure the connection. [environment: SCHEMA_REGISTRY_URL; default: {fallback}]"
+
+    let private compression =
+        flag
+            "--compression"
+            "codec"
+            "The compression of batches: none, gzip, snappy, lz4 or zstd. Alias: --codec. [default: none]"
+
+    let private acks =
+        flag
+            "--acks"
+            "replicas"
+            "The producer's acks: all, 1 or 0. With all, the producer is idempotent. [default: all]"
+
+    let private batching = [
+        flag
+            "--batch-bytes"
+            "bytes"
+            "The size at which a batch is sent, as the producer's batch.size. [default: 131072]"
+        flag
+            "--linger-ms"
+            "milliseconds"
+            "How long a batch waits for more records, as the producer's linger.ms. [default: 5]"
+    ]
+
+    let private isolation fallback =
+        flag
+            "--isolation"
+            "level"
+            $"The isolation level: read_committed, or read_uncommitted to also read open and aborted transactions. [default: {fallback}]"
+
+    let private topic =
+        flag "--topic" "name" "The topic, as a flag instead of an argument. Alias: -t."
+
+    let private topics = [
+        flag "" "topic" "The topics."
+        topic
+        flag
+            "--from-beginning"
+            ""
+            "Start at the earliest offset, which is the default. With --group, committed offsets take precedence."
+    ]
+
+    let private cat = [
+        command "cat produce" "Produce a record for each line of standard input." [
+            flag "" "topic" "The topic. The broker creates it if auto.create.topics.enable is true."
+            topic
+            flag
+                "--key-separator"
+                "text"
+                "The text between the key and the value of a line. \\t means a tab, and a single space means any run of spaces and tabs."
+            flag "--key" "text" "The key of every record."
+            flag "--header" "name=value" "A header of every record; may be given several times."
+            flag
+                "--partition"
+                "number"
+                "The partition. Alias: -p. [default: by the hash of the key; round robin for records without a key]"
+            flag
+                "--null-value"
+                "text"
+                "A key or value equal to this text is sent as null. A null value is a tombstone in a compacted topic."
+            flag
+                "--format"
+                "format"
+                "text or json. With json, each line is an object with key or keyBase64, value or valueBase64, headers, partition and timestamp, as 'cat consume' or 'kcat -J' prints it. [default: text]"
+            flag "--json" "" "The same as --format json."
+            flag
+                "--value-subject"
+                "subject"
+                "Each value is JSON, and is encoded by the latest schema of this subject, such as orders-value."
+            flag "--key-subject" "subject" "The same for each key."
+            registry "http://localhost:8081"
+            flag
+                "--keep-partitions"
+                ""
+                "With JSON input, write each record to the partition in its 'partition' field, regardless of its key."
+            flag
+                "--raw"
+                ""
+                "Send the input unchanged: keep byte-order marks and \\r, and do not convert UTF-16 or timestamps."
+            flag
+                "--only-lines"
+                "numbers"
+                "Produce only these lines of the input, such as 3,7-9,120-. A failed run prints the lines to retry in this form."
+            compression
+            acks
+            yield! batching
+            flag
+                "--transactional-id"
+                "name"
+                "Produce all records in one transaction, which is committed only if all were written."
+        ]
+        command
+            "cat consume"
+            "Consume records and print them to standard output, in offset order within each partition."
+            [
+                yield! topics
+                flag
+                    "--from"
+                    "position"
+                    "Where to start: beginning, end, an offset, -N for the last N of each partition, a time such as 2026-01-31T12:00:00Z, -1h for an hour ago, or @milliseconds since 1970. With --group, committed offsets take precedence. Alias: -o. [default: beginning]"
+                flag
+                    "--until"
+                    "position"
+                    "Stop before this position, in a form of --from, and at the latest at the end offsets that the partitions had at the start. [default: end]"
+                flag "--follow" "" "Do not stop at the end, but wait for new records."
+                flag "--count" "records" "Stop after this many records. Alias: -n."
+                flag "--partition" "number" "The partition; separate several by commas. Alias: -p. [default: all]"
+                flag "--group" "name" "Consume as a member of this consumer group, and commit offsets. Alias: -g."
+                isolation "read_committed"
+                flag
+                    "--format"
+                    "format"
+                    "json for one object per line, or a template with %k key, %v or %s value, %K and %S their lengths, %t topic, %p partition, %o offset, %T timestamp, %h headers, %% percent, \\n \\t \\xNN characters. No newline is added to a template. [default: the value and a newline]"
+                flag "--json" "" "The same as --format json."
+                flag "--null-value" "text" "The text to print for a null key or value. [default: nothing]"
+                flag "--decode" "" "Print keys and values that name a schema of the registry as JSON."
+                flag "--readable" "" "The same, with decimals, dates, times and UUIDs as people write them."
+                registry "http://localhost:8081"
+            ]
+    ]
+
+    let private load = [
+        flag "--records" "count" "The number of records. Alias: -n."
+        flag "--duration" "seconds" "How long to run, in seconds."
+    ]
+
+    let private creating = [
+        flag "--create" "" "Create the topic if it does not exist."
+        flag "--partitions" "count" "The number of partitions for --create. [default: the broker's num.partitions]"
+    ]
+
+    let private json = flag "--json" "" "Print the summary as one JSON document."
+
+    let private rate =
+        flag "--throughput" "records" "Throttle to this many records per second in total. [default: no limit]"
+
+    let private size fallback =
+        flag "--record-size" "bytes" $"The length of each value, in bytes. [default: {fallback}]"
+
+    let private perf = [
+        command "perf produce" "Measure producer throughput and latency." [
+            flag "" "topic" "The topic."
+            topic
+            yield! load
+            size 100
+            flag "--producers" "count" "The number of concurrent producers, each with its own connection. [default: 1]"
+            rate
+            flag
+                "--target-mb"
+                "megabytes"
+                "Throttle to this many MB (million bytes) per second, instead of --throughput."
+            compression
+            acks
+            yield! batching
+            flag "--in-flight" "batches" "The maximum number of unacknowledged batches of each producer. [default: 5]"
+            flag "--transaction-records" "count" "Produce in transactions of this many records."
+            yield! creating
+            json
+        ]
+        command "perf consume" "Measure consumer throughput, from the earliest offsets." [
+            yield! topics
+            flag "--group" "name" "Start at the committed offsets of this group, and commit at the end. Alias: -g."
+            yield! load
+            flag
+                "--consumers"
+                "count"
+                "The number of concurrent consumers, which divide the partitions among them. [default: 1]"
+            isolation "read_uncommitted"
+            json
+        ]
+        command "perf latency" "Measure the end-to-end latency of single records, from producer to consumer." [
+            flag "" "topic" "The topic."
+            topic
+            yield! load
+            size 100
+            rate
+            compression
+            yield! creating
+            json
+        ]
+    ]
+
+    /// The commands that need a cluster.
+    let all = cat @ perf
+
+    /// The command that prints the content of a store.
+    let dump =
+        command
+            "dump"
+            "Print the entries or snapshots of a log in the store, for troubleshooting. The store is only read."
+            [
+                flag
+                    "--storage-engine"
+                    "url"
+                    $"The store. A file:// store can be opened only while no broker runs on it. [environment: {BrokerFlags.StorageEngine.Variable}; default: {BrokerFlags.StorageEngine.DefaultText}]"
+                flag
+                    "--log"
+                    "name"
+                    "The log: catalog (the cluster's metadata), schemas, or shard-0, shard-1 and so on. [default: catalog]"
+                flag "--from" "number" "The number of the first entry to print. [default: the oldest]"
+                flag "--count" "entries" "The maximum number of entries to print. [default: all]"
+                flag "--snapshots" "" "Print the snapshots instead: number, time, size and a summary of the contents."
+                flag "--json" "" "Print one JSON object per line."
+            ]
+
+    /// The command that finds damage in a store.
+    let check =
+        command
+            "check"
+            "Read a whole store, and list what is damaged or missing. Brokers may run meanwhile. The exit code is 1 if anything is found."
+            [
+                flag
+                    "--storage-engine"
+                    "url"
+                    $"The store. [environment: {BrokerFlags.StorageEngine.Variable}; default: {BrokerFlags.StorageEngine.DefaultText}]"
+                flag
+                    "--data-store"
+                    "url"
+                    $"The data store, if the cluster has one. [environment: {BrokerFlags.DataStore.Variable}]"
+                flag
+                    "--repair"
+                    ""
+                    "Show a plan, ask, and give up the lost offsets, so that consumers go on. Stop the broker of a file:// store first."
+                flag "--yes" "" "Repair without asking."
+                flag "--json" "" "Print one JSON document."
+            ]

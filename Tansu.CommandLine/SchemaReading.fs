@@ -1,0 +1,52 @@
+namespace Tansu.CommandLine
+
+open System
+open Tansu.CommandLine.ClientReading
+
+/// Turns the arguments of `tansu schema` into a task.
+module internal SchemaReading =
+    let private format (text: string) : Result<string, string> =
+        match text.ToUpperInvariant() with
+        | "AVRO"
+        | "JSON"
+        | "PROTOBUF" as name -> Ok name
+        | _ -> Error "avro, json or protobuf"
+
+    // A subject in a context has colons too, so only a number after the last colon is a version.
+    let private reference (text: string) : Result<string * string * int, string> =
+        match text.LastIndexOf '=' with
+        | equals when equals > 0 && equals < text.Length - 1 ->
+            let name, subject = text.Substring(0, equals), text.Substring(equals + 1)
+            let colon = subject.LastIndexOf ':'
+
+            match Value.wholeNumber 1 Int32.MaxValue (subject.Substring(colon + 1)) with
+            | Ok version when colon > 0 -> Ok(name, subject.Substring(0, colon), version)
+            | _ -> Ok(name, subject, -1)
+        | _ -> Error "name=subject or name=subject:version"
+
+    let private file typed : SchemaFile =
+        match all "" typed with
+        | [ subject; path ] -> {
+            SubjectName = subject
+            SchemaPath = path
+            SchemaType = one "--type" typed |> Option.map (valued "--type" format) |> Option.toObj
+            SchemaReferences = [| for text in all "--reference" typed -> valued "--reference" reference text |]
+            Normalizes = has "--normalize" typed
+          }
+        | _ -> refuse "a subject and a file are needed"
+
+    /// Makes the task of a command.
+    let task (command: string) (typed: TypedFlags) : ClientTask =
+        let positive flag fallback =
+            number flag 1 Int32.MaxValue fallback typed
+
+        match command with
+        | "schema register" -> RegisterSchema(file typed)
+        | "schema check" -> CheckSchema(file typed)
+        | "schema list" -> ListSubjects(Array.ofList (all "" typed))
+        | "schema show" when not (has "--id" typed) -> ShowVersion(theOnly "subject" typed, positive "--version" -1)
+        | "schema show" when has "" typed || has "--version" typed -> refuse "either a subject or --id may be given"
+        | "schema show" -> ShowSchemaId(positive "--id" 0)
+        | "schema delete" -> DeleteSubjects(named "subject" typed, positive "--version" 0, has "--permanent" typed)
+        | _ -> invalidArg (nameof command) command
+        |> OnSchemas

@@ -1,0 +1,63 @@
+namespace Tansu.CommandLine
+
+open System
+open System.Text.RegularExpressions
+open Tansu.Codec.Platform
+open Tansu.CommandLine.ClientReading
+
+/// Turns the arguments of `tansu restore` and `tansu fork` into a task.
+module internal StoreReading =
+    /// Reads a URL or a path. No message repeats the text, which may have a password.
+    let private url (name: string) (text: string) =
+        // A mistyped URL must not become a directory. One letter before the colon is a drive of Windows.
+        let isPath =
+            text <> ""
+            && not (text.Contains '\000')
+            && not (Regex.IsMatch(text, @"^[^/\\]{2,}:|://|password="))
+
+        if isPath then
+            LocalPaths.ToStoreUrl text
+        elif Regex.IsMatch(text, "^(memory|null)://") then
+            refuse
+                $"{name}: {text.Split(':')[0]}:// keeps nothing that another program could read: name a lasting store"
+        elif (Value.storageEngine text).IsOk then
+            text
+        else
+            refuse
+                $"{name} is no store: expected a directory, file:///directory, s3://bucket/prefix, azure://account/container/prefix or postgres://user@host/database"
+
+    let private keep (text: string) =
+        match historyLength text with
+        | Ok keptMs when keptMs >= 1000L -> Ok keptMs
+        | _ -> Error "a time from 1s to 366d, such as 12h or 7d"
+
+    let private copy (isFork: bool) source target typed : ClusterCopyTask = {
+        SourceUrl = url "the source" source
+        SourceDataUrl = one "--data-store" typed |> Option.map (url "--data-store") |> Option.toObj
+        CopyUrl = url "the target" target
+        CopiedTime = valued "--at" pastTime (defaultArg (one "--at" typed) "now")
+        ForkKeptMs =
+            if isFork then
+                Nullable(valued "--keep" keep (defaultArg (one "--keep" typed) ClientCommands.DefaultForkKeep))
+            else
+                Nullable()
+        ChecksCopy = not (isFork || has "--no-check" typed)
+    }
+
+    let private forkId (text: string) =
+        match Guid.TryParse text with
+        | true, id -> Ok id
+        | _ -> Error "an id that `tansu fork list` shows"
+
+    /// Reads the arguments, or returns one line with the error.
+    let read (command: string) (typed: TypedFlags) : Result<StoreTask, string> =
+        typed
+        |> readBy (fun typed ->
+            match command, all "" typed with
+            | "fork list", [ store ] -> ListForks(url "the parent" store)
+            | "fork list", _ -> refuse "one store is needed: that of the forks' parent"
+            | "fork release", [ store; id ] ->
+                ReleaseFork(url "the parent" store, valued "the fork" forkId id, consent typed)
+            | "fork release", _ -> refuse "the store of the parent and the id of the fork are needed"
+            | _, [ source; target ] -> CopyCluster(copy (command = "fork") source target typed, consent typed)
+            | _ -> refuse "two stores are needed: FROM and TO")

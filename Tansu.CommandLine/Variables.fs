@@ -1,0 +1,73 @@
+namespace Tansu.CommandLine
+
+open System
+
+/// The names of the environment variables, and warnings of names that are nearly right.
+module internal Variables =
+    /// The variable that chooses a profile.
+    [<Literal>]
+    let Profile = "TANSU_PROFILE"
+
+    /// The variables that say how to reach a cluster.
+    let ofCluster () = [
+        "BOOTSTRAP_SERVER"
+        "COMMAND_CONFIG"
+        "BOOTSTRAP_USER"
+        "BOOTSTRAP_PASSWORD"
+        "BOOTSTRAP_MECHANISM"
+        "BOOTSTRAP_TOKEN"
+        "BOOTSTRAP_CA"
+    ]
+
+    /// The variables that say how to reach a schema registry.
+    let ofRegistry () = [
+        for name in [ "URL"; "USER"; "PASSWORD"; "TOKEN"; "CA" ] do
+            "SCHEMA_REGISTRY_" + name
+    ]
+
+    /// The variables of the commands for a cluster.
+    let ofClients () = [
+        Profile
+
+        for prefix in [ ""; "FROM_"; "TO_" ] do
+            for name in ofCluster () @ ofRegistry () do
+                prefix + name
+    ]
+
+    /// The variables of a broker, with the usual ones of its store.
+    let ofBroker () = [
+        for flag in BrokerFlags.All do
+            flag.Variable
+
+        BrokerFlags.AdminPasswordVariable
+        "AWS_ACCESS_KEY_ID"
+        "AWS_SECRET_ACCESS_KEY"
+        "AWS_ENDPOINT_URL"
+        "AWS_REGION"
+        "AZURE_STORAGE_CONNECTION_STRING"
+        "PGPASSWORD"
+    ]
+
+    // Other programs have variables too. So a short name must have the same letters: CLUSTER_IP is not CLUSTER_ID.
+    let private isNear (typed: string) (name: string) =
+        typed = name
+        || (name.Length > 10
+            && abs (name.Length - typed.Length) <= 1
+            && Spelling.mistakes typed name <= 1)
+
+    /// Returns a warning for each name that is nearly a known one, unless that one is set too. No line has a value.
+    let nearMisses (known: string list) (isSet: string -> bool) (place: string) (names: string seq) = [
+        for name in names do
+            let upper = name.ToUpperInvariant().Replace('-', '_').Replace('.', '_')
+
+            let bare =
+                if upper.StartsWith("TANSU_", StringComparison.Ordinal) then
+                    upper.Substring "TANSU_".Length
+                else
+                    upper
+
+            if not (List.contains name known) then
+                match known |> List.tryFind (fun meant -> isNear upper meant || bare = meant) with
+                | Some meant when not (isSet meant) -> $"warning: {name} in {place} is ignored. Did you mean {meant}?"
+                | _ -> ()
+    ]

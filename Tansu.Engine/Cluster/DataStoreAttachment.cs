@@ -1,0 +1,74 @@
+using Tansu.Adapters.Stores;
+using Tansu.Codec.Storage;
+using Tansu.Domain;
+using Tansu.Log;
+
+namespace Tansu.Engine;
+
+using CatalogReplica = Replica<CatalogState, CatalogCommand, CatalogEvent, CatalogReply>;
+
+/// <summary>Makes sure that a starting broker has its cluster's data store, or gives the cluster one.</summary>
+internal static class DataStoreAttachment
+{
+    /// <summary>A start goes on without the cluster's data store after this time.</summary>
+    private static readonly TimeSpan StartPatience = TimeSpan.FromSeconds(5);
+
+    /// <summary>Checks the label of the data store, or labels an empty one if the cluster has none yet.</summary>
+    /// <exception cref="StoreRefusedException">The store is wrong, or the format level too low.</exception>
+    public static async Task ConnectAsync(
+        DataStoreConnection data,
+        ClusterObject identity,
+        CatalogState catalog,
+        ClusterOptions options,
+        CancellationToken cancellationToken)
+    {
+        if (FormatLevel.require(2, "A data store", catalog.Level) is { IsSome: true, Value: Refusal.FormatLevelTooLow low })
+        {
+            throw new StoreRefusedException($"{low.reason} Until then, start without --data-store.");
+        }
+
+        if (!catalog.DataStore.TryGet(out var attached))
+        {
+            data.Expect(ClusterIdentity.NameOf(identity), attached: null);
+            await options.Patience.RunAsync(() => data.ConnectAsync(cancellationToken), cancellationToken);
+            return;
+        }
+
+        data.Expect(ClusterIdentity.NameOf(identity), attached);
+        try
+        {
+            await data.ConnectAsync(cancellationToken).WaitAsync(StartPatience, options.TimeProvider, cancellationToken);
+        }
+        catch (Exception away) when (away is TimeoutException or StoreUnavailableException { IsDenial: false })
+        {
+            options.OnNotice?.Invoke(
+                $"the data store is away ({away.Message.TrimEnd('.')}); only new records can be read until it is back");
+        }
+    }
+
+    /// <summary>Names a new data store in the catalog. No object may be written there before.</summary>
+    /// <exception cref="StoreRefusedException">Another broker has given the cluster another data store.</exception>
+    /// <exception cref="StoreUnavailableException">The first store has not answered in time.</exception>
+    public static async Task AttachAsync(DataStoreConnection data, CatalogReplica catalog, Node self, ClusterOptions options)
+    {
+        if (catalog.Current.State.DataStore.IsNone)
+        {
+            var command = CatalogCommand.NewAudited(
+                new Actor($"Broker:{self.Id}", self.Host), CatalogCommand.NewAttachDataStore(data.Attached!));
+            try
+            {
+                await catalog.SubmitAsync(command, Payload.None, options.StoreTimeout);
+            }
+            catch (TimeoutException late)
+            {
+                throw new StoreUnavailableException("the catalog has not taken the data store in time: start again.", late);
+            }
+        }
+
+        var attached = catalog.Current.State.DataStore.Value;
+        if (attached.DataStoreId != data.Attached!.DataStoreId)
+        {
+            throw DataStoreConnection.NotGiven(attached);
+        }
+    }
+}

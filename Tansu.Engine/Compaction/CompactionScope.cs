@@ -1,0 +1,221 @@
+using Tansu.Adapters.Memory;
+using Tansu.Adapters.Stores;
+using Tansu.Codec.Records;
+using Tansu.Domain;
+using Tansu.Engine.Reading;
+using Tansu.Log;
+
+namespace Tansu.Engine.Compaction;
+
+using ShardReplica = Replica<ShardState, ShardCommand, ShardEvent, ShardReply>;
+
+/// <summary>
+/// Shared state of one compaction pass: the shard, its readers and writers, and counts. Jobs that run side by side may
+/// count, and replace chunks of their own segments.
+/// </summary>
+internal sealed class CompactionScope : IDisposable
+{
+    /// <summary>The most partitions that one command changes. Producers wait while a command is decided.</summary>
+    public const int PartitionsAtOnce = 4096;
+
+    /// <summary>Below format level 3, settings are checked again if a command has waited for this long.</summary>
+    private const long FirstPatienceMs = 1000;
+
+    private readonly Lock _lock = new();
+    private readonly MergeMemory _memory;
+    private readonly CompactorOptions _options;
+    private long _namedAtMs = long.MaxValue;
+    private long _movedBytes;
+
+    public CompactionScope(
+        ShardReplica replica,
+        RecordsReader reader,
+        IEventLog log,
+        IBlobStore blobs,
+        SegmentNames names,
+        MergeMemory memory,
+        CompactorOptions options)
+    {
+        _memory = memory;
+        Memory = memory.Enter();
+        _options = options;
+        Replica = replica;
+        Reader = reader;
+        Blobs = blobs;
+        Names = names;
+        Loader = new ChunkLoader(log, blobs, reader, Memory, options.ParallelReads, options.MemoryBytes);
+        Writer = new SegmentWriter(blobs, names, options.Limits);
+    }
+
+    /// <summary>Memory for records, which is reused during the pass.</summary>
+    public NativeBlocks Memory { get; }
+
+    public ShardReplica Replica { get; }
+
+    public RecordsReader Reader { get; }
+
+    public IBlobStore Blobs { get; }
+
+    public SegmentNames Names { get; }
+
+    public CompactionLimits Limits => _options.Limits;
+
+    public ChunkLoader Loader { get; }
+
+    public SegmentWriter Writer { get; }
+
+    public ShardState State => Replica.Current.State;
+
+    public CompactionCounts Counts { get; private set; }
+
+    /// <summary>The number of reads that have failed in this pass.</summary>
+    public int FailedReads { get; set; }
+
+    /// <summary>The time for which this pass may still rest between its jobs.</summary>
+    public TimeSpan RestLeft { get; set; }
+
+    /// <summary>The sum of the times that the jobs of this pass took.</summary>
+    public TimeSpan Worked { get; set; }
+
+    /// <summary>Receives everything that is added to the counts.</summary>
+    public Action<CompactionCounts>? OnCounted { get; set; }
+
+    /// <summary>
+    /// While replacements drop records: says whether the present settings allow that. Null while they only move them.
+    /// </summary>
+    public Func<bool>? MayDrop { get; set; }
+
+    /// <summary>Frees the memory.</summary>
+    public void Dispose() => _memory.Leave();
+
+    /// <summary>Adds to the counts of the pass.</summary>
+    public void Count(CompactionCounts more)
+    {
+        lock (_lock)
+        {
+            Counts += more;
+            OnCounted?.Invoke(more);
+        }
+    }
+
+    /// <summary>Uploads the gathered batches as a segment. The next replacement of chunks refers to it.</summary>
+    public async ValueTask PutSegmentAsync(CancellationToken cancellationToken)
+    {
+        if (Writer.Length == 0)
+        {
+            return;
+        }
+
+        Count(new CompactionCounts { ObjectsWritten = 1, WrittenBytes = Writer.Length });
+        _namedAtMs = Math.Min(_namedAtMs, Writer.NamedAtMs);
+        await Writer.PutAsync(cancellationToken);
+    }
+
+    /// <summary>Uploads the segment of a job. Other jobs may go first, unless producers wait for merging.</summary>
+    public Task PutInTurnAsync(SegmentWriter writer, CancellationToken cancellationToken) => _options.IsUrgent()
+        ? writer.PutAsync(cancellationToken).AsTask()
+        : _memory.Uploads.RunAsync(writer.Length, _options.TimeProvider, () => writer.PutAsync(cancellationToken));
+
+    /// <summary>Uploads index pages, end to end, as one object.</summary>
+    public async ValueTask PutPagesAsync(string name, long namedAtMs, List<byte[]> pages, CancellationToken cancellationToken)
+    {
+        var slices = new ReadOnlyMemory<byte>[pages.Count];
+        long length = 0;
+        for (var index = 0; index < slices.Length; index++)
+        {
+            slices[index] = pages[index];
+            length += pages[index].Length;
+        }
+
+        Count(new CompactionCounts { ObjectsWritten = 1, WrittenBytes = length });
+        _namedAtMs = Math.Min(_namedAtMs, namedAtMs);
+        await Blobs.PutAsync(name, Sequences.Of(slices), cancellationToken);
+    }
+
+    /// <summary>
+    /// Asks the shard to replace chunks by those that were written since the last call. Returns for each request
+    /// whether the shard did so.
+    /// </summary>
+    public Task<bool[]> ReplaceAsync(List<ChunksToReplace> requests)
+    {
+        var namedAtMs = _namedAtMs;
+        _namedAtMs = long.MaxValue;
+        return ReplaceAsync(requests, namedAtMs);
+    }
+
+    /// <summary>Does the same for chunks in objects that were named at this time or later.</summary>
+    public async Task<bool[]> ReplaceAsync(List<ChunksToReplace> requests, long namedAtMs)
+    {
+        long movedBytes = 0;
+        foreach (var request in requests)
+        {
+            foreach (var chunk in request.OldChunks)
+            {
+                movedBytes += chunk.Source.IsInlineEntry ? chunk.Length : 0;
+            }
+        }
+
+        if (Interlocked.Add(ref _movedBytes, movedBytes) >= _options.SnapshotAfterBytes)
+        {
+            Interlocked.Exchange(ref _movedBytes, 0);
+            Replica.WantSnapshot();
+        }
+
+        var areMade = new List<bool>(requests.Count);
+        foreach (var part in requests.Chunk(PartitionsAtOnce))
+        {
+            var command = ShardCommand.NewReplaceChunks(part, namedAtMs);
+            var reply = MayDrop is { } mayDrop
+                ? await DestroyAsync(() => mayDrop() ? command : null)
+                : await SubmitAsync(command);
+            areMade.AddRange(((ShardReply.ReplacementsJudged?)reply)?.areMade ?? new bool[part.Length]);
+        }
+
+        for (var index = 0; index < requests.Count; index++)
+        {
+            if (areMade[index])
+            {
+                Count(new CompactionCounts
+                {
+                    ChunksReplaced = requests[index].OldChunks.Length,
+                    ChunksMade = requests[index].New.Chunks.Length,
+                });
+            }
+        }
+
+        return [.. areMade];
+    }
+
+    /// <summary>
+    /// Reports damaged records of a partition. They stay as they are, so that somebody can repair the store.
+    /// </summary>
+    public void TellDamaged(TopicPartition partition, RecordFormatException damaged) => _options.OnNotice?.Invoke(
+        $"partition {partition.Partition} of topic {partition.TopicId.Value}: {damaged.Message}; it is not compacted");
+
+    /// <summary>
+    /// Submits a command that destroys by settings of the catalog. The catalog shows each change that the shard's epoch
+    /// stood for, and the shard refuses the command after any later one (decision 0035).
+    /// </summary>
+    /// <param name="allowed">Returns as much of the plan as the present settings allow; null for nothing.</param>
+    /// <returns>The reply; null if nothing was allowed.</returns>
+    /// <exception cref="TimeoutException">The store does not answer in time.</exception>
+    public async Task<ShardReply?> DestroyAsync(Func<ShardCommand?> allowed)
+    {
+        // The patience grows, since the store may be slow and the writer's clock ahead.
+        for (var patienceMs = FirstPatienceMs; ; patienceMs = Math.Min(patienceMs * 4, long.MaxValue / 8))
+        {
+            var (epoch, untilMs) = (State.RetentionEpoch, Replica.NowMs + patienceMs);
+            await _options.CatchUpSettingsAsync();
+            var reply = allowed() is { } command
+                ? await SubmitAsync(ShardCommand.NewDestroy(epoch, untilMs, command))
+                : null;
+            if (reply is not { IsPlanOutdated: true })
+            {
+                return reply;
+            }
+        }
+    }
+
+    /// <exception cref="TimeoutException">The store does not answer in time.</exception>
+    public Task<ShardReply> SubmitAsync(ShardCommand command) => Replica.SubmitAsync(command, Payload.None, _options.StoreTimeout);
+}

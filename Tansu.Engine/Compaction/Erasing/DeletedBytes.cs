@@ -1,0 +1,177 @@
+using System.Runtime.CompilerServices;
+using Tansu.Domain;
+
+namespace Tansu.Engine.Compaction;
+
+/// <summary>
+/// Finds the objects that are still needed, and have bytes that no partition needs. Looks at those that the state
+/// counts, and at the parts of the ledger that have changed since an erasure found nothing in them.
+/// </summary>
+/// <param name="scope">The pass.</param>
+/// <param name="options">The limits.</param>
+/// <param name="tryAsync">Runs a step; false if the step could not read its data.</param>
+internal sealed class DeletedBytes(
+    CompactionScope scope, CompactorOptions options, Func<Func<Task>, Task<bool>> tryAsync)
+{
+    /// <summary>The memory for one object that is looked at, in bytes.</summary>
+    private const int ObjectBytes = 256;
+
+    /// <summary>Whether all parts of the ledger could be read.</summary>
+    public bool IsComplete { get; private set; } = true;
+
+    private string LogName => scope.Reader.LogName;
+
+    /// <summary>The times in the names of objects, in order.</summary>
+    public long[] TimesOf(IEnumerable<string> names) =>
+        [.. names.Select(name => ObjectListing.TimeOf(LogName, name)).Order()];
+
+    /// <summary>Finds the objects, in portions that fit into memory, and marks the parts that have none.</summary>
+    public async IAsyncEnumerable<HashSet<string>> FindAsync([EnumeratorCancellation] CancellationToken cancellationToken)
+    {
+        // Objects of pages and of the ledger have no records.
+        var state = scope.State;
+        var counted = new Queue<string>(state.Objects.Keys
+            .Except(state.Ledger.Parts.Select(static one => one.ObjectName))
+            .Except(state.Partitions.SelectMany(static item => item.Value.Pages, static (_, page) => page.ObjectName))
+            .OrderBy(name => ObjectListing.TimeOf(LogName, name)));
+        var lengths = new Dictionary<string, long>(StringComparer.Ordinal);
+        var parts = new List<(LedgerPart Part, long FromMs, long UntilMs)>();
+        for (var fromMs = 0L; fromMs < long.MaxValue;)
+        {
+            var ledger = scope.State.Ledger;
+            var index = LedgerModule.indexOf(fromMs, ledger);
+            var untilMs = LedgerModule.untilMs(index, ledger);
+            var names = new HashSet<string>(StringComparer.Ordinal);
+            while (counted.TryPeek(out var name) && ObjectListing.TimeOf(LogName, name) < untilMs)
+            {
+                names.Add(counted.Dequeue());
+            }
+
+            if (index >= 0 && ledger.Parts[index] is { IsErased: false } part)
+            {
+                IsComplete &= await tryAsync(async () =>
+                {
+                    var rows = await scope.Reader.ReadRowsAsync(part, cancellationToken);
+                    names.UnionWith(rows.Where(static row => row.Count != 0).Select(row => row.Key.ToName(LogName)));
+                    parts.Add((part, index == 0 ? 0 : part.FromMs, untilMs));
+                });
+            }
+
+            await ListAsync(names, isAll: index < 0, lengths, cancellationToken);
+            fromMs = untilMs;
+            if (fromMs == long.MaxValue || lengths.Count >= options.MemoryBytes / 4 / ObjectBytes)
+            {
+                var found = await CompareAsync(lengths, cancellationToken);
+                await MarkAsync(parts, TimesOf(found));
+                lengths.Clear();
+                parts.Clear();
+                yield return found;
+            }
+        }
+
+        // A fork lists none of its parent's objects. It only takes its live records out of chunks with deleted ones.
+        var unlisted = scope.State.Partitions.Values
+            .Where(static one => !one.Chunks.IsEmpty && one.Chunks[0].BaseOffset < one.LogStartOffset)
+            .Select(static one => one.Chunks[0].Source.ObjectName)
+            .OfType<string>()
+            .ToHashSet(StringComparer.Ordinal);
+        if (unlisted.Count > 0)
+        {
+            yield return unlisted;
+        }
+    }
+
+    private async Task ListAsync(
+        HashSet<string> names, bool isAll, Dictionary<string, long> lengths, CancellationToken cancellationToken)
+    {
+        if (TimesOf(names) is not { Length: > 0 } times)
+        {
+            return;
+        }
+
+        var (fromMs, untilMs) = isAll ? (0, long.MaxValue) : (times[0], times[^1] + 1);
+        await foreach (var (name, length, _) in
+            ObjectListing.ListAsync(scope.Blobs, LogName, fromMs, untilMs, cancellationToken))
+        {
+            if (names.Contains(name))
+            {
+                lengths[name] = length;
+            }
+        }
+    }
+
+    /// <summary>Compares the lengths of objects with their needed chunks.</summary>
+    private async Task<HashSet<string>> CompareAsync(Dictionary<string, long> lengths, CancellationToken cancellationToken)
+    {
+        // The chunks of an unreadable page count as not needed, so their objects stay in the result and the erasure is
+        // not complete.
+        var needed = new Dictionary<string, long>(StringComparer.Ordinal);
+        var times = TimesOf(lengths.Keys);
+        var keys = scope.State.Partitions.Select(static item => item.Key).Where(_ => times.Length > 0).ToArray();
+
+        // A restored topic shares chunks with its source, in partitions of the same number. Each must count once.
+        var (number, counted, cut) = (-1, new HashSet<(string, int)>(), new HashSet<string>(StringComparer.Ordinal));
+        foreach (var group in keys.OrderBy(static key => key.Partition).Chunk(options.ParallelReads))
+        {
+            var uses = Array.ConvertAll(group, static _ => new List<Use>());
+            var reads = group.Zip(uses, (key, own) => CountAsync(Shard.partition(key, scope.State), own)).ToArray();
+            foreach (var (key, read, own) in group.Zip(reads, uses))
+            {
+                await tryAsync(() => read);
+                (number, counted) = (key.Partition, key.Partition == number ? counted : []);
+                cut.UnionWith(own.Where(static use => use.Bytes == 0).Select(static use => use.Name));
+                foreach (var (name, _, bytes) in own.Where(use => counted.Add((use.Name, use.Position))))
+                {
+                    needed[name] = Math.Min(lengths[name], needed.GetValueOrDefault(name) + bytes);
+                }
+            }
+        }
+
+        return lengths.Keys
+            .Where(name => cut.Contains(name)
+                || ErasurePlan.hasDeletedBytes(lengths[name], needed.GetValueOrDefault(name)))
+            .ToHashSet(StringComparer.Ordinal);
+
+        async Task CountAsync(Partition partition, List<Use> uses)
+        {
+            Count(partition.Chunks);
+            await foreach (var page in scope.Reader.WalkAsync(partition.Pages, Meet, cancellationToken))
+            {
+                Count(await scope.Reader.ListAsync(page, cancellationToken));
+            }
+
+            bool Meet(IndexPage page)
+            {
+                // An object of pages has no records, so all of it counts as needed.
+                if (lengths.TryGetValue(page.ObjectName, out var length))
+                {
+                    uses.Add(new Use(page.ObjectName, page.Position, length));
+                }
+
+                return ShelvingPlan.mayReferTo(times, page);
+            }
+
+            void Count(ChunkList chunks) => uses.AddRange(chunks
+                .Where(chunk => chunk.Source.ObjectName is { } name && lengths.ContainsKey(name))
+                .Select(chunk => new Use(
+                    chunk.Source.ObjectName!, chunk.Position, ErasurePlan.neededBytes(partition, chunk))));
+        }
+    }
+
+    /// <summary>Marks the parts in whose ranges nothing was found. A change of a part removes its mark.</summary>
+    private async Task MarkAsync(List<(LedgerPart Part, long FromMs, long UntilMs)> parts, long[] foundMs)
+    {
+        var clean = parts
+            .Where(one => !Array.Exists(foundMs, timeMs => timeMs >= one.FromMs && timeMs < one.UntilMs))
+            .Select(static one => one.Part)
+            .Intersect(scope.State.Ledger.Parts)
+            .ToArray();
+        if (clean.Length > 0)
+        {
+            var change = new LedgerChange(clean, Array.ConvertAll(clean, LedgerModule.erased), [], 0);
+            await scope.SubmitAsync(ShardCommand.NewChangeLedger(change, long.MaxValue));
+        }
+    }
+
+    private readonly record struct Use(string Name, int Position, long Bytes);
+}

@@ -1,0 +1,223 @@
+using Tansu.Adapters.Stores;
+using Tansu.Adapters.Threads;
+using Tansu.Domain;
+using Tansu.Log;
+
+namespace Tansu.Engine.Compaction;
+
+/// <summary>The progress of an erasure that an operator has asked for. Any thread may read it.</summary>
+public sealed class Erasure
+{
+    /// <summary>The present step, as words for the operator.</summary>
+    public string Step { get; internal set; } = "waiting for the pass under way";
+
+    /// <summary>The work so far.</summary>
+    public CompactionCounts Counts { get; internal set; }
+
+    /// <summary>The forks and restores that the erasure has ended. Their stores may have copies of records.</summary>
+    public IReadOnlyList<Hold> EndedHolds { get; internal set; } = [];
+
+    /// <summary>The unfinished restores of topics that the erasure has given up, in words.</summary>
+    public IReadOnlyList<string> EndedRestores { get; internal set; } = [];
+
+    /// <summary>The places that may still have deleted records. Set at the end.</summary>
+    public IReadOnlyList<Remain> Remains { get; internal set; } = [];
+
+    /// <summary>Completes at the end, with true if all deleted records are gone. Never fails.</summary>
+    public Task<bool> Completion { get; internal set; } = Task.FromResult(false);
+}
+
+/// <summary>
+/// Erases the deleted records of all shards at once (<c>tansu erase</c>), also of shards that other nodes lead. Safe to
+/// use from any thread.
+/// </summary>
+public sealed class Erasures
+{
+    /// <summary>The most erasures that this broker remembers.</summary>
+    private const int MostKnown = 16;
+
+    /// <summary>Another broker's pass may be in the way of the first try.</summary>
+    private const int MostTries = 3;
+
+    /// <summary>The longest wait for the store to delete. S3 takes two minutes.</summary>
+    private static readonly TimeSpan MostWait = TimeSpan.FromMinutes(10);
+
+    private static readonly TimeSpan LongestPause = TimeSpan.FromSeconds(5);
+
+    private readonly OrderedDictionary<Guid, Erasure> _known = [];
+    private readonly Cluster _cluster;
+    private readonly ClusterOptions _options;
+    private readonly SemaphoreSlim _turn;
+    private readonly CancellationToken _stopping;
+
+    /// <param name="cluster">The cluster.</param>
+    /// <param name="options">The clock, and the receiver of notices.</param>
+    /// <param name="turn">Keeps passes apart.</param>
+    /// <param name="stopping">Ends the work.</param>
+    internal Erasures(Cluster cluster, ClusterOptions options, SemaphoreSlim turn, CancellationToken stopping) =>
+        (_cluster, _options, _turn, _stopping) = (cluster, options, turn, stopping);
+
+    /// <summary>
+    /// Returns the erasure with an id that the client has chosen, and starts it if this broker does not know it. So a
+    /// client may go on with any broker. Null if too many erasures are under way.
+    /// </summary>
+    public Erasure? GetOrStart(Guid id, out bool isNew)
+    {
+        lock (_known)
+        {
+            isNew = !_known.ContainsKey(id);
+            if (_known.TryGetValue(id, out var erasure))
+            {
+                return erasure;
+            }
+
+            if (_known.Count == MostKnown)
+            {
+                if (!_known.GetAt(0).Value.Completion.IsCompleted)
+                {
+                    return null;
+                }
+
+                _known.RemoveAt(0);
+            }
+
+            _known[id] = erasure = new Erasure();
+            erasure.Completion = RunAsync(erasure);
+            return erasure;
+        }
+    }
+
+    /// <summary>Finds the places that an erasure does not reach. Changes nothing.</summary>
+    public Task<Remain[]> FindRemainsAsync() => new RemainSearch(_cluster, _options).FindAsync(_stopping);
+
+    /// <summary>Completes when the erasures under way have ended.</summary>
+    internal Task WaitAsync()
+    {
+        lock (_known)
+        {
+            return Task.WhenAll(_known.Values.Select(static erasure => erasure.Completion));
+        }
+    }
+
+    private async Task<bool> RunAsync(Erasure erasure)
+    {
+        await Task.Yield();
+        var erasing = EraseAsync(erasure);
+        await erasing.Settled();
+        var problem = erasing.IsCompletedSuccessfully ? await erasing
+            : erasing.Exception?.InnerException is { } failure ? Failures.Describe(failure)
+            : "the broker stops";
+        if (problem is null)
+        {
+            _options.OnCompacted?.Invoke(
+                $"erased all deleted records on request: {erasure.Counts.WrittenBytes} bytes written, "
+                + $"{erasure.Counts.ObjectsDeleted} objects deleted"
+                + (erasure.Remains.Count > 0 ? $"; {erasure.Remains.Count} other places may still have some" : ""));
+        }
+        else
+        {
+            _options.OnNotice?.Invoke($"tansu erase has not erased everything: {problem}");
+        }
+
+        return problem is null;
+    }
+
+    /// <summary>Returns the reason why deleted records remain; null if none do.</summary>
+    private async Task<string?> EraseAsync(Erasure erasure)
+    {
+        for (var tries = 0; tries < MostTries; tries++)
+        {
+            // A restore keeps the records that it has got so far, whether its broker lives or not.
+            await _cluster.CatchUpAsync(_options.StoreTimeout);
+            var pending = _cluster.Catalog.History.PendingRestores;
+            await _cluster.History.AbandonAsync(pending.Keys.Select(TopicId.NewTopicId));
+            erasure.EndedRestores =
+                [.. erasure.EndedRestores, .. pending.Values.Select(static one => one.RestoreSource)];
+            var (before, beforeMs) = (_cluster.Catalog, _options.TimeProvider.GetUtcNow().ToUnixTimeMilliseconds());
+            await _cluster.FinishRemovalsAsync(_options.StoreTimeout);
+            var removed = RemovedTopics();
+            if (await EraseShardsAsync(erasure) is { } problem)
+            {
+                return problem;
+            }
+
+            await _cluster.CatchUpAsync(_options.StoreTimeout);
+            if (!Remains.isRestoredSince(before, beforeMs, RemovedTopics().Except(removed), _cluster.Catalog))
+            {
+                erasure.Step = "looking for copies of deleted records";
+                erasure.Remains = await FindRemainsAsync();
+                return null;
+            }
+        }
+
+        return "topics were restored meanwhile, again and again; run tansu erase when no restore runs";
+
+        HashSet<TopicId> RemovedTopics() =>
+            [.. _cluster.Shards.SelectMany(static shard => shard.Replica.Current.State.RemovedTopics.Keys)];
+    }
+
+    /// <summary>Erases all shards once. Returns the reason why deleted records remain; null if none do.</summary>
+    private async Task<string?> EraseShardsAsync(Erasure erasure)
+    {
+        void Count(CompactionCounts more) => erasure.Counts += more;
+
+        // End the holds first: on a full disk, each portion has to free the room for the next.
+        await EndHoldsAsync(erasure);
+        var shards = _cluster.Shards;
+        var ends = new long?[shards.Count];
+        foreach (var shard in shards)
+        {
+            for (var tries = 0; tries < MostTries && ends[shard.Index] is null; tries++)
+            {
+                ends[shard.Index] = await InTurnAsync(() =>
+                {
+                    erasure.Step = $"rewriting shard {shard.Index + 1} of {shards.Count}";
+                    return shard.Compactor.BeginErasureAsync(Count, _stopping);
+                });
+            }
+        }
+
+        // Ask every shard in each round, so that their waits for the store overlap.
+        erasure.Step = "deleting old objects and log entries, which takes about two minutes on S3 and Azure";
+        var left = shards.Where(shard => ends[shard.Index] is not null).ToList();
+        var begun = _options.TimeProvider.GetTimestamp();
+        var pause = TimeSpan.FromMilliseconds(10);
+        while (left.Count > 0 && _options.TimeProvider.GetElapsedTime(begun) < MostWait)
+        {
+            await Task.Delay(pause, _options.TimeProvider, _stopping);
+            pause = pause < LongestPause ? pause * 2 : pause;
+            await EndHoldsAsync(erasure);
+            foreach (var shard in left.ToArray())
+            {
+                var endMs = ends[shard.Index]!.Value;
+                if (await InTurnAsync(() => shard.Compactor.FinishErasureAsync(endMs, Count, _stopping)))
+                {
+                    left.Remove(shard);
+                }
+            }
+        }
+
+        return Array.IndexOf(ends, null) is >= 0 and var failed
+            ? $"log {ClusterShard.LogName(failed)} has records that cannot be rewritten; run tansu check"
+            : left.Count > 0 ? $"the store keeps old parts of log {ClusterShard.LogName(left[0].Index)}" : null;
+    }
+
+    private async Task EndHoldsAsync(Erasure erasure)
+    {
+        var ended = await _cluster.History.Holds.EndAllAsync(_stopping);
+        erasure.EndedHolds = [.. erasure.EndedHolds, .. ended];
+    }
+
+    private async Task<TResult> InTurnAsync<TResult>(Func<Task<TResult>> work)
+    {
+        await _turn.WaitAsync(_stopping);
+        try
+        {
+            return await work();
+        }
+        finally
+        {
+            _turn.Release();
+        }
+    }
+}

@@ -1,0 +1,195 @@
+using Microsoft.FSharp.Core;
+using Tansu.Adapters.Stores;
+using Tansu.Codec.Records;
+using Tansu.Domain;
+using Tansu.Engine.Reading;
+using Tansu.Log;
+
+namespace Tansu.Engine.Compaction;
+
+/// <summary>
+/// Finds records that <c>retention.ms</c> deletes although the state does not show it. Merging joins old records with
+/// new ones, and the state has only the newest timestamp of each chunk and page. So this reads a partition's first
+/// chunk, and remembers its oldest timestamp until that has expired. Not safe for several threads.
+/// </summary>
+/// <param name="reader">Reads chunks and index pages.</param>
+/// <param name="logName">The shard's log.</param>
+/// <param name="parallelReads">The most partitions that are read at a time.</param>
+internal sealed class FirstChunkExpiry(RecordsReader reader, string logName, int parallelReads)
+{
+    /// <summary>The most by which the time of writing is rounded up, in milliseconds.</summary>
+    private const long MostRoundingMs = 3_600_000;
+
+    /// <summary>For each partition, a log start offset and a timestamp before which nothing there expires.</summary>
+    private readonly Dictionary<TopicPartition, (long Offset, long TimestampMs)> _oldest = [];
+
+    /// <summary>
+    /// For partitions that begin with records without timestamps: end offsets, and times by which the records before
+    /// them were written. Kafka takes the time of a file for such records. An object's time changes with each merge.
+    /// </summary>
+    private readonly Dictionary<TopicPartition, List<(long EndOffset, long ByMs)>> _written = [];
+
+    /// <summary>
+    /// Notes that whole chunks have been deleted. Later records expire no sooner, so a busy partition is never read.
+    /// </summary>
+    public void NoteDeleted(
+        RecordsToDelete[] deleted,
+        ShardState before,
+        FSharpFunc<TopicId, FSharpValueOption<Cleanup>> cleanup,
+        long nowMs)
+    {
+        foreach (var records in deleted)
+        {
+            var firstMs = Pieces(Shard.partition(records.Partition, before)).FirstOrDefault().MaxTimestampMs;
+            var limitMs = nowMs - cleanup.Invoke(records.Partition.TopicId).Value.RetentionMs;
+            _oldest[records.Partition] = (records.BeforeOffset, Math.Min(firstMs, limitMs));
+        }
+    }
+
+    /// <summary>Finds the new log start offsets.</summary>
+    /// <param name="state">The shard's state.</param>
+    /// <param name="cleanup">The settings of topics.</param>
+    /// <param name="nowMs">The time, in milliseconds since 1970.</param>
+    /// <param name="isExact">Whether to look at every partition, even if its records have only just expired.</param>
+    /// <param name="tryAsync">Runs a step; false if the step could not read its data.</param>
+    /// <param name="cancellationToken">Abandons the reads.</param>
+    public async Task<List<RecordsToDelete>> FindAsync(
+        ShardState state,
+        FSharpFunc<TopicId, FSharpValueOption<Cleanup>> cleanup,
+        long nowMs,
+        bool isExact,
+        Func<Func<Task>, Task<bool>> tryAsync,
+        CancellationToken cancellationToken)
+    {
+        _oldest.ForgetRemoved(state);
+        _written.ForgetRemoved(state);
+        var expired = new List<RecordsToDelete>();
+        var due = new List<(TopicPartition Key, Partition Partition, long LimitMs, long OverdueMs)>();
+        foreach (var (key, partition) in state.Partitions)
+        {
+            if (!cleanup.Invoke(key.TopicId).TryGet(out var rules) || !rules.Deletes || rules.RetentionMs < 0)
+            {
+                continue;
+            }
+
+            var limitMs = nowMs - rules.RetentionMs;
+            var slackMs = CleanupModule.retentionSlackMs(rules);
+            var end = EndOfTimeless(key, partition, nowMs, limitMs, Math.Clamp(slackMs, 1, MostRoundingMs));
+            var isKnown = _oldest.TryGetValue(key, out var oldest) && oldest.Offset == partition.LogStartOffset;
+            if (end > partition.LogStartOffset)
+            {
+                expired.Add(new RecordsToDelete(key, end));
+            }
+            else if (limitMs > slackMs && (isExact || !isKnown || oldest.TimestampMs < limitMs - slackMs))
+            {
+                due.Add((key, partition, limitMs, isExact ? limitMs : limitMs - slackMs));
+            }
+        }
+
+        foreach (var group in due.Chunk(parallelReads))
+        {
+            var looks = Array.ConvertAll(
+                group, one => LookAsync(one.Partition, one.LimitMs, one.OverdueMs, cancellationToken));
+            foreach (var ((key, partition, limitMs, _), look) in group.Zip(looks))
+            {
+                // Try an unreadable chunk again only after the slack.
+                var isRead = await tryAsync(() => look);
+                var (end, _) = _oldest[key] = isRead ? await look : (partition.LogStartOffset, limitMs);
+                if (end > partition.LogStartOffset)
+                {
+                    expired.Add(new RecordsToDelete(key, end));
+                }
+            }
+        }
+
+        return expired;
+    }
+
+    private static IEnumerable<(long LastOffset, long MaxTimestampMs, string? Name)> Pieces(Partition partition) =>
+        partition.Pages.Select(static page => (page.LastOffset, page.MaxTimestampMs, (string?)page.ObjectName))
+            .Concat(partition.Chunks.Select(
+                static chunk => (chunk.LastOffset, chunk.MaxTimestampMs, chunk.Source.ObjectName)));
+
+    /// <summary>Returns the end of the expired records without timestamps at a partition's start; 0 for none.</summary>
+    private long EndOfTimeless(TopicPartition key, Partition partition, long nowMs, long limitMs, long roundingMs)
+    {
+        var written = _written.GetValueOrDefault(key);
+        foreach (var (lastOffset, _, name) in Pieces(partition).TakeWhile(static piece => piece.MaxTimestampMs < 0))
+        {
+            _written[key] = written ??= [];
+            var writtenMs = DataObjectName.TryGetTime(logName, name ?? "", out var namedMs) ? namedMs : nowMs;
+            var (knownEnd, knownMs) = written.LastOrDefault();
+            if (lastOffset >= knownEnd && written.Count > 0 && writtenMs <= knownMs)
+            {
+                written[^1] = (lastOffset + 1, knownMs);
+            }
+            else if (lastOffset >= knownEnd)
+            {
+                written.Add((lastOffset + 1, writtenMs + roundingMs));
+            }
+        }
+
+        written?.RemoveAll(mark => mark.EndOffset <= partition.LogStartOffset);
+        return written?.FindLast(mark => mark.ByMs < limitMs).EndOffset ?? 0;
+    }
+
+    /// <summary>
+    /// Finds the first batch that has not expired, and returns its offset and timestamp. Batches without a timestamp go
+    /// together with the next batch that has one.
+    /// </summary>
+    /// <param name="partition">The partition.</param>
+    /// <param name="limitMs">Timestamps before this one have expired.</param>
+    /// <param name="overdueMs">A chunk is worth reading if its first timestamp is before this one.</param>
+    /// <param name="cancellationToken">Abandons the reads.</param>
+    private async Task<(long Offset, long TimestampMs)> LookAsync(
+        Partition partition, long limitMs, long overdueMs, CancellationToken cancellationToken)
+    {
+        var end = partition.LogStartOffset;
+        var chunks = partition.Pages.IsEmpty
+            ? partition.Chunks
+            : await reader.ListAsync(await reader.DescendAsync(partition.Pages[0], end, cancellationToken), cancellationToken);
+        foreach (var chunk in chunks.Where(chunk => chunk.LastOffset >= end && chunk.MaxTimestampMs >= 0))
+        {
+            if (chunk.MaxTimestampMs < limitMs)
+            {
+                end = chunk.LastOffset + 1;
+                continue;
+            }
+
+            if (chunk.BaseOffset >= end && await FirstTimestampAsync(chunk) is var firstMs && firstMs >= overdueMs)
+            {
+                return (end, firstMs);
+            }
+
+            using var lease = new RecordLease();
+            foreach (var (_, batch) in new RecordBatches(await reader.ReadChunkAsync(chunk, lease, cancellationToken)))
+            {
+                if (batch.LastOffset >= end && batch.MaxTimestamp >= limitMs)
+                {
+                    return (end, batch.MaxTimestamp);
+                }
+
+                end = batch.MaxTimestamp < 0 ? end : Math.Max(end, batch.LastOffset + 1);
+            }
+        }
+
+        return (end, limitMs);
+    }
+
+    /// <summary>
+    /// Reads only the header of a chunk's first batch. No CRC checks it, so it must not decide a deletion.
+    /// </summary>
+    private async Task<long> FirstTimestampAsync(Chunk chunk)
+    {
+        if (chunk.BaseOffset == chunk.LastOffset)
+        {
+            return chunk.MaxTimestampMs;
+        }
+
+        var bytes = new byte[RecordBatchHeader.Length];
+        await reader.ReadSourceAsync(chunk, chunk.Position, bytes);
+        return RecordBatchHeader.TryRead(bytes, out var header)
+            ? Math.Min(header.MaxTimestamp, chunk.MaxTimestampMs)
+            : RecordBatchHeader.NoTimestamp;
+    }
+}

@@ -1,0 +1,57 @@
+using System.Collections.Concurrent;
+using Tansu.Adapters.Threads;
+using Tansu.Domain;
+using Tansu.Lake;
+
+namespace Tansu.Engine.Compaction;
+
+/// <summary>Finds the places that may have deleted records, and that an erasure does not reach.</summary>
+internal sealed class RemainSearch(Cluster cluster, ClusterOptions options)
+{
+    private const int ParallelListings = 16;
+
+    /// <summary>A lake that takes longer is named as a whole.</summary>
+    private static readonly TimeSpan MostWait = TimeSpan.FromSeconds(10);
+
+    public async Task<Remain[]> FindAsync(CancellationToken cancellationToken)
+    {
+        // The audit trail learns of a backup or a fork when a broker first lists its hold.
+        await cluster.History.Holds.ListAsync(cancellationToken);
+        await cluster.CatchUpAsync(options.StoreTimeout);
+        var catalog = cluster.Catalog;
+        var names = Remains.formerTables(catalog, PartitionOf);
+        var unseen = names.Length == 0 ? [] : catalog.Lake.NodeLakes.Values.ToHashSet();
+        var tables = new ConcurrentBag<string>();
+        if (options.Lake is { Files: var files })
+        {
+            using var limit = new CancellationTokenSource(MostWait, options.TimeProvider);
+            using var ending = CancellationTokenSource.CreateLinkedTokenSource(limit.Token, cancellationToken);
+            var listing = FindTablesAsync(files, names, tables, ending.Token).WaitAsync(ending.Token);
+            await listing.Settled();
+            _ = listing.IsCompletedSuccessfully ? unseen.Remove(files.Url) : unseen.Add(files.Url);
+        }
+
+        return
+        [
+            .. tables.Order(StringComparer.Ordinal).Select(Remains.table)
+                .Concat(unseen.Order(StringComparer.Ordinal).Select(Remains.lake))
+                .Union(Remains.known(catalog, options.TimeProvider.GetUtcNow().ToUnixTimeMilliseconds(), PartitionOf)),
+        ];
+    }
+
+    private static Task FindTablesAsync(
+        ILakeFiles files, string[] names, ConcurrentBag<string> found, CancellationToken cancellationToken) =>
+        Parallel.ForEachAsync(
+            names.SelectMany(static name => new[] { name, Table.DeadLettersOf(name) }),
+            new ParallelOptions { MaxDegreeOfParallelism = ParallelListings, CancellationToken = cancellationToken },
+            async (folder, token) =>
+            {
+                if (await files.ListAsync(folder, token).AnyAsync(token))
+                {
+                    found.Add($"{files.Url}/{folder}");
+                }
+            });
+
+    private Partition PartitionOf(Topic topic, int index) =>
+        cluster.ShardOf(topic, index).Partition(new TopicPartition(topic.Id, index));
+}

@@ -1,0 +1,195 @@
+using Tansu.Adapters.Stores;
+using Tansu.Domain;
+using Tansu.Log;
+
+namespace Tansu.Engine.Compaction;
+
+/// <summary>The objects among which a collection looks for strays, which no entry ever named.</summary>
+internal enum StraySearch
+{
+    /// <summary>The store is not listed.</summary>
+    None,
+
+    /// <summary>The objects since the last listing, and a few older ones: a paused broker uploads late.</summary>
+    Recent,
+
+    /// <summary>All objects.</summary>
+    All,
+}
+
+/// <summary>
+/// Deletes old objects that nothing refers to. Their records were written anew or deleted, or their commit was refused
+/// or never happened. First an event forbids new references to objects of that age. Only then is it certain which
+/// objects nobody needs (decision 0004). An object stays if the ledger's part for it cannot be read.
+/// </summary>
+/// <param name="scope">The pass.</param>
+/// <param name="options">The grace period, the limits and the clock.</param>
+/// <param name="keeper">Changes the ledger.</param>
+/// <param name="tryAsync">Runs a step; false if the step could not read its data.</param>
+internal sealed class GarbageCollector(
+    CompactionScope scope, CompactorOptions options, LedgerKeeper keeper, Func<Func<Task>, Task<bool>> tryAsync)
+{
+    /// <summary>Lengths of the listed objects that the state counts.</summary>
+    public Dictionary<string, long> NeededBytes { get; } = new(StringComparer.Ordinal);
+
+    /// <summary>Whether the collection has looked for strays, and could read all that it needed for that.</summary>
+    public bool HasListed { get; private set; }
+
+    /// <summary>Whether to leave the ledger's garbage alone, because holds have kept some of it lately.</summary>
+    public bool LedgerRests { get; init; }
+
+    private string LogName => scope.Reader.LogName;
+
+    private long KeptMs => (long)Math.Max(options.Grace.TotalMilliseconds, options.History().TotalMilliseconds);
+
+    /// <summary>A listing looks at about this many older objects.</summary>
+    private int SampledObjects => 4 * options.Shelving.PartRows;
+
+    /// <summary>
+    /// Deletes garbage that is older than the grace period and the history, and moves counts into the ledger.
+    /// </summary>
+    /// <param name="search">Where to look for strays.</param>
+    /// <param name="cancellationToken">Stops between two steps.</param>
+    public async Task CollectAsync(StraySearch search, CancellationToken cancellationToken)
+    {
+        var keptMs = KeptMs;
+        var beforeMs = options.TimeProvider.GetUtcNow().ToUnixTimeMilliseconds() - keptMs;
+        var garbage = scope.State.Garbage
+            .Where(item => item.Value < beforeMs && IsOld(item.Key, beforeMs))
+            .Select(static item => item.Key)
+            .ToList();
+
+        // Held garbage is a reason for one entry only. After that entry, no new hold takes it for its own.
+        keeper.Holds = garbage.Count > 0 ? await options.ListHoldsAsync(true, cancellationToken) : [];
+        var known = scope.State;
+        garbage.RemoveAll(name => IsHeld(known, name)
+            && known.Garbage.GetValueOrDefault(name) < known.ObjectsCollectedBeforeMs);
+        var strays = new List<string>();
+        HasListed = search != StraySearch.None && await ListStraysAsync(search, beforeMs, strays, cancellationToken);
+        if (garbage.Count + strays.Count > 0
+            || (!LedgerRests
+                && Array.Exists(known.Ledger.Parts, part => LedgerModule.hasGarbageBefore(beforeMs, part))))
+        {
+            await (options.ProveLogAsync?.Invoke(cancellationToken) ?? Task.CompletedTask);
+            var collect = ShardCommand.NewCollectObjects(beforeMs);
+            if (await scope.DestroyAsync(() => KeptMs > keptMs ? null : collect) is null)
+            {
+                HasListed = false;
+                return;
+            }
+
+            // A copy writes its hold, and then looks for this entry. So one of the two sees the other.
+            keeper.Holds = await options.ListHoldsAsync(false, cancellationToken);
+            await DeleteAsync(garbage, strays, beforeMs, cancellationToken);
+            keeper.DeletesBeforeMs = LedgerRests ? 0 : beforeMs;
+        }
+
+        // Lost references gather between two listings, since each part that they touch is written anew.
+        keeper.ListedMs = HasListed && search == StraySearch.Recent ? beforeMs : keeper.ListedMs;
+        var state = scope.State;
+        var released = search == StraySearch.None ? [] : ShelvingPlan.released(state);
+        await keeper.FileAsync(
+            [.. released, .. ShelvingPlan.toFile(options.Shelving, state), .. ShelvingPlan.garbageToFile(state)],
+            cancellationToken);
+    }
+
+    /// <summary>Deletes the objects that one state, after the collection, shows to be garbage or strays.</summary>
+    private async Task DeleteAsync(
+        List<string> garbage, List<string> strays, long beforeMs, CancellationToken cancellationToken)
+    {
+        var state = scope.State;
+        var lookup = new LedgerLookup(scope.Reader, state);
+        var (doomed, forgotten) = (new List<string>(), new List<string>());
+
+        // A restored topic may have needed an object since the plan, so that the object is younger garbage now.
+        var due = garbage
+            .Where(name => state.Garbage.GetValueOrDefault(name, beforeMs) < beforeMs && !IsHeld(state, name))
+            .ToHashSet(StringComparer.Ordinal);
+        var names = due.Union(strays).Order(StringComparer.Ordinal);
+        foreach (var ofPart in names.GroupBy(name => LedgerModule.indexOf(ObjectListing.TimeOf(LogName, name), state.Ledger)))
+        {
+            await tryAsync(async () =>
+            {
+                foreach (var name in ofPart)
+                {
+                    var isGarbage = due.Contains(name);
+                    if (isGarbage
+                        ? !await lookup.IsNeededAsync(name, cancellationToken)
+                        : await lookup.IsStrayAsync(name, cancellationToken))
+                    {
+                        doomed.Add(name);
+                    }
+
+                    if (isGarbage)
+                    {
+                        forgotten.Add(name);
+                    }
+                }
+            });
+        }
+
+        await scope.Blobs.DeleteAsync(doomed, cancellationToken);
+        scope.Count(new CompactionCounts { ObjectsDeleted = doomed.Count });
+        if (forgotten.Count > 0)
+        {
+            await scope.SubmitAsync(ShardCommand.NewForgetGarbage([.. forgotten]));
+        }
+    }
+
+    /// <summary>Adds the old objects that seem to be strays; false if something could not be read.</summary>
+    private async Task<bool> ListStraysAsync(
+        StraySearch search, long beforeMs, List<string> strays, CancellationToken cancellationToken)
+    {
+        var state = scope.State;
+        var lookup = new LedgerLookup(scope.Reader, state);
+        var isComplete = true;
+        foreach (var (fromMs, untilMs) in Ranges(search, state.Ledger, beforeMs))
+        {
+            isComplete &= await tryAsync(async () =>
+            {
+                await foreach (var (name, length, _) in
+                    ObjectListing.ListAsync(scope.Blobs, LogName, fromMs, untilMs, cancellationToken))
+                {
+                    if (IsOld(name, beforeMs) && await lookup.IsStrayAsync(name, cancellationToken))
+                    {
+                        strays.Add(name);
+                    }
+                    else if (state.Objects.ContainsKey(name))
+                    {
+                        NeededBytes[name] = length;
+                    }
+                }
+            });
+        }
+
+        return isComplete;
+    }
+
+    /// <summary>The ranges of time to list. The older ones are a random sample, which needs no memory.</summary>
+    private IEnumerable<(long FromMs, long UntilMs)> Ranges(StraySearch search, Ledger ledger, long beforeMs)
+    {
+        var parts = ledger.Parts;
+        if (search == StraySearch.All || parts.Sum(static part => (long)part.NeededCount) <= SampledObjects)
+        {
+            yield return (0, beforeMs);
+            yield break;
+        }
+
+        var listedMs = Math.Min(Math.Max(ledger.ListedBeforeMs, keeper.ListedMs), beforeMs);
+        var first = options.Random.Next(LedgerModule.indexOf(listedMs, ledger) + 1);
+        var (last, rows) = (first, parts[first].NeededCount);
+        while (last + 1 < parts.Length && (rows += parts[last + 1].NeededCount) <= SampledObjects)
+        {
+            last++;
+        }
+
+        yield return (first == 0 ? 0 : parts[first].FromMs, Math.Min(LedgerModule.untilMs(last, ledger), listedMs));
+        yield return (listedMs, beforeMs);
+    }
+
+    private bool IsHeld(ShardState state, string name) =>
+        keeper.IsHeld(ObjectListing.TimeOf(LogName, name), state.Garbage.GetValueOrDefault(name));
+
+    private bool IsOld(string name, long beforeMs) =>
+        DataObjectName.TryGetTime(LogName, name, out var namedAtMs) && namedAtMs < beforeMs;
+}

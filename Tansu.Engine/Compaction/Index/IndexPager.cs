@@ -1,0 +1,111 @@
+using Tansu.Domain;
+using Tansu.Log;
+
+namespace Tansu.Engine.Compaction;
+
+/// <summary>
+/// Keeps the state small: moves older chunks of long partitions into index pages, and gives up the references of dead
+/// pages.
+/// </summary>
+/// <param name="scope">The pass.</param>
+/// <param name="parallelReads">The most pages that are read at a time.</param>
+/// <param name="tryAsync">Runs a step; false if the step could not read its data.</param>
+internal sealed class IndexPager(CompactionScope scope, int parallelReads, Func<Func<Task>, Task<bool>> tryAsync)
+{
+    /// <summary>The most dead pages that one commit frees.</summary>
+    private const int FreedAtOnce = 64;
+
+    /// <summary>Whether there are chunks to move or dead pages to free.</summary>
+    public static bool IsDue(CompactionLimits limits, ShardState state) =>
+        !state.DeadPages.IsEmpty
+        || state.Partitions.Any(item => CompactionPlan.toPage(limits, item.Key, item.Value).IsSome);
+
+    /// <summary>Moves surplus chunks of each partition into index pages, which share objects.</summary>
+    public async Task PageAsync(CompactionLimits limits, CancellationToken cancellationToken)
+    {
+        var batch = new PageBatch(scope);
+        foreach (var group in Due(limits, scope.State).Chunk(parallelReads))
+        {
+            var reads = Array.ConvertAll(group, one => one.Last is { } last
+                ? scope.Reader.ListAsync(last, cancellationToken).AsTask()
+                : null);
+            foreach (var ((key, settled, last), read) in group.Zip(reads))
+            {
+                // If the last page cannot be read, begin another one after it.
+                var isRead = read is not null && await tryAsync(() => read);
+                var listed = isRead ? await read! : ChunkList.Empty;
+                var writer = batch.Writer;
+                writer.Drop(listed);
+                IndexPage[] pages = [.. listed.Concat(settled).Chunk(limits.PageChunks).Select(writer.Add)];
+                await batch.AddAsync(writer.Request(key, isRead ? [last!] : [], settled, pages), cancellationToken);
+            }
+        }
+
+        await batch.StoreAsync(cancellationToken);
+    }
+
+    /// <summary>
+    /// Gives up the references of dead pages, which no partition needs any more. The objects that they list can then
+    /// become garbage.
+    /// </summary>
+    /// <param name="goesOnAsync">Runs after each commit; false ends the work.</param>
+    /// <param name="cancellationToken">Abandons the reads.</param>
+    /// <returns>Whether all dead pages were freed.</returns>
+    public async Task<bool> FreeAsync(Func<Task<bool>> goesOnAsync, CancellationToken cancellationToken)
+    {
+        // A page that cannot be read keeps its references, so that its objects are not deleted.
+        var unreadable = new HashSet<IndexPage>();
+        while (ShelvingPlan.toFree(FreedAtOnce, unreadable, scope.State) is { Length: > 0 } pages)
+        {
+            var freed = new List<PageToFree>();
+            foreach (var group in pages.Chunk(parallelReads))
+            {
+                var reads = Array.ConvertAll(group, page => ReadAsync(page, cancellationToken));
+                foreach (var (page, read) in group.Zip(reads))
+                {
+                    if (await tryAsync(() => read))
+                    {
+                        freed.Add(await read);
+                    }
+                    else
+                    {
+                        unreadable.Add(page);
+                    }
+                }
+            }
+
+            if (freed.Count > 0)
+            {
+                await scope.SubmitAsync(ShardCommand.NewFreePages([.. freed]));
+            }
+
+            if (!await goesOnAsync())
+            {
+                return false;
+            }
+        }
+
+        return unreadable.Count == 0;
+    }
+
+    /// <summary>
+    /// The chunks to move of each partition. Its last page is written anew with them, until that page is full.
+    /// </summary>
+    private static IEnumerable<(TopicPartition Key, Chunk[] Settled, IndexPage? Last)> Due(
+        CompactionLimits limits, ShardState state)
+    {
+        foreach (var (key, partition) in state.Partitions)
+        {
+            if (CompactionPlan.toPage(limits, key, partition).TryGet(out var range))
+            {
+                var last = partition.Pages.IsEmpty ? null : partition.Pages[^1];
+                var hasRoom = last is { Depth: 0 } && last.ChunkCount + range.Count <= limits.PageChunks;
+                yield return (key, range.ToArray(), hasRoom ? last : null);
+            }
+        }
+    }
+
+    private async Task<PageToFree> ReadAsync(IndexPage page, CancellationToken cancellationToken) => page.Depth > 0
+        ? new PageToFree(page, [], await scope.Reader.OpenAsync(page, cancellationToken))
+        : new PageToFree(page, References.Of(await scope.Reader.ListAsync(page, cancellationToken)).ToArray(), []);
+}

@@ -1,0 +1,48 @@
+using Tansu.Domain;
+
+namespace Tansu.Engine.Compaction;
+
+/// <summary>Stores the new index pages of many partitions in shared objects, and then commits them.</summary>
+/// <param name="scope">The pass.</param>
+internal sealed class PageBatch(CompactionScope scope)
+{
+    /// <summary>Pages are stored as an object once they have this many bytes, since they wait in the heap.</summary>
+    private const int ObjectBytes = 1024 * 1024;
+
+    private readonly List<ChunksToReplace> _requests = [];
+    private PageWriter? _writer;
+
+    /// <summary>Makes the pages of the next request.</summary>
+    public PageWriter Writer => _writer ??= new PageWriter(scope.Reader.LogName, scope.State.Level, scope.Names.Next());
+
+    /// <summary>Adds a request of <see cref="Writer"/>.</summary>
+    public async Task AddAsync(ChunksToReplace request, CancellationToken cancellationToken)
+    {
+        _requests.Add(request);
+        if (Writer.Length >= ObjectBytes)
+        {
+            await StoreAsync(cancellationToken);
+        }
+    }
+
+    /// <summary>Adds a last request, and stores all. Returns whether the shard has accepted all.</summary>
+    public Task<bool> StoreAsync(ChunksToReplace request, CancellationToken cancellationToken)
+    {
+        _requests.Add(request);
+        return StoreAsync(cancellationToken);
+    }
+
+    /// <summary>Stores the pages that wait, and commits them. Returns whether the shard has accepted all.</summary>
+    public async Task<bool> StoreAsync(CancellationToken cancellationToken)
+    {
+        var (writer, requests) = (_writer, _requests.ToList());
+        _writer = null;
+        _requests.Clear();
+        if (writer is { Length: > 0 })
+        {
+            await scope.PutPagesAsync(writer.Name, writer.NamedAtMs, writer.Contents, cancellationToken);
+        }
+
+        return requests.Count == 0 || !(await scope.ReplaceAsync(requests)).Contains(false);
+    }
+}

@@ -1,0 +1,11 @@
+namespace Tansu.Engine.Compaction;
+
+/// <summary>Another broker that writes segments for this broker's pass over a shard.</summary>
+public interface IMergeHelper
+{
+    /// <summary>
+    /// Passes a job to <see cref="Compactor.HelpAsync"/> of that broker, and returns the result. After a failure or an
+    /// empty result the pass does the job without that broker.
+    /// </summary>
+    Task<ReadOnlyMemory<byte>> MergeAsync(ReadOnlyMemory<byte> job);
+}

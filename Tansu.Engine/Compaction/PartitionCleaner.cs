@@ -1,0 +1,235 @@
+using Tansu.Codec.Records;
+using Tansu.Domain;
+
+namespace Tansu.Engine.Compaction;
+
+/// <summary>
+/// Compacts partitions by key (<c>cleanup.policy=compact</c>). First reads the new records, for the newest offset of
+/// each key. Then reads all records from the beginning, and writes the chunks anew that lose some. If the keys do not
+/// fit into memory, the next call does the rest.
+/// </summary>
+/// <param name="scope">The pass.</param>
+/// <param name="options">The memory and the clock.</param>
+/// <param name="isAllowed">Says whether a topic's present settings allow all that the given ones do.</param>
+internal sealed class PartitionCleaner(
+    CompactionScope scope, CompactorOptions options, Func<TopicId, Cleanup, bool> isAllowed)
+{
+    private readonly BatchCleaner _cleaner = new();
+
+    /// <summary>Allocated only when a partition is compacted by key.</summary>
+    private readonly Lazy<KeyOffsets> _keys = new(() => new KeyOffsets(options.MemoryBytes / 2));
+
+    private readonly PageRewriter _pages = new(scope, options.MemoryBytes / 4);
+
+    /// <summary>
+    /// The earliest time at which a tombstone that the last pass has kept may go, in milliseconds since 1970.
+    /// </summary>
+    public long NextHorizonMs { get; private set; }
+
+    /// <summary>Runs one pass over a partition; false if it or its settings have changed meanwhile.</summary>
+    /// <exception cref="RecordFormatException">The partition's records are damaged.</exception>
+    public async Task<bool> CleanAsync(Cleaning cleaning, Cleanup cleanup, CancellationToken cancellationToken)
+    {
+        scope.MayDrop = () => isAllowed(cleaning.Partition.TopicId, cleanup);
+        try
+        {
+            return await DropAsync(cleaning, cleanup, cancellationToken);
+        }
+        finally
+        {
+            scope.MayDrop = null;
+        }
+    }
+
+    private async Task<bool> DropAsync(Cleaning cleaning, Cleanup cleanup, CancellationToken cancellationToken)
+    {
+        var rule = new CleaningRule
+        {
+            NowMs = options.TimeProvider.GetUtcNow().ToUnixTimeMilliseconds(),
+            DeleteRetentionMs = cleanup.DeleteRetentionMs,
+            FirstDirtyOffset = cleaning.DirtyFromOffset,
+            EndOffset = cleaning.EndOffset,
+            AlwaysKeepOffset = cleaning.LastOffset,
+            IsAborted = new AbortedRanges(cleaning.Aborted).Contains,
+        };
+        NextHorizonMs = long.MaxValue;
+        var endOffset = await IndexAsync(cleaning, rule, cancellationToken);
+
+        // Markers of ended transactions can go as soon as the records that they abort are gone.
+        rule = rule with { EndOffset = endOffset, DropsControlBatch = header => header.BaseOffset < endOffset };
+        Task<Chunk[]?> Rewrite(Chunk chunk) => RewriteAsync(chunk, rule, cancellationToken);
+        var markersBelow = MarkersRemovedBelow(rule);
+        var pages = scope.Reader.WalkAsync(cleaning.Pages, page => page.BaseOffset < endOffset, cancellationToken);
+        await foreach (var page in pages)
+        {
+            if (!await _pages.RewriteAsync(cleaning.Partition, page, Rewrite, markersBelow, cancellationToken))
+            {
+                return false;
+            }
+        }
+
+        if (!await CleanChunksAsync(cleaning, rule, cancellationToken))
+        {
+            return false;
+        }
+
+        scope.Count(new CompactionCounts { PartitionsCleaned = 1 });
+        return true;
+    }
+
+    /// <summary>
+    /// Indexes the keys of new records until memory is full. Returns the end (exclusive) of the indexed part.
+    /// </summary>
+    private async Task<long> IndexAsync(Cleaning cleaning, CleaningRule rule, CancellationToken cancellationToken)
+    {
+        _keys.Value.Clear();
+        bool IsDirty(IndexPage page) => page.LastOffset >= cleaning.DirtyFromOffset;
+        await foreach (var page in scope.Reader.WalkAsync(cleaning.Pages, IsDirty, cancellationToken))
+        {
+            if (await IndexAsync(await scope.Reader.ListAsync(page, cancellationToken), rule, cancellationToken) is { } full)
+            {
+                return full;
+            }
+        }
+
+        return await IndexAsync(cleaning.Chunks, rule, cancellationToken) ?? cleaning.EndOffset;
+    }
+
+    /// <summary>
+    /// Indexes the keys of chunks. Returns the offset where the map was full; null if all keys fitted.
+    /// </summary>
+    private async Task<long?> IndexAsync(IEnumerable<Chunk> chunks, CleaningRule rule, CancellationToken cancellationToken)
+    {
+        foreach (var chunk in chunks)
+        {
+            if (chunk.LastOffset < rule.FirstDirtyOffset)
+            {
+                continue;
+            }
+
+            using var memory = new ScratchMemory(scope.Memory);
+            var bytes = await LoadAsync(chunk, memory, cancellationToken);
+            foreach (var batch in new RecordBatches(bytes))
+            {
+                if (!BatchCleaner.Index(bytes.Slice(batch.Position, batch.TotalLength), _keys.Value, rule, out var indexedTo))
+                {
+                    return indexedTo;
+                }
+            }
+        }
+
+        return null;
+    }
+
+    private async Task<bool> CleanChunksAsync(Cleaning cleaning, CleaningRule rule, CancellationToken cancellationToken)
+    {
+        var old = new List<Chunk>();
+        var made = new List<Chunk>();
+        foreach (var chunk in cleaning.Chunks)
+        {
+            if (chunk.BaseOffset >= rule.EndOffset)
+            {
+                break;
+            }
+
+            if (await RewriteAsync(chunk, rule, cancellationToken) is { } chunks)
+            {
+                old.Add(chunk);
+                made.AddRange(chunks);
+            }
+
+            // Chunks that are replaced together must lie side by side.
+            var isGap = old.Count > 0 && old[^1].BaseOffset != chunk.BaseOffset;
+            if ((isGap || scope.Writer.Length >= options.MemoryBytes / 4) && !await ReplaceAsync(cleaning.Partition, old, made, rule, cleanedTo: 0, cancellationToken))
+            {
+                return false;
+            }
+        }
+
+        var cleanedTo = rule.EndOffset > cleaning.DirtyFromOffset ? rule.EndOffset : 0;
+        return await ReplaceAsync(cleaning.Partition, old, made, rule, cleanedTo, cancellationToken);
+    }
+
+    private async Task<bool> ReplaceAsync(
+        TopicPartition partition,
+        List<Chunk> old,
+        List<Chunk> made,
+        CleaningRule rule,
+        long cleanedTo,
+        CancellationToken cancellationToken)
+    {
+        if (old.Count == 0 && cleanedTo == 0)
+        {
+            return true;
+        }
+
+        await scope.PutSegmentAsync(cancellationToken);
+
+        // Even if no record goes, the end of the compacted part moves. Replace an empty range for that.
+        var (first, last) = old.Count > 0 ? (old[0].BaseOffset, old[^1].LastOffset) : (cleanedTo, cleanedTo - 1);
+        var replaced = new ChunksReplaced(partition, first, last, [], [.. made], [], cleanedTo, MarkersRemovedBelow(rule));
+        var isMade = (await scope.ReplaceAsync([new ChunksToReplace(replaced, [], [.. old])]))[0];
+        old.Clear();
+        made.Clear();
+        return isMade;
+    }
+
+    /// <summary>
+    /// The offset below which all markers are removed. A marker that is the partition's last batch stays.
+    /// </summary>
+    private static long MarkersRemovedBelow(CleaningRule rule) => Math.Min(rule.EndOffset, rule.AlwaysKeepOffset);
+
+    /// <summary>
+    /// Writes the remaining records of a chunk; null if all of them stay, so that nothing is written.
+    /// </summary>
+    private async Task<Chunk[]?> RewriteAsync(Chunk chunk, CleaningRule rule, CancellationToken cancellationToken)
+    {
+        // Load into an array of its own, since the writer needs the remaining batches until the segment is uploaded.
+        var bytes = await LoadAsync(chunk, memory: null, cancellationToken);
+        var kept = new List<(ReadOnlyMemory<byte> Batch, RecordBatchHeader Header)>();
+        var isChanged = false;
+        long length = 0;
+        long removed = 0;
+        foreach (var batch in new RecordBatches(bytes))
+        {
+            var cleaned = _cleaner.Clean(bytes.Slice(batch.Position, batch.TotalLength), _keys.Value, rule);
+            isChanged |= !cleaned.IsUnchanged;
+            removed += cleaned.RecordsRead - cleaned.RecordsKept;
+            if (!cleaned.IsRemoved && RecordBatchHeader.TryRead(cleaned.Bytes.Span, out var header))
+            {
+                kept.Add((cleaned.Bytes, header));
+                length += cleaned.Bytes.Length;
+                if (header.HasDeleteHorizon && (header.BaseTimestamp > rule.NowMs || !batch.Header.HasDeleteHorizon))
+                {
+                    NextHorizonMs = Math.Min(NextHorizonMs, header.BaseTimestamp);
+                }
+            }
+
+            if (length > BatchCleaner.MaxCleanedBytes(bytes.Length))
+            {
+                throw new RecordFormatException($"The {bytes.Length} bytes at offset {chunk.BaseOffset} grow too much when they are compressed anew.");
+            }
+        }
+
+        if (!isChanged)
+        {
+            return null;
+        }
+
+        scope.Count(new CompactionCounts { RecordsRemoved = removed });
+        scope.Writer.Begin(length);
+        foreach (var (batch, header) in kept)
+        {
+            scope.Writer.Add(batch, header);
+        }
+
+        return scope.Writer.End();
+    }
+
+    private async ValueTask<ReadOnlyMemory<byte>> LoadAsync(Chunk chunk, ScratchMemory? memory, CancellationToken cancellationToken)
+    {
+        var loaded = (await scope.Loader.LoadAsync([chunk], memory, cancellationToken))[0];
+        ChunkLoader.Check(loaded);
+        return loaded.Bytes;
+    }
+}

@@ -1,0 +1,451 @@
+using Tansu.Adapters.Stores;
+using Tansu.Adapters.Threads;
+using Tansu.Domain;
+using Tansu.Engine.Reading;
+using Tansu.Log;
+
+namespace Tansu.Engine.Groups;
+
+using ShardReplica = Replica<ShardState, ShardCommand, ShardEvent, ShardReply>;
+
+/// <summary>
+/// Coordinates the groups of one shard at this broker. Every broker has a coordinator for every shard, and
+/// none is in charge, since groups are part of the shard's state. A coordinator holds requests until the state answers
+/// them, receives heartbeats, and submits commands when a time limit has passed.
+/// </summary>
+/// <remarks>
+/// Never asks for the thread pool by name, so that a simulation can run coordinators on a scheduler of its own, as in
+/// <see cref="Replica{TState,TCommand,TEvent,TReply}"/>.
+/// </remarks>
+public sealed class GroupCoordinator : IAsyncDisposable
+{
+    private static readonly TimeSpan PauseWhenFull = TimeSpan.FromSeconds(1);
+
+    private readonly ShardReplica _replica;
+    private readonly GroupCoordinatorOptions _options;
+    private readonly GroupTimer _timer;
+    private readonly ChangeWaiters<string> _waiters = new();
+    private readonly WakeSignal _wakeSignal;
+
+    /// <summary>
+    /// Identifies this broker process in commits of offsets. A member's commit is refused if one through another broker
+    /// has overtaken it.
+    /// </summary>
+    private readonly long _nonce;
+    private readonly Task _loop;
+    private volatile bool _isStopping;
+
+    /// <summary>Starts to coordinate the groups of a shard.</summary>
+    /// <param name="replica">The replica of the shard's log.</param>
+    /// <param name="options">Clock and time limits.</param>
+    public GroupCoordinator(ShardReplica replica, GroupCoordinatorOptions options)
+    {
+        ArgumentNullException.ThrowIfNull(options);
+        _replica = replica;
+        _options = options;
+        _timer = new GroupTimer(options);
+        _wakeSignal = new WakeSignal(options.TimeProvider);
+        _nonce = options.Random.NextInt64();
+        _loop = RunAsync();
+    }
+
+    /// <summary>The group in the newest committed state; null if it does not exist.</summary>
+    public Group? Find(string groupId) =>
+        _replica.Current.State.Groups.TryGetValue(groupId, out var group) && !GroupModule.isForgotten(group) ? group : null;
+
+    /// <summary>
+    /// Submits a command to a group. The reply's events are then in the store. Before a refusal, the replica has read
+    /// all entries of other brokers.
+    /// </summary>
+    /// <exception cref="TimeoutException">The outcome was not known in time.</exception>
+    public async Task<GroupReply> AskAsync(string groupId, GroupCommand command, TimeSpan timeout)
+    {
+        var reply = await _replica.SubmitAsync(ShardCommand.NewAskGroup(groupId, command), Payload.None, timeout);
+        return ((ShardReply.GroupAnswered)reply).reply;
+    }
+
+    /// <summary>Commits offsets (OffsetCommit). Commits are decided in the order of these calls.</summary>
+    /// <param name="groupId">The group.</param>
+    /// <param name="memberId">The member; empty for a client that is not a member.</param>
+    /// <param name="instanceId">The id of a static member; otherwise null.</param>
+    /// <param name="generation">The member's generation; -1 for a client that is not a member.</param>
+    /// <param name="offsets">The offsets to commit.</param>
+    /// <param name="timeout">The longest time to wait for the store.</param>
+    /// <returns><c>OffsetsJudged</c> or <c>GroupRefused</c>.</returns>
+    /// <exception cref="TimeoutException">The outcome was not known in time.</exception>
+    public Task<GroupReply> CommitAsync(
+        string groupId,
+        string memberId,
+        string? instanceId,
+        int generation,
+        OffsetToCommit[] offsets,
+        TimeSpan timeout)
+    {
+        var known = Known(groupId).Members.TryGetValue(memberId, out var member) ? member.CommitEntry : 0;
+        return AskAsync(
+            groupId,
+            GroupCommand.NewCommitOffsets(new GroupCommit(memberId, instanceId, generation, _nonce, known, offsets)),
+            timeout);
+    }
+
+    /// <summary>
+    /// Adds a member (JoinGroup), and waits until a generation with it has started or the group has removed it.
+    /// </summary>
+    /// <param name="groupId">The group.</param>
+    /// <param name="join">The member's request.</param>
+    /// <param name="timeout">The longest time to wait for the store.</param>
+    /// <param name="cancellationToken">Cancelled when the member no longer waits.</param>
+    /// <returns><c>JoinRefused</c> or <c>JoinAccepted</c>.</returns>
+    /// <exception cref="TimeoutException">The store did not answer in time.</exception>
+    /// <exception cref="OperationCanceledException">The member no longer waits, or the broker stops.</exception>
+    public async Task<GroupReply> JoinAsync(string groupId, GroupJoin join, TimeSpan timeout, CancellationToken cancellationToken)
+    {
+        ArgumentNullException.ThrowIfNull(join);
+        var reply = await AskAsync(groupId, GroupCommand.NewJoin(join), timeout);
+        if (reply is not GroupReply.JoinAwaits awaits)
+        {
+            if (reply is GroupReply.JoinAccepted joined)
+            {
+                Hear(groupId, joined.joined.MemberId);
+            }
+
+            return reply;
+        }
+
+        using var alive = Hold(groupId, awaits.memberId, isInLog: true);
+        return await WaitAsync(groupId, group => GroupModule.joinProgress(awaits.memberId, join.InstanceId, awaits.generation, group) switch
+        {
+            JoinProgress.HasJoinedGroup joined => GroupReply.NewJoinAccepted(joined.joined),
+            JoinProgress.JoinFailed failed => GroupReply.NewJoinRefused(failed.refusal, awaits.memberId),
+            _ => null,
+        }, cancellationToken);
+    }
+
+    /// <summary>
+    /// Waits for a member's assignment (SyncGroup), until the leader has sent it or a new rebalance has begun.
+    /// </summary>
+    /// <param name="groupId">The group.</param>
+    /// <param name="sync">The member's request.</param>
+    /// <param name="timeout">The longest time to wait for the store.</param>
+    /// <param name="cancellationToken">Cancelled when the member no longer waits.</param>
+    /// <returns><c>IsAssigned</c> or <c>SyncFailed</c>.</returns>
+    /// <exception cref="TimeoutException">The store did not answer in time.</exception>
+    /// <exception cref="OperationCanceledException">The member no longer waits, or the broker stops.</exception>
+    public async Task<SyncProgress> SyncAsync(string groupId, GroupSync sync, TimeSpan timeout, CancellationToken cancellationToken)
+    {
+        ArgumentNullException.ThrowIfNull(sync);
+        using var alive = Hold(groupId, sync.MemberId, isInLog: false);
+        if (GroupModule.syncProgress(sync, Known(groupId)).IsSyncFailed)
+        {
+            // Read new entries before a refusal, since other brokers may have changed the group.
+            await _replica.CatchUpAsync(timeout);
+        }
+
+        if (GroupModule.syncProgress(sync, Known(groupId)).IsBringsAssignment)
+        {
+            await AskAsync(groupId, GroupCommand.NewSync(sync), timeout);
+        }
+
+        return await WaitAsync(groupId, group => GroupModule.syncProgress(sync, group) switch
+        {
+            { IsStillSyncing: true } => null,
+
+            // The member has become leader because the old leader has left, which also began a new rebalance.
+            { IsBringsAssignment: true } => SyncProgress.NewSyncFailed(Refusal.RebalanceInProgress),
+            var progress => progress,
+        }, cancellationToken);
+    }
+
+    /// <summary>
+    /// Receives a heartbeat (Heartbeat). Writes nothing. Reads new entries only if the last read was too long ago.
+    /// </summary>
+    /// <returns>The refusal that tells the member what to do; null if all is well.</returns>
+    /// <exception cref="TimeoutException">The store did not answer, so that a refusal might be wrong.</exception>
+    public async Task<Refusal?> HeartbeatAsync(string groupId, string memberId, string? instanceId, int generation, TimeSpan timeout)
+    {
+        await HearAsync(groupId, memberId, timeout);
+        var refusal = GroupModule.heartbeat(memberId, instanceId, generation, Known(groupId));
+        if (refusal.IsSome && !refusal.Value.IsRebalanceInProgress)
+        {
+            await _replica.CatchUpAsync(timeout);
+            refusal = GroupModule.heartbeat(memberId, instanceId, generation, Known(groupId));
+            Hear(groupId, memberId);
+        }
+
+        return refusal.IsSome ? refusal.Value : null;
+    }
+
+    /// <summary>Receives a heartbeat of a protocol in which the broker assigns.</summary>
+    /// <param name="groupId">The group.</param>
+    /// <param name="memberId">The member.</param>
+    /// <param name="judge">Answers from the group's state, or makes the command. Refusals need the command.</param>
+    /// <param name="timeout">The longest time to wait for the store.</param>
+    /// <exception cref="TimeoutException">The outcome was not known in time.</exception>
+    public async Task<GroupReply> HeartbeatAsync(
+        string groupId, string memberId, Func<Group, GroupHeartbeat> judge, TimeSpan timeout)
+    {
+        ArgumentNullException.ThrowIfNull(judge);
+        await HearAsync(groupId, memberId, timeout);
+        var judged = judge(Known(groupId));
+        if (judged is GroupHeartbeat.Answered answered)
+        {
+            return answered.reply;
+        }
+
+        var isMember = Known(groupId).Members.ContainsKey(memberId);
+        var command = ((GroupHeartbeat.Submits)judged).command;
+        var reply = await AskAsync(groupId, command, timeout);
+        Hear(groupId, memberId, isInLog: !isMember);
+        return _options.IsCopy ? RememberedIds.heartbeatReplyInCopy(command, reply) : reply;
+    }
+
+    /// <summary>Reads the entries of other brokers.</summary>
+    /// <exception cref="TimeoutException">The store did not answer in time.</exception>
+    public async Task CatchUpAsync(TimeSpan timeout) => await _replica.CatchUpAsync(timeout);
+
+    /// <summary>
+    /// Completes when the coordinator has stopped. Faults when the store refuses for good, or on a bug.
+    /// </summary>
+    public Task Completion => _loop;
+
+    /// <summary>Begins to stop, and cancels requests that wait.</summary>
+    public void Stop()
+    {
+        _isStopping = true;
+        _waiters.WakeAll();
+        _wakeSignal.Wake();
+    }
+
+    /// <summary>
+    /// Waits until the coordinator has stopped. Stop the replica first: the coordinator may be waiting for a commit.
+    /// </summary>
+    public async ValueTask DisposeAsync()
+    {
+        Stop();
+        await _loop.Settled();
+    }
+
+    /// <summary>Updates groups and wakes waiting requests after the state has taken in an entry's events.</summary>
+    /// <param name="events">All events of the entry.</param>
+    /// <param name="isOwn">Whether this broker wrote the entry.</param>
+    internal void OnPublished(IReadOnlyList<ShardEvent> events, bool isOwn)
+    {
+        // For each changed group, whether this broker has only committed signs of life of its members.
+        Dictionary<string, bool>? changed = null;
+        for (var index = 0; index < events.Count; index++)
+        {
+            if (events[index] is ShardEvent.GroupChanged happened)
+            {
+                changed ??= [];
+                changed[happened.groupId] = isOwn && happened.@event.IsMembersSeen && changed.GetValueOrDefault(happened.groupId, true);
+            }
+        }
+
+        if (changed is null)
+        {
+            return;
+        }
+
+        var isNews = false;
+        foreach (var (groupId, isOwnMark) in changed)
+        {
+            isNews |= _timer.Learn(groupId, Find(groupId), isOwnMark);
+            _waiters.Wake(groupId);
+        }
+
+        if (isNews)
+        {
+            _wakeSignal.Wake();
+        }
+    }
+
+    /// <summary>Updates all groups, after the state was replaced by a snapshot.</summary>
+    internal void OnSkipped()
+    {
+        _timer.LearnAll(() => _replica.Current.State.Groups);
+        _waiters.WakeAll();
+        _wakeSignal.Wake();
+    }
+
+    /// <summary>Ends the sessions and phases that would have ended during this time without any request.</summary>
+    internal async Task SkipTimeAsync(TimeSpan time)
+    {
+        _timer.Skip(time);
+        await ActAsync();
+        _wakeSignal.Wake();
+    }
+
+    private void Hear(string groupId, string memberId, bool isInLog = false, int holds = 0)
+    {
+        if (_timer.Hear(groupId, memberId, isInLog, holds))
+        {
+            _wakeSignal.Wake();
+        }
+    }
+
+    /// <summary>Notes a heartbeat, and reads new entries if the last read was too long ago.</summary>
+    private async Task HearAsync(string groupId, string memberId, TimeSpan timeout)
+    {
+        Hear(groupId, memberId);
+        try
+        {
+            await _replica.CatchUpAsync(_options.HeartbeatMaxAge, timeout);
+        }
+        catch (TimeoutException)
+        {
+            // An outage of the store is no reason to rebalance. So the member hears that all is well, unless the known
+            // state says otherwise.
+        }
+
+        // Note the heartbeat again: this broker may have learned of the member only by that read.
+        Hear(groupId, memberId);
+    }
+
+    /// <summary>Counts a member as alive while its request waits, until the result is disposed.</summary>
+    private Held Hold(string groupId, string memberId, bool isInLog)
+    {
+        Hear(groupId, memberId, isInLog, holds: 1);
+        return new Held(this, groupId, memberId);
+    }
+
+    private Group Known(string groupId) => Find(groupId) ?? GroupModule.initial;
+
+    /// <summary>Waits until the group's state answers the request.</summary>
+    private async Task<TAnswer> WaitAsync<TAnswer>(string groupId, Func<Group, TAnswer?> answer, CancellationToken cancellationToken)
+        where TAnswer : class
+    {
+        using var following = _replica.Follow();
+        using var waiter = _waiters.Register([groupId]);
+        await using var registration = cancellationToken.UnsafeRegister(static waiter => ((ChangeWaiters<string>.Waiter)waiter!).Signal(), waiter);
+        while (true)
+        {
+            waiter.Rearm();
+            if (answer(Known(groupId)) is { } found)
+            {
+                return found;
+            }
+
+            cancellationToken.ThrowIfCancellationRequested();
+            if (_isStopping)
+            {
+                throw new OperationCanceledException("The broker is stopping.");
+            }
+
+            await waiter.Changed;
+        }
+    }
+
+    private async Task RunAsync()
+    {
+        // Return to the caller, who opens the shard, before the first plan.
+        await Task.Yield();
+        _timer.LearnAll(() => _replica.Current.State.Groups);
+        var clock = _options.TimeProvider;
+        string? told = null;
+        while (!_isStopping)
+        {
+            _wakeSignal.Reset();
+            try
+            {
+                var nextIn = await ActAsync();
+                told = null;
+                var planned = clock.GetTimestamp();
+                await _wakeSignal.WaitAsync(nextIn);
+                if (nextIn != Timeout.InfiniteTimeSpan && clock.GetElapsedTime(planned) > nextIn + _options.Oversleep)
+                {
+                    // A suspended broker receives no heartbeats.
+                    _timer.GiveTime(TimeSpan.MaxValue, isOnce: false);
+                }
+            }
+            catch (Exception failure) when (failure is TimeoutException or StoreUnavailableException)
+            {
+                if (failure.Message != told)
+                {
+                    // Report each failure once, however long it lasts.
+                    told = failure.Message;
+                    _options.OnNotice?.Invoke($"consumer groups: {failure.Message} Members who are silent get some more time.");
+                }
+
+                // Other brokers commit the signs of life that they received as soon as the store is back.
+                _timer.GiveTime(_options.ForeignDelay, isOnce: false);
+                if (failure is StoreUnavailableException)
+                {
+                    // A full store refuses at once, and the same actions stay due. Pause, or the loop would spin.
+                    await _wakeSignal.WaitAsync(PauseWhenFull);
+                }
+            }
+        }
+    }
+
+    /// <summary>Submits the commands that are due. Returns the time until the next one.</summary>
+    private async Task<TimeSpan> ActAsync()
+    {
+        if (_options.IsShared && _timer.Plan(isTrial: true).Plans.Exists(static one => one.Plan.Silent.Length > 0))
+        {
+            // Members that are silent here may have sent signs of life to other brokers.
+            var asked = _options.TimeProvider.GetTimestamp();
+            await _replica.CatchUpAsync(_options.StoreTimeout);
+            RestartIfSlow(asked);
+        }
+
+        var (plans, nextIn) = _timer.Plan(isTrial: false);
+        var tasks = new List<Task>();
+        foreach (var (groupId, plan) in plans)
+        {
+            tasks.AddRange(plan.Due.Select(command => AskAsync(groupId, command, _options.StoreTimeout)));
+            if (plan.Silent.Length > 0)
+            {
+                tasks.Add(AskAsync(groupId, GroupCommand.NewExpireMembers(plan.Silent), _options.StoreTimeout));
+            }
+        }
+
+        if (plans.Exists(static one => one.Plan.IsMarkDue))
+        {
+            var heard = plans.Where(static one => one.Plan.Heard.Length > 0);
+            tasks.Add(MarkAsync([.. heard.Select(static one => (one.GroupId, one.Plan.Heard))]));
+        }
+
+        if (tasks.Count == 0)
+        {
+            return nextIn;
+        }
+
+        // Await one after the other: Task.WhenAll would continue on the thread pool. Except for an entry that is too
+        // large, a failure of one task is a failure of all.
+        var begun = _options.TimeProvider.GetTimestamp();
+        foreach (var task in tasks)
+        {
+            try
+            {
+                await task;
+            }
+            catch (EntryTooLargeException tooLarge)
+            {
+                _options.OnNotice?.Invoke($"consumer groups: {tooLarge.Message}");
+            }
+        }
+
+        RestartIfSlow(begun);
+        return TimeSpan.Zero;
+    }
+
+    /// <summary>
+    /// Gives silent members more time if the store was slow: other brokers probably could not commit their signs of
+    /// life. They get it only once, or members would never expire at a store that is always slow.
+    /// </summary>
+    private void RestartIfSlow(long begun)
+    {
+        if (_options.TimeProvider.GetElapsedTime(begun) > _options.Oversleep)
+        {
+            _timer.GiveTime(_options.ForeignDelay, isOnce: true);
+        }
+    }
+
+    private async Task MarkAsync((string GroupId, string[] MemberIds)[] marks) =>
+        await _replica.SubmitAsync(ShardCommand.NewMarkMembersSeen(marks), Payload.None, _options.StoreTimeout);
+
+    private readonly struct Held(GroupCoordinator owner, string groupId, string memberId) : IDisposable
+    {
+        public void Dispose() => owner.Hear(groupId, memberId, holds: -1);
+    }
+}

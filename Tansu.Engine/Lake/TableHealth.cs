@@ -1,0 +1,100 @@
+using Tansu.Domain;
+using Tansu.Log;
+
+namespace Tansu.Engine.Lake;
+
+/// <summary>A table as any broker sees it, also one without a lake: from the catalog and the known shards.</summary>
+/// <param name="Topic">The table's topic.</param>
+/// <param name="Config">The table's settings.</param>
+/// <param name="Report">The last report of the table's writer.</param>
+/// <param name="WriterId">The node that writes the table; null if no live node has its lake.</param>
+/// <param name="Lag">The offsets of committed records that the table lacks.</param>
+/// <param name="ExpiredLag">Of these, the offsets that are due for retention.</param>
+/// <param name="BehindMs">The time for which the table has lacked some records, as far as passes have seen.</param>
+/// <param name="IsOverdue">Whether retention and compaction no longer wait for the table.</param>
+public sealed record TableHealth(
+    Topic Topic, TableConfig Config, TableReport Report, int? WriterId, long Lag, long ExpiredLag, long BehindMs, bool IsOverdue)
+{
+    /// <summary>The reason why the table is not written; null if nothing hinders it.</summary>
+    public string? Problem => (WriterId, Report) switch
+    {
+        (null, { TableLake: "" }) => "No live broker has a lake. Start one with --lake-url.",
+        (null, _) => $"No live broker has the table's lake {Report.TableLake}. Start one with that --lake-url, "
+            + "or set tansu.lake=none and then the format again, for a new table in another lake.",
+        (_, { TableProblem: "" }) => null,
+        _ => Report.TableProblem,
+    };
+
+    /// <summary>The topics that have tables.</summary>
+    public static IEnumerable<Topic> TopicsOf(CatalogState catalog) => catalog.TopicsById.Values.Where(LakeRules.hasTable);
+
+    /// <summary>The shards of a topic's partitions.</summary>
+    public static IEnumerable<ClusterShard> ShardsOf(Cluster cluster, Topic topic) => Enumerable.Range(0, topic.PartitionCount)
+        .Select(index => cluster.ShardOf(topic, index))
+        .DistinctBy(static shard => shard.Index);
+
+    /// <summary>Looks at the table of a topic, without a request.</summary>
+    public static TableHealth Of(Cluster cluster, Topic topic, long nowMs)
+    {
+        var catalog = cluster.Catalog;
+        var (configs, report) = (Catalog.configsOf(catalog, topic), LakeRules.reportOf(catalog, topic));
+        var cleanup = LakeRules.cleanupOf(catalog, nowMs, topic, configs);
+        var (lag, expired) = (0L, 0L);
+        for (var index = 0; index < topic.PartitionCount; index++)
+        {
+            var partition = cluster.ShardOf(topic, index).Partition(new TopicPartition(topic.Id, index));
+            lag += LakeRules.lag(report, index, partition);
+            expired += LakeRules.expiredLag(cleanup, nowMs, report, index, partition);
+        }
+
+        return new TableHealth(
+            topic,
+            LakeRules.configOf(configs),
+            report,
+            LakeRules.writerOf(catalog, cluster.Nodes.Candidates, topic).TryGet(out var writer) ? writer : null,
+            lag,
+            expired,
+            LakeRules.behindMs(catalog, nowMs, topic),
+            cleanup.KeptFrom.IsNone);
+    }
+
+    /// <summary>
+    /// Notes the records that tables lack in the shards of this node, and warns of tables that retention waits for.
+    /// Each pass does so, also at a broker without a lake.
+    /// </summary>
+    internal static Task NoteBacklogsAsync(Cluster cluster, ClusterOptions options)
+    {
+        var nowMs = options.TimeProvider.GetUtcNow().ToUnixTimeMilliseconds();
+        var backlogs = new List<Tuple<TopicId, TableBacklog>>();
+        foreach (var topic in TopicsOf(cluster.Catalog))
+        {
+            var (health, nodes) = (Of(cluster, topic, nowMs), cluster.Nodes);
+            var behind =
+                from index in Enumerable.Range(0, topic.PartitionCount)
+                let shard = cluster.ShardOf(topic, index)
+                let end = PartitionModule.lastStableOffset(shard.Partition(new TopicPartition(topic.Id, index)))
+                where end > LakeRules.nextOffset(health.Report, index) && nodes.HousekeeperOf(shard.Index).Id == cluster.Self.Id
+                select new TableBacklog(index, end, nowMs);
+            if (behind.FirstOrDefault() is { } backlog)
+            {
+                backlogs.Add(Tuple.Create(topic.Id, backlog));
+                health.Warn(options.OnNotice);
+            }
+        }
+
+        return TableKeeper.SubmitIfNewAsync(cluster, LakeCommand.NewNoteBacklogs([.. backlogs]), options.StoreTimeout);
+    }
+
+    private void Warn(Action<string>? onNotice)
+    {
+        // Records wait for one commit interval in any case.
+        if (BehindMs > 2 * Config.LakeCommitMs && (IsOverdue || ExpiredLag > 0 || Problem is not null))
+        {
+            var effect = IsOverdue
+                ? "retention and compaction no longer wait for it (tansu.lake.wait.ms)"
+                : $"retention keeps {ExpiredLag} expired offsets for it";
+            onNotice?.Invoke(
+                $"the table of topic {Topic.Name} has been behind for {BehindMs / 1000} s, and {effect}. {Problem ?? "See `tansu lake status`."}");
+        }
+    }
+}

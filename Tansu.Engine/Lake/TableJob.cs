@@ -1,0 +1,286 @@
+using Tansu.Adapters.Stores;
+using Tansu.Adapters.Threads;
+using Tansu.Domain;
+using Tansu.Lake;
+using Tansu.Log;
+
+namespace Tansu.Engine.Lake;
+
+/// <summary>
+/// Says when a turn of one table is due, takes it, and reports to the catalog. Only one caller at a time may use it.
+/// </summary>
+internal sealed class TableJob
+{
+    private const int MaxProblemLength = 500;
+    private const long FirstPauseMs = 500;
+    private const long LongestPauseMs = 60_000;
+
+    /// <summary>An open table knows without a request whether upkeep is due, so it is asked more often.</summary>
+    private const long OpenUpkeepMs = 60_000, ClosedUpkeepMs = 3_600_000;
+
+    /// <summary>A table gets upkeep for this long after its history has expired.</summary>
+    private const long SettlingMs = 600_000;
+
+    /// <summary>A second broker behind one address leaves the table to the first one for this long.</summary>
+    private const long StandbyMs = 30_000;
+
+    private readonly Cluster _cluster;
+    private readonly ClusterOptions _options;
+    private readonly OwnThreads _threads;
+    private readonly TableFeed _feed;
+    private readonly long _memoryBytes;
+    private readonly TableOrigin[] _origins;
+    private Topic _topic;
+    private Table? _table;
+    private TableSettings? _settings;
+    private long _fedMs;
+    private long _pauseMs;
+    private long _missedOffsets;
+
+    /// <summary>The report with which a turn was first due at a broker on standby, and the time.</summary>
+    private (TableReport? Report, long SinceMs) _waiting;
+
+    public TableJob(Cluster cluster, ClusterOptions options, OwnThreads threads, Topic topic, long memoryBytes)
+    {
+        (_cluster, _options, _threads, _topic, _memoryBytes) = (cluster, options, threads, topic, memoryBytes);
+        _origins = OriginsOf(LakeRules.originsOf(cluster.Catalog, topic.Id));
+        _fedMs = LakeRules.reportOf(cluster.Catalog, topic).TableCommitMs;
+        _feed = new TableFeed(index => (StateOf(index), cluster.ShardOf(_topic, index).Reader), (int)(memoryBytes / 2));
+    }
+
+    /// <summary>The end of the last turn, in milliseconds since 1970.</summary>
+    public long EndedMs { get; private set; }
+
+    /// <summary>The turn under way, or the last one.</summary>
+    public Task Turn { get; private set; } = Task.CompletedTask;
+
+    /// <summary>Whether the table's metadata is in memory.</summary>
+    public bool IsOpen => _table is not null;
+
+    private long NowMs => _options.TimeProvider.GetUtcNow().ToUnixTimeMilliseconds();
+
+    /// <summary>Whether a turn is due. Judges by the known states, and makes no request.</summary>
+    public bool IsDue(Topic topic, TableConfig config, bool isOnStandby)
+    {
+        _topic = topic;
+        var report = LakeRules.reportOf(_cluster.Catalog, topic);
+        var isDue = HasPassed(EndedMs, _pauseMs)
+            && (_pauseMs > 0
+                || IsCommitDue(report, config)
+                || (HasPassed(EndedMs, LongestPauseMs) && report.TableProblem.Length > 0)
+                || (HasPassed(EndedMs, IsOpen ? OpenUpkeepMs : ClosedUpkeepMs) && NeedsUpkeep(report, config)));
+        if (!isDue || !ReferenceEquals(report, _waiting.Report))
+        {
+            _waiting = (isDue ? report : null, NowMs);
+        }
+
+        return isDue && (!isOnStandby || HasPassed(_waiting.SinceMs, config.LakeCommitMs + StandbyMs));
+    }
+
+    /// <summary>Begins a turn, which never fails.</summary>
+    public void Start(TableConfig config, bool mayStayOpen, CancellationToken cancellationToken) =>
+        Turn = TakeTurnAsync(config, mayStayOpen, cancellationToken);
+
+    /// <summary>
+    /// Gives a restored topic its offsets in the table of its origins, with a commit that has no rows. Below format
+    /// level 3 the catalog cannot tell the table's writer of origins.
+    /// </summary>
+    /// <exception cref="LakeException">The table cannot be written.</exception>
+    public static async Task HandOverAsync(
+        ClusterOptions options, Topic topic, RecordOrigin[] origins, CancellationToken cancellationToken)
+    {
+        var settings = SettingsOf(topic, LakeRules.configOf(topic.Configs)) with { Origins = OriginsOf(origins) };
+        var lake = options.Lake!;
+        while (true)
+        {
+            var table = await Table.OpenAsync(
+                lake.Files, settings, options.TimeProvider, lake.Catalog, cancellationToken);
+            using var writer = table.StartCommit();
+            if (table.NextOffsets.Count == 0 || await writer.CommitAsync(table.NextOffsets, cancellationToken))
+            {
+                return;
+            }
+
+            await Task.Delay(TimeSpan.FromMilliseconds(FirstPauseMs), options.TimeProvider, cancellationToken);
+        }
+    }
+
+    private static TableOrigin[] OriginsOf(RecordOrigin[] origins) =>
+        Array.ConvertAll(origins, static one => new TableOrigin(one.OriginId.Value, one.OriginEnds));
+
+    private static TableSettings SettingsOf(Topic topic, TableConfig config)
+    {
+        static TimeSpan Time(long ms) => TimeSpan.FromMilliseconds(Math.Min(ms, 1000 * 365 * 86_400_000L));
+        var format = config.LakeFormat switch
+        {
+            "iceberg" => TableFormat.Iceberg,
+            "delta" => TableFormat.Delta,
+            _ => TableFormat.Parquet,
+        };
+        return new TableSettings(topic.Name, topic.Id.Value, format)
+        {
+            IsUpsert = config.LakeUpserts,
+            PartitionBy = config.LakePartitionBy,
+            Retention = config.LakeRetentionMs < 0 ? null : Time(config.LakeRetentionMs),
+            History = Time(config.LakeHistoryMs),
+            ValuesAreBytes = config.LakeSchema == "none",
+        };
+    }
+
+    private static long[] OffsetsOf(Table table, Topic topic) =>
+        [.. Enumerable.Range(0, topic.PartitionCount).Select(index => table.NextOffsets.GetValueOrDefault(index))];
+
+    /// <summary>A clock that was set back must not stop the table.</summary>
+    private bool HasPassed(long sinceMs, long timeMs) => NowMs - sinceMs >= timeMs || NowMs < sinceMs;
+
+    private Partition StateOf(int index) => _cluster.ShardOf(_topic, index).Partition(new TopicPartition(_topic.Id, index));
+
+    private bool IsCommitDue(TableReport report, TableConfig config) =>
+        HasPassed(_fedMs, config.LakeCommitMs)
+        && Enumerable.Range(0, _topic.PartitionCount).Any(
+            index => PartitionModule.lastStableOffset(StateOf(index)) > LakeRules.nextOffset(report, index));
+
+    private bool NeedsUpkeep(TableReport report, TableConfig config) =>
+        (config.LakeRetentionMs >= 0 && report.TableRows > 0)
+        || (report.TableUpkeepMs > 0 && (IsOpen || NowMs >= report.TableUpkeepMs));
+
+    private async Task TakeTurnAsync(TableConfig config, bool mayStayOpen, CancellationToken cancellationToken)
+    {
+        await Task.Yield();
+        try
+        {
+            await WorkAsync(config, cancellationToken);
+            _table = mayStayOpen && LakeRules.reportOf(_cluster.Catalog, _topic).TableUpkeepMs > 0 ? _table : null;
+        }
+#pragma warning disable CA1031 // A table's failure must end neither the broker nor other tables.
+        catch (Exception failure)
+#pragma warning restore CA1031
+        {
+            _table = null;
+            _pauseMs = Math.Clamp(_pauseMs * 2, FirstPauseMs, LongestPauseMs);
+
+            // A single failure is usual: merging may just have moved the records.
+            if (_pauseMs > FirstPauseMs && !cancellationToken.IsCancellationRequested)
+            {
+                await TellAsync(failure, config).WaitAsync(cancellationToken).Settled();
+            }
+        }
+
+        EndedMs = NowMs;
+    }
+
+    private async Task WorkAsync(TableConfig config, CancellationToken cancellationToken)
+    {
+        var table = await OpenAsync(config, cancellationToken);
+        table.AreSettingsCurrentAsync = token => IsCurrentAsync(config, token);
+        var outcome = FeedOutcome.Complete;
+        if (IsCommitDue(LakeRules.reportOf(_cluster.Catalog, _topic), config))
+        {
+            var begunMs = NowMs;
+            long[] ends = [.. Enumerable.Range(0, _topic.PartitionCount).Select(index => PartitionModule.lastStableOffset(StateOf(index)))];
+            var origins = LakeRules.originsOf(_cluster.Catalog, _topic.Id);
+            var schemas = await ValueSchemas.ReadAsync(_cluster.Schemas, _topic, origins, config)
+                .WaitAsync(cancellationToken);
+            outcome = await _threads.RunAsync(() => _feed.CommitAsync(table, ends, schemas, cancellationToken));
+            _fedMs = outcome == FeedOutcome.Complete ? begunMs : 0;
+            _missedOffsets += _feed.MissedOffsets;
+
+            // Report before the upkeep too, which may take long or fail. A lasting failure stays in the report.
+            await (outcome == FeedOutcome.Lost ? Task.CompletedTask : ReportAsync(table, config, keepsProblem: true))
+                .WaitAsync(cancellationToken);
+        }
+
+        if (outcome == FeedOutcome.Lost || !await _threads.RunAsync(() => table.MaintainAsync(cancellationToken)))
+        {
+            (_table, _pauseMs) = (null, FirstPauseMs);
+            return;
+        }
+
+        await ReportAsync(table, config, keepsProblem: false).WaitAsync(cancellationToken);
+        _pauseMs = 0;
+    }
+
+    private async Task<bool> IsCurrentAsync(TableConfig config, CancellationToken cancellationToken)
+    {
+        await _cluster.CatchUpCatalogAsync(_options.StoreTimeout).WaitAsync(cancellationToken);
+        var catalog = _cluster.Catalog;
+        return catalog.TopicsById.TryGetValue(_topic.Id, out var topic)
+            && config.Equals(LakeRules.configOf(Catalog.configsOf(catalog, topic)));
+    }
+
+    private async Task<Table> OpenAsync(TableConfig config, CancellationToken cancellationToken)
+    {
+        var settings = SettingsOf(_topic, config) with { Origins = _origins, MemoryBytes = _memoryBytes };
+        var report = LakeRules.reportOf(_cluster.Catalog, _topic);
+        if (_table is not null && settings == _settings && OffsetsOf(_table, _topic).SequenceEqual(report.TableOffsets))
+        {
+            return _table;
+        }
+
+        var lake = _options.Lake!;
+        var table = await _threads.RunAsync(
+            () => Table.OpenAsync(lake.Files, settings, _options.TimeProvider, lake.Catalog, cancellationToken));
+        await Task.WhenAll(TableHealth.ShardsOf(_cluster, _topic).Select(
+            shard => shard.Replica.CatchUpAsync(_options.StoreTimeout))).WaitAsync(cancellationToken);
+        foreach (var (index, next) in table.NextOffsets)
+        {
+            if (_topic.Has(index) && next > StateOf(index).HighWatermark)
+            {
+                throw new LakeException(
+                    $"The table has offset {next - 1} of partition {index}, and the topic ends before that. "
+                    + "If the store comes from a backup, move the table's folder away: the broker then writes a new table.");
+            }
+        }
+
+        (_table, _settings) = (table, settings);
+        return table;
+    }
+
+    private async Task ReportAsync(Table table, TableConfig config, bool keepsProblem)
+    {
+        var (known, status) = (LakeRules.reportOf(_cluster.Catalog, _topic), table.Status);
+        var commitMs = status.LastCommit?.ToUnixTimeMilliseconds() ?? 0;
+        var expiredMs = commitMs + (long)_settings!.History.TotalMilliseconds;
+        await SubmitAsync(config, new TableReport(
+            commitMs > 0 ? _options.Lake!.Files.Url : known.TableLake,
+            OffsetsOf(table, _topic),
+            status.Rows,
+            status.Files,
+            status.Bytes,
+            status.DeadLetters,
+            known.TableMissed + _missedOffsets,
+            commitMs,
+            commitMs > 0 && (keepsProblem || NowMs < expiredMs + SettlingMs) ? expiredMs : 0,
+            keepsProblem ? known.TableProblem : ""));
+        if (_missedOffsets > 0)
+        {
+            _options.OnNotice?.Invoke($"the table of topic {_topic.Name} lacks {_missedOffsets} offsets that were deleted before it got them");
+            _missedOffsets = 0;
+        }
+    }
+
+    private Task TellAsync(Exception failure, TableConfig config)
+    {
+        _options.OnNotice?.Invoke($"the table of topic {_topic.Name} is written later: {(failure is LakeException ? failure.Message : Failures.Describe(failure))}");
+
+        // A store's own words may name its user or access key, so only the log gets them.
+        var problem = failure is LakeException
+            ? failure.Message[..Math.Min(failure.Message.Length, MaxProblemLength)]
+            : $"A request to the lake or to the store fails. The log of broker {_cluster.Self.Id} says why.";
+        var known = LakeRules.reportOf(_cluster.Catalog, _topic);
+        return SubmitAsync(config, new TableReport(
+            known.TableLake,
+            known.TableOffsets,
+            known.TableRows,
+            known.TableFiles,
+            known.TableBytes,
+            known.TableDeadLetters,
+            known.TableMissed,
+            known.TableCommitMs,
+            known.TableUpkeepMs,
+            problem));
+    }
+
+    private Task SubmitAsync(TableConfig config, TableReport report) =>
+        TableKeeper.SubmitIfNewAsync(_cluster, LakeCommand.NewReportTable(_topic.Id, config.LakeFormat, report), _options.StoreTimeout);
+}

@@ -1,0 +1,84 @@
+using System.Collections.ObjectModel;
+using Tansu.Domain;
+
+namespace Tansu.Engine.Nodes;
+
+/// <summary>
+/// The live nodes and their roles, as this broker sees them at one moment. Every broker accepts every request, so the
+/// roles that clients are told are hints.
+/// </summary>
+/// <param name="All">Nodes that clients are told of, by id. This broker's node is always among them.</param>
+/// <param name="Candidates">Ids of the nodes that may have a role; never empty.</param>
+/// <param name="ShardCount">Number of shards of the cluster.</param>
+public sealed record LiveNodes(IReadOnlyList<Node> All, int[] Candidates, int ShardCount)
+{
+    private readonly Lazy<int[]> _ofShards = new(() => Placement.leaders(ShardCount, Candidates));
+
+    /// <summary>
+    /// Whether this broker is linked with all other candidates. Leaders are then spread by partition and by zone.
+    /// Otherwise one node leads a whole shard, because two brokers would race for each entry of its log.
+    /// </summary>
+    public bool IsSpread { get; init; }
+
+    /// <summary>Nodes that have left within the last second. They are not in <see cref="All"/>.</summary>
+    public IReadOnlyList<Node> JustLeft { get; init; } = [];
+
+    /// <summary>The racks of the nodes that have one, by the node's id.</summary>
+    public IReadOnlyDictionary<int, string> Racks { get; init; } = ReadOnlyDictionary<int, string>.Empty;
+
+    /// <summary>The rack to which <see cref="InZone"/> has narrowed the candidates; null for all.</summary>
+    public string? Zone { get; private init; }
+
+    /// <summary>The racks among which a client can choose, in order; none if leaders are not spread.</summary>
+    public IEnumerable<string> Zones =>
+        IsSpread ? Candidates.Select(RackOf).OfType<string>().Distinct().Order(StringComparer.Ordinal) : [];
+
+    /// <summary>The node named to clients as controller.</summary>
+    public Node Controller => Find(Placement.controller(Candidates));
+
+    /// <summary>The node that runs a shard's passes and timeouts, and reports its metrics.</summary>
+    public Node HousekeeperOf(int shard) => Find(OfShard(shard));
+
+    /// <summary>The node named to clients as coordinator of a shard's groups and transactional ids.</summary>
+    public Node CoordinatorOf(int shard) => Find(OfShard(shard));
+
+    /// <summary>The ids of the nodes named to clients as leaders of a topic's partitions.</summary>
+    /// <param name="topic">The topic.</param>
+    /// <param name="shardOf">Returns the shard of a partition.</param>
+    public int[] LeadersOf(Topic topic, Func<int, int> shardOf) => IsSpread
+        ? Placement.partitionLeaders(topic.Name, topic.PartitionCount, Candidates)
+        : [.. Enumerable.Range(0, topic.PartitionCount).Select(partition => OfShard(shardOf(partition)))];
+
+    /// <summary>The rack of a node; null if it has none, or if this broker does not know it.</summary>
+    public string? RackOf(int nodeId) => Racks.GetValueOrDefault(nodeId);
+
+    /// <summary>
+    /// The nodes as a client in this zone is told them: all are listed, but only those of the zone have roles. Returns
+    /// the same nodes if the zone is not among <see cref="Zones"/>.
+    /// </summary>
+    public LiveNodes InZone(string? zone) => zone is not null && Zones.Contains(zone)
+        ? new LiveNodes(All, Array.FindAll(Candidates, id => RackOf(id) == zone), ShardCount)
+        {
+            IsSpread = true,
+            JustLeft = JustLeft,
+            Racks = Racks,
+            Zone = zone,
+        }
+        : this;
+
+    /// <summary>Whether the other nodes give all partitions the same leaders and replicas.</summary>
+    public bool PlacesLike(LiveNodes other) =>
+        IsSpread == other.IsSpread
+        && Candidates.SequenceEqual(other.Candidates)
+        && All.Select(static node => node.Id).SequenceEqual(other.All.Select(static node => node.Id))
+        && Candidates.Select(RackOf).SequenceEqual(other.Candidates.Select(other.RackOf));
+
+    /// <summary>Whether clients are told of this node.</summary>
+    public bool Contains(int nodeId) => All.Any(node => node.Id == nodeId);
+
+    /// <summary>The node of a shard, which may have been added since this moment.</summary>
+    private int OfShard(int shard) =>
+        (shard < ShardCount ? _ofShards.Value : Placement.leaders(shard + 1, Candidates))[shard];
+
+    private Node Find(int nodeId) => All.First(node => node.Id == nodeId);
+}

@@ -1,0 +1,57 @@
+using Microsoft.FSharp.Collections;
+using Tansu.Domain;
+using Tansu.Log;
+
+namespace Tansu.Engine.Nodes;
+
+using Addresses = IReadOnlyDictionary<string, (string Host, int Port)>;
+
+/// <summary>
+/// Knows the addresses of all nodes' further listeners. The address of a node's first listener is in its
+/// <see cref="Node"/>. Safe to use from any thread.
+/// </summary>
+/// <param name="selfId">The id of this broker's node.</param>
+/// <param name="own">
+/// The further listeners of this broker. Another broker behind the same address may have stored different ones.
+/// </param>
+internal sealed class NodeListeners(int selfId, Addresses own)
+{
+    private readonly FSharpMap<string, (string Host, int Port)> _own = MapOf(own);
+
+    /// <summary>
+    /// Returns the command that stores a node's further listeners; null if the catalog already has them.
+    /// </summary>
+    public static CatalogCommand? Change(CatalogState catalog, int nodeId, Addresses listeners) =>
+        MapOf(listeners) is var wanted && wanted.Equals(Catalog.listenersOf(catalog, nodeId))
+            ? null
+            : CatalogCommand.NewSetListeners(nodeId, wanted);
+
+    /// <summary>
+    /// Returns the nodes with the addresses of their listeners of this name. A node without such a listener keeps its
+    /// address.
+    /// </summary>
+    public LiveNodes AddressesOf(string listener, LiveNodes nodes, CatalogState catalog) =>
+        catalog.Listeners.IsEmpty && _own.IsEmpty
+            ? nodes
+            : nodes with
+            {
+                All = [.. nodes.All.Select(node => AddressOf(listener, node, catalog))],
+                JustLeft = [.. nodes.JustLeft.Select(node => AddressOf(listener, node, catalog))],
+            };
+
+    private static FSharpMap<string, (string Host, int Port)> MapOf(Addresses listeners) =>
+        Maps.Of(listeners.Select(static listener => (listener.Key, listener.Value)));
+
+    private Node AddressOf(string listener, Node node, CatalogState catalog)
+    {
+        foreach (var (name, (host, port)) in node.Id == selfId ? _own : Catalog.listenersOf(catalog, node.Id))
+        {
+            if (name.Equals(listener, StringComparison.OrdinalIgnoreCase))
+            {
+                return new Node(node.Id, host, port, node.LeaseUntilMs);
+            }
+        }
+
+        return node;
+    }
+}

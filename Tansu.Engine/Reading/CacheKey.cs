@@ -1,0 +1,12 @@
+namespace Tansu.Engine.Reading;
+
+/// <summary>Identifies a cached block of record batches by its place in the store.</summary>
+/// <param name="Shard">The shard that the block belongs to.</param>
+/// <param name="EntryNumber">The entry whose payload has the block; 0 for a data object or segment.</param>
+/// <param name="ObjectName">The object that has the block; null for an entry's payload.</param>
+/// <param name="Position">The block's first byte; <see cref="Whole"/> for a whole payload or data object.</param>
+public readonly record struct CacheKey(int Shard, long EntryNumber, string? ObjectName, int Position)
+{
+    /// <summary>Value of <see cref="Position"/> for a whole payload or data object.</summary>
+    public const int Whole = -1;
+}

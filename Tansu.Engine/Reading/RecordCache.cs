@@ -1,0 +1,331 @@
+using Tansu.Adapters.Stores;
+using Tansu.Codec.Platform;
+using Tansu.Log;
+
+namespace Tansu.Engine.Reading;
+
+/// <summary>
+/// Keeps record batches in memory that this broker has recently written or read. Blocks of batches lie one after the
+/// other in a few large regions, which are reused in a ring, the oldest first. This suits readers, who read in the
+/// order of writing, and allocates nothing. Published blocks never change; their base offsets are set. Safe to use from
+/// any thread.
+/// </summary>
+/// <param name="capacityBytes">The most bytes of all regions (<c>--cache-bytes</c>); 0 keeps nothing.</param>
+public sealed class RecordCache(long capacityBytes)
+{
+    /// <summary>The cache has at least this many regions, so that evicting one removes only a small part.</summary>
+    private const int Regions = 8;
+
+    /// <summary>The largest region, with room for the largest usual commit.</summary>
+    private const int MaxRegionBytes = 8 * 1024 * 1024;
+
+    /// <summary>A block's key takes some 150 bytes beside the regions, so smaller blocks count as this size.</summary>
+    private const int LeastBlockBytes = 512;
+
+    /// <summary>The number of blocks that even the smallest region may have.</summary>
+    private const int LeastBlocksPerRegion = 256;
+
+    private readonly Lock _lock = new();
+    private readonly Dictionary<CacheKey, Block> _blocks = [];
+
+    /// <summary>All regions, the oldest first. New blocks go into the newest.</summary>
+    private readonly Queue<Region> _regions = new();
+
+    private readonly int _regionBytes = (int)Math.Clamp(capacityBytes / Regions, 0, MaxRegionBytes);
+
+    /// <summary>Memory of evicted regions that nobody reads any more, for new regions.</summary>
+    private readonly Stack<byte[]> _spares = new();
+
+    /// <summary>
+    /// Bytes of evicted regions that are still being read. Together with spare memory, at most half of the capacity.
+    /// </summary>
+    private long _leasedBytes;
+    private Region? _newest;
+    private long _bytes;
+    private long _hits;
+    private long _misses;
+
+    /// <summary>Number of requests for blocks that the cache had.</summary>
+    public long Hits => Interlocked.Read(ref _hits);
+
+    /// <summary>Number of requests for blocks that the cache did not have.</summary>
+    public long Misses => Interlocked.Read(ref _misses);
+
+    /// <summary>Bytes of all regions; never more than the capacity.</summary>
+    public long Bytes
+    {
+        get
+        {
+            lock (_lock)
+            {
+                return _bytes;
+            }
+        }
+    }
+
+    /// <summary>The most bytes of all regions.</summary>
+    public long CapacityBytes => capacityBytes;
+
+    /// <summary>Holds the records of consumers that are behind, which would push newer ones out of here.</summary>
+    public ReadAheadBuffer Ahead { get; init; } = new(0, TimeProvider.System);
+
+    private long MaxBlocks => Math.Max(Regions * LeastBlocksPerRegion, capacityBytes / LeastBlockBytes);
+
+    private int BlocksPerRegion => Math.Max(LeastBlocksPerRegion, _regionBytes / LeastBlockBytes);
+
+    /// <summary>Finds a block.</summary>
+    /// <param name="key">The block's key.</param>
+    /// <param name="lease">Protects the bytes until it is disposed. They must not be read after that.</param>
+    /// <param name="bytes">The block's bytes.</param>
+    public bool TryGet(CacheKey key, RecordLease lease, out ReadOnlyMemory<byte> bytes)
+    {
+        ArgumentNullException.ThrowIfNull(lease);
+        lock (_lock)
+        {
+            if (!_blocks.TryGetValue(key, out var block))
+            {
+                bytes = default;
+                _misses++;
+                return false;
+            }
+
+            _hits++;
+            lease.Take(this, block.Region);
+            bytes = block.Region.Bytes.AsMemory(block.Start, block.Length);
+            return true;
+        }
+    }
+
+    /// <summary>Whether the cache has a block now. Counts neither a hit nor a miss.</summary>
+    internal bool Has(CacheKey key)
+    {
+        lock (_lock)
+        {
+            return _blocks.ContainsKey(key);
+        }
+    }
+
+    /// <summary>
+    /// Adds a block with memory of its own, which nobody may change any more. If the key exists, its block stays.
+    /// </summary>
+    public void Add(CacheKey key, byte[] bytes)
+    {
+        ArgumentNullException.ThrowIfNull(bytes);
+        if (!Accepts(bytes.Length))
+        {
+            return;
+        }
+
+        lock (_lock)
+        {
+            if (!_blocks.ContainsKey(key) && TryMakeRoom(bytes.Length))
+            {
+                var region = new Region(bytes, isRing: false) { Used = bytes.Length };
+                Include(region);
+                Publish(key, new Block(region, 0, bytes.Length));
+            }
+        }
+    }
+
+    /// <summary>
+    /// Reserves memory for a block in the newest region; null if there is none. The memory is not reused until the
+    /// lease is disposed, even if the block is never published.
+    /// </summary>
+    internal Block? Reserve(int length, RecordLease lease)
+    {
+        if (!Accepts(length))
+        {
+            return null;
+        }
+
+        lock (_lock)
+        {
+            if (_newest is null || _newest.Bytes.Length - _newest.Used < length || _newest.Keys.Count >= BlocksPerRegion)
+            {
+                var size = Math.Max(_regionBytes, length);
+                if (!TryMakeRoom(size) || TryTakeMemory(size) is not { } bytes)
+                {
+                    return null;
+                }
+
+                _newest = new Region(bytes, isRing: true);
+                Include(_newest);
+            }
+
+            var block = new Block(_newest, _newest.Used, length);
+            _newest.Used += length;
+            lease.Take(this, _newest);
+            return block;
+        }
+    }
+
+    /// <summary>
+    /// Lets readers find a reserved block, which has been written. If the key exists, its block stays.
+    /// </summary>
+    internal void Publish(CacheKey key, Block block)
+    {
+        lock (_lock)
+        {
+            // The region may have been evicted while the block was written.
+            if (!block.Region.IsEvicted && _blocks.TryAdd(key, block))
+            {
+                block.Region.Keys.Add(key);
+            }
+        }
+    }
+
+    /// <summary>Adds leases to the region of a leased block.</summary>
+    internal void Share(Block block, List<RecordLease> leases)
+    {
+        lock (_lock)
+        {
+            foreach (var lease in leases)
+            {
+                lease.Take(this, block.Region);
+            }
+        }
+    }
+
+    /// <summary>Ends a lease of these regions.</summary>
+    internal void Release(List<Region> regions)
+    {
+        lock (_lock)
+        {
+            foreach (var region in regions)
+            {
+                region.Leases--;
+                if (region.Leases == 0 && region.IsEvicted)
+                {
+                    _leasedBytes -= region.Bytes.Length;
+                    Spare(region);
+                    DropSpares();
+                }
+            }
+        }
+    }
+
+    /// <summary>Whether the cache is large enough for a block of this length.</summary>
+    private bool Accepts(int length) => length <= capacityBytes;
+
+    /// <summary>
+    /// Allocates memory; null if the process has none left. The cache is optional: the commit has succeeded and must be
+    /// acknowledged.
+    /// </summary>
+    private byte[]? TryTakeMemory(int length)
+    {
+        if (length == _regionBytes && _spares.TryPop(out var spare))
+        {
+            return spare;
+        }
+
+        try
+        {
+            var memory = GC.AllocateUninitializedArray<byte>(length);
+            SystemPages.PreferLargePages(memory);
+            return memory;
+        }
+        catch (OutOfMemoryException)
+        {
+            return null;
+        }
+    }
+
+    private void Include(Region region)
+    {
+        _regions.Enqueue(region);
+        _bytes += region.Bytes.Length;
+        DropSpares();
+    }
+
+    /// <summary>
+    /// Evicts the oldest regions until these bytes fit; false if too much evicted memory is still being read.
+    /// </summary>
+    private bool TryMakeRoom(int length)
+    {
+        while (_bytes + length > capacityBytes || _blocks.Count >= MaxBlocks)
+        {
+            var oldest = _regions.Peek();
+            if (oldest.Leases > 0 && _leasedBytes + oldest.Bytes.Length > capacityBytes / 2)
+            {
+                return false;
+            }
+
+            _regions.Dequeue();
+            Evict(oldest);
+            if (oldest.Leases > 0)
+            {
+                _leasedBytes += oldest.Bytes.Length;
+            }
+            else
+            {
+                Spare(oldest);
+            }
+        }
+
+        return true;
+    }
+
+    /// <summary>Keeps the memory of an evicted region that nobody reads, for a new region.</summary>
+    private void Spare(Region region)
+    {
+        if (region.IsRing && region.Bytes.Length == _regionBytes)
+        {
+            _spares.Push(region.Bytes);
+        }
+    }
+
+    /// <summary>
+    /// Frees spare memory that exceeds the limit. Call this only after a new region has taken what it needs.
+    /// </summary>
+    private void DropSpares()
+    {
+        while (_spares.Count > 0 && _leasedBytes + (_spares.Count * (long)_regionBytes) > capacityBytes / 2)
+        {
+            _spares.Pop();
+        }
+    }
+
+    private void Evict(Region region)
+    {
+        region.IsEvicted = true;
+        _bytes -= region.Bytes.Length;
+        foreach (var key in region.Keys)
+        {
+            _blocks.Remove(key);
+        }
+
+        if (region == _newest)
+        {
+            _newest = null;
+        }
+    }
+
+    /// <summary>The place of a block.</summary>
+    internal readonly record struct Block(Region Region, int Start, int Length)
+    {
+        /// <summary>The memory to write before the block is published.</summary>
+        public Memory<byte> Memory => Region.Bytes.AsMemory(Start, Length);
+    }
+
+    /// <summary>Memory whose blocks are evicted together.</summary>
+    /// <param name="bytes">The memory.</param>
+    /// <param name="isRing">Whether all readers have leases, so that the memory may be reused.</param>
+    internal sealed class Region(byte[] bytes, bool isRing)
+    {
+        public byte[] Bytes => bytes;
+
+        public bool IsRing => isRing;
+
+        /// <summary>Keys of the published blocks.</summary>
+        public List<CacheKey> Keys { get; } = [];
+
+        /// <summary>Bytes at the beginning that belong to blocks.</summary>
+        public int Used { get; set; }
+
+        /// <summary>Number of leases.</summary>
+        public int Leases { get; set; }
+
+        /// <summary>Whether the region no longer belongs to the cache.</summary>
+        public bool IsEvicted { get; set; }
+    }
+}

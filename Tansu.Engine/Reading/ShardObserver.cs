@@ -1,0 +1,72 @@
+using Tansu.Domain;
+using Tansu.Engine.Checking;
+using Tansu.Engine.Compaction;
+using Tansu.Engine.Groups;
+using Tansu.Log;
+
+namespace Tansu.Engine.Reading;
+
+/// <summary>
+/// Follows the commits of a shard: caches written batches, wakes waiting requests, and informs the compactor.
+/// </summary>
+internal sealed class ShardObserver(RecordsReader reader, PartitionWaiters waiters) : ICommitObserver<ShardEvent>
+{
+    /// <summary>Copies of record batches that are being written to the store.</summary>
+    private readonly List<KeptRecords> _kept = [];
+
+    /// <summary>Coordinates the shard's groups; null until the shard is open.</summary>
+    public GroupCoordinator? Groups { get; set; }
+
+    /// <summary>Remembers deleted groups and offsets; null until the shard is open.</summary>
+    public GroupDeletions? Deletions { get; set; }
+
+    /// <summary>Compacts the shard; null until the shard is open.</summary>
+    public Compactor? Compactor { get; set; }
+
+    /// <summary>Marks the shard's log; null until the shard is open, and for a store without marks.</summary>
+    public LogGuard? Guard { get; set; }
+
+    /// <summary>Knows the objects that forks and restores need; null until the cluster is open.</summary>
+    public Restoring.HoldKeeper? Holds { get; set; }
+
+    public void OnAppending(long entryNumber, IReadOnlyList<ShardEvent> events, IReadOnlyList<WrittenPayload> written)
+    {
+        _kept.ForEach(static kept => kept.Dispose());
+        _kept.Clear();
+        foreach (var payload in written)
+        {
+            if (reader.Copy(entryNumber, events, payload) is { } kept)
+            {
+                _kept.Add(kept);
+            }
+        }
+    }
+
+    public void OnCommitted(long entryNumber, IReadOnlyList<ShardEvent> events, bool isPrepared)
+    {
+        if (isPrepared)
+        {
+            _kept.ForEach(static kept => kept.Publish());
+            _kept.Clear();
+        }
+
+        reader.Note(entryNumber, events);
+        Compactor?.OnCommitted(entryNumber, events);
+    }
+
+    public void OnPublished(IReadOnlyList<ShardEvent> events, bool isOwn)
+    {
+        waiters.Wake(events);
+        Deletions?.Learn(events);
+        Groups?.OnPublished(events, isOwn);
+        Guard?.OnPublished();
+    }
+
+    public void OnSkipped()
+    {
+        waiters.WakeAll();
+        Deletions?.Learn(events: null);
+        Groups?.OnSkipped();
+        Compactor?.OnSkipped();
+    }
+}

@@ -1,0 +1,224 @@
+using Tansu.Adapters.Stores;
+using Tansu.Domain;
+using Tansu.Domain.Schemas;
+using Tansu.Engine.Checking;
+using Tansu.Engine.Schemas;
+using Tansu.Log;
+
+namespace Tansu.Engine.Restoring;
+
+/// <summary>The states of all logs of another cluster at one moment: a consistent <see cref="Cut"/>.</summary>
+internal sealed class ClusterMoment
+{
+    /// <summary>A broker may trim a log, or change the files of a directory, while its end is read.</summary>
+    private const int Tries = 3;
+
+    private readonly SourceStore _source;
+    private readonly StorePatience _patience;
+
+    /// <summary>
+    /// The catalog's last entry if the source is a copy that no broker has used; otherwise null. Such a backup has only
+    /// its last whole moment.
+    /// </summary>
+    private long? _backupEntry;
+
+    private ClusterMoment(SourceStore source, StorePatience patience)
+    {
+        (_source, _patience) = (source, patience);
+        Past = new PastCluster(source.Identity, source.OpenLogAsync, source.First.Blobs, patience)
+        {
+            ParallelShards = 8,
+        };
+    }
+
+    public PastCluster Past { get; }
+
+    /// <summary>The moment, in milliseconds since 1970.</summary>
+    public long TimeMs { get; private set; }
+
+    public CatalogState LatestCatalog { get; private set; } = null!;
+
+    public ShardState[] LatestShards { get; private set; } = [];
+
+    /// <summary>The last entry of each log, with its time.</summary>
+    public Dictionary<string, (long Entry, long TimeMs)> LogEnds { get; } = new(StringComparer.Ordinal);
+
+    /// <summary>The format level of a copy.</summary>
+    public int Level => Restoration.levelOfCopy(LatestCatalog, LatestShards);
+
+    public CatalogState Catalog { get; private set; } = null!;
+
+    /// <summary>The shards, without the partitions of topics that the catalog lacks.</summary>
+    public Published<ShardState>[] Shards { get; private set; } = [];
+
+    /// <summary>For each shard, the time of its last entry in the cut.</summary>
+    public long[] LastEntryTimesMs { get; private set; } = [];
+
+    public TransactionEnds Ends { get; private set; } = null!;
+
+    /// <summary>The registry; null if the cluster had no log of schemas.</summary>
+    public RegistryState? Schemas { get; private set; }
+
+    public static async Task<ClusterMoment> ReadAsync(
+        SourceStore source, CopyRequest request, CancellationToken cancellationToken)
+    {
+        var moment = new ClusterMoment(source, request.Patience);
+        await moment.ReadAsync(request, cancellationToken);
+        return moment;
+    }
+
+    /// <summary>Checks that no collection has reached the moment. A later one sees a hold that exists now.</summary>
+    public async Task RequireObjectsAsync(CancellationToken cancellationToken)
+    {
+        RequireObjects(await ReadLatestShardsAsync(Shards.Length, cancellationToken));
+        if (_backupEntry is { } entry && entry != (await ReadLatestCatalogAsync(cancellationToken)).EntryNumber)
+        {
+            throw new RestoreException($"{_source.First.Description} has changed since the plan. Try again.");
+        }
+    }
+
+    /// <summary>
+    /// Whether a log still has an entry that it once had, as far as its trimmed beginning allows to say.
+    /// </summary>
+    public async Task<bool> HasEntryAsync(string name, long entry, long timeMs, CancellationToken cancellationToken)
+    {
+        var end = LogEnds.GetValueOrDefault(name);
+        return entry >= end.Entry ? (entry, timeMs) == end
+            : name == Cluster.CatalogName ? await HasAsync(await Past.CatalogAsync(cancellationToken))
+            : name == SchemaLog.Name ? await HasAsync(await Past.SchemasAsync(cancellationToken))
+            : await HasAsync(await Past.ShardAsync(ClusterShard.IndexOf(name), cancellationToken));
+
+        async Task<bool> HasAsync<TState, TEvent>(PastLog<TState, TEvent> log)
+            where TState : class => ((await log.FindEntryAsync(entry, cancellationToken))?.TimeMs ?? timeMs) == timeMs;
+    }
+
+    private Task<Published<CatalogState>> ReadLatestCatalogAsync(CancellationToken cancellationToken) =>
+        ReadLatestAsync(Cluster.CatalogName, () => Past.CatalogAsync(cancellationToken), cancellationToken);
+
+    private async Task ReadAsync(CopyRequest request, CancellationToken cancellationToken)
+    {
+        await _patience.DoAsync(
+            () => ClusterGuard.CompareAsync(_source.First, null, isReadOnly: true, cancellationToken),
+            cancellationToken);
+        var catalog = await ReadLatestCatalogAsync(cancellationToken);
+        LatestCatalog = catalog.State;
+        if (catalog.EntryNumber == 0)
+        {
+            throw new RestoreException($"{_source.First.Description} has no catalog yet, so there is nothing to copy.");
+        }
+
+        var attached = LatestCatalog.DataStore.TryGet(out var named) ? named : null;
+        await _patience.DoAsync(() => _source.RequireDataStoreAsync(attached, cancellationToken), cancellationToken);
+        var latest = await ReadLatestShardsAsync(
+            Domain.Catalog.shardCount(Past.Settings, LatestCatalog), cancellationToken);
+        var schemas = LatestCatalog.HasSchemaLog
+            ? await ReadLatestAsync(SchemaLog.Name, () => Past.SchemasAsync(cancellationToken), cancellationToken)
+            : null;
+        LatestShards = Array.ConvertAll(latest, static one => one.State);
+        LogEnds[Cluster.CatalogName] = (catalog.EntryNumber, catalog.TimeMs);
+        LogEnds[SchemaLog.Name] = (schemas?.EntryNumber ?? 0, schemas?.TimeMs ?? 0);
+        foreach (var (index, shard) in latest.Index())
+        {
+            LogEnds[ClusterShard.LogName(index)] = (shard.EntryNumber, shard.TimeMs);
+        }
+
+        // "Now" has all that was acknowledged, also by a broker whose clock is ahead.
+        var nowMs = LogEnds.Values.Select(static end => end.TimeMs)
+            .Append(request.TimeProvider.GetUtcNow().ToUnixTimeMilliseconds()).Max();
+        if (request.MomentMs > nowMs + Cut.MostSkewMs)
+        {
+            throw new RestoreException($"{HistoryRules.momentText(request.MomentMs.Value)} lies in the future.");
+        }
+
+        TimeMs = Math.Min(request.MomentMs ?? nowMs, nowMs);
+        if (UnusedCopy.Is(_source.Identity, LatestCatalog) && TimeMs >= catalog.TimeMs)
+        {
+            (_backupEntry, TimeMs) = (catalog.EntryNumber, catalog.TimeMs);
+        }
+
+        RequireObjects(latest);
+        await PastCluster.AtAsync(TimeMs, async () =>
+        {
+            var shards = _backupEntry is null
+                ? await Past.ReadShardsAsync(TimeMs, latest, static state => state, cancellationToken)
+                : await ReadCopiedShardsAsync(latest, cancellationToken);
+            ShardState[] states = [.. shards.Select(static one => one.State)];
+            Catalog = (await Past.ReadCatalogAsync(TimeMs, catalog, states, cancellationToken)).State;
+            Ends = Cut.ends(states);
+            LastEntryTimesMs = Array.ConvertAll(shards, static one => one.TimeMs);
+            Shards = Array.ConvertAll(shards[..Domain.Catalog.shardCount(Past.Settings, Catalog)], one => one with
+            {
+                State = Restoration.withoutUnknown(Catalog, TimeMs, one.State),
+                TimeMs = Math.Max(one.TimeMs, TimeMs),
+            });
+            var log = Catalog.HasSchemaLog ? await Past.SchemasAsync(cancellationToken) : null;
+            return Schemas = log is null ? null : (await log.ReadAsync(TimeMs, schemas, 0, cancellationToken)).State;
+        });
+    }
+
+    private async Task<Published<ShardState>[]> ReadCopiedShardsAsync(
+        Published<ShardState>[] latest, CancellationToken cancellationToken)
+    {
+        Published<ShardState>[] shards = [.. latest];
+        foreach (var (index, _) in latest.Index().Where(one => one.Item.TimeMs > TimeMs))
+        {
+            var log = await Past.ShardAsync(index, cancellationToken);
+            shards[index] = (await log.ReadCopiedAsync(TimeMs, cancellationToken)).State;
+        }
+
+        return shards;
+    }
+
+    private void RequireObjects(Published<ShardState>[] latest)
+    {
+        if (_backupEntry is null && Array.Exists(latest, one => one.State.ObjectsCollectedBeforeMs > TimeMs))
+        {
+            throw PastCluster.Unreachable(TimeMs);
+        }
+    }
+
+    private async Task<Published<ShardState>[]> ReadLatestShardsAsync(int count, CancellationToken cancellationToken)
+    {
+        var latest = new Published<ShardState>[count];
+        await Past.ForEachShardAsync(
+            count,
+            async index => latest[index] = await ReadLatestAsync(
+                ClusterShard.LogName(index), () => Past.ShardAsync(index, cancellationToken), cancellationToken),
+            cancellationToken);
+        return latest;
+    }
+
+    /// <summary>Reads a log to its end. A log that brokers would refuse must not replace a whole backup.</summary>
+    private async Task<Published<TState>> ReadLatestAsync<TState, TEvent>(
+        string name, Func<Task<PastLog<TState, TEvent>>> openAsync, CancellationToken cancellationToken)
+        where TState : class
+    {
+        var mark = _source.First.Marks is { } marks
+            ? await _patience.RunAsync(
+                () => new StoreMarks(marks, null).ReadEndAsync(name, cancellationToken), cancellationToken)
+            : null;
+        var own = _source.Identity.ParentUrl.Length > 0 ? _source.First.Blobs : _source.Blobs;
+        Task<string?> FindUseAsync() => LogGuard.FindObjectAsync(own, name, cancellationToken);
+        for (var tries = 1; ; tries++)
+        {
+            try
+            {
+                var past = await openAsync();
+                var latest = await past.ReadAsync(long.MaxValue, null, 0, cancellationToken);
+                await _patience.DoAsync(
+                    () => LogGuard.RequireWholeAsync(
+                        past.Log, latest.EntryNumber, mark, FindUseAsync, cancellationToken),
+                    cancellationToken);
+                return latest;
+            }
+            catch (Exception failure) when (failure is EntryMissingException or StoreRefusedException)
+            {
+                if (tries == Tries)
+                {
+                    throw new RestoreException(
+                        $"the source cannot be read: {failure.Message} Run `tansu check` on it.", failure);
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,412 @@
+using System.Buffers;
+using System.Runtime.CompilerServices;
+using Tansu.Adapters.Stores;
+using Tansu.Codec.Storage;
+using Tansu.Domain;
+using Tansu.Domain.Schemas;
+using Tansu.Engine.Checking;
+using Tansu.Engine.Schemas;
+using Tansu.Log;
+
+namespace Tansu.Engine.Restoring;
+
+/// <summary>
+/// Writes the logs of a copy. Each gets its whole state with one entry, at the time of the moment. The catalog's entry
+/// comes last, and brokers refuse a copy whose shards are newer than its catalog.
+/// </summary>
+internal sealed class CopyTarget : IAsyncDisposable
+{
+    /// <summary>The texts of schemas in one entry have about this many characters.</summary>
+    private const int SchemaTextsAtOnce = 256 * 1024;
+
+    /// <summary>A directory and PostgreSQL take heads of up to 128 MiB.</summary>
+    private const int MostStateBytes = 120 * 1024 * 1024;
+
+    private readonly CopyRequest _request;
+    private readonly ClusterMoment _moment;
+    private readonly PastCluster _past;
+    private readonly Guid _writer = Guid.NewGuid();
+
+    /// <summary>The last entry of each log when it was read, so that no write of a broker is ever replaced.</summary>
+    private readonly Dictionary<string, long> _ends = new(StringComparer.Ordinal);
+
+    private CopyTarget(IStore store, ClusterObject identity, CopyRequest request, ClusterMoment moment)
+    {
+        (Store, Identity, _request, _moment) = (store, identity, request, moment);
+        _past = PastCluster.Of(store, identity, request.Patience);
+    }
+
+    public IStore Store { get; }
+
+    public ClusterObject Identity { get; }
+
+    /// <summary>The moment of the earlier restore; null if none has finished.</summary>
+    public long? MomentMs { get; private set; }
+
+    /// <summary>Checks that the state of a shard fits into an entry, before anything is copied.</summary>
+    /// <exception cref="RestoreException">The state is too large.</exception>
+    public static void RequireRoom(Published<ShardState> shard)
+    {
+        using var encoded = new Codec.KafkaWriter();
+        new ShardCodec().WriteState(encoded, shard.State);
+        if (encoded.Length > MostStateBytes)
+        {
+            throw new RestoreException(
+                $"the state of a shard has {encoded.Length >> 20} MiB, and a copy takes at most {MostStateBytes >> 20}. "
+                + "Try again after the next pass has merged its records, or use `tansu mirror`.");
+        }
+    }
+
+    /// <summary>Looks at the target without changing it; null if it holds no cluster.</summary>
+    /// <exception cref="RestoreException">The target cannot take the copy.</exception>
+    public static async Task<CopyTarget?> FindAsync(
+        CopyRequest request, ClusterObject wanted, ClusterMoment moment, CancellationToken cancellationToken)
+    {
+        try
+        {
+            var options = new StoreOptions { IsReadOnly = true, IsBesideBroker = true };
+            var store = await OpenAsync(request, options, cancellationToken);
+            Task<byte[]?> ReadAsync() => store.FindClusterAsync(cancellationToken).AsTask();
+            return await CheckAsync(store, request, wanted, moment, ReadAsync, cancellationToken);
+        }
+        catch (StoreRefusedException)
+        {
+            // The directory, the tables or the catalog do not exist yet. Any other cause comes again with the copy.
+            return null;
+        }
+    }
+
+    /// <summary>Opens the target for writing, and creates its cluster object if it has none.</summary>
+    /// <exception cref="RestoreException">The target cannot take the copy.</exception>
+    public static async Task<CopyTarget> CreateAsync(
+        CopyRequest request, ClusterObject wanted, ClusterMoment moment, CancellationToken cancellationToken)
+    {
+        var store = await OpenAsync(request, new StoreOptions { OnNotice = request.OnNotice }, cancellationToken);
+        return (await CheckAsync(store, request, wanted, moment, GetOrCreateAsync, cancellationToken))!;
+
+        async Task<byte[]?> GetOrCreateAsync()
+        {
+            await ClusterGuard.RestoreAsync(store, request.OnNotice, cancellationToken);
+            if (await store.FindClusterAsync(cancellationToken) is null
+                && await store.Blobs.ListAsync("data/", cancellationToken)
+                    .AnyAsync(static found => !DataObjectName.IsForeign(found.Name), cancellationToken))
+            {
+                throw new RestoreException($"{store.Description} has objects of another cluster. Name an empty place.");
+            }
+
+            var stored = await store.GetOrCreateClusterAsync(ClusterIdentity.Encode(wanted), cancellationToken);
+            await ClusterGuard.CompareAsync(store, request.OnNotice, isReadOnly: false, cancellationToken);
+            return stored.ToArray();
+        }
+    }
+
+    /// <summary>
+    /// Finds the time up to which a shard's objects belong to the earlier moment. Later ones are left from a run that
+    /// did not finish. After a repair any object may be damaged.
+    /// </summary>
+    public async Task<long> FindProvenUntilAsync(int index, CancellationToken cancellationToken)
+    {
+        var log = await _past.ShardAsync(index, cancellationToken);
+        var last = await log.FindEntryAsync(_ends.GetValueOrDefault(log.Log.Name), cancellationToken);
+        return MomentMs is { } momentMs && last?.Restored is not null ? momentMs - Cut.MostSkewMs : 0;
+    }
+
+    /// <summary>Gives the logs their states. After that, the states of an earlier restore are gone.</summary>
+    /// <param name="catalog">The catalog.</param>
+    /// <param name="shards">The shards.</param>
+    /// <param name="schemas">The registry as the source has it, and the source's log; null for none.</param>
+    /// <param name="cancellationToken">Abandons the writing.</param>
+    public async Task CommitAsync(
+        CatalogState catalog,
+        ShardState[] shards,
+        (RegistryState State, IEventLog Log)? schemas,
+        CancellationToken cancellationToken)
+    {
+        // Read all that may be damaged before the first entry, from which on brokers refuse the earlier moment.
+        var momentMs = _moment.TimeMs;
+        foreach (var index in Enumerable.Range(0, shards.Length)
+            .Where(one => !_ends.ContainsKey(ClusterShard.LogName(one))))
+        {
+            await ReadEndAsync(await _past.ShardAsync(index, cancellationToken), cancellationToken);
+        }
+
+        var entries = schemas is null ? [] : await FindTextsAsync(schemas.Value.State, cancellationToken);
+        if (schemas is not null)
+        {
+            await ReadTextsAsync(schemas.Value.State, schemas.Value.Log, entries, cancellationToken)
+                .CountAsync(cancellationToken);
+        }
+
+        // A broker registers in the catalog before it writes to a shard.
+        var catalogLog = await _past.CatalogAsync(cancellationToken);
+        if ((await catalogLog.ReadHeadsAsync(_ends[Cluster.CatalogName], 1, cancellationToken)).Count > 0)
+        {
+            throw Changed();
+        }
+
+        // Brokers always read shard 0, so its entry shows them that a restore has begun to replace the states.
+        var finishing = new List<Func<Task>>();
+        for (var index = 0; index < shards.Length; index++)
+        {
+            finishing.Add(await ReplaceAsync(ClusterShard.LogName(index), new ShardCodec(), shards[index]));
+        }
+
+        if (schemas is var (state, log))
+        {
+            var registry = await CopyTextsAsync(state, log, entries, cancellationToken);
+            var texts = registry.Schemas.Values.Select(static one => one.Entry).DefaultIfEmpty(long.MaxValue).Min();
+            finishing.Add(await ReplaceAsync(SchemaLog.Name, new RegistryCodec(), registry, texts));
+        }
+
+        finishing.Add(await ReplaceAsync(Cluster.CatalogName, new CatalogCodec(_past.Settings), catalog));
+        if (!_request.IsFork && Store.Marks is { } noted)
+        {
+            finishing.AddRange(_moment.LogEnds.Where(static end => end.Value.Entry > 0).Select(end => (Func<Task>)(() =>
+                new StoreMarks(noted, null)
+                    .WriteSourceAsync(end.Key, end.Value.Entry, end.Value.TimeMs, cancellationToken))));
+        }
+
+        await Task.WhenAll(finishing.Select(finish => _request.Patience.DoAsync(finish, cancellationToken)));
+
+        // Returns the step that marks the log, and trims the states before this one.
+        async Task<Func<Task>> ReplaceAsync<TState, TEvent>(
+            string name, ILogCodec<TState, TEvent> logCodec, TState replacing, long oldestEntry = long.MaxValue)
+        {
+            var codec = new EntryCodec<TState, TEvent>(logCodec, name);
+            var number = await AppendAsync(
+                name, id => codec.EncodeRestored(id, momentMs, replacing), cancellationToken);
+            return async () =>
+            {
+                await (Store.Marks is { } marks
+                    ? new StoreMarks(marks, null).WriteEndAsync(name, number, cancellationToken)
+                    : Task.CompletedTask);
+                if (number > 1)
+                {
+                    var opened = await Store.OpenLogAsync(name, cancellationToken);
+                    using var snapshot = codec.EncodeSnapshot(new Published<TState>(replacing, number, momentMs));
+                    await opened.SaveSnapshotAsync(number, snapshot.Payload(), cancellationToken);
+                    await opened.TrimAsync(Math.Min(number, oldestEntry), cancellationToken);
+                }
+            };
+        }
+    }
+
+    /// <summary>Deletes objects of an earlier moment, but none that a fork of the backup may need.</summary>
+    public async Task DeleteUnheldAsync(List<string> names, CancellationToken cancellationToken)
+    {
+        var now = _request.TimeProvider.GetUtcNow();
+        var keeping = (await new HoldStore(Store.Blobs).ListAsync(null, cancellationToken))
+            .FindAll(stored => stored.IsLiveAt(now) && names.Exists(name => Keeps(stored, name)));
+        await Store.Blobs.DeleteAsync(
+            names.FindAll(name => !keeping.Exists(stored => Keeps(stored, name))), cancellationToken);
+        keeping.ForEach(stored => _request.OnNotice?.Invoke(
+            $"the backup keeps older records, also erased ones, for its copy in {stored.Hold.HeldFor}. To remove them, "
+            + $"run `tansu fork release` with the backup and {stored.Hold.HoldId}, and then this command again"));
+
+        static bool Keeps(StoredHold stored, string name) => !(DataObjectName.TimeOf(name) > stored.Hold.NewestHeldMs);
+    }
+
+    public ValueTask DisposeAsync() => Store.DisposeAsync();
+
+    private static Task<IStore> OpenAsync(
+        CopyRequest request, StoreOptions options, CancellationToken cancellationToken) =>
+        request.Patience.RunAsync(() => request.Open(request.ToUrl, options, cancellationToken), cancellationToken);
+
+    /// <summary>Checks whose cluster a store holds. Disposes the store unless it returns a target.</summary>
+    private static async Task<CopyTarget?> CheckAsync(
+        IStore store,
+        CopyRequest request,
+        ClusterObject wanted,
+        ClusterMoment moment,
+        Func<Task<byte[]?>> findAsync,
+        CancellationToken cancellationToken)
+    {
+        CopyTarget? result = null;
+        try
+        {
+            if (await request.Patience.RunAsync(findAsync, cancellationToken) is not { } stored)
+            {
+                return null;
+            }
+
+            var found = ClusterIdentity.Decode(stored, store.Description);
+            var isEarlierRestore = found.CopyOf == wanted.CopyOf && !request.IsFork && found.ParentUrl.Length == 0;
+            if (found.ClusterId != wanted.ClusterId && !isEarlierRestore)
+            {
+                throw new RestoreException($"{store.Description} holds a cluster already. Name an empty place.");
+            }
+
+            var target = new CopyTarget(store, found, request, moment);
+            await target.ReadEarlierAsync(cancellationToken);
+            return result = target;
+        }
+        finally
+        {
+            await (result is null ? store.DisposeAsync() : default);
+        }
+    }
+
+    private RestoreException Changed() => new(
+        $"a broker or another restore has written to {Store.Description}, so it is no backup any more. "
+        + "Name an empty place.");
+
+    /// <summary>Reads the earlier restore, and refuses a source that has gone back behind it.</summary>
+    private async Task ReadEarlierAsync(CancellationToken cancellationToken)
+    {
+        var catalog = await ReadEndAsync(await _past.CatalogAsync(cancellationToken), cancellationToken);
+        if (catalog.EntryNumber == 0)
+        {
+            return;
+        }
+
+        MomentMs = catalog.TimeMs;
+        var lacking = Restoration.topicAheadOfSource(_moment.LogEnds[Cluster.CatalogName].TimeMs, catalog.State);
+        for (var index = 0; index < Domain.Catalog.shardCount(_past.Settings, catalog.State); index++)
+        {
+            var shard = await ReadEndAsync(await _past.ShardAsync(index, cancellationToken), cancellationToken);
+            var ofSource = _moment.LatestShards.ElementAtOrDefault(index) ?? Shard.initial;
+            lacking ??= Restoration.offsetsAheadOfSource(_moment.LatestCatalog, ofSource, shard.State);
+        }
+
+        // States do not show every loss, and a backup of 0.2.0 has no such marks.
+        foreach (var name in Store.Marks is null ? [] : _ends.Keys.Append(SchemaLog.Name))
+        {
+            var marks = new StoreMarks(Store.Marks!, null);
+            if (lacking is null
+                && await _request.Patience.RunAsync(
+                    () => marks.ReadSourceAsync(name, cancellationToken), cancellationToken)
+                    is var (entry, timeMs)
+                && !await _moment.HasEntryAsync(name, entry, timeMs, cancellationToken))
+            {
+                lacking = $"entry {entry} of log {name}";
+            }
+        }
+
+        if (lacking is not null)
+        {
+            throw new RestoreException(
+                $"the source is older than the backup in {Store.Description}: it no longer has {lacking}. It was put "
+                + "back from a copy, or has lost entries. Keep this backup, and name an empty place.");
+        }
+    }
+
+    private async Task<Published<TState>> ReadEndAsync<TState, TEvent>(
+        PastLog<TState, TEvent> log, CancellationToken cancellationToken)
+        where TState : class
+    {
+        Published<TState> latest;
+        try
+        {
+            latest = await log.ReadAsync(long.MaxValue, null, 0, cancellationToken);
+        }
+        catch (EntryMissingException lost)
+        {
+            throw new RestoreException($"{Store.Description} is damaged: {lost.Message} Name an empty place.", lost);
+        }
+
+        _ends[log.Log.Name] = latest.EntryNumber;
+        return latest.State is CatalogState { Nodes.IsEmpty: false } ? throw Changed()
+            : latest.TimeMs <= _moment.TimeMs ? latest
+            : throw new RestoreException(
+                $"{Store.Description} has a restore of a later moment, {HistoryRules.momentText(latest.TimeMs)}. "
+                + "Name an empty place.");
+    }
+
+    /// <summary>Finds the schemas whose texts the target's log has whole, with their entries.</summary>
+    private async Task<Dictionary<Guid, long>> FindTextsAsync(RegistryState state, CancellationToken cancellationToken)
+    {
+        var log = await _past.SchemasAsync(cancellationToken);
+        var known = (await ReadEndAsync(log, cancellationToken)).State.Schemas
+            .Where(item => state.Schemas.TryGetValue(item.Key, out var one) && one.Hashes.Equals(item.Value.Hashes));
+        var entries = new Dictionary<Guid, long>();
+        foreach (var ofEntry in known.GroupBy(static item => item.Value.Entry, static item => item.Key))
+        {
+            try
+            {
+                await _request.Patience.RunAsync(
+                    () => SchemaLog.ReadEntryAsync(log.Log, ofEntry.Key, cancellationToken), cancellationToken);
+                ofEntry.ToList().ForEach(guid => entries[guid] = ofEntry.Key);
+            }
+            catch (Exception failure) when (failure is EntryMissingException or StoreRefusedException)
+            {
+                _request.OnNotice?.Invoke(
+                    $"entry {ofEntry.Key} of the target's schemas is damaged: copying them again");
+            }
+        }
+
+        return entries;
+    }
+
+    /// <summary>Reads the texts that the target lacks from the source.</summary>
+    private async IAsyncEnumerable<RegistryEvent.SchemaStored> ReadTextsAsync(
+        RegistryState state,
+        IEventLog source,
+        Dictionary<Guid, long> entries,
+        [EnumeratorCancellation] CancellationToken cancellationToken)
+    {
+        var missing = state.Schemas.Where(item => !entries.ContainsKey(item.Key))
+            .ToLookup(static item => item.Value.Entry, static item => item.Key);
+        foreach (var ofEntry in missing)
+        {
+            var stored = await _request.Patience.RunAsync(
+                () => SchemaLog.ReadEntryAsync(source, ofEntry.Key, cancellationToken), cancellationToken);
+            foreach (var one in stored.Where(one => ofEntry.Contains(one.schemaGuid)))
+            {
+                yield return one;
+            }
+        }
+    }
+
+    /// <summary>Appends the texts that the target's log lacks. Returns the registry that refers to them.</summary>
+    private async Task<RegistryState> CopyTextsAsync(
+        RegistryState state, IEventLog source, Dictionary<Guid, long> entries, CancellationToken cancellationToken)
+    {
+        var codec = new EntryCodec<RegistryState, RegistryEvent>(new RegistryCodec(), SchemaLog.Name);
+        var (waiting, length) = (new List<RegistryEvent.SchemaStored>(), 0);
+        await foreach (var one in ReadTextsAsync(state, source, entries, cancellationToken))
+        {
+            waiting.Add(one);
+            length += one.content.Text.Length;
+            await (length < SchemaTextsAtOnce ? Task.CompletedTask : AppendTextsAsync());
+        }
+
+        await (waiting.Count == 0 ? Task.CompletedTask : AppendTextsAsync());
+        return Restoration.registryOfCopy(entries, state);
+
+        async Task AppendTextsAsync()
+        {
+            var number = await AppendAsync(
+                SchemaLog.Name, id => codec.EncodeEntry(id, _moment.TimeMs, [.. waiting], state), cancellationToken);
+            waiting.ForEach(one => entries[one.schemaGuid] = number);
+            (waiting, length) = ([], 0);
+        }
+    }
+
+    /// <summary>Appends an entry after the known end of a log, and returns its number.</summary>
+    private async Task<long> AppendAsync(
+        string name, Func<CommitId, ReadOnlyMemory<byte>> encode, CancellationToken cancellationToken)
+    {
+        var number = _ends[name] + 1;
+        var head = encode(new CommitId(_writer, number));
+        await _request.Patience.DoAsync(
+            async () =>
+            {
+                var log = await Store.OpenLogAsync(name, cancellationToken);
+                if (await log.TryAppendAsync(number, new ReadOnlySequence<byte>(head), default, cancellationToken)
+                    == AppendOutcome.Appended)
+                {
+                    return;
+                }
+
+                var found = await log.ReadHeadsAsync(number - 1, 1, cancellationToken);
+                if (found.Count == 0 || !found[0].Head.Span.SequenceEqual(head.Span))
+                {
+                    throw found.Count == 0
+                        ? new StoreUnavailableException($"log {name} has not taken its entry")
+                        : Changed();
+                }
+            },
+            cancellationToken);
+        return _ends[name] = number;
+    }
+}

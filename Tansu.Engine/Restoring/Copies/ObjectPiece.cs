@@ -1,0 +1,110 @@
+using System.Buffers;
+using Tansu.Adapters.Stores;
+using Tansu.Codec;
+using Tansu.Domain;
+using Tansu.Engine.Reading;
+using Tansu.Log;
+
+namespace Tansu.Engine.Restoring;
+
+/// <summary>
+/// The bytes of an object that a chunk, an index page or a part of the ledger takes. An object has no checksum of its
+/// own, so it is whole if all pieces that a state refers to are.
+/// </summary>
+/// <param name="Position">The position in the object.</param>
+/// <param name="Length">The length, in bytes.</param>
+/// <param name="Reference">The <see cref="Chunk"/>, <see cref="IndexPage"/> or <see cref="LedgerPart"/>.</param>
+internal readonly record struct ObjectPiece(int Position, int Length, object Reference)
+{
+    /// <summary>The position after the piece.</summary>
+    public int End => Position + Length;
+
+    /// <summary>Finds the pieces of some objects. Reads only the index pages that may list them.</summary>
+    /// <exception cref="StoreRefusedException">An index page is damaged.</exception>
+    /// <exception cref="BlobMissingException">An index page is missing.</exception>
+    public static async Task<Dictionary<string, List<ObjectPiece>>> FindAsync(
+        RecordsReader reader, ShardState state, IEnumerable<string> names, ParallelOptions parallel)
+    {
+        var found = names.ToDictionary(
+            static name => name, static _ => new List<ObjectPiece>(), StringComparer.Ordinal);
+        var (fromMs, toMs) = (found.Keys.Min(DataObjectName.TimeOf), found.Keys.Max(DataObjectName.TimeOf));
+        Array.ForEach(state.Ledger.Parts, part => Add(part.ObjectName, new(0, part.Length, part)));
+        state.DeadPages.ForEach(page => Meet(page));
+        await Parallel.ForEachAsync(state.Partitions.Values, parallel, async (partition, token) =>
+        {
+            AddChunks(partition.Chunks);
+            await foreach (var page in reader.WalkAsync(partition.Pages, Meet, token))
+            {
+                AddChunks(await reader.ListAsync(page, token));
+            }
+
+            void AddChunks(ChunkList chunks)
+            {
+                foreach (var chunk in chunks.Where(chunk => chunk.LastOffset >= partition.LogStartOffset))
+                {
+                    Add(chunk.Source.ObjectName ?? "", new(chunk.Position, chunk.Length, chunk));
+                }
+            }
+        });
+        return found;
+
+        bool Meet(IndexPage page)
+        {
+            Add(page.ObjectName, new(page.Position, page.Length, page));
+            return page.NewestObjectMs == 0 || (page.NewestObjectMs >= fromMs && page.OldestObjectMs <= toMs);
+        }
+
+        void Add(string name, ObjectPiece piece)
+        {
+            if (found.TryGetValue(name, out var pieces))
+            {
+                lock (pieces)
+                {
+                    pieces.Add(piece);
+                }
+            }
+        }
+    }
+
+    /// <summary>Checks the piece in the bytes of its object, as a reader would. Changes no byte.</summary>
+    /// <returns>The finding if the piece is damaged; otherwise null.</returns>
+    public string? Check(ReadOnlyMemory<byte> content)
+    {
+        if (End > content.Length)
+        {
+            return $"it ends before byte {End}";
+        }
+
+        var bytes = content[Position..End];
+        try
+        {
+            return Reference switch
+            {
+                Chunk chunk => CheckRecords(chunk, bytes.Span),
+                IndexPage { Depth: 0 } page => ChunkCheck.Compare(page, CompactionCodec.DecodePage(bytes)),
+                IndexPage branch => ChunkCheck.Compare(branch, CompactionCodec.DecodeBranch(bytes)),
+                _ => CheckRows((LedgerPart)Reference, bytes),
+            };
+        }
+        catch (KafkaFormatException malformed)
+        {
+            return malformed.Message.TrimEnd('.');
+        }
+    }
+
+    private static string? CheckRows(LedgerPart part, ReadOnlyMemory<byte> bytes)
+    {
+        _ = LedgerCodec.Decode(part, bytes);
+        return null;
+    }
+
+    private static string? CheckRecords(Chunk chunk, ReadOnlySpan<byte> bytes)
+    {
+        // The check sets offsets in the bytes.
+        var scratch = ArrayPool<byte>.Shared.Rent(bytes.Length);
+        bytes.CopyTo(scratch);
+        var finding = ChunkCheck.Prepare(chunk, scratch.AsSpan(0, bytes.Length));
+        ArrayPool<byte>.Shared.Return(scratch);
+        return finding;
+    }
+}

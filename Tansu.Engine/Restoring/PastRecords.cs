@@ -1,0 +1,134 @@
+using System.Runtime.InteropServices;
+using Tansu.Adapters.Memory;
+using Tansu.Adapters.Stores;
+using Tansu.Domain;
+using Tansu.Engine.Compaction;
+using Tansu.Engine.Reading;
+using Tansu.Engine.Transactions;
+using Tansu.Log;
+
+namespace Tansu.Engine.Restoring;
+
+/// <summary>
+/// Makes a shard's past state independent of its log: moves the records that are in entries into new segments, and
+/// ends open transactions with markers in a new object.
+/// </summary>
+/// <param name="log">The shard's log.</param>
+/// <param name="reader">Reads the shard's records.</param>
+/// <param name="target">Gets the new objects.</param>
+/// <param name="patience">The time for which requests are tried again while a store fails.</param>
+/// <param name="timeProvider">The clock.</param>
+internal sealed class PastRecords(
+    IEventLog log, RecordsReader reader, IBlobStore target, StorePatience patience, TimeProvider timeProvider)
+{
+    /// <summary>The size of the new segments, which is also the memory for the records.</summary>
+    private const int SegmentBytes = 8 * 1024 * 1024;
+    private const int ParallelReads = 16;
+
+    /// <summary>Receives the number of bytes of each piece that has moved.</summary>
+    public Action<long>? OnMoved { get; init; }
+
+    /// <summary>The bytes of records that a state has in entries.</summary>
+    public static long BytesInEntries(ShardState state) => InEntries(state).Sum(static one => (long)one.Chunk.Length);
+
+    public async Task<ShardState> DetachAsync(
+        Published<ShardState> past, TransactionEnds ends, CancellationToken cancellationToken)
+    {
+        var names = new SegmentNames(log.Name, Guid.NewGuid(), () => past, timeProvider);
+        var state = past.State;
+        using var blocks = new NativeBlocks();
+        var loader = new ChunkLoader(log, target, reader, blocks, ParallelReads, SegmentBytes);
+        var (portion, bytes) = (new List<(TopicPartition Key, Chunk Chunk)>(), 0L);
+        var all = InEntries(state).OrderBy(static one => (one.Chunk.Source.entryNumber, one.Chunk.BaseOffset));
+        foreach (var one in all)
+        {
+            portion.Add(one);
+            if ((bytes += one.Chunk.Length) >= SegmentBytes)
+            {
+                await MoveAsync();
+            }
+        }
+
+        await MoveAsync();
+        return await EndTransactionsAsync(state, ends, names.Next().Name, past.TimeMs, cancellationToken);
+
+        async Task MoveAsync()
+        {
+            var chunks = portion.ConvertAll(static one => one.Chunk);
+            var loaded = await patience.RunAsync(
+                () => loader.LoadAsync(chunks, memory: null, cancellationToken).AsTask(), cancellationToken);
+            var writer = new SegmentWriter(target, names, CompactionLimits.Default);
+            foreach (var run in Runs(portion))
+            {
+                var key = portion[run[0]].Key;
+                var startOffset = Shard.partition(key, state).LogStartOffset;
+                writer.Begin(run.Sum(index => (long)chunks[index].Length));
+                foreach (var index in run)
+                {
+                    ChunkLoader.Check(loaded[index]);
+                    writer.AddAll(loaded[index].Bytes, startOffset);
+                }
+
+                var replaced = new ChunksReplaced(
+                    key, chunks[run[0]].BaseOffset, chunks[run[^1]].LastOffset, [], writer.End(), [], 0, 0);
+                state = Shard.evolve(state, ShardEvent.NewChunksReplaced(replaced), new EntryContext(0, past.TimeMs));
+            }
+
+            if (writer.Length > 0)
+            {
+                await patience.DoAsync(() => writer.PutAsync(cancellationToken).AsTask(), cancellationToken);
+            }
+
+            OnMoved?.Invoke(bytes);
+            portion.Clear();
+            bytes = 0;
+        }
+    }
+
+    private static IEnumerable<(TopicPartition Key, Chunk Chunk)> InEntries(ShardState state) => state.Partitions
+        .SelectMany(static item => item.Value.Chunks, static (item, chunk) => (item.Key, Chunk: chunk))
+        .Where(static one => one.Chunk.Source.IsInlineEntry);
+
+    /// <summary>Groups the positions of chunks that follow one another in a partition.</summary>
+    private static IEnumerable<List<int>> Runs(List<(TopicPartition Key, Chunk Chunk)> portion)
+    {
+        foreach (var ofPartition in Enumerable.Range(0, portion.Count).GroupBy(index => portion[index].Key))
+        {
+            var run = new List<int>();
+            foreach (var index in ofPartition)
+            {
+                if (run.Count > 0 && portion[run[^1]].Chunk.LastOffset + 1 != portion[index].Chunk.BaseOffset)
+                {
+                    yield return run;
+                    run = [];
+                }
+
+                run.Add(index);
+            }
+
+            yield return run;
+        }
+    }
+
+    private async Task<ShardState> EndTransactionsAsync(
+        ShardState state, TransactionEnds ends, string name, long timeMs, CancellationToken cancellationToken)
+    {
+        var (markers, length) = (new List<ReadOnlyMemory<byte>>(), 0);
+        var ended = Restoration.endTransactions(ends, Store, timeMs, state);
+        if (length > 0)
+        {
+            var content = Sequences.Of(CollectionsMarshal.AsSpan(markers));
+            await patience.DoAsync(() => target.PutAsync(name, content, cancellationToken).AsTask(), cancellationToken);
+        }
+
+        return ended;
+
+        (string, int, int) Store(long producerId, short epoch, bool isCommit)
+        {
+            var bytes = MarkerBatch.BytesOf(producerId, epoch, isCommit, timeMs);
+            markers.Add(bytes);
+            length += bytes.Length;
+            return (name, length - bytes.Length, bytes.Length);
+        }
+    }
+}

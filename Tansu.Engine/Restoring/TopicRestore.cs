@@ -1,0 +1,316 @@
+using Tansu.Adapters.Stores;
+using Tansu.Adapters.Threads;
+using Tansu.Domain;
+using Tansu.Domain.Schemas;
+using Tansu.Engine.Compaction;
+using Tansu.Engine.Lake;
+using Tansu.Lake;
+using Tansu.Log;
+
+namespace Tansu.Engine.Restoring;
+
+/// <summary>The topic that an undelete or a restore makes.</summary>
+/// <param name="Topic">The new topic, with the configurations and partitions that its source had.</param>
+/// <param name="MomentMs">The moment, or the time of the deletion, in milliseconds since 1970.</param>
+/// <param name="Offsets">The number of offsets between the starts and the ends of all partitions.</param>
+/// <param name="Bytes">The stored size of the records.</param>
+/// <param name="CopiedBytes">The part of them that is still in entries of the log, and so is copied.</param>
+/// <param name="Groups">The groups that get offsets in the new topic.</param>
+/// <param name="Warnings">The differences to the source that the operator has to know, as sentences.</param>
+public sealed record TopicRestorePlan(
+    Topic Topic,
+    long MomentMs,
+    long Offsets,
+    long Bytes,
+    long CopiedBytes,
+    IReadOnlyList<string> Groups,
+    IReadOnlyList<string> Warnings);
+
+/// <summary>
+/// Makes a new topic from the past of another one. The new partitions refer to the old objects, so only records that
+/// were still in entries are copied. <see cref="TopicParts"/> plans all other state. Clients see the topic once all
+/// shards have their parts.
+/// </summary>
+internal sealed class TopicRestore
+{
+    /// <summary>A command has about this many index pages, or 64 times as many chunks and aborted ranges.</summary>
+    private const int PagesAtOnce = 64;
+
+    private readonly Cluster _cluster;
+    private readonly PastCluster _past;
+    private readonly ClusterOptions _options;
+    private readonly Topic _source;
+    private readonly Published<ShardState>[] _shards;
+    private readonly TransactionEnds _ends;
+    private readonly ReturnStep[] _steps;
+
+    /// <summary>Whether the restore undoes a deletion. An earlier moment of a deleted topic does not.</summary>
+    private readonly bool _isUndelete;
+
+    /// <summary>Whether this broker has to commit to the table, because the format level stores no origins.</summary>
+    private readonly bool _handsTableOver;
+
+    private TopicRestore(
+        Cluster cluster,
+        PastCluster past,
+        ClusterOptions options,
+        (Topic Topic, CatalogState Catalog, Published<ShardState>[] Shards, bool IsUndelete) source,
+        (string Name, long MomentMs) wanted,
+        RegistryState registry)
+    {
+        (_cluster, _past, _options) = (cluster, past, options);
+        (_source, _, _shards, _isUndelete) = source;
+        _ends = Cut.ends(_shards.Select(static one => one.State));
+        var topic = Restoration.renamed(TopicId.NewTopicId(Guid.NewGuid()), wanted.Name, _source);
+        var partitions = _shards.SelectMany(static one => one.State.Partitions)
+            .ToDictionary(static item => item.Key.Partition, static item => item.Value);
+        var ended = Array.ConvertAll(
+            _shards, one => Restoration.endTransactions(_ends, static (_, _, _) => ("", 0, 0), 0, one.State));
+        _steps = TopicParts.steps(new TopicReturn(
+            _source,
+            topic,
+            _isUndelete,
+            [.. Enumerable.Range(0, topic.PartitionCount)
+                .Select(n => partitions.GetValueOrDefault(n)?.HighWatermark ?? 0)],
+            Restoration.positions(topic, ended),
+            id => cluster.ShardOf(id).Replica.Current.State.Groups.GetValueOrDefault(id) ?? GroupModule.initial,
+            source.Catalog,
+            cluster.Catalog,
+            registry));
+        _handsTableOver = cluster.Catalog.Level < LakeRules.OriginsLevel && TableLake is not null;
+        Plan = new TopicRestorePlan(
+            TopicParts.topicAfter(_steps, topic),
+            wanted.MomentMs,
+            partitions.Values.Sum(static one => one.HighWatermark - one.LogStartOffset),
+            partitions.Values.Sum(PartitionModule.sizeBytes),
+            _shards.Sum(static one => PastRecords.BytesInEntries(one.State)),
+            [.. Positions.Select(static one => one.PositionsOf).Order(StringComparer.Ordinal)],
+            [.. _steps.OfType<ReturnStep.Warn>().Select(static step => step.text)]);
+    }
+
+    public TopicRestorePlan Plan { get; }
+
+    private IEnumerable<GroupPositions> Positions =>
+        _steps.OfType<ReturnStep.GivePositions>().Select(static step => step.positions);
+
+    private RecordOrigin[] Origins => _steps.OfType<ReturnStep.NoteOrigins>().Single().origins;
+
+    /// <summary>The lake of the source's table, or empty; null unless the new topic goes on with that table.</summary>
+    private string? TableLake => _steps.OfType<ReturnStep.ContinueTable>().SingleOrDefault()?.lakeUrl;
+
+    /// <summary>Reads the topic that had a name at a moment.</summary>
+    public static async Task<TopicRestore> OfMomentAsync(
+        Cluster cluster,
+        PastCluster past,
+        ClusterOptions options,
+        (string Source, string Name, long MomentMs) wanted,
+        CancellationToken cancellationToken)
+    {
+        var catalog = await past.ReadCatalogAsync(wanted.MomentMs, cluster.CatalogLog, [], cancellationToken);
+        var source = catalog.State.TopicsByName.GetValueOrDefault(wanted.Source) ?? throw new RestoreException(
+            $"there was no topic {wanted.Source} at {HistoryRules.momentText(wanted.MomentMs)}.");
+        var shards = await past.ReadShardsAsync(
+            wanted.MomentMs,
+            [.. cluster.Shards.Select(static shard => shard.Replica.Current)],
+            state => Restoration.only(source.Id, state),
+            cancellationToken);
+
+        // A quiet shard's state lasts from its last entry up to the moment.
+        var lasting = Array.ConvertAll(shards, one => one with { TimeMs = Math.Max(one.TimeMs, wanted.MomentMs) });
+        var registry = await cluster.Schemas.ReadAsync();
+        return new TopicRestore(
+            cluster, past, options, (source, catalog.State, lasting, false), (wanted.Name, wanted.MomentMs), registry);
+    }
+
+    /// <summary>Reads a deleted topic as each log had it last, so with every record that was acknowledged.</summary>
+    public static async Task<TopicRestore> OfDeletedAsync(
+        Cluster cluster,
+        PastCluster past,
+        ClusterOptions options,
+        DeletedTopic deleted,
+        string name,
+        CancellationToken cancellationToken)
+    {
+        var (id, atMs) = (deleted.DeletedId, deleted.DeletedAtMs);
+        var catalog = await (await past.CatalogAsync(cancellationToken)).ReadBeforeAsync(
+            atMs,
+            state => !state.History.DeletedTopics.Contains(deleted),
+            happened => happened is CatalogEvent.TopicDeleted { topicId: var one } && one.Equals(id),
+            cancellationToken);
+        var source = catalog.State.TopicsById.GetValueOrDefault(id) ?? throw PastCluster.Unreachable(atMs);
+        var shards = new Published<ShardState>[cluster.Shards.Count];
+        Array.Fill(shards, new Published<ShardState>(Shard.initial, 0, long.MaxValue));
+        foreach (var index in TopicRemoval.ShardsOf(past.Settings, [source]))
+        {
+            var read = await (await past.ShardAsync(index, cancellationToken)).ReadBeforeAsync(
+                atMs,
+                state => !state.RemovedTopics.ContainsKey(id),
+                happened => happened is ShardEvent.TopicRemoved { topicId: var one } && one.Equals(id),
+                cancellationToken);
+            shards[index] = read with { State = Restoration.only(id, read.State) };
+        }
+
+        var registry = await cluster.Schemas.ReadAsync();
+        return new TopicRestore(cluster, past, options, (source, catalog.State, shards, true), (name, atMs), registry);
+    }
+
+    /// <summary>Checks that the objects still exist, and that the catalog takes the topic. Changes nothing.</summary>
+    public async Task ValidateAsync()
+    {
+        if (_cluster.Shards.Zip(_shards).Any(static pair => pair.Second.State.Partitions.Count > 0
+            && pair.First.Replica.Current.State.ObjectsCollectedBeforeMs > pair.Second.TimeMs))
+        {
+            throw PastCluster.Unreachable(Plan.MomentMs);
+        }
+
+        await BeginAsync(validateOnly: true);
+        if (_handsTableOver
+            && (_options.Lake is not { } lake || (TableLake!.Length > 0 && TableLake != lake.Files.Url)))
+        {
+            throw TableUnreachable("this broker does not have its lake");
+        }
+    }
+
+    /// <summary>Makes the topic.</summary>
+    /// <param name="blobs">The store's objects.</param>
+    /// <param name="submit">Makes the write that creates the topic.</param>
+    /// <param name="onStep">Receives the present step, as words for the operator.</param>
+    /// <param name="cancellationToken">Abandons the restore.</param>
+    public async Task RunAsync(
+        IBlobStore blobs,
+        Func<CatalogCommand, TimeSpan, Task<CatalogReply>> submit,
+        Action<string> onStep,
+        CancellationToken cancellationToken)
+    {
+        await BeginAsync(validateOnly: false);
+        try
+        {
+            foreach (var shard in _cluster.Shards.Take(_shards.Length))
+            {
+                onStep($"restoring shard {shard.Index + 1} of {_shards.Length}");
+                await RestoreAsync(shard, blobs, cancellationToken);
+            }
+
+            onStep("restoring the offsets of groups");
+            foreach (var some in Positions.Chunk(PagesAtOnce))
+            {
+                await Task.WhenAll(some.Select(positions => _cluster.ShardOf(positions.PositionsOf).Replica.SubmitAsync(
+                    ShardCommand.NewRestorePositions(positions), Payload.None, _options.StoreTimeout)));
+            }
+
+            if (_handsTableOver)
+            {
+                onStep("handing the table over");
+                await HandTableOverAsync(cancellationToken);
+            }
+
+            var undeleted = _isUndelete ? _source.Id : TopicId.NewTopicId(Guid.Empty);
+            var finish = CatalogCommand.NewFinishRestore(Plan.Topic, undeleted, Origins, TableLake ?? "");
+            Require(await submit(finish, _options.StoreTimeout));
+        }
+        catch
+        {
+            // Housekeeping drops the partitions. It also gives the restore up if this write fails.
+            await _cluster.SubmitAsync(
+                CatalogCommand.NewAbandonRestore(Plan.Topic.Id), _options.StoreTimeout).Settled();
+            throw;
+        }
+    }
+
+    private static void Require(CatalogReply reply)
+    {
+        if (reply is CatalogReply.ChangeJudged { refusal: { IsSome: true, Value: var refusal } })
+        {
+            throw new RestoreException(refusal switch
+            {
+                Refusal.TopicAlreadyExists exists => $"the topic {exists.name} exists. Choose another name with --as.",
+                Refusal.InvalidTopicName { reason: var reason } => reason,
+                Refusal.InvalidConfig { reason: var reason } => reason,
+                Refusal.InvalidPartitions { reason: var reason } => reason,
+                Refusal.InvalidRequest { reason: var reason } => reason,
+                Refusal.FormatLevelTooLow { reason: var reason } => reason,
+                _ => "the catalog does not take the topic.",
+            });
+        }
+    }
+
+    private static RestoreException TableUnreachable(string reason) => new(
+        $"the topic has a table, and {reason}. Below format level {LakeRules.OriginsLevel} the restore must commit to "
+        + "the table. Ask a broker that can, run `tansu cluster upgrade`, or choose another name with --as.");
+
+    private async Task HandTableOverAsync(CancellationToken cancellationToken)
+    {
+        try
+        {
+            await TableJob.HandOverAsync(_options, Plan.Topic, Origins, cancellationToken);
+        }
+        catch (LakeException failure)
+        {
+            throw TableUnreachable(failure.Message.TrimEnd('.'));
+        }
+    }
+
+    private async Task BeginAsync(bool validateOnly)
+    {
+        var source = $"from {_source.Name} as of {HistoryRules.momentText(Plan.MomentMs)}";
+        var command = CatalogCommand.NewBeginRestore(Plan.Topic, source, validateOnly);
+        Require(await _cluster.SubmitAsync(command, _options.StoreTimeout));
+    }
+
+    /// <summary>Gives a shard its partitions.</summary>
+    private async Task RestoreAsync(ClusterShard shard, IBlobStore blobs, CancellationToken cancellationToken)
+    {
+        var past = _shards[shard.Index];
+        var log = (await _past.ShardAsync(shard.Index, cancellationToken)).Log;
+        var state = await new PastRecords(log, shard.Reader, blobs, StorePatience.None, _options.TimeProvider)
+            .DetachAsync(past, _ends, cancellationToken);
+        var (bounds, contents, weight) = (new List<PartitionBounds>(), new List<ChunksReplaced>(), 0);
+        foreach (var (old, partition) in state.Partitions.Where(item => _source.Has(item.Key.Partition)))
+        {
+            var key = new TopicPartition(Plan.Topic.Id, old.Partition);
+            bounds.Add(new PartitionBounds(
+                key, partition.LogStartOffset, partition.HighWatermark, [.. partition.AbortedTransactions]));
+            var leaves = shard.Reader.WalkAsync(
+                partition.Pages, page => page.LastOffset >= partition.LogStartOffset, cancellationToken);
+            await foreach (var pages in leaves.Chunk(PagesAtOnce))
+            {
+                var listed = await Task.WhenAll(
+                    pages.Select(page => shard.Reader.ListAsync(page, cancellationToken).AsTask()));
+                var references = References.Of(listed.SelectMany(static chunks => chunks)).ToArray();
+                var (first, last) = (pages[0].BaseOffset, pages[^1].LastOffset);
+                contents.Add(new ChunksReplaced(key, first, last, pages, [], references, partition.CleanedToOffset, 0));
+                await SubmitAsync(pages.Length * PagesAtOnce);
+            }
+
+            if (partition.Chunks is { IsEmpty: false } own)
+            {
+                contents.Add(new ChunksReplaced(
+                    key, own[0].BaseOffset, own.Last.LastOffset, [], [.. own], [], partition.CleanedToOffset, 0));
+            }
+
+            await SubmitAsync(1 + partition.Chunks.Count + partition.AbortedTransactions.Count);
+        }
+
+        await SubmitAsync(PagesAtOnce * PagesAtOnce);
+
+        async Task SubmitAsync(int more)
+        {
+            if ((weight += more) < PagesAtOnce * PagesAtOnce || bounds.Count + contents.Count == 0)
+            {
+                return;
+            }
+
+            var command = ShardCommand.NewRestorePartitions([.. bounds], [.. contents], past.TimeMs);
+            if (await shard.Replica.SubmitAsync(command, Payload.None, _options.StoreTimeout)
+                is not ShardReply.ReplacementsJudged { areMade: [true] })
+            {
+                throw shard.Replica.Current.State.RemovedTopics.ContainsKey(Plan.Topic.Id)
+                    ? new RestoreException(
+                        "the restore was given up: it has taken too long, or `tansu erase` has ended it.")
+                    : PastCluster.Unreachable(Plan.MomentMs);
+            }
+
+            (bounds, contents, weight) = ([], [], 0);
+        }
+    }
+}

@@ -1,0 +1,113 @@
+using System.Runtime.CompilerServices;
+using Tansu.Domain;
+
+namespace Tansu.Engine.Shares;
+
+/// <summary>
+/// Brings the requests of a share group's members to the broker that holds the locks of their partition, and takes the
+/// partition over if that broker is gone. See docs/internals/share-groups.md. Safe to use from any thread.
+/// </summary>
+public sealed class ShareCoordinator
+{
+    /// <summary>
+    /// A holder that cannot be asked loses a partition if it writes no event for this long while records wait.
+    /// </summary>
+    private static readonly TimeSpan Patience = ShareLockTable.SignOfLifeEvery * 2.5;
+
+    private readonly ShareOptions _options;
+    private readonly ShareLockTable _table;
+    private readonly ShareLinks? _links;
+
+    /// <summary>
+    /// The timestamps at which members began to wait for holders. Each event makes a new holder object.
+    /// </summary>
+    private readonly ConditionalWeakTable<ShareHolder, StrongBox<long>> _awaitedSince = [];
+
+    /// <summary>Makes the coordinator of a broker.</summary>
+    public ShareCoordinator(ShareOptions options)
+    {
+        ArgumentNullException.ThrowIfNull(options);
+        _options = options;
+        _table = new ShareLockTable(options);
+        _links = options.Peers is { } peers ? new ShareLinks(peers, _table) : null;
+    }
+
+    /// <summary>The settings of a group.</summary>
+    public ShareSettings SettingsOf(string groupId) => _options.SettingsOf(groupId);
+
+    /// <summary>The stored progress of a group in a partition; null before <see cref="BeginAsync"/>.</summary>
+    public SharePartition? Find(string groupId, TopicPartition partition) => _table.Find(groupId, partition);
+
+    /// <summary>
+    /// Begins a partition that is new to a group at this offset. Nothing happens if another broker was faster, if there
+    /// is no such share group, or if the store does not answer.
+    /// </summary>
+    public Task BeginAsync(string groupId, TopicPartition partition, long startOffset) =>
+        TakeAsync(groupId, partition, heardAtEntry: 0, startOffset);
+
+    /// <summary>Asks the partition's holder. Only a request for records makes this broker the holder.</summary>
+    public async Task<ShareAnswer> AskAsync(ShareAsk ask)
+    {
+        ArgumentNullException.ThrowIfNull(ask);
+        if (Find(ask.GroupId, ask.Partition) is not { } partition)
+        {
+            return ShareAnswer.Of(ShareOutcome.NotHolder);
+        }
+
+        var holder = partition.Holder.IsSome ? partition.Holder.Value : null;
+        if (holder is not null && _links is not null
+            && await _links.TryAskAsync(holder.HolderId, WithEnd(ask), _options.StoreTimeout) is { } answer)
+        {
+            return answer;
+        }
+
+        if (holder?.HolderId != _options.HolderId && ask.Wish is not null && (holder is null || IsLost(holder)))
+        {
+            await TakeAsync(ask.GroupId, ask.Partition, holder?.HeardAtEntry ?? 0, Absent.Offset);
+        }
+
+        return await _table.AskAsync(WithEnd(ask));
+    }
+
+    /// <summary>Makes the coordinator of a cluster that is being opened.</summary>
+    internal static ShareCoordinator Of(Cluster cluster, ClusterOptions options, bool isShared) => new(new ShareOptions
+    {
+        HolderId = cluster.Peers?.Self.Id ?? Guid.NewGuid(),
+        Peers = cluster.Peers,
+        NodeId = cluster.Self.Id,
+        ReplicaOf = groupId => cluster.ShardOf(groupId).Replica,
+        SettingsOf = groupId => ShareSettingsModule.ofGroup(options.GroupDefaults, cluster.Catalog.GroupConfigs, groupId),
+        IsShared = isShared,
+        IsLive = nodeId => cluster.Nodes.Contains(nodeId),
+        Wake = cluster.Waiters.Wake,
+        BuryAsync = new DeadLetters(cluster, options).BuryAsync,
+        LockBytes = options.StateBytes / 24,
+        TimeProvider = options.TimeProvider,
+    });
+
+    /// <summary>Does what is due after a test has moved the clock's date by this time.</summary>
+    internal Task SkipTimeAsync(TimeSpan time) => _table.SkipTimeAsync(time);
+
+    private ShareAsk WithEnd(ShareAsk ask) => ask with { EndEntry = _table.EndOf(ask.GroupId).Since(ask.AskedAt) };
+
+    private bool IsLost(ShareHolder holder)
+    {
+        var since = _awaitedSince.GetValue(holder, _ => new StrongBox<long>(_options.TimeProvider.GetTimestamp()));
+        return !_options.IsShared
+            || _options.IsGone(holder.HolderId, holder.HolderNodeId)
+            || _options.TimeProvider.GetElapsedTime(since.Value) >= Patience;
+    }
+
+    private async Task TakeAsync(string groupId, TopicPartition partition, long heardAtEntry, long startOffset)
+    {
+        try
+        {
+            await _table.SubmitAsync(
+                groupId, ShareCommand.NewTake(partition, _options.HolderId, _options.NodeId, heardAtEntry, startOffset));
+        }
+        catch (Exception failure) when (ShareLockTable.IsAway(failure))
+        {
+            // The member gets no records now, and its next fetch tries again.
+        }
+    }
+}

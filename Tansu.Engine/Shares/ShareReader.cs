@@ -1,0 +1,155 @@
+using Microsoft.FSharp.Collections;
+using Tansu.Codec;
+using Tansu.Codec.Records;
+using Tansu.Domain;
+using Tansu.Engine.Reading;
+
+namespace Tansu.Engine.Shares;
+
+/// <summary>
+/// Acquires records of one partition for a member, and reads their batches. Locks are taken by offset before anything
+/// is read, so the holder reads nothing. Acquired offsets that are not sent are given back.
+/// </summary>
+/// <param name="shares">The broker's coordinator.</param>
+/// <param name="member">A request that names the group, the member and the partition, and says when it came.</param>
+/// <param name="reader">The reader of the partition's shard.</param>
+/// <param name="log">The partition's state, which stays the same throughout.</param>
+/// <param name="readsCommitted">Whether records of open and aborted transactions are hidden.</param>
+public sealed class ShareReader(ShareCoordinator shares, ShareAsk member, RecordsReader reader, Partition log, bool readsCommitted)
+{
+    private readonly long _endOffset = readsCommitted ? PartitionModule.lastStableOffset(log) : log.HighWatermark;
+
+    /// <summary>The records that are locked for the member, with the number of this delivery.</summary>
+    public FSharpList<ShareRange> Acquired { get; private set; } = [];
+
+    private ShareRange LastAcquired => ListModule.Last(Acquired);
+
+    /// <summary>Locks the first free records. Asks no holder if the group has finished all records.</summary>
+    /// <param name="maxRecords">The most records.</param>
+    public async ValueTask<ShareOutcome> AcquireAsync(int maxRecords)
+    {
+        if (shares.Find(member.GroupId, member.Partition) is not { } progress
+            || SharePartitionModule.unfinished(log.LogStartOffset, _endOffset, progress).IsEmpty)
+        {
+            return ShareOutcome.Done;
+        }
+
+        var wish = new ShareWish(log.LogStartOffset, _endOffset, maxRecords, Absent.Offset);
+        (var outcome, Acquired) = await shares.AskAsync(member with { Wish = wish });
+        return outcome;
+    }
+
+    /// <summary>The memory that reading will take. A chunk is always read as a whole.</summary>
+    public long BytesToHold(int maxBytes)
+    {
+        if (PartitionModule.pagesBefore(Acquired.Head.First, log) is var page && page < log.Pages.Count)
+        {
+            return Math.Min(log.Pages[page].RecordBytes, (long)maxBytes + CompactionLimits.Default.MaxChunkBytes);
+        }
+
+        long bytes = 1;
+        var last = LastAcquired.Last;
+        for (var index = log.Chunks.IndexOf(Acquired.Head.First);
+            index < log.Chunks.Count && log.Chunks[index].BaseOffset <= last && bytes <= maxBytes;
+            index++)
+        {
+            bytes += log.Chunks[index].Length;
+        }
+
+        return bytes;
+    }
+
+    /// <summary>
+    /// Reads the batches of the acquired records. Afterwards <see cref="Acquired"/> has only the records in them.
+    /// </summary>
+    /// <param name="limits">Limits for the number of bytes.</param>
+    /// <param name="wantsWholeBatches">Whether the member wants the rest of the last batch too.</param>
+    /// <param name="lease">Protects the returned bytes until it is disposed.</param>
+    /// <param name="cancellationToken">Abandons the read.</param>
+    /// <remarks>Fails as <see cref="RecordsReader"/> does. The caller then calls <see cref="GiveBackAsync"/>.</remarks>
+    public async ValueTask<RecordBytes> ReadAsync(
+        ReadLimits limits, bool wantsWholeBatches, RecordLease lease, CancellationToken cancellationToken)
+    {
+        var (first, last) = (Acquired.Head.First, LastAcquired);
+        var read = await reader.ReadAsync(log, first, last.Last + 1, limits, lease, cancellationToken);
+        var readBelow = first;
+        if (read.Length == 0 && limits.AtLeastOneBatch)
+        {
+            // Compaction has removed all these records. The gap may be far longer, and ends at the next batch.
+            var next = await reader.ReadAsync(log, first, _endOffset, new ReadLimits(1, true), lease, cancellationToken);
+            readBelow = RecordBatchHeader.TryRead(next[0].Span, out var header) ? header.BaseOffset : _endOffset;
+        }
+
+        var (records, batches) = Visible(read, ref readBelow);
+        if (wantsWholeBatches && last.Deliveries == 1 && batches is [.., var final] && final.Last > last.Last)
+        {
+            var wish = new ShareWish(log.LogStartOffset, final.Last + 1, int.MaxValue, last.Last + 1);
+            var rest = await shares.AskAsync(member with { Wish = wish });
+            Acquired = ShareRangeModule.overlay(Acquired, rest.Acquired);
+        }
+
+        await KeepAsync(ShareLocks.deliver(Acquired, ListModule.OfSeq(batches), readBelow));
+        return records;
+    }
+
+    /// <summary>Gives all acquired records back. Their delivery does not count.</summary>
+    public ValueTask GiveBackAsync() => KeepAsync(ShareLocks.deliver(Acquired, [], 0));
+
+    private async ValueTask KeepAsync(ShareDelivery delivery)
+    {
+        Acquired = delivery.Delivered;
+        if (delivery.Undelivered.Length > 0 || !delivery.GapsFound.IsEmpty)
+        {
+            await shares.AskAsync(member with { Acknowledgements = delivery.Undelivered, Gaps = delivery.GapsFound });
+        }
+    }
+
+    /// <summary>
+    /// The batches with acquired records, and the offsets of all read batches that the group may see.
+    /// </summary>
+    private (RecordBytes Records, List<ShareRange> Batches) Visible(RecordBytes read, ref long readBelow)
+    {
+        var aborted = readsCommitted ? PartitionModule.abortedBetween(Acquired.Head.First, LastAcquired.Last + 1, log) : [];
+        var (slices, batches, rest) = (new List<ReadOnlyMemory<byte>>(), new List<ShareRange>(), Acquired);
+        for (var index = 0; index < read.Count; index++)
+        {
+            var (start, end) = (0, -1);
+            foreach (var batch in new RecordBatches(read[index]))
+            {
+                var header = batch.Header;
+                readBelow = header.LastOffset + 1;
+                if (header.IsControl || header.RecordCount == 0 || (header.IsTransactional && IsAborted(header, aborted)))
+                {
+                    continue;
+                }
+
+                batches.Add(new ShareRange(header.BaseOffset, header.LastOffset, 0));
+                while (!rest.IsEmpty && rest.Head.Last < header.BaseOffset)
+                {
+                    rest = rest.Tail;
+                }
+
+                if (!rest.IsEmpty && rest.Head.First <= header.LastOffset)
+                {
+                    // Neighbouring batches stay one slice.
+                    if (batch.Position == end)
+                    {
+                        slices.RemoveAt(slices.Count - 1);
+                    }
+                    else
+                    {
+                        start = batch.Position;
+                    }
+
+                    end = batch.Position + batch.TotalLength;
+                    slices.Add(read[index][start..end]);
+                }
+            }
+        }
+
+        return (new RecordBytes([.. slices], slices.Count), batches);
+    }
+
+    private static bool IsAborted(RecordBatchHeader header, AbortedTransaction[] aborted) => Array.Exists(
+        aborted, one => one.ProducerId == header.ProducerId && one.FirstOffset <= header.LastOffset && header.BaseOffset < one.LastOffset);
+}

@@ -1,0 +1,56 @@
+using Tansu.Domain;
+using Tansu.Log;
+
+namespace Tansu.Engine.Transactions;
+
+/// <summary>
+/// Hands out producer ids from blocks that the catalog has reserved for this broker. The rest of a block is lost when
+/// the broker ends, because ids are plentiful and writes are not.
+/// </summary>
+public sealed class ProducerIdSource
+{
+    private readonly Replica<CatalogState, CatalogCommand, CatalogEvent, CatalogReply> _catalog;
+    private readonly int _blockSize;
+    private readonly Lock _lock = new();
+    private Task _reserving = Task.CompletedTask;
+    private long _next;
+    private long _end;
+
+    internal ProducerIdSource(Replica<CatalogState, CatalogCommand, CatalogEvent, CatalogReply> catalog, int blockSize)
+    {
+        _catalog = catalog;
+        _blockSize = blockSize;
+    }
+
+    /// <summary>Returns a producer id that nobody else has or will get.</summary>
+    /// <exception cref="TimeoutException">A new block was needed, and the store did not answer in time.</exception>
+    public async ValueTask<long> NextAsync(TimeSpan timeout)
+    {
+        while (true)
+        {
+            Task reserving;
+            lock (_lock)
+            {
+                if (_next < _end)
+                {
+                    return _next++;
+                }
+
+                // Simultaneous callers share one write, and its failure.
+                reserving = _reserving = _reserving.IsCompleted ? ReserveAsync(timeout) : _reserving;
+            }
+
+            await reserving;
+        }
+    }
+
+    private async Task ReserveAsync(TimeSpan timeout)
+    {
+        var command = CatalogCommand.NewAllocateProducerIds(_blockSize);
+        var block = (CatalogReply.ProducerIdBlock)await _catalog.SubmitAsync(command, Payload.None, timeout);
+        lock (_lock)
+        {
+            (_next, _end) = (block.firstProducerId, block.firstProducerId + block.count);
+        }
+    }
+}

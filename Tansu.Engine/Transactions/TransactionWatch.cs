@@ -1,0 +1,289 @@
+using System.Collections.Immutable;
+using System.Runtime.ExceptionServices;
+using Tansu.Adapters.Stores;
+using Tansu.Adapters.Threads;
+using Tansu.Domain;
+using Tansu.Log;
+
+namespace Tansu.Engine.Transactions;
+
+/// <summary>
+/// Aborts transactions that were open for too long, and finishes decided ones that another broker has left. Searches in
+/// memory, and uses the store only if there is something to do.
+/// </summary>
+internal sealed class TransactionWatch : IAsyncDisposable
+{
+    private readonly TransactionCoordinator _coordinator;
+    private readonly IReadOnlyList<Replica<ShardState, ShardCommand, ShardEvent, ShardReply>> _shards;
+    private readonly TransactionCoordinatorOptions _options;
+    private readonly CancellationTokenSource _stopping = new();
+    private readonly Task _loop;
+
+    /// <summary>Keeps the loop's search apart from that of <see cref="SkipTimeAsync"/>.</summary>
+    private readonly Lock _searching = new();
+
+    /// <summary>For each shard, its transactions as last searched; null if one of them has to end.</summary>
+    private readonly Dictionary<int, ImmutableDictionary<string, Transaction>?> _idle = [];
+
+    /// <summary>
+    /// For each shard, the state that was last searched for open transactions without a known coordinator.
+    /// </summary>
+    private readonly Dictionary<int, Published<ShardState>> _learned = [];
+
+    /// <summary>
+    /// Transactions that are open or half ended. Their time counts from when this broker first saw them so, by its own
+    /// clock. The stored start time is from another broker's clock, which may be wrong.
+    /// </summary>
+    private Dictionary<string, Seen> _seen = [];
+
+    /// <summary>
+    /// Transactions that are open in a partition or group, but not at their transactional id, as far as this broker
+    /// knows. The value is when that was found, or when the logs were last read because of it.
+    /// </summary>
+    private Dictionary<(long ProducerId, long Number), long> _unknown = [];
+
+    /// <summary>The sum of all skipped time, in ticks of the clock's timestamps.</summary>
+    private long _skippedTicks;
+
+    public TransactionWatch(
+        TransactionCoordinator coordinator,
+        IReadOnlyList<Replica<ShardState, ShardCommand, ShardEvent, ShardReply>> shards,
+        TransactionCoordinatorOptions options)
+    {
+        _coordinator = coordinator;
+        _shards = shards;
+        _options = options;
+        _loop = RunAsync();
+    }
+
+    /// <summary>Begins nothing more. Running commands end when the replicas stop.</summary>
+    public void Stop() => _stopping.Cancel();
+
+    public async ValueTask DisposeAsync()
+    {
+        Stop();
+        await _loop;
+        _stopping.Dispose();
+    }
+
+    /// <summary>Searches all shards once, and ends what has to end.</summary>
+    public async Task LookAsync()
+    {
+        if (_options.IsShared)
+        {
+            await LearnAsync();
+        }
+
+        var (now, seen) = Search();
+
+        // End the longest overdue ones first, in an order that is the same in every process. A failure must not keep
+        // the others waiting.
+        ExceptionDispatchInfo? first = null;
+        foreach (var (transactionalId, one, _) in seen
+            .Select(item => (item.Key, item.Value, Overdue: _options.TimeProvider.GetElapsedTime(item.Value.At, now) - Patience(item.Value)))
+            .Where(item => IsItsTurn(item.Value.Shard, item.Overdue))
+            .OrderByDescending(static item => item.Overdue)
+            .ThenBy(static item => item.Key, StringComparer.Ordinal))
+        {
+            if (_stopping.IsCancellationRequested)
+            {
+                return;
+            }
+
+            try
+            {
+                await (one.IsPrepared
+                    ? _coordinator.FinishAsync(transactionalId, _options.StoreTimeout)
+                    : _coordinator.TimeOutAsync(transactionalId, one.Transaction, _options.StoreTimeout));
+            }
+            catch (Exception failure) when (failure is not StoreRefusedException)
+            {
+                first ??= ExceptionDispatchInfo.Capture(failure);
+            }
+        }
+
+        first?.Throw();
+    }
+
+    /// <summary>Makes every open transaction older by this time, and ends what has to end.</summary>
+    public Task SkipTimeAsync(TimeSpan time)
+    {
+        lock (_searching)
+        {
+            // The time of a transaction counts from the first search that finds it.
+            Search();
+            _skippedTicks += (long)(time.TotalSeconds * _options.TimeProvider.TimestampFrequency);
+        }
+
+        return LookAsync();
+    }
+
+    private (long Now, Dictionary<string, Seen> Seen) Search()
+    {
+        lock (_searching)
+        {
+            var now = _options.TimeProvider.GetTimestamp() + _skippedTicks;
+            var seen = new Dictionary<string, Seen>();
+            for (var shard = 0; shard < _shards.Count; shard++)
+            {
+                Look(shard, now, seen);
+            }
+
+            _seen = seen;
+            return (now, seen);
+        }
+    }
+
+    private async Task RunAsync()
+    {
+        string? told = null;
+        while (!_stopping.IsCancellationRequested)
+        {
+            await Task.Delay(_options.LookInterval, _options.TimeProvider, _stopping.Token).Settled();
+            try
+            {
+                await LookAsync();
+                told = null;
+            }
+            catch (StoreRefusedException)
+            {
+                // The replica's loop has ended for the same reason, and ends the broker.
+                return;
+            }
+#pragma warning disable CA1031 // Try again after any failure, or transactions would stay open.
+            catch (Exception failure)
+#pragma warning restore CA1031
+            {
+                var text = $"ending transactions goes on later: {Failures.Describe(failure)}";
+                if (text != told)
+                {
+                    // Report each failure once, not every second.
+                    told = text;
+                    _options.OnNotice?.Invoke(text);
+                }
+            }
+        }
+    }
+
+    /// <summary>
+    /// Reads the logs if a transaction has been open for some time and its transactional id is unknown. The broker that
+    /// served that id may be gone, and no other may ever read its log. Then read_committed consumers of other shards
+    /// would wait for ever.
+    /// </summary>
+    private async Task LearnAsync()
+    {
+        var isUnchanged = _unknown.Count == 0;
+        for (var shard = 0; shard < _shards.Count; shard++)
+        {
+            var current = _shards[shard].Current;
+            isUnchanged &= ReferenceEquals(current, _learned.GetValueOrDefault(shard));
+            _learned[shard] = current;
+        }
+
+        if (isUnchanged)
+        {
+            return;
+        }
+
+        var now = _options.TimeProvider.GetTimestamp();
+        var isLate = false;
+        var unknown = new Dictionary<(long ProducerId, long Number), long>();
+        foreach (var one in OpenAndUnknown())
+        {
+            var since = _unknown.GetValueOrDefault(one, now);
+            var isLongSince = _options.TimeProvider.GetElapsedTime(since, now) >= _options.ForeignDelay;
+            isLate |= isLongSince;
+            unknown[one] = isLongSince ? now : since;
+        }
+
+        _unknown = unknown;
+        for (var shard = 0; isLate && shard < _shards.Count; shard++)
+        {
+            await (_shards[shard].IsRead ? _shards[shard].CatchUpAsync(_options.StoreTimeout) : Task.CompletedTask);
+        }
+    }
+
+    private HashSet<(long ProducerId, long Number)> OpenAndUnknown()
+    {
+        var open = new HashSet<(long ProducerId, long Number)>();
+        for (var shard = 0; shard < _shards.Count; shard++)
+        {
+            var state = _shards[shard].Current.State;
+            foreach (var (_, partition) in state.Partitions)
+            {
+                foreach (var (producerId, transaction) in partition.OpenTransactions)
+                {
+                    open.Add((producerId, transaction.Number));
+                }
+            }
+
+            foreach (var (_, group) in state.Groups)
+            {
+                foreach (var (producerId, transaction) in group.Transactions)
+                {
+                    if (!transaction.Offsets.IsEmpty)
+                    {
+                        open.Add((producerId, transaction.Number));
+                    }
+                }
+            }
+        }
+
+        for (var shard = 0; open.Count > 0 && shard < _shards.Count; shard++)
+        {
+            foreach (var (_, transaction) in _shards[shard].Current.State.Transactions)
+            {
+                if (TransactionModule.isOngoing(transaction) || TransactionModule.isPrepared(transaction))
+                {
+                    open.Remove((transaction.ProducerId, transaction.Number));
+                }
+            }
+        }
+
+        return open;
+    }
+
+    private void Look(int shard, long now, Dictionary<string, Seen> seen)
+    {
+        var transactions = _shards[shard].Current.State.Transactions;
+        if (ReferenceEquals(transactions, _idle.GetValueOrDefault(shard)))
+        {
+            return;
+        }
+
+        var isIdle = true;
+        foreach (var (transactionalId, transaction) in transactions)
+        {
+            if (TransactionModule.isOngoing(transaction) || TransactionModule.isPrepared(transaction))
+            {
+                isIdle = false;
+                var found = new Seen(shard, transaction, now);
+                seen.Add(
+                    transactionalId,
+                    _seen.TryGetValue(transactionalId, out var before) && before.IsSame(found) ? found with { At = before.At } : found);
+            }
+        }
+
+        _idle[shard] = isIdle ? transactions : null;
+    }
+
+    private TimeSpan Patience(Seen seen) =>
+        seen.IsPrepared ? _options.EndingPatience : TimeSpan.FromMilliseconds(seen.Transaction.TimeoutMs);
+
+    /// <summary>
+    /// Whether this broker should end an overdue transaction. Asks for the shard's leader last, since that is computed
+    /// each time.
+    /// </summary>
+    private bool IsItsTurn(int shard, TimeSpan overdue) =>
+        overdue >= _options.ForeignDelay || (overdue >= TimeSpan.Zero && _options.IsLeaderOf(shard));
+
+    private readonly record struct Seen(int Shard, Transaction Transaction, long At)
+    {
+        public bool IsPrepared => TransactionModule.isPrepared(Transaction);
+
+        public bool IsSame(Seen other) =>
+            Transaction.ProducerId == other.Transaction.ProducerId
+            && Transaction.Number == other.Transaction.Number
+            && IsPrepared == other.IsPrepared;
+    }
+}

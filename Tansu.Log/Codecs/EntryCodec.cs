@@ -1,0 +1,153 @@
+using Tansu.Adapters.Stores;
+using Tansu.Codec;
+using Tansu.Codec.Storage;
+
+namespace Tansu.Log;
+
+/// <summary>A decoded entry.</summary>
+internal sealed record Entry<TEvent>(CommitId CommitId, long TimeMs, IReadOnlyList<TEvent> Events, string? LinkAddress)
+{
+    /// <summary>The encoded state with which a restore or a fork has replaced the log's; otherwise null.</summary>
+    public ReadOnlyMemory<byte>? Restored { get; init; }
+}
+
+/// <summary>
+/// Encodes and decodes heads of entries, and snapshots. A head is a <see cref="LevelMark"/>, an
+/// <see cref="EntryHeader"/>, the events, and a <see cref="HeadChecksum"/>. A snapshot is a <see cref="LevelMark"/>, a
+/// <see cref="SnapshotHeader"/>, and the state.
+/// </summary>
+internal sealed class EntryCodec<TState, TEvent>(ILogCodec<TState, TEvent> codec, string logName)
+{
+    /// <summary>
+    /// The longest array in a stored message. Higher than in requests: the log would be lost if a broker could write an
+    /// array that brokers refuse to read.
+    /// </summary>
+    internal const int MaxStoredElements = 100_000_000;
+
+    /// <summary>
+    /// Encodes a head at the level of the state after its events. So older brokers cannot read the entry that raises
+    /// the level, and never append after it.
+    /// </summary>
+    public ReadOnlyMemory<byte> EncodeEntry(
+        CommitId commitId, long timeMs, List<TEvent> events, TState after, string? linkAddress = null)
+    {
+        var level = codec.LevelOf(after);
+        using var writer = Begin(level, commitId, timeMs, events.Count, linkAddress);
+        foreach (var happened in events)
+        {
+            codec.WriteEvent(writer, level, happened);
+        }
+
+        return HeadChecksum.Seal(writer, level);
+    }
+
+    /// <summary>Encodes a head that replaces the log's whole state.</summary>
+    public ReadOnlyMemory<byte> EncodeRestored(CommitId commitId, long timeMs, TState state)
+    {
+        var level = codec.LevelOf(state);
+        using var content = new KafkaWriter();
+        codec.WriteState(content, state);
+        using var writer = Begin(level, commitId, timeMs, eventCount: 1, linkAddress: null);
+        EventFrame.WriteRestored(writer, level, content.ToArray());
+        return HeadChecksum.Seal(writer, level);
+    }
+
+    /// <summary>The state with which an entry replaces the log's; null for an ordinary entry.</summary>
+    /// <exception cref="StoreRefusedException">A newer Tansu wrote the state.</exception>
+    public TState? RestoredBy(Entry<TEvent> entry, long number)
+    {
+        if (entry.Restored is not { } content)
+        {
+            return default;
+        }
+
+        try
+        {
+            var reader = new KafkaReader(content, MaxStoredElements);
+            return codec.ReadState(ref reader);
+        }
+        catch (KafkaFormatException malformed)
+        {
+            throw Unreadable(number, malformed);
+        }
+    }
+
+    /// <exception cref="StoreRefusedException">The entry is damaged, or a newer Tansu wrote it.</exception>
+    public Entry<TEvent> DecodeEntry(EntryHead head)
+    {
+        try
+        {
+            var reader = new KafkaReader(HeadChecksum.Open(head.Head), MaxStoredElements);
+            LevelMark.Read(ref reader);
+            var header = EntryHeader.Read(ref reader, EntryHeader.HighestVersion);
+            var events = new List<TEvent>(Math.Clamp(header.EventCount, 0, reader.Remaining));
+            var restored = header.EventCount == 1 ? EventFrame.ReadRestored(ref reader) : null;
+            for (var index = 0; index < header.EventCount && restored is null; index++)
+            {
+                events.Add(codec.ReadEvent(ref reader));
+            }
+
+            reader.RequireEnd();
+            var commitId = new CommitId(header.WriterNonce, header.CommitNumber);
+            return new Entry<TEvent>(commitId, header.TimeMs, events, header.LinkAddress)
+            {
+                Restored = restored?.State,
+            };
+        }
+        catch (KafkaFormatException malformed)
+        {
+            throw Unreadable(head.Number, malformed);
+        }
+    }
+
+    /// <returns>The writer that holds the snapshot. The caller disposes it.</returns>
+    public KafkaWriter EncodeSnapshot(Published<TState> published)
+    {
+        var writer = new KafkaWriter();
+        LevelMark.Write(writer, codec.LevelOf(published.State));
+        new SnapshotHeader { EntryNumber = published.EntryNumber, TimeMs = published.TimeMs }.Write(writer, SnapshotHeader.HighestVersion);
+        codec.WriteState(writer, published.State);
+        return writer;
+    }
+
+    /// <exception cref="KafkaFormatException">The snapshot cannot be used.</exception>
+    public Published<TState> DecodeSnapshot(ReadOnlyMemory<byte> content)
+    {
+        var reader = new KafkaReader(content, MaxStoredElements);
+        LevelMark.Read(ref reader);
+        var header = SnapshotHeader.Read(ref reader, SnapshotHeader.HighestVersion);
+        try
+        {
+            var state = codec.ReadState(ref reader);
+            reader.RequireEnd();
+            return new Published<TState>(state, header.EntryNumber, header.TimeMs);
+        }
+        catch (ArgumentException damage)
+        {
+            // A key occurs twice, which the state's dictionaries refuse.
+            throw new KafkaFormatException(damage.Message, damage);
+        }
+    }
+
+    private static KafkaWriter Begin(int level, CommitId commitId, long timeMs, int eventCount, string? linkAddress)
+    {
+        var writer = new KafkaWriter();
+        LevelMark.Write(writer, level);
+        var header = new EntryHeader
+        {
+            WriterNonce = commitId.WriterNonce,
+            CommitNumber = commitId.CommitNumber,
+            TimeMs = timeMs,
+            EventCount = eventCount,
+            LinkAddress = linkAddress,
+        };
+        header.Write(writer, EntryHeader.HighestVersion);
+        return writer;
+    }
+
+    private StoreRefusedException Unreadable(long number, KafkaFormatException malformed) => new(
+        $"entry {number} of log {logName} cannot be read: {malformed.Message.TrimEnd('.')}. "
+        + "Either a newer version of Tansu wrote it (start that version), or it is damaged (restore the store from a "
+        + "backup).",
+        malformed);
+}

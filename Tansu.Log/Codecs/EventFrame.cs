@@ -1,0 +1,60 @@
+using Tansu.Codec;
+using Tansu.Codec.Storage;
+
+namespace Tansu.Log;
+
+/// <summary>
+/// Writes and reads a stored message: one byte for its version, then the message. An event has one more byte before
+/// that, for its type. The version is the newest one that the log's format level allows.
+/// </summary>
+internal static class EventFrame
+{
+    /// <summary>The type of the event that replaces the whole state. It is the same in all logs.</summary>
+    private const sbyte StateRestored = 96;
+
+    public static void WriteRestored(KafkaWriter writer, int level, ReadOnlyMemory<byte> state) =>
+        Write(writer, level, StateRestored, new StateRestoredEvent { State = state });
+
+    /// <summary>Reads the next event if it replaces the whole state; otherwise null.</summary>
+    public static StateRestoredEvent? ReadRestored(ref KafkaReader reader)
+    {
+        var ahead = reader;
+        if (ahead.Remaining == 0 || ahead.ReadInt8() != StateRestored)
+        {
+            return null;
+        }
+
+        reader = ahead;
+        return Read<StateRestoredEvent>(ref reader);
+    }
+
+    public static void Write<T>(KafkaWriter writer, int level, sbyte type, T message)
+        where T : IStoredMessage<T>
+    {
+        writer.WriteInt8(type);
+        WriteVersioned(writer, level, message);
+    }
+
+    /// <exception cref="InvalidOperationException">
+    /// The level has no such message. A rule has forgotten to refuse its command.
+    /// </exception>
+    public static void WriteVersioned<T>(KafkaWriter writer, int level, T message)
+        where T : IStoredMessage<T>
+    {
+        var version = T.HighestVersion;
+        while (T.FormatLevels[version] > level)
+        {
+            if (--version < 0)
+            {
+                throw new InvalidOperationException($"{typeof(T).Name} cannot be stored at format level {level}");
+            }
+        }
+
+        writer.WriteInt8((sbyte)version);
+        message.Write(writer, version);
+    }
+
+    /// <exception cref="KafkaFormatException">The version is unknown or the bytes are damaged.</exception>
+    public static T Read<T>(ref KafkaReader reader)
+        where T : IMessage<T> => T.Read(ref reader, reader.ReadInt8());
+}

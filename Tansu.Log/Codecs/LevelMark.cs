@@ -1,0 +1,52 @@
+using System.Text;
+using Tansu.Codec;
+using Tansu.Domain;
+
+namespace Tansu.Log;
+
+/// <summary>
+/// The beginning of each entry's head and each snapshot: the format level in 16 bits, and from level 2 on the first
+/// version of Tansu that reads it. The mark keeps this form at all later levels, so that old brokers can say which
+/// version they need.
+/// </summary>
+internal static class LevelMark
+{
+    private const int MaxVersionLength = 20;
+
+    public static void Write(KafkaWriter writer, int level)
+    {
+        writer.WriteInt16((short)level);
+        if (level > FormatLevel.Lowest)
+        {
+            writer.WriteString(FormatLevel.firstVersion(level), compact: true);
+        }
+    }
+
+    /// <returns>The level.</returns>
+    /// <exception cref="KafkaFormatException">
+    /// The level is too high for this program, or the bytes are damaged.
+    /// </exception>
+    public static int Read(ref KafkaReader reader)
+    {
+        var level = reader.ReadInt16();
+        return Require(level, level > FormatLevel.Lowest ? reader.ReadBytes(compact: true).Span : []);
+    }
+
+    /// <summary>Checks that this program reads a level that it has found in the store.</summary>
+    /// <returns>The level.</returns>
+    /// <exception cref="KafkaFormatException">
+    /// The level is too high for this program, or the bytes are damaged.
+    /// </exception>
+    public static int Require(int level, ReadOnlySpan<byte> firstVersion)
+    {
+        if (level is >= FormatLevel.Lowest and <= FormatLevel.Highest)
+        {
+            return level;
+        }
+
+        var text = firstVersion.Length <= MaxVersionLength ? Encoding.ASCII.GetString(firstVersion) : "";
+        throw new KafkaFormatException(level > FormatLevel.Highest && Version.TryParse(text, out var version)
+            ? $"it has format level {level}, which needs Tansu {version} or later"
+            : $"its format version is {level} and this version of Tansu knows {FormatLevel.Lowest} to {FormatLevel.Highest}");
+    }
+}

@@ -1,0 +1,337 @@
+using Tansu.Adapters.Stores;
+using Tansu.Adapters.Threads;
+using Tansu.Domain;
+
+namespace Tansu.Log;
+
+/// <summary>
+/// The state of one log as this broker knows it. All entries that the loop reads or appends go through here into the
+/// published state. Other threads may use only <see cref="Current"/>, the writers and the times.
+/// </summary>
+internal sealed class LogFold<TState, TCommand, TEvent, TReply>
+    where TState : class
+{
+    /// <summary>
+    /// A start ends with a read that brings fewer entries. On a shared log the state may always be a little behind, and
+    /// another read to be sure would cost every start a round trip.
+    /// </summary>
+    private const int FullRead = 16;
+
+    /// <summary>Attempts to find a snapshot that must exist, before the log counts as damaged.</summary>
+    private const int MaxSnapshotLooks = 10;
+
+    private readonly IEventLog _log;
+    private readonly IDecider<TState, TCommand, TEvent, TReply> _decider;
+    private readonly ICommitObserver<TEvent> _observer;
+    private readonly EntryCodec<TState, TEvent> _codec;
+    private readonly SnapshotKeeper<TState, TEvent> _snapshots;
+    private readonly ReplicaOptions _options;
+    private volatile Published<TState> _current;
+    private long _confirmedAt;
+    private long _endSeenAt;
+    private long _lastOfOthers;
+    private volatile WriterOfEntry _writer = new(Guid.Empty, null);
+
+    public LogFold(
+        IEventLog log,
+        IDecider<TState, TCommand, TEvent, TReply> decider,
+        ICommitObserver<TEvent> observer,
+        EntryCodec<TState, TEvent> codec,
+        ReplicaOptions options)
+    {
+        _log = log;
+        _decider = decider;
+        _observer = observer;
+        _codec = codec;
+        _options = options;
+        _snapshots = new SnapshotKeeper<TState, TEvent>(log, codec, decider.OldestEntry, () => Current, options);
+        _current = new Published<TState>(decider.Initial, 0, 0);
+        ProvenEnd = new ProvenEnd(options.TimeProvider);
+    }
+
+    /// <summary>The newest state that the store is known to hold.</summary>
+    public Published<TState> Current => _current;
+
+    /// <summary>
+    /// The timestamp of the last moment at which <see cref="Current"/> was known to include the whole log.
+    /// </summary>
+    public long ConfirmedAt => Interlocked.Read(ref _confirmedAt);
+
+    /// <summary>Like <see cref="ConfirmedAt"/>, but failed reads (<see cref="Postpone"/>) do not count.</summary>
+    public long EndSeenAt => Interlocked.Read(ref _endSeenAt);
+
+    /// <summary>The newest proof of where the log has ended.</summary>
+    public ProvenEnd ProvenEnd { get; }
+
+    /// <summary>The number of the last entry that another broker has appended, or may have.</summary>
+    public long LastOfOthers => Interlocked.Read(ref _lastOfOthers);
+
+    /// <summary>The broker that wrote the newest entry; empty if the state is that of a snapshot.</summary>
+    public Guid WriterId => _writer.Id;
+
+    /// <summary>The address at which that broker accepts links; null if it has none, or is this broker.</summary>
+    public string? WriterAddress => _writer.Address;
+
+    /// <summary>
+    /// Is told the number and the writer of each entry of another broker. The writer is null for a snapshot that takes
+    /// the place of entries.
+    /// </summary>
+    public Action<long, Guid?>? OnEntryOfOther { get; set; }
+
+    /// <summary>Completes when no snapshot is being saved. Never fails.</summary>
+    public Task LastSave => _snapshots.LastSave;
+
+    /// <summary>
+    /// Entries below this number are no longer needed, as far as this broker has found. May be called from any thread.
+    /// </summary>
+    public long TrimBelow => _snapshots.TrimBelow;
+
+    /// <inheritdoc cref="SnapshotKeeper{TState,TEvent}.KeptFrom"/>
+    public long KeptFrom => _snapshots.KeptFrom;
+
+    /// <inheritdoc cref="SnapshotKeeper{TState,TEvent}.KeepHistoryAsync"/>
+    public Task KeepHistoryAsync(CancellationToken cancellationToken) => _snapshots.KeepHistoryAsync(cancellationToken);
+
+    /// <inheritdoc cref="SnapshotKeeper{TState,TEvent}.ForgetHistoryAsync"/>
+    public Task ForgetHistoryAsync(CancellationToken cancellationToken) =>
+        _snapshots.ForgetHistoryAsync(cancellationToken);
+
+    /// <summary>Saves a snapshot after this broker's next entry. May be called from any thread.</summary>
+    public void WantSnapshot() => _snapshots.Want();
+
+    /// <summary>
+    /// Deletes the entries that snapshots have replaced, where that takes a second step. May be called from any thread.
+    /// </summary>
+    public Task TrimAsync(CancellationToken cancellationToken) => _snapshots.TrimAsync(cancellationToken);
+
+    /// <summary>Loads the newest usable snapshot, if there is one, and reads the entries after it.</summary>
+    /// <exception cref="StoreUnavailableException">
+    /// The store has not answered for as long as <see cref="ReplicaOptions.Patience"/> allows.
+    /// </exception>
+    public async Task OpenAsync(CancellationToken cancellationToken)
+    {
+        var patience = _options.Patience;
+        Restore(await patience.RunAsync(() => _snapshots.LoadAsync(cancellationToken), cancellationToken) ?? _current);
+        bool isMore;
+        do
+        {
+            var read = await patience.RunAsync(() => ReadOnceAsync(cancellationToken), cancellationToken);
+            var isFull = read.IsCutShort || read.Moved >= Math.Min(FullRead, _options.SnapshotEveryEntries);
+            isMore = !read.IsEnd && (!_options.IsShared || isFull);
+        }
+        while (isMore);
+    }
+
+    /// <summary>Does the same for a state that is published already, and reads to the log's end.</summary>
+    /// <exception cref="StoreUnavailableException">The store does not answer now.</exception>
+    public async Task OpenLateAsync(CancellationToken cancellationToken)
+    {
+        await TrySkipAsync(cancellationToken);
+        await CatchUpAsync(cancellationToken);
+    }
+
+    /// <summary>
+    /// Reads until it has seen the log's end at a moment after the call, however often the store fails. True if there
+    /// were new entries.
+    /// </summary>
+    public async Task<bool> CatchUpAsync(CancellationToken cancellationToken)
+    {
+        var advanced = false;
+        var backoff = _options.Backoff(_options.MaxBackoff);
+        while (true)
+        {
+            try
+            {
+                var read = await ReadOnceAsync(cancellationToken);
+                advanced |= read.Moved > 0;
+                if (read.IsEnd)
+                {
+                    return advanced;
+                }
+
+                backoff = _options.Backoff(_options.MaxBackoff);
+            }
+            catch (StoreUnavailableException unavailable)
+            {
+                _options.OnTrouble?.Invoke($"cannot read log {_log.Name}: {unavailable.Message}; trying again");
+                await backoff.WaitAsync(cancellationToken);
+            }
+        }
+    }
+
+    /// <summary>
+    /// Reads once what follows the current state. Returns the number of new entries, whether the log ended there at a
+    /// moment after the call, and whether the store failed to give more.
+    /// </summary>
+    /// <exception cref="StoreUnavailableException">The store does not answer now.</exception>
+    public async Task<(long Moved, bool IsEnd, bool IsCutShort)> ReadOnceAsync(CancellationToken cancellationToken)
+    {
+        var begun = _options.TimeProvider.GetTimestamp();
+        var before = _current.EntryNumber;
+        long? missing = null;
+        var isEnd = false;
+        var isCutShort = false;
+        try
+        {
+            var heads = await _log.ReadHeadsAsync(before, _options.EntriesAtOnce, cancellationToken);
+            Apply(heads);
+            isEnd = heads.IsEnd;
+            isCutShort = heads.IsCutShort;
+            if (isEnd)
+            {
+                Confirm(begun);
+                ProvenEnd.Note(begun, _current.EntryNumber);
+            }
+        }
+        catch (EntryMissingException gone)
+        {
+            missing = gone.Number;
+        }
+
+        if (missing is { } number)
+        {
+            await SkipToSnapshotAsync(number, cancellationToken);
+        }
+
+        return (_current.EntryNumber - before, isEnd, isCutShort);
+    }
+
+    /// <summary>Applies entries of other brokers, which follow the current state.</summary>
+    public void Apply(IReadOnlyList<EntryHead> heads)
+    {
+        foreach (var head in heads)
+        {
+            Apply(head, _codec.DecodeEntry(head), isPrepared: false, isAskedFor: false);
+        }
+    }
+
+    /// <summary>Applies the next entry, which its writer has sent.</summary>
+    /// <param name="head">The entry.</param>
+    /// <param name="written">The record batches of the entry that this broker has at hand.</param>
+    /// <param name="isAskedFor">Whether the entry answers commands of this broker.</param>
+    public void ApplyPushed(EntryHead head, List<WrittenPayload> written, bool isAskedFor)
+    {
+        var entry = _codec.DecodeEntry(head);
+        _observer.OnAppending(head.Number, entry.Events, written);
+        Apply(head, entry, isPrepared: true, isAskedFor);
+    }
+
+    /// <summary>Makes a state the current one. This broker's entry that leads to it is in the store.</summary>
+    /// <param name="published">The state.</param>
+    /// <param name="events">The entry's events.</param>
+    /// <param name="headLength">The bytes of the entry's head.</param>
+    /// <param name="self">The id of this broker.</param>
+    /// <param name="hasForwarded">Whether some events come from commands of other brokers.</param>
+    public void PublishOwn(
+        Published<TState> published, IReadOnlyList<TEvent> events, int headLength, Guid self, bool hasForwarded)
+    {
+        NoteWriter(self, null);
+        Publish(published, events, isPrepared: true, isOwn: !hasForwarded);
+        _snapshots.Consider(published, headLength, isOwn: true, isAskedFor: true);
+    }
+
+    /// <summary>
+    /// Notes that the log had no newer entries at this moment than the state that is, or is about to be, published.
+    /// </summary>
+    public void Confirm(long timestamp)
+    {
+        Interlocked.Exchange(ref _confirmedAt, timestamp);
+        Interlocked.Exchange(ref _endSeenAt, timestamp);
+    }
+
+    /// <summary>Like <see cref="Confirm"/>, for a moment that may be earlier than one that is known.</summary>
+    public void ConfirmAtLeast(long timestamp)
+    {
+        Interlocked.Exchange(ref _confirmedAt, Math.Max(timestamp, ConfirmedAt));
+        Interlocked.Exchange(ref _endSeenAt, Math.Max(timestamp, EndSeenAt));
+    }
+
+    /// <summary>Notes a failed read, so that the next poll comes no sooner than after a successful one.</summary>
+    public void Postpone(long timestamp) => Interlocked.Exchange(ref _confirmedAt, timestamp);
+
+    private void Apply(EntryHead head, Entry<TEvent> entry, bool isPrepared, bool isAskedFor)
+    {
+        if (_codec.RestoredBy(entry, head.Number) is { } restored)
+        {
+            SkipTo(new Published<TState>(restored, head.Number, entry.TimeMs));
+            return;
+        }
+
+        var (state, growth) = _decider.Evolve(_current.State, entry.Events, new EntryContext(head.Number, entry.TimeMs));
+        var published = new Published<TState>(state, head.Number, entry.TimeMs) { Size = _current.Size + growth };
+        Interlocked.Exchange(ref _lastOfOthers, head.Number);
+        NoteWriter(entry.CommitId.WriterNonce, entry.LinkAddress);
+        Publish(published, entry.Events, isPrepared, isOwn: false);
+        _snapshots.Consider(published, head.Head.Length, isOwn: false, isAskedFor);
+        OnEntryOfOther?.Invoke(head.Number, entry.CommitId.WriterNonce);
+    }
+
+    private void Publish(Published<TState> published, IReadOnlyList<TEvent> events, bool isPrepared, bool isOwn)
+    {
+        _observer.OnCommitted(published.EntryNumber, events, isPrepared);
+        SetCurrent(published);
+        _observer.OnPublished(events, isOwn);
+    }
+
+    private void NoteWriter(Guid id, string? address)
+    {
+        if (_writer.Id != id)
+        {
+            _writer = new WriterOfEntry(id, address);
+        }
+    }
+
+    private void Restore(Published<TState> snapshot) => SetCurrent(snapshot with { Size = _decider.SizeOf(snapshot.State) });
+
+    private void SetCurrent(Published<TState> published)
+    {
+        var change = published.Size - _current.Size;
+        _current = published;
+        _options.StateBudget.Add(change);
+    }
+
+    /// <summary>
+    /// Loads a newer snapshot, which must exist since the next entries were trimmed. The state never goes back.
+    /// </summary>
+    private async Task SkipToSnapshotAsync(long missing, CancellationToken cancellationToken)
+    {
+        var backoff = _options.Backoff(_options.MaxBackoff);
+        for (var look = 0; look < MaxSnapshotLooks; look++)
+        {
+            if (await TrySkipAsync(cancellationToken))
+            {
+                return;
+            }
+
+            await backoff.WaitAsync(cancellationToken);
+        }
+
+        throw new StoreRefusedException(
+            $"log {_log.Name} no longer holds entry {missing}, and no usable snapshot replaces it: "
+            + "either a newer version of Tansu wrote its snapshots (start that version), or objects were deleted (put "
+                + "them back from a backup, and delete nothing)");
+    }
+
+    /// <summary>Makes the newest snapshot the state; false if there is no newer one.</summary>
+    private async Task<bool> TrySkipAsync(CancellationToken cancellationToken)
+    {
+        if (await _snapshots.LoadAsync(cancellationToken) is not { } newer || newer.EntryNumber <= _current.EntryNumber)
+        {
+            return false;
+        }
+
+        SkipTo(newer);
+        return true;
+    }
+
+    private void SkipTo(Published<TState> newer)
+    {
+        Interlocked.Exchange(ref _lastOfOthers, newer.EntryNumber);
+        NoteWriter(Guid.Empty, null);
+        Restore(newer);
+        _observer.OnSkipped();
+        OnEntryOfOther?.Invoke(newer.EntryNumber, null);
+    }
+
+    private sealed record WriterOfEntry(Guid Id, string? Address);
+}

@@ -1,0 +1,59 @@
+using System.Buffers;
+using Tansu.Adapters.Stores;
+using Tansu.Adapters.Threads;
+
+namespace Tansu.Log;
+
+/// <summary>Uploads data objects side by side, ahead of the commits that will refer to them.</summary>
+/// <param name="blobs">The store's objects.</param>
+/// <param name="logName">The log whose entries will refer to the objects.</param>
+/// <param name="writerNonce">A number that no other writer has, for unique names.</param>
+/// <param name="earliestMs">
+/// Returns the earliest time that a name may have: the log's time, which may be ahead of this machine's clock.
+/// </param>
+/// <param name="options">Clock and backoff.</param>
+/// <param name="stopping">Abandons the uploads.</param>
+internal sealed class DataObjectUploader(
+    IBlobStore blobs,
+    string logName,
+    Guid writerNonce,
+    Func<long> earliestMs,
+    ReplicaOptions options,
+    CancellationToken stopping)
+{
+    private long _number;
+
+    /// <summary>Starts an upload. The batches must not change until it is complete.</summary>
+    public void Start(DataObject content) => content.Upload = UploadAsync(content);
+
+    private async Task UploadAsync(DataObject content)
+    {
+        var nowMs = Math.Max(options.TimeProvider.GetUtcNow().ToUnixTimeMilliseconds(), earliestMs());
+        content.NamedAtMs = nowMs;
+        content.Name = DataObjectName.Make(logName, nowMs, writerNonce, Interlocked.Increment(ref _number));
+
+        // Return to the caller first, which may hold a lock.
+        await Task.Yield();
+        var backoff = options.Backoff(options.MaxBackoff);
+        var room = new RoomWait(options, content.Length);
+        while (content.IsWanted)
+        {
+            try
+            {
+                await blobs.PutAsync(content.Name, Sequences.Of(content.Slices), stopping);
+                return;
+            }
+            catch (StoreUnavailableException unavailable)
+            {
+                if (room.IsOver(unavailable))
+                {
+                    content.Refusal = unavailable;
+                    return;
+                }
+
+                options.OnTrouble?.Invoke($"cannot upload {content.Name}: {unavailable.Message}; trying again");
+                await backoff.WaitAsync(stopping);
+            }
+        }
+    }
+}

@@ -1,0 +1,14 @@
+using Tansu.Domain;
+
+namespace Tansu.Log;
+
+/// <summary>A state that the store is known to hold. Immutable, so that readers need no lock.</summary>
+/// <typeparam name="TState">The type of the log's state.</typeparam>
+/// <param name="State">The state after all entries up to <paramref name="EntryNumber"/>.</param>
+/// <param name="EntryNumber">The last entry in the state; 0 before the first.</param>
+/// <param name="TimeMs">The time of that entry, in milliseconds since 1970.</param>
+public sealed record Published<TState>(TState State, long EntryNumber, long TimeMs)
+{
+    /// <summary>The memory of the state.</summary>
+    public StateSize Size { get; init; }
+}

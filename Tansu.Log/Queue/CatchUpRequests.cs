@@ -1,0 +1,121 @@
+using Tansu.Adapters.Threads;
+
+namespace Tansu.Log;
+
+/// <summary>
+/// Requests to read a log to its end, which wait for the replica's loop. Any thread adds requests; the loop takes them
+/// all at once.
+/// </summary>
+/// <param name="timeProvider">The clock of the deadlines.</param>
+/// <param name="wakeSignal">Wakes the loop.</param>
+internal sealed class CatchUpRequests(TimeProvider timeProvider, WakeSignal wakeSignal)
+{
+    /// <summary>Requests past their deadline are removed only above this many.</summary>
+    private const int FewRequests = 64;
+
+    private readonly Lock _lock = new();
+    private readonly List<CatchUpRequest> _waiting = [];
+
+    /// <summary>At this many requests, those past their deadline are removed.</summary>
+    private int _cleanUpAt = FewRequests;
+
+    /// <summary>The exception for requests that come too late; null while requests are accepted.</summary>
+    private Exception? _refusal;
+
+    /// <summary>The number of waiting requests.</summary>
+    public int Count
+    {
+        get
+        {
+            lock (_lock)
+            {
+                return _waiting.Count;
+            }
+        }
+    }
+
+    /// <summary>Whether no request waits and none is accepted any more.</summary>
+    public bool IsDrained
+    {
+        get
+        {
+            lock (_lock)
+            {
+                return _refusal is not null && _waiting.Count == 0;
+            }
+        }
+    }
+
+    /// <summary>Adds a request and wakes the loop. The task completes once the loop has seen the log's end.</summary>
+    /// <param name="timeout">The deadline of the task.</param>
+    /// <param name="maxAge">The time before this call at which the end may have been seen.</param>
+    public Task Add(TimeSpan timeout, TimeSpan maxAge)
+    {
+        var request = new CatchUpRequest(maxAge);
+        lock (_lock)
+        {
+            if (_refusal is not null)
+            {
+                request.SetException(_refusal);
+                return request.Task;
+            }
+
+            // The loop takes no requests while the store is away, so that they would fill the memory.
+            if (_waiting.Count >= _cleanUpAt)
+            {
+                _waiting.RemoveAll(static pending => pending.Task.IsCompleted);
+                _cleanUpAt = Math.Max(FewRequests, _waiting.Count * 2);
+            }
+
+            _waiting.Add(request);
+        }
+
+        request.SetDeadline(timeout, timeProvider);
+        wakeSignal.Wake();
+        return request.Task;
+    }
+
+    /// <summary>Takes all waiting requests; null if there is none.</summary>
+    public List<CatchUpRequest>? Take()
+    {
+        lock (_lock)
+        {
+            if (_waiting.Count == 0)
+            {
+                return null;
+            }
+
+            var taken = new List<CatchUpRequest>(_waiting);
+            _waiting.Clear();
+            return taken;
+        }
+    }
+
+    /// <summary>Accepts no more requests. The loop still takes those that wait.</summary>
+    /// <param name="refusal">The exception for later requests.</param>
+    public void Close(Exception refusal)
+    {
+        lock (_lock)
+        {
+            _refusal ??= refusal;
+        }
+    }
+
+    /// <summary>Fails the waiting requests and all later ones. To be called when the loop has ended.</summary>
+    public void Fail(Exception reason)
+    {
+        lock (_lock)
+        {
+            _refusal = reason;
+        }
+
+        Take()?.ForEach(request => request.Fail(reason));
+    }
+}
+
+/// <summary>A request to read a log to its end.</summary>
+/// <param name="maxAge">The time before the request at which the end may have been seen.</param>
+internal sealed class CatchUpRequest(TimeSpan maxAge) : Pending<bool>
+{
+    public TimeSpan MaxAge => maxAge;
+}

@@ -1,0 +1,268 @@
+using Tansu.Adapters.Threads;
+
+namespace Tansu.Log;
+
+/// <summary>
+/// The commands that wait for a replica's loop, in the order they were submitted. Any thread adds commands; the loop
+/// takes them.
+/// </summary>
+internal sealed class CommandQueue<TCommand, TReply>
+{
+    /// <summary>The queue is cleaned up only above this many abandoned commands.</summary>
+    private const int FewAbandoned = 64;
+
+    private readonly Lock _lock = new();
+    private readonly Queue<PendingCommand<TCommand, TReply>> _waiting = new();
+    private readonly PayloadPacker<TCommand, TReply> _packer;
+    private readonly ReplicaOptions _options;
+    private readonly WakeSignal _wakeSignal;
+
+    /// <summary>Commands that were abandoned since the last clean-up.</summary>
+    private int _abandoned;
+
+    /// <summary>The exception for commands that come too late; null while commands are accepted.</summary>
+    private Exception? _refusal;
+
+    /// <summary>An empty queue.</summary>
+    /// <param name="options">The limits of an entry.</param>
+    /// <param name="uploader">Uploads payloads ahead of the commits.</param>
+    /// <param name="wakeSignal">Wakes the loop.</param>
+    public CommandQueue(ReplicaOptions options, DataObjectUploader uploader, WakeSignal wakeSignal)
+    {
+        _options = options;
+        _wakeSignal = wakeSignal;
+        _packer = new PayloadPacker<TCommand, TReply>(_waiting, options, uploader, wakeSignal.Wake);
+    }
+
+    /// <summary>The number of waiting commands, whether they can be committed yet or not.</summary>
+    public int Count
+    {
+        get
+        {
+            lock (_lock)
+            {
+                return _waiting.Count;
+            }
+        }
+    }
+
+    /// <summary>Whether the queue is closed and empty.</summary>
+    public bool IsDrained
+    {
+        get
+        {
+            lock (_lock)
+            {
+                return _refusal is not null && _waiting.Count == 0;
+            }
+        }
+    }
+
+    /// <summary>Adds a command and wakes the loop, which runs on the calling thread if the command is brief.</summary>
+    public void Add(PendingCommand<TCommand, TReply> pending)
+    {
+        lock (_lock)
+        {
+            if (_refusal is not null)
+            {
+                pending.Fail(_refusal);
+                return;
+            }
+
+            pending.Queue = this;
+            _waiting.Enqueue(pending);
+            _packer.OnAdded(pending);
+        }
+
+        if (pending.IsBrief)
+        {
+            _wakeSignal.RunLoopHere();
+        }
+        else
+        {
+            _wakeSignal.Wake();
+        }
+    }
+
+    /// <summary>
+    /// Takes the commands for the next entry: the first ones, as many as fit. Takes none while the entry waits for
+    /// uploads of data objects; the loop is woken when they are complete.
+    /// </summary>
+    public List<PendingCommand<TCommand, TReply>> Take()
+    {
+        var taken = new List<PendingCommand<TCommand, TReply>>();
+        TakeInto(taken);
+        return taken;
+    }
+
+    /// <summary>Like <see cref="Take"/>, for an entry that may have commands of other brokers already.</summary>
+    public void TakeInto(List<PendingCommand<TCommand, TReply>> taken)
+    {
+        List<PendingCommand<TCommand, TReply>>? abandoned = null;
+        lock (_lock)
+        {
+            if (_packer.TryStartEntry())
+            {
+                TakeInto(taken, _options.InlinePayloadBytes, ref abandoned);
+            }
+
+            _packer.IsCommitting = taken.Count > 0;
+        }
+
+        // Outside of the lock, since code that awaits a command may run here.
+        abandoned?.ForEach(static pending => pending.Drop());
+    }
+
+    /// <summary>
+    /// Takes the commands that can go to the log's writer now. Their record batches go with them while few bytes are
+    /// under way. Otherwise the batches are uploaded first, and the loop is woken after that.
+    /// </summary>
+    /// <param name="bytesAtWriter">The bytes of record batches whose commands are with the writer.</param>
+    public List<PendingCommand<TCommand, TReply>> TakeForWriter(long bytesAtWriter)
+    {
+        var taken = new List<PendingCommand<TCommand, TReply>>();
+        List<PendingCommand<TCommand, TReply>>? abandoned = null;
+        lock (_lock)
+        {
+            var room = Math.Max(0, Math.Min(_options.ForwardedBytes, _options.InlinePayloadBytes) - bytesAtWriter);
+            TakeInto(taken, _packer.PackForWriter(room), ref abandoned);
+        }
+
+        abandoned?.ForEach(static pending => pending.Drop());
+        return taken;
+    }
+
+    /// <summary>The bytes of record batches that commands need in an entry, and the number of their batches.</summary>
+    public static (long Bytes, int Batches) SizeOf(List<PendingCommand<TCommand, TReply>> commands)
+    {
+        var (bytes, batches) = (0L, 0);
+        foreach (var pending in commands)
+        {
+            bytes += pending.DataObject is null ? pending.Payload.Length : 0;
+            batches += Math.Max(pending.Payload.Slices.Length, pending.Positions.Length);
+        }
+
+        return (bytes, batches);
+    }
+
+    private void TakeInto(
+        List<PendingCommand<TCommand, TReply>> taken, long room, ref List<PendingCommand<TCommand, TReply>>? abandoned)
+    {
+        var (inlineBytes, batches) = SizeOf(taken);
+        DataObject? last = null;
+        while (_waiting.TryPeek(out var next))
+        {
+            // Read once, since it may change at any time.
+            var isAbandoned = next.IsAbandoned;
+            var isFull = taken.Count >= _options.MaxCommandsPerEntry || batches >= _options.MaxBatchesPerEntry;
+            if (next.DataObject is { } needed)
+            {
+                // All commands of a data object go into the same entry.
+                if ((isFull && needed != last) || !needed.Upload.IsCompleted)
+                {
+                    return;
+                }
+
+                last = needed;
+            }
+            else
+            {
+                // Abandoned commands need no room in the entry, and must not hold up the commands behind them.
+                var added = isAbandoned ? 0 : next.Payload.Length;
+                if (isFull || (added > 0 && inlineBytes + added > room))
+                {
+                    return;
+                }
+
+                inlineBytes += added;
+            }
+
+            _waiting.Dequeue().Queue = null;
+            _packer.OnRemoved(next);
+            if (isAbandoned)
+            {
+                (abandoned ??= []).Add(next);
+            }
+            else
+            {
+                taken.Add(next);
+                batches += next.Payload.Slices.Length;
+            }
+        }
+    }
+
+    /// <summary>
+    /// Releases the payload of an abandoned command. While the store is away the loop may take the command late or
+    /// never, and the memory limit of requests no longer counts the payload.
+    /// </summary>
+    public void Release(PendingCommand<TCommand, TReply> pending)
+    {
+        List<PendingCommand<TCommand, TReply>>? removed = null;
+        lock (_lock)
+        {
+            if (pending.Queue is null)
+            {
+                return;
+            }
+
+            _packer.ReleasePayload(pending);
+            if (++_abandoned >= FewAbandoned && _abandoned * 2 >= _waiting.Count)
+            {
+                removed = RemoveAbandoned();
+            }
+        }
+
+        removed?.ForEach(static pending => pending.Drop());
+    }
+
+    /// <summary>
+    /// Removes abandoned commands before their turn: they would fill the memory while the store is away. Those in a
+    /// data object stay.
+    /// </summary>
+    private List<PendingCommand<TCommand, TReply>> RemoveAbandoned()
+    {
+        var removed = new List<PendingCommand<TCommand, TReply>>();
+        for (var left = _waiting.Count; left > 0; left--)
+        {
+            var pending = _waiting.Dequeue();
+            if (pending.DataObject is null && pending.IsAbandoned)
+            {
+                // Without a queue, a later call of Release for this command does nothing.
+                _packer.ReleasePayload(pending);
+                pending.Queue = null;
+                removed.Add(pending);
+            }
+            else
+            {
+                _waiting.Enqueue(pending);
+            }
+        }
+
+        _abandoned = 0;
+        return removed;
+    }
+
+    /// <summary>Accepts no more commands. The loop still takes those that wait.</summary>
+    /// <param name="refusal">The exception for later commands.</param>
+    public void Close(Exception refusal)
+    {
+        lock (_lock)
+        {
+            _refusal ??= refusal;
+        }
+    }
+
+    /// <summary>Fails the waiting commands and all later ones. To be called when the loop has ended.</summary>
+    public void Fail(Exception reason)
+    {
+        PendingCommand<TCommand, TReply>[] waiting;
+        lock (_lock)
+        {
+            _refusal = reason;
+            waiting = [.. _waiting];
+            _waiting.Clear();
+        }
+
+        Array.ForEach(waiting, pending => pending.Fail(reason));
+    }
+}

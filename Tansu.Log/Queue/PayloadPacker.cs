@@ -1,0 +1,205 @@
+using Tansu.Adapters.Threads;
+
+namespace Tansu.Log;
+
+/// <summary>
+/// Packs the payloads of waiting commands into data objects and uploads those ahead of the commits, while the loop is
+/// busy. A part of <see cref="CommandQueue{TCommand, TReply}"/>, which holds its lock during every call.
+/// </summary>
+/// <remarks>
+/// With <see cref="ReplicaOptions.DataObjectBytes"/> payloads that do not fit into one entry go into data objects
+/// together. Without it only a payload that is too large for any entry becomes a data object.
+/// </remarks>
+/// <param name="waiting">The commands of the queue.</param>
+/// <param name="options">The sizes of entries and data objects.</param>
+/// <param name="uploader">Uploads the data objects.</param>
+/// <param name="wakeLoop">Called after each upload.</param>
+internal sealed class PayloadPacker<TCommand, TReply>(
+    Queue<PendingCommand<TCommand, TReply>> waiting,
+    ReplicaOptions options,
+    DataObjectUploader uploader,
+    Action wakeLoop)
+{
+    /// <summary>The data objects of waiting commands, in the order of the commands.</summary>
+    private readonly List<DataObject> _packed = [];
+
+    /// <summary>The payload bytes of waiting commands that are in no data object.</summary>
+    private long _looseBytes;
+
+    /// <summary>How many data objects, from the first, the next entry waits for. 0 if it waits for none.</summary>
+    private int _awaited;
+
+    /// <summary>Whether the loop is busy with the commands that it took last.</summary>
+    public bool IsCommitting { get; set; }
+
+    private bool PacksTogether => options.DataObjectBytes > 0;
+
+    /// <summary>
+    /// Whether the loose payloads fill a data object. While the loop appends an entry half of one is enough: the upload
+    /// then runs beside the append, and not after it.
+    /// </summary>
+    private bool FillsDataObject =>
+        _looseBytes >= options.DataObjectBytes
+        || (IsCommitting && _looseBytes >= options.DataObjectBytes / 2 && _looseBytes > options.InlinePayloadBytes);
+
+    /// <summary>Notes a command at the end of the queue, and starts an upload if there is enough for one.</summary>
+    public void OnAdded(PendingCommand<TCommand, TReply> pending)
+    {
+        if (!PacksTogether && pending.Payload.Length > options.InlinePayloadBytes)
+        {
+            Upload([pending]);
+            return;
+        }
+
+        _looseBytes += pending.Payload.Length;
+        if (PacksTogether && FillsDataObject)
+        {
+            PackLoose();
+        }
+    }
+
+    /// <summary>
+    /// Whether the loop may take commands for its next entry. The entry waits for all data objects that were started
+    /// before the loop first asked, so that it stores all their commands. If there were none, it waits for those that
+    /// start now.
+    /// </summary>
+    public bool TryStartEntry()
+    {
+        var started = _packed.Count;
+
+        // All payloads go into data objects if the entry cannot hold them: one request to the store for each, and one
+        // for the entry.
+        if (PacksTogether && _looseBytes > options.InlinePayloadBytes)
+        {
+            PackLoose();
+        }
+
+        if (_awaited == 0)
+        {
+            _awaited = started > 0 ? started : _packed.Count;
+        }
+
+        IsCommitting = false;
+        for (var index = 0; index < _awaited; index++)
+        {
+            if (!_packed[index].Upload.IsCompleted)
+            {
+                return false;
+            }
+        }
+
+        _awaited = 0;
+        return true;
+    }
+
+    /// <summary>
+    /// Packs the loose payloads if they are too many to send to the writer. Only a full data object starts beside
+    /// another upload, so that objects grow with the load.
+    /// </summary>
+    /// <param name="room">The bytes that may be sent.</param>
+    /// <returns>The bytes of loose payloads that go to the writer now.</returns>
+    public long PackForWriter(long room)
+    {
+        (_awaited, IsCommitting) = (0, false);
+        if (_looseBytes + _packed.Sum(static packed => (long)packed.Length) <= room)
+        {
+            return room;
+        }
+
+        if (_looseBytes > 0 && _packed.TrueForAll(static packed => packed.Upload.IsCompleted))
+        {
+            PackLoose();
+        }
+
+        return 0;
+    }
+
+    /// <summary>Forgets the payload of a command that has left the queue at its head.</summary>
+    public void OnRemoved(PendingCommand<TCommand, TReply> pending)
+    {
+        if (pending.DataObject is not { } dataObject)
+        {
+            _looseBytes -= pending.Payload.Length;
+        }
+        else
+        {
+            // Forget the data object with the first of its commands.
+            _packed.Remove(dataObject);
+        }
+    }
+
+    /// <summary>
+    /// Releases the memory of an abandoned command's payload. A data object keeps its payloads as long as one of its
+    /// commands is wanted.
+    /// </summary>
+    public void ReleasePayload(PendingCommand<TCommand, TReply> pending)
+    {
+        if (pending.DataObject is not { } dataObject)
+        {
+            _looseBytes -= pending.Payload.Length;
+        }
+        else if (!dataObject.IsWanted)
+        {
+            dataObject.Slices = [];
+        }
+
+        pending.Payload = Payload.None;
+    }
+
+    /// <summary>
+    /// Packs all loose payloads into data objects of about <see cref="ReplicaOptions.DataObjectBytes"/>.
+    /// </summary>
+    private void PackLoose()
+    {
+        var commands = new List<PendingCommand<TCommand, TReply>>();
+        var mostBytes = PacksTogether ? options.DataObjectBytes : options.InlinePayloadBytes;
+        long length = 0;
+        foreach (var pending in waiting)
+        {
+            // The commands of a data object stand side by side, so a command of another one ends it.
+            var added = pending.Payload.Length;
+            if (pending.DataObject is not null || (length > 0 && added > 0 && length + added > mostBytes))
+            {
+                UploadIfAny(commands, length);
+                (commands, length) = ([], 0);
+            }
+
+            if (pending.DataObject is null)
+            {
+                commands.Add(pending);
+                length += added;
+            }
+        }
+
+        UploadIfAny(commands, length);
+        _looseBytes = 0;
+    }
+
+    private void UploadIfAny(List<PendingCommand<TCommand, TReply>> commands, long length)
+    {
+        if (length > 0)
+        {
+            Upload(commands);
+        }
+    }
+
+    /// <summary>Starts to upload the commands' payloads as one data object.</summary>
+    private void Upload(List<PendingCommand<TCommand, TReply>> commands)
+    {
+        var dataObject = new DataObject(PayloadLayout.Of(commands), () => commands.Exists(static command => !command.IsAbandoned));
+        foreach (var command in commands)
+        {
+            command.DataObject = dataObject;
+        }
+
+        _packed.Add(dataObject);
+        uploader.Start(dataObject);
+        _ = WakeLoopAfterAsync(dataObject);
+    }
+
+    private async Task WakeLoopAfterAsync(DataObject dataObject)
+    {
+        await dataObject.Upload.Settled();
+        wakeLoop();
+    }
+}

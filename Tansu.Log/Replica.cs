@@ -1,0 +1,304 @@
+using Tansu.Adapters.Stores;
+using Tansu.Adapters.Threads;
+using Tansu.Domain;
+
+namespace Tansu.Log;
+
+/// <summary>
+/// A copy of one log's state, and the loop with which this broker appends entries. The loop takes the waiting commands,
+/// decides them one after another, appends one entry for all of them, and only then publishes the new state and
+/// releases the replies. Meanwhile the next commands wait, and payloads that are too large for an entry are uploaded.
+/// While a linked broker writes the log, the loop hands the commands to that broker instead.
+/// </summary>
+/// <remarks>
+/// <para>Any thread may use <see cref="SubmitAsync"/>, <see cref="CatchUpAsync(TimeSpan)"/>, <see cref="Follow"/> and
+/// <see cref="Current"/>. Commands of one thread are decided in the order in which it submitted them.</para>
+/// <para>The code here never names the thread pool, so that a simulation can run many replicas on its own scheduler.
+/// Hence there is no <c>ConfigureAwait(false)</c>.</para>
+/// <para>The loop ends when the replica is stopped, or for good with <see cref="StoreRefusedException"/>: see
+/// <see cref="Completion"/>.</para>
+/// </remarks>
+public sealed partial class Replica<TState, TCommand, TEvent, TReply> : IAsyncDisposable
+    where TState : class
+{
+    private readonly IEventLog _log;
+    private readonly IDecider<TState, TCommand, TEvent, TReply> _decider;
+    private readonly ReplicaOptions _options;
+    private readonly EntryCodec<TState, TEvent> _codec;
+    private readonly LogFold<TState, TCommand, TEvent, TReply> _fold;
+    private readonly DataObjectUploader _uploader;
+    private readonly CommandQueue<TCommand, TReply> _commands;
+    private readonly CatchUpRequests _catchUps;
+    private readonly WakeSignal _wakeSignal;
+    private readonly ICommitObserver<TEvent> _observer;
+    private readonly Followers _followers;
+    private readonly CancellationTokenSource _stopping;
+    private readonly Guid _writerNonce;
+    private long _commitNumber;
+    private readonly Turn _turn;
+    private bool _isDisposed;
+
+    /// <summary>The check of <see cref="OpenUnread"/>; null once the log is read.</summary>
+    private volatile Func<Func<Task>, CancellationToken, Task>? _checkAsync;
+
+    private Replica(
+        IEventLog log,
+        IBlobStore blobs,
+        IDecider<TState, TCommand, TEvent, TReply> decider,
+        ILogCodec<TState, TEvent> codec,
+        ICommitObserver<TEvent> observer,
+        ReplicaOptions options)
+    {
+        _log = log;
+        _decider = decider;
+        _observer = observer;
+        _options = options;
+        _stopping = new CancellationTokenSource(Timeout.InfiniteTimeSpan, options.TimeProvider);
+        _codec = new EntryCodec<TState, TEvent>(codec, log.Name);
+        _fold = new LogFold<TState, TCommand, TEvent, TReply>(log, decider, observer, _codec, options);
+        Span<byte> nonce = stackalloc byte[16];
+        options.Random.NextBytes(nonce);
+        _writerNonce = options.Peers?.Self.Id ?? new Guid(nonce);
+        _uploader = new DataObjectUploader(blobs, log.Name, _writerNonce, EarliestObjectMs, options, _stopping.Token);
+        _wakeSignal = new WakeSignal(options.TimeProvider);
+        _commands = new CommandQueue<TCommand, TReply>(options, _uploader, _wakeSignal);
+        _catchUps = new CatchUpRequests(options.TimeProvider, _wakeSignal);
+        _stopping.Token.Register(_wakeSignal.Wake);
+        _followers = new Followers(options, _wakeSignal.Wake);
+        _turn = new Turn(options);
+        _links = OpenLinks(log.Name);
+    }
+
+    /// <summary>The newest state that this replica knows the store to hold.</summary>
+    public Published<TState> Current => _fold.Current;
+
+    /// <summary>
+    /// Completes when the replica has stopped. Fails with <see cref="StoreRefusedException"/> when the store refuses
+    /// for good, or with the exception of a bug. The waiting commands then fail with the same exception.
+    /// </summary>
+    public Task Completion { get; private set; } = Task.CompletedTask;
+
+    /// <summary>
+    /// The time for decisions, in milliseconds since 1970: this broker's clock, or the newest entry's time if that is
+    /// later, since its writer's clock may be ahead.
+    /// </summary>
+    public long NowMs => Math.Max(_options.TimeProvider.GetUtcNow().ToUnixTimeMilliseconds(), Current.TimeMs);
+
+    /// <summary>False until the first use of a replica from <see cref="OpenUnread"/> has read the log.</summary>
+    public bool IsRead => _checkAsync is null;
+
+    /// <summary>Measurements of this replica's commits.</summary>
+    public CommitMeasures Measures { get; } = new();
+
+    /// <summary>
+    /// The time since <see cref="Current"/> was last known to include the whole log. It is too short after a suspension
+    /// and after a pushed entry that came late. Where that matters, use <see cref="ProvenEnd"/>.
+    /// </summary>
+    public TimeSpan Age => _options.TimeProvider.GetElapsedTime(_fold.EndSeenAt);
+
+    /// <summary>The newest proof of where the log has ended.</summary>
+    internal ProvenEnd ProvenEnd => _fold.ProvenEnd;
+
+    /// <summary>
+    /// Whether this broker has not seen the log's end for longer than two commits take, so that it may have missed
+    /// other brokers' entries.
+    /// </summary>
+    public bool IsStale => _options.IsShared && Age > _turn.UsualCommit * 2.5;
+
+    /// <summary>
+    /// Whether this broker has probably missed entries, since others have appended to the log lately. A command would
+    /// then probably be decided in vain at first.
+    /// </summary>
+    public bool IsProbablyBehind => IsStale && HasCompany;
+
+    /// <summary>The progress of this broker in the log.</summary>
+    public LogStatus Status => new(_log.Name, Current.EntryNumber, Age, Measures, IsWriter);
+
+    /// <summary>The log as it is stored, for a dump.</summary>
+    public StoredLog Stored => new(_log, StorePatience.None);
+
+    /// <summary>Completes when no snapshot is being saved.</summary>
+    internal Task LastSave => _fold.LastSave;
+
+    /// <summary>Reads the newest snapshot and the entries after it, and starts the loop.</summary>
+    /// <exception cref="StoreRefusedException">The log is damaged, or a newer version of Tansu wrote it.</exception>
+    /// <exception cref="StoreUnavailableException">The store cannot be reached now.</exception>
+    public static async ValueTask<Replica<TState, TCommand, TEvent, TReply>> OpenAsync(
+        IEventLog log,
+        IBlobStore blobs,
+        IDecider<TState, TCommand, TEvent, TReply> decider,
+        ILogCodec<TState, TEvent> codec,
+        ICommitObserver<TEvent> observer,
+        ReplicaOptions options,
+        CancellationToken cancellationToken)
+    {
+        var replica = new Replica<TState, TCommand, TEvent, TReply>(log, blobs, decider, codec, observer, options);
+        await replica._fold.OpenAsync(cancellationToken);
+        replica.StartLinks();
+        replica.Completion = replica.RunAsync();
+        return replica;
+    }
+
+    /// <summary>
+    /// Starts the loop of a shared log with the initial state, as if the broker had started before the first entry. The
+    /// first command, catch-up or follower makes the loop read the log.
+    /// </summary>
+    /// <remarks>
+    /// The loop then runs <paramref name="checkAsync"/> before it decides anything. The check gets a function that
+    /// reads to the log's end, and is repeated after a <see cref="StoreUnavailableException"/>.
+    /// </remarks>
+    internal static Replica<TState, TCommand, TEvent, TReply> OpenUnread(
+        IEventLog log,
+        IBlobStore blobs,
+        IDecider<TState, TCommand, TEvent, TReply> decider,
+        ILogCodec<TState, TEvent> codec,
+        ICommitObserver<TEvent> observer,
+        ReplicaOptions options,
+        Func<Func<Task>, CancellationToken, Task> checkAsync)
+    {
+        var replica = new Replica<TState, TCommand, TEvent, TReply>(log, blobs, decider, codec, observer, options)
+        {
+            _checkAsync = checkAsync,
+        };
+        replica.Completion = replica.RunAsync();
+        return replica;
+    }
+
+    /// <summary>
+    /// Submits a command. When this returns, the command has its place among the commands of the log.
+    /// </summary>
+    /// <param name="command">The command.</param>
+    /// <param name="payload">
+    /// The record batches of the command. Its slices must stay valid until the task has completed.
+    /// </param>
+    /// <param name="timeout">The deadline of the task; <see cref="Timeout.InfiniteTimeSpan"/> for none.</param>
+    /// <param name="chain">The commands that this one must not overtake, if any.</param>
+    /// <param name="isBrief">
+    /// Whether the calling thread may be lent to the loop, and the loop's thread to the code that awaits the task. The
+    /// caller must then hold no lock, and must need little time for the reply.
+    /// </param>
+    /// <returns>
+    /// The reply, once the entry is in the store. The task fails with <see cref="TimeoutException"/> if the outcome is
+    /// not known in time: the command may still take effect, and the payload's memory must never be used again. The
+    /// task fails with <see cref="EntryTooLargeException"/> if the events are too large for an entry, and with
+    /// <see cref="StoreUnavailableException"/> if the store or the memory for states is full. The command then has not
+    /// taken effect and never will.
+    /// </returns>
+    public Task<TReply> SubmitAsync(TCommand command, Payload payload, TimeSpan timeout, CommandChain? chain = null, bool isBrief = false)
+    {
+        var pending = new PendingCommand<TCommand, TReply>(command, payload, chain, isBrief, _options.TimeProvider.GetTimestamp())
+        {
+            Timeout = timeout,
+        };
+        _commands.Add(pending);
+        pending.SetDeadline(timeout, _options.TimeProvider);
+        return pending.Task;
+    }
+
+    /// <summary>
+    /// Reads other brokers' entries. Afterwards <see cref="Current"/> includes everything that was in the log at the
+    /// time of the call. Simultaneous calls share one read.
+    /// </summary>
+    /// <exception cref="TimeoutException">The store did not answer in time.</exception>
+    public Task CatchUpAsync(TimeSpan timeout) => RefreshAsync(TimeSpan.Zero, timeout);
+
+    /// <summary>
+    /// Reads other brokers' entries, unless <see cref="Current"/> has included the whole log within the last
+    /// <paramref name="maxAge"/>.
+    /// </summary>
+    /// <exception cref="TimeoutException">The store did not answer in time.</exception>
+    public Task CatchUpAsync(TimeSpan maxAge, TimeSpan timeout) =>
+        !_options.IsShared || (IsRead && _options.TimeProvider.GetElapsedTime(_fold.ConfirmedAt) <= maxAge)
+            ? Task.CompletedTask
+            : RefreshAsync(maxAge, timeout);
+
+    /// <summary>
+    /// Like <see cref="CatchUpAsync(TimeSpan, TimeSpan)"/>, but a failed read does not count as recent.
+    /// </summary>
+    /// <exception cref="TimeoutException">The store did not answer in time.</exception>
+    internal Task RefreshAsync(TimeSpan maxAge, TimeSpan timeout) =>
+        _options.IsShared ? _catchUps.Add(timeout, maxAge) : Task.CompletedTask;
+
+    /// <summary>
+    /// Reads other brokers' entries if this replica is probably behind. The caller need not wait, since later commands
+    /// are decided afterwards. Never fails: if the store does not answer, it does not answer the command either.
+    /// </summary>
+    /// <param name="timeout">The store's time to answer.</param>
+    public async Task LookAsync(TimeSpan timeout)
+    {
+        if (IsProbablyBehind)
+        {
+            await CatchUpAsync(timeout).Settled();
+        }
+    }
+
+    /// <summary>
+    /// Has other brokers' entries read soon after they were appended, until the returned object is disposed.
+    /// </summary>
+    public IDisposable Follow() => _followers.Add();
+
+    /// <summary>
+    /// Entries below this number are no longer needed, as far as this replica has found when it saved snapshots.
+    /// </summary>
+    public long TrimBelow => _fold.TrimBelow;
+
+    /// <summary>Entries below this number are not needed for the history either.</summary>
+    internal long KeptFrom => _fold.KeptFrom;
+
+    /// <summary>Saves a checkpoint if one is due.</summary>
+    internal Task KeepHistoryAsync(CancellationToken cancellationToken) => _fold.KeepHistoryAsync(cancellationToken);
+
+    /// <summary>Gives up the past that needs entries below <see cref="TrimBelow"/>, for an erasure.</summary>
+    internal Task ForgetHistoryAsync(CancellationToken cancellationToken) =>
+        _fold.ForgetHistoryAsync(cancellationToken);
+
+    /// <summary>
+    /// Saves a snapshot after this replica's next entry, so that entries whose records are no longer needed can be
+    /// deleted.
+    /// </summary>
+    public void WantSnapshot() => _fold.WantSnapshot();
+
+    /// <summary>
+    /// Deletes entries that are no longer needed, where the store does so only some time after the first call
+    /// (<see cref="IEventLog.TrimAsync"/>).
+    /// </summary>
+    public Task TrimAsync(CancellationToken cancellationToken) => _fold.TrimAsync(cancellationToken);
+
+    /// <summary>Hints that another broker may have appended an entry. Followers then learn of it at once.</summary>
+    public void Poke() => _followers.Poke();
+
+    /// <summary>
+    /// Takes no more commands, finishes the waiting ones and ends the loop, after <paramref name="grace"/> at the
+    /// latest.
+    /// </summary>
+    public async Task StopAsync(TimeSpan grace)
+    {
+        var refusal = new TimeoutException("The broker is stopping.");
+        _commands.Close(refusal);
+        _catchUps.Close(refusal);
+        _links?.Writing.Close();
+        _wakeSignal.Wake();
+        if (!Completion.IsCompleted)
+        {
+            _stopping.CancelAfter(grace);
+        }
+
+        await Completion.Settled();
+        await _fold.LastSave;
+    }
+
+    /// <inheritdoc/>
+    public async ValueTask DisposeAsync()
+    {
+        if (_isDisposed)
+        {
+            return;
+        }
+
+        _isDisposed = true;
+        await StopAsync(TimeSpan.Zero);
+        _stopping.Dispose();
+    }
+
+    private long EarliestObjectMs() => Math.Max(Current.TimeMs, _decider.ObjectsSinceMs(Current.State));
+}

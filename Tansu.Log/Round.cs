@@ -1,0 +1,279 @@
+using System.Buffers;
+using System.Diagnostics.CodeAnalysis;
+using Tansu.Adapters.Stores;
+using Tansu.Domain;
+
+namespace Tansu.Log;
+
+/// <summary>The commands of one commit, with the events and replies of their last decision.</summary>
+internal sealed class Round<TState, TCommand, TEvent, TReply>(
+    IDecider<TState, TCommand, TEvent, TReply> decider,
+    List<PendingCommand<TCommand, TReply>> commands)
+    where TState : class
+{
+    private readonly List<TEvent> _events = [];
+    private readonly List<PendingCommand<TCommand, TReply>> _asked = new(commands.Count);
+    private PayloadLayout _layout = PayloadLayout.Empty;
+    private (RoomLevel Level, StoreUnavailableException Refusal)? _fullDisk;
+
+    public List<PendingCommand<TCommand, TReply>> Commands => commands;
+
+    /// <summary>The commands of the last decision, without abandoned ones.</summary>
+    public List<PendingCommand<TCommand, TReply>> Decided => _asked;
+
+    /// <summary>
+    /// Whether the round makes an entry although it has no commands, so that the writer's sessions end.
+    /// </summary>
+    public bool IsFence { get; init; }
+
+    /// <summary>Whether other brokers have submitted some of the commands.</summary>
+    public bool HasForwarded { get; } = commands.Exists(static pending => pending is ForwardedCommand<TCommand, TReply>);
+
+    /// <summary>The events of the last decision, in order.</summary>
+    public List<TEvent> Events => _events;
+
+    /// <summary>The data objects that hold the commands' payloads.</summary>
+    public List<DataObject> DataObjects { get; } = Distinct(commands);
+
+    /// <summary>The state after the events.</summary>
+    public TState State { get; private set; } = decider.Initial;
+
+    /// <summary>The memory that the events add to the state.</summary>
+    public StateSize Growth { get; private set; }
+
+    /// <summary>
+    /// Decides the commands in order, each on the state that the commands before it leave. Refuses those for which the
+    /// budget has no room.
+    /// </summary>
+    public void Decide(TState state, long entryNumber, long nowMs, StateBudget budget)
+    {
+        var outcome = Outcome.SomeRefused;
+        while (outcome != Outcome.Decided)
+        {
+            if (outcome == Outcome.SomeRefused)
+            {
+                ChooseCommands();
+            }
+
+            _layout = PayloadLayout.Of(_asked);
+            outcome = TryDecide(state, entryNumber, nowMs, budget);
+        }
+    }
+
+    private void ChooseCommands()
+    {
+        _asked.Clear();
+        foreach (var pending in commands)
+        {
+            // Leave abandoned commands out: their submitters know of no outcome, and their upload may have been cut
+            // short. Read once, since it may change at any time.
+            if (pending.IsAbandoned)
+            {
+                pending.Drop();
+                continue;
+            }
+
+            pending.IsVoid = false;
+            _asked.Add(pending);
+        }
+    }
+
+    /// <summary>Decides with the current layout of the payload.</summary>
+    private Outcome TryDecide(TState state, long entryNumber, long nowMs, StateBudget budget)
+    {
+        _events.Clear();
+        (State, Growth) = (state, StateSize.Zero);
+        var here = new EntryContext(entryNumber, nowMs);
+        var (isTight, isAnyRefused) = (true, false);
+        foreach (var pending in _asked)
+        {
+            var isPlaced = pending.IsPlaced;
+            var decision = decider.Decide(State, pending.Command, new DecideContext(nowMs, pending.DataObject?.Name, pending.Positions));
+            var (after, growth) = decider.Evolve(State, decision.Events, here);
+            if (!budget.IsAmpleFor(Growth + growth) && budget.Judge(decider.PrecedenceOf(State, pending.Command), growth, Growth) is { } refusal)
+            {
+                pending.Refuse(refusal);
+                isAnyRefused = true;
+                continue;
+            }
+
+            if (_fullDisk is var (level, noRoom)
+                && decision.Events.Length > 0
+                && !RoomPlan.admits(level, decider.PrecedenceOf(State, pending.Command), pending.HasRecords))
+            {
+                pending.Refuse(noRoom);
+                isAnyRefused = true;
+                continue;
+            }
+
+            pending.ParkedReply = decision.Reply;
+            pending.IsVoid = decision.Events.Length == 0;
+            isTight &= !(isPlaced && pending.IsVoid);
+            (State, Growth) = (after, Growth + growth);
+            _events.AddRange(decision.Events);
+        }
+
+        return isAnyRefused ? Outcome.SomeRefused : isTight ? Outcome.Decided : Outcome.LayoutHasGaps;
+    }
+
+    public ReadOnlySequence<byte> PayloadSequence() => Sequences.Of(_layout.Slices);
+
+    /// <summary>The record batches of the entry and of its data objects.</summary>
+    public List<WrittenPayload> Written()
+    {
+        var written = new List<WrittenPayload>(DataObjects.Count + 1);
+        if (_layout.Length > 0)
+        {
+            written.Add(new WrittenPayload(null, _layout.Slices, _layout.Length));
+        }
+
+        foreach (var content in DataObjects)
+        {
+            if (content.Slices.Length > 0)
+            {
+                written.Add(new WrittenPayload(content.Name, content.Slices, content.Length));
+            }
+        }
+
+        return written;
+    }
+
+    /// <summary>Releases the parked replies, since the entry is in the store.</summary>
+    /// <remarks>
+    /// The code that awaits the reply to a brief command runs on this thread, before the next commit, if there is one
+    /// command or the thread is lent. Otherwise one task beside the loop runs it for all brief commands. The last
+    /// command comes first: a connection sends replies in the order of its requests, and so finds all of them ready
+    /// when the first one is.
+    /// </remarks>
+    /// <param name="isHere">Whether the loop runs on a lent thread.</param>
+    public void Release(bool isHere)
+    {
+        // The simulation has a scheduler of its own, and everything must stay there.
+        if (isHere || commands.Count == 1 || SynchronizationContext.Current is not null)
+        {
+            Release(commands);
+            return;
+        }
+
+        var brief = commands.FindAll(static pending => pending.IsBrief);
+        if (brief.Count > 0)
+        {
+            Task.Factory.StartNew(
+                static released => Release((List<PendingCommand<TCommand, TReply>>)released!),
+                brief,
+                CancellationToken.None,
+                TaskCreationOptions.None,
+                TaskScheduler.Current);
+        }
+
+        Release(commands.FindAll(static pending => !pending.IsBrief));
+    }
+
+    private static void Release(List<PendingCommand<TCommand, TReply>> commands)
+    {
+        for (var index = commands.Count - 1; index >= 0; index--)
+        {
+            commands[index].Succeed(commands[index].ParkedReply!);
+        }
+    }
+
+    /// <summary>
+    /// Splits the commands into two rounds, in their order. Commands of one data object stay together. If all are in
+    /// one data object, the commands without payload form the second round. False if one round would be empty.
+    /// </summary>
+    public bool TryHalve(
+        [NotNullWhen(true)] out Round<TState, TCommand, TEvent, TReply>? first,
+        [NotNullWhen(true)] out Round<TState, TCommand, TEvent, TReply>? second)
+    {
+        var cut = CutOf(commands);
+        var (firsts, rest) = (commands[..cut], commands[cut..]);
+        if (cut == 0)
+        {
+            firsts = commands.FindAll(static pending => pending.HasRecords);
+            rest = commands.FindAll(static pending => !pending.HasRecords);
+            rest.ForEach(static pending => pending.DataObject = null);
+        }
+
+        var isHalved = firsts.Count > 0 && rest.Count > 0;
+        first = isHalved ? new(decider, firsts) : null;
+        second = isHalved ? new(decider, rest) : null;
+        return isHalved;
+    }
+
+    /// <summary>
+    /// The index at which to split the commands, as near to the middle as possible; 0 if there is none.
+    /// </summary>
+    private static int CutOf(List<PendingCommand<TCommand, TReply>> commands) => Enumerable.Range(1, commands.Count - 1)
+        .Where(at => commands[at].DataObject is not { } content || content != commands[at - 1].DataObject)
+        .DefaultIfEmpty(0)
+        .MinBy(at => Math.Abs(at - (commands.Count / 2)));
+
+    /// <summary>Refuses all commands, since the store is full: none of them took effect or ever will.</summary>
+    public void Refuse(StoreUnavailableException refusal) => commands.ForEach(pending => pending.Refuse(refusal));
+
+    /// <summary>
+    /// Refuses the commands whose data object did not fit into the store. On a full disk the next decision refuses
+    /// those that must not write to it.
+    /// </summary>
+    public void RefuseWithoutRoom(DiskRoom? disk)
+    {
+        var level = disk?.Admit(RecordBytes()) ?? RoomLevel.Ample;
+        _fullDisk = level >= RoomLevel.Full ? (level, disk!.Refusal) : null;
+        foreach (var pending in commands)
+        {
+            if (pending.DataObject?.Refusal is { } refusal)
+            {
+                pending.Refuse(refusal);
+            }
+        }
+    }
+
+    public void Fail(Exception reason)
+    {
+        foreach (var pending in commands)
+        {
+            pending.GiveUp(reason);
+        }
+    }
+
+    private long RecordBytes()
+    {
+        long bytes = 0;
+        foreach (var pending in commands)
+        {
+            bytes += pending.Payload.Length;
+        }
+
+        return bytes;
+    }
+
+    private static List<DataObject> Distinct(List<PendingCommand<TCommand, TReply>> commands)
+    {
+        var distinct = new List<DataObject>();
+        foreach (var pending in commands)
+        {
+            // Commands of one data object stand side by side.
+            if (pending.DataObject is { } content && (distinct.Count == 0 || distinct[^1] != content))
+            {
+                distinct.Add(content);
+            }
+        }
+
+        return distinct;
+    }
+
+    private enum Outcome
+    {
+        /// <summary>The events and the layout of the payload can be stored.</summary>
+        Decided,
+
+        /// <summary>
+        /// Commands without events had payload space: lay the payload out again without them, and decide again. The
+        /// decisions come out the same.
+        /// </summary>
+        LayoutHasGaps,
+
+        /// <summary>A refusal may have broken a chain: decide again without its commands.</summary>
+        SomeRefused,
+    }
+}
