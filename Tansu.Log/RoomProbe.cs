@@ -1,4 +1,5 @@
 using Tansu.Adapters.Stores;
+using Tansu.Adapters.Threads;
 using Tansu.Domain;
 
 namespace Tansu.Log;
@@ -57,7 +58,7 @@ internal sealed class RoomProbe(IBlobStore blobs, string logName, ReplicaOptions
     private async Task TryAsync()
     {
         await Task.Yield();
-        var name = DataObjectName.Make(logName, options.TimeProvider.GetUtcNow().ToUnixTimeMilliseconds(), Guid.NewGuid(), 0);
+        var name = DataObjectName.Make(logName, options.TimeProvider.GetUtcNow().ToUnixTimeMilliseconds(), RandomGuid.Next(), 0);
 
         // Write as much as the store refused: a full disk has room for a few bytes now and then.
         var bytes = options.Room.RefusedBytes;

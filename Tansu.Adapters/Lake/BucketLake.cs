@@ -18,7 +18,8 @@ internal sealed class BucketLake(ObjectPlace place, StoreOptions options) : ILak
     public string Url => place switch
     {
         AzureSettings azure => $"abfss://{azure.Container}@{azure.Account}.dfs.core.windows.net/{place.Prefix}".TrimEnd('/'),
-        _ => $"s3://{((S3Settings)place).Bucket}/{place.Prefix}".TrimEnd('/'),
+        S3Settings s3 => $"s3://{s3.Bucket}/{place.Prefix}".TrimEnd('/'),
+        _ => place.Name,
     };
 
     public async Task<byte[]?> ReadAsync(string path, CancellationToken cancellationToken) =>
@@ -81,7 +82,7 @@ internal sealed class BucketLake(ObjectPlace place, StoreOptions options) : ILak
     public ValueTask DisposeAsync() => _client.DisposeAsync();
 
     /// <summary>Repeats a request, since one failure among the many of a commit would waste all its work.</summary>
-    private static async Task<T> RetryAsync<T>(Func<Task<T>> request, CancellationToken cancellationToken)
+    private async Task<T> RetryAsync<T>(Func<Task<T>> request, CancellationToken cancellationToken)
     {
         for (var attempt = 1; ; attempt++)
         {
@@ -91,7 +92,7 @@ internal sealed class BucketLake(ObjectPlace place, StoreOptions options) : ILak
             }
             catch (StoreUnavailableException failure) when (attempt < MaxAttempts && !failure.IsDenial)
             {
-                await S3Jitter.WaitAsync(attempt + 2, cancellationToken);
+                await _client.JitterAsync(attempt + 2, cancellationToken);
             }
         }
     }

@@ -10,6 +10,9 @@ internal sealed class OwnThreads(string name, int count) : SynchronizationContex
 {
     private readonly IoThreads _threads = new(name, count);
 
+    /// <summary>Whether all work of this process goes to the thread pool, whose order the simulation draws.</summary>
+    public static bool AreOff { get; set; }
+
     /// <summary>
     /// Runs work here, also after its awaits. A loop that the work starts stays here while the threads last.
     /// </summary>
@@ -25,6 +28,12 @@ internal sealed class OwnThreads(string name, int count) : SynchronizationContex
 
     public override void Post(SendOrPostCallback d, object? state)
     {
+        if (AreOff)
+        {
+            base.Post(d, state);
+            return;
+        }
+
         try
         {
             _ = _threads.RunAsync(name, Run, CancellationToken.None);

@@ -1,6 +1,7 @@
 using Microsoft.FSharp.Core;
 using Tansu.Adapters.Links;
 using Tansu.Adapters.Stores;
+using Tansu.Adapters.Threads;
 using Tansu.Domain;
 using Tansu.Engine.Checking;
 using Tansu.Engine.Compaction;
@@ -37,7 +38,7 @@ internal static class ClusterOpener
         var settings = new CatalogSettings(identity.ShardCount, options.MaxPartitionsPerTopic);
         CatalogReplica? known = null;
         var (isCopy, leaderEpoch) = (identity.CopyOf.Length > 0, 0);
-        var replicaOptions = new ReplicaOptions
+        var replicaOptions = options.Tuning.Replicas(new ReplicaOptions
         {
             CommitInterval = options.CommitInterval ?? store.Limits.DefaultCommitInterval,
             InlinePayloadBytes = Math.Min(store.Limits.InlinePayloadBytes, options.MaxEntryBytes),
@@ -48,7 +49,7 @@ internal static class ClusterOpener
             Room = new StoreRoom { Disk = options.Disk },
             IsShared = store.Limits.IsShared,
             Peers = options.Links is { } links
-                ? new Peers(links, Guid.NewGuid(), CommandWire.Fingerprint, options.TimeProvider, options.OnNotice)
+                ? new Peers(links, RandomGuid.Next(), CommandWire.Fingerprint, options.TimeProvider, options.OnNotice)
                 : null,
             SnapshotEveryEntries = store.Limits.SnapshotEveryEntries,
             History = store.Limits.Forgets
@@ -62,7 +63,7 @@ internal static class ClusterOpener
             OnTrouble = options.OnTrouble,
             // All shards may decode a snapshot at the same time.
             OnSnapshot = bytes => options.OnSnapshot?.Invoke(bytes * identity.ShardCount),
-        };
+        });
         var waiters = new PartitionWaiters();
         var cache = new RecordCache(options.CacheBytes) { Ahead = new(options.ReadAheadBytes, options.TimeProvider) };
         var mergeMemory = new MergeMemory(options.CompactionMemoryBytes * 2);
@@ -275,7 +276,7 @@ internal static class ClusterOpener
             TimeProvider = options.TimeProvider,
             OnNotice = options.OnNotice,
         });
-        observer.Compactor = new Compactor(replica, reader, log, store.Blobs, cleanup, new CompactorOptions
+        observer.Compactor = new Compactor(replica, reader, log, store.Blobs, cleanup, options.Tuning.Compactor(new CompactorOptions
         {
             MemoryBytes = options.CompactionMemoryBytes,
             MergeMemory = mergeMemory,
@@ -297,7 +298,7 @@ internal static class ClusterOpener
             StoreTimeout = options.StoreTimeout,
             TimeProvider = options.TimeProvider,
             OnNotice = options.OnNotice,
-        });
+        }));
         var deletionBytes = Math.Min(16 * 1024 * 1024, options.StateBytes / 16) / options.ShardCount;
         observer.Deletions = new GroupDeletions(() => replica.Current, nameOf, deletionBytes);
         return new ClusterShard(index, replica, reader, observer.Groups, observer.Compactor)
@@ -321,17 +322,18 @@ internal static class ClusterOpener
         CancellationToken cancellationToken)
     {
         var settings = new ShardSettings(options.ProducerIdExpirationMs, options.Groups, options.Transactions);
-        var decider = new ShardDecider(settings, options.NewClusterLevel);
+        var decider = options.Tuning.Rules(new ShardDecider(settings, options.NewClusterLevel));
+        var watcher = options.Tuning.Observer(index, observer);
         ShardReplica replica = null!;
         if (store.Limits.IsShared && index >= options.ShardCount)
         {
             return replica = ShardReplica.OpenUnread(
-                log, store.PayloadBlobs, decider, new ShardCodec(), observer, replicaOptions, CheckLateAsync);
+                log, store.PayloadBlobs, decider, new ShardCodec(), watcher, replicaOptions, CheckLateAsync);
         }
 
         var guard = LogGuard.Begin(store, log.Name, options, cancellationToken);
         replica = await ShardReplica.OpenAsync(
-            log, store.PayloadBlobs, decider, new ShardCodec(), observer, replicaOptions, cancellationToken);
+            log, store.PayloadBlobs, decider, new ShardCodec(), watcher, replicaOptions, cancellationToken);
         try
         {
             await ProveAsync(guard, catchUpAsync: null, cancellationToken);

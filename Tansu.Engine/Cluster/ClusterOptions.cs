@@ -185,4 +185,7 @@ public sealed record ClusterOptions
     /// length in bytes times the number of shards, since all shards may decode theirs at once. Must not throw.
     /// </summary>
     public Action<long>? OnSnapshot { get; init; }
+
+    /// <inheritdoc cref="Engine.Tuning"/>
+    internal Tuning Tuning { get; init; } = new();
 }

@@ -1,6 +1,7 @@
 using System.Runtime.InteropServices;
 using Tansu.Adapters.Memory;
 using Tansu.Adapters.Stores;
+using Tansu.Adapters.Threads;
 using Tansu.Domain;
 using Tansu.Engine.Compaction;
 using Tansu.Engine.Reading;
@@ -34,7 +35,7 @@ internal sealed class PastRecords(
     public async Task<ShardState> DetachAsync(
         Published<ShardState> past, TransactionEnds ends, CancellationToken cancellationToken)
     {
-        var names = new SegmentNames(log.Name, Guid.NewGuid(), () => past, timeProvider);
+        var names = new SegmentNames(log.Name, RandomGuid.Next(), () => past, timeProvider);
         var state = past.State;
         using var blocks = new NativeBlocks();
         var loader = new ChunkLoader(log, target, reader, blocks, ParallelReads, SegmentBytes);

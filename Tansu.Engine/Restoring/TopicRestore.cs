@@ -61,7 +61,7 @@ internal sealed class TopicRestore
         (_cluster, _past, _options) = (cluster, past, options);
         (_source, _, _shards, _isUndelete) = source;
         _ends = Cut.ends(_shards.Select(static one => one.State));
-        var topic = Restoration.renamed(TopicId.NewTopicId(Guid.NewGuid()), wanted.Name, _source);
+        var topic = Restoration.renamed(TopicId.NewTopicId(RandomGuid.Next()), wanted.Name, _source);
         var partitions = _shards.SelectMany(static one => one.State.Partitions)
             .ToDictionary(static item => item.Key.Partition, static item => item.Value);
         var ended = Array.ConvertAll(

@@ -1,4 +1,5 @@
 using System.Runtime.CompilerServices;
+using Tansu.Adapters.Threads;
 using Tansu.Domain;
 
 namespace Tansu.Engine.Shares;
@@ -72,7 +73,7 @@ public sealed class ShareCoordinator
     /// <summary>Makes the coordinator of a cluster that is being opened.</summary>
     internal static ShareCoordinator Of(Cluster cluster, ClusterOptions options, bool isShared) => new(new ShareOptions
     {
-        HolderId = cluster.Peers?.Self.Id ?? Guid.NewGuid(),
+        HolderId = cluster.Peers?.Self.Id ?? RandomGuid.Next(),
         Peers = cluster.Peers,
         NodeId = cluster.Self.Id,
         ReplicaOf = groupId => cluster.ShardOf(groupId).Replica,

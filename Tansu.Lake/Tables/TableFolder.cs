@@ -1,7 +1,6 @@
 using System.Buffers;
 using System.Globalization;
 using System.Runtime.CompilerServices;
-using System.Security.Cryptography;
 using Tansu.Lake.Parquet;
 
 namespace Tansu.Lake.Tables;
@@ -14,7 +13,7 @@ internal sealed class TableFolder(ILakeFiles lake, string name)
     public string Url { get; } = $"{lake.Url}/{name}";
 
     /// <summary>A random number that is not negative.</summary>
-    public static long NewId() => BitConverter.ToInt64(RandomNumberGenerator.GetBytes(8)) & long.MaxValue;
+    public static long NewId() => Random.Shared.NextInt64();
 
     /// <summary>The name of a file that only the commit after this <see cref="TableLog.Epoch"/> may add.</summary>
     public static string FileName(long epoch, long id, string extension) =>

@@ -52,7 +52,7 @@ internal sealed class S3Client : IAsyncDisposable
         _http = new S3Http(wrap is null ? connections : wrap(connections)) { OnNotice = options.OnNotice };
         _options = options;
         _ranges = new S3Ranges(this);
-        _reads = new ReadGate(MaxReads, options.RequestTimeout, TimeProvider.System);
+        _reads = new ReadGate(MaxReads, options.RequestTimeout, options.TimeProvider);
         _server = place.Connect(_http);
     }
 
@@ -66,6 +66,12 @@ internal sealed class S3Client : IAsyncDisposable
     public StoreOptions Options => _options;
 
     public void Notice(string message) => _options.OnNotice?.Invoke(message);
+
+    /// <summary>Waits for a short random time after an attempt, so that writers do not collide again.</summary>
+    public Task JitterAsync(int attempt, CancellationToken cancellationToken) => Task.Delay(
+        TimeSpan.FromMilliseconds(5 + (Random.Shared.NextDouble() * (20 << Math.Min(attempt, 5)))),
+        _options.TimeProvider,
+        cancellationToken);
 
     /// <summary>
     /// Reads the first <paramref name="bytes"/> of an object, or all of it if it is shorter. Returns null if there is
@@ -94,8 +100,8 @@ internal sealed class S3Client : IAsyncDisposable
         RunAsync(Math.Min(bytes, 1 << 30), async token =>
         {
             // Only the response tells how many bytes an unlimited read transfers, and so how long it may take.
-            using var deadline = CancellationTokenSource.CreateLinkedTokenSource(token);
-            deadline.CancelAfter(TimeFor(bytes < long.MaxValue ? bytes : 0));
+            using var deadline = DeadlineFor(bytes < long.MaxValue ? bytes : 0);
+            using var link = Link(deadline, token);
             using var reply = await _server.GetAsync(key, position, bytes, deadline.Token).ConfigureAwait(false);
             deadline.CancelAfter(TimeFor(reply.ContentLength));
             var content = GC.AllocateUninitializedArray<byte>(checked((int)reply.ContentLength));
@@ -351,6 +357,12 @@ internal sealed class S3Client : IAsyncDisposable
 
     private TimeSpan TimeFor(long bytes) => _options.RequestTimeout + TimeSpan.FromSeconds(bytes / SlowestBytesPerSecond);
 
+    /// <summary>Makes the deadline of a request. A linked source would not go by the store's clock.</summary>
+    private CancellationTokenSource DeadlineFor(long bytes) => new(TimeFor(bytes), _options.TimeProvider);
+
+    private static CancellationTokenRegistration Link(CancellationTokenSource deadline, CancellationToken token) =>
+        token.UnsafeRegister(static source => ((CancellationTokenSource)source!).Cancel(), deadline);
+
     /// <summary>
     /// Sends a request whose outcome no longer matters after a cancellation. However it fails then, the caller gets an
     /// <see cref="OperationCanceledException"/>.
@@ -373,8 +385,8 @@ internal sealed class S3Client : IAsyncDisposable
         try
         {
             cancellationToken.ThrowIfCancellationRequested();
-            using var deadline = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
-            deadline.CancelAfter(TimeFor(bytes));
+            using var deadline = DeadlineFor(bytes);
+            using var link = Link(deadline, cancellationToken);
             return await send(deadline.Token).ConfigureAwait(false);
         }
         finally

@@ -203,7 +203,7 @@ internal sealed class S3Entries(S3Client client, S3Keys keys, string logName)
                 return;
             }
 
-            await S3Jitter.WaitAsync(attempt, cancellationToken).ConfigureAwait(false);
+            await client.JitterAsync(attempt, cancellationToken).ConfigureAwait(false);
             for (var i = end; i < reads.Length; i++)
             {
                 reads[i] = IsFailed(reads[i]) ? ReadHeadAsync(first + i, cancellationToken) : reads[i];

@@ -73,7 +73,7 @@ internal sealed class S3EventLog : IEventLog
                 case S3Fault.ConditionFailed:
                     return AppendOutcome.Conflict;
                 case S3Fault.AskAgain:
-                    await S3Jitter.WaitAsync(attempt, CancellationToken.None).ConfigureAwait(false);
+                    await _client.JitterAsync(attempt, CancellationToken.None).ConfigureAwait(false);
                     break;
                 case S3Fault.Denied or S3Fault.NoKey or S3Fault.NotSent:
                     throw S3Errors.Unavailable($"Writing {_keys.Entry(number)}", _client.Settings, put.Error!);

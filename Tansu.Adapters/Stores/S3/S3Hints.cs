@@ -103,7 +103,7 @@ internal sealed class S3Hints(S3Client client, S3Keys keys, string logName, S3Pr
                 await Task.Delay(S3KeyWrites.Pause, cancellationToken).ConfigureAwait(false);
             }
 
-            await S3Jitter.WaitAsync(attempt, cancellationToken).ConfigureAwait(false);
+            await client.JitterAsync(attempt, cancellationToken).ConfigureAwait(false);
             version = await ReadAsync(cancellationToken).ConfigureAwait(false);
         }
 
@@ -181,7 +181,7 @@ internal sealed class S3Hints(S3Client client, S3Keys keys, string logName, S3Pr
             }
             catch (StoreUnavailableException failure) when (attempt < MaxReads && S3Errors.IsServersFault(failure))
             {
-                await S3Jitter.WaitAsync(attempt, cancellationToken).ConfigureAwait(false);
+                await client.JitterAsync(attempt, cancellationToken).ConfigureAwait(false);
             }
         }
     }

@@ -170,7 +170,7 @@ public sealed class S3Store : IStore, IScratchLogs
                 return stored;
             }
 
-            await S3Jitter.WaitAsync(attempt, cancellationToken).ConfigureAwait(false);
+            await _client.JitterAsync(attempt, cancellationToken).ConfigureAwait(false);
         }
 
         throw new StoreUnavailableException($"Writing {_clusterKey} failed at {_client.Settings.Where}; it does not confirm.");

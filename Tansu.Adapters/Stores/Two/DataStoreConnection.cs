@@ -128,7 +128,7 @@ public sealed class DataStoreConnection(Func<CancellationToken, Task<IStore>> op
         var owner = _owner ?? throw new InvalidOperationException("the right data store is not known yet");
         var store = _store ??= await openAsync(cancellationToken);
         var stored = Attached is null
-            ? (await store.GetOrCreateClusterAsync(new DataStoreLabel(Guid.NewGuid(), owner).Encode(), cancellationToken)).ToArray()
+            ? (await store.GetOrCreateClusterAsync(new DataStoreLabel(RandomGuid.Next(), owner).Encode(), cancellationToken)).ToArray()
             : await store.FindClusterAsync(cancellationToken);
         var label = DataStoreLabel.Decode(stored);
         var problem = stored is null ? "is empty, or has lost its label (see \"A lost data store\" in docs/data-store.md)"

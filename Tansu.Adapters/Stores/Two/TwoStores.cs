@@ -15,12 +15,13 @@ public sealed class TwoStores : IStore, ILogSignal
     /// <summary>Joins two stores. The data store has to be connected before objects are used.</summary>
     /// <param name="first">The store of the logs, the marks and the cluster object.</param>
     /// <param name="data">The data store.</param>
-    public TwoStores(IStore first, DataStoreConnection data)
+    /// <param name="largePayloadBytes">The least length of a payload that goes to the data store at once.</param>
+    public TwoStores(IStore first, DataStoreConnection data, int largePayloadBytes = LargePayloadBytes)
     {
         ArgumentNullException.ThrowIfNull(first);
         ArgumentNullException.ThrowIfNull(data);
         (First, Data) = (first, data);
-        PayloadBlobs = new LargePayloadBlobs(first.Blobs, data, data.Clock, LargePayloadBytes);
+        PayloadBlobs = new LargePayloadBlobs(first.Blobs, data, data.Clock, largePayloadBytes);
         Objects = new TwoStoreBlobs(first.Blobs, data);
         Limits = first.Limits with { ReadAheadBytes = Math.Max(first.Limits.ReadAheadBytes, ReadAheadBytes) };
     }

@@ -37,7 +37,7 @@ public sealed class ClusterCopy : IAsyncDisposable
         {
             _identity.ParentUrl = StoreUrl.ToKeep(request.FromUrl);
             _identity.ParentDataUrl = request.FromDataUrl is { } dataUrl ? StoreUrl.ToKeep(dataUrl) : "";
-            _identity.HoldId = request.ForkLife is null ? Guid.Empty : Guid.NewGuid();
+            _identity.HoldId = request.ForkLife is null ? Guid.Empty : RandomGuid.Next();
             _identity.NewestParentObjectMs = _newestObjectMs;
         }
     }
@@ -245,7 +245,7 @@ public sealed class ClusterCopy : IAsyncDisposable
         }
 
         var hold = new Hold(
-            _request.IsFork ? ForkId : Guid.NewGuid(),
+            _request.IsFork ? ForkId : RandomGuid.Next(),
             _request.IsFork,
             Plan.To,
             _request.Actor,

@@ -1,6 +1,7 @@
 using System.Buffers;
 using System.Runtime.CompilerServices;
 using Tansu.Adapters.Stores;
+using Tansu.Adapters.Threads;
 using Tansu.Codec.Storage;
 using Tansu.Domain;
 using Tansu.Domain.Schemas;
@@ -25,7 +26,7 @@ internal sealed class CopyTarget : IAsyncDisposable
     private readonly CopyRequest _request;
     private readonly ClusterMoment _moment;
     private readonly PastCluster _past;
-    private readonly Guid _writer = Guid.NewGuid();
+    private readonly Guid _writer = RandomGuid.Next();
 
     /// <summary>The last entry of each log when it was read, so that no write of a broker is ever replaced.</summary>
     private readonly Dictionary<string, long> _ends = new(StringComparer.Ordinal);

@@ -60,7 +60,8 @@ internal sealed class S3Http : DelegatingHandler
         return response;
     }
 
-    private void Advance(long ticks)
+    /// <summary>Notes the time of a response.</summary>
+    public void Advance(long ticks)
     {
         var known = Interlocked.Read(ref _storeTimeTicks);
         while (ticks > known)

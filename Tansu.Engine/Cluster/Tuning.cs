@@ -1,0 +1,22 @@
+using Tansu.Domain;
+using Tansu.Engine.Compaction;
+using Tansu.Log;
+
+namespace Tansu.Engine;
+
+using ShardRules = IDecider<ShardState, ShardCommand, ShardEvent, ShardReply>;
+
+/// <summary>
+/// Sees parts of the engine while they are put together, and changes nothing. The simulation overrides it: to shrink
+/// limits that no flag sets, to watch commits, and to take a safeguard away.
+/// </summary>
+internal class Tuning
+{
+    public virtual ReplicaOptions Replicas(ReplicaOptions options) => options;
+
+    public virtual CompactorOptions Compactor(CompactorOptions options) => options;
+
+    public virtual ShardRules Rules(ShardRules rules) => rules;
+
+    public virtual ICommitObserver<ShardEvent> Observer(int shard, ICommitObserver<ShardEvent> observer) => observer;
+}
