@@ -8,7 +8,7 @@ namespace Tansu.Adapters.Threads;
 /// </summary>
 public static class Invariant
 {
-    /// <summary>Hears of each broken invariant, on the thread that found it, since a caller may catch the exception.</summary>
+    /// <summary>Hears of each broken invariant on its thread, since a caller may catch the exception.</summary>
     public static event Action<InvalidOperationException>? Broken;
 
     /// <summary>Whether invariants are checked. Ask before a condition that costs more than a comparison.</summary>

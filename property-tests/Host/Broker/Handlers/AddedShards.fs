@@ -136,7 +136,7 @@ let private idleRequests =
 
             for shard in other.Broker.Cluster.Shards do
                 let! _ =
-                    shard.Replica.SubmitAsync(ClaimCompaction(1L, 1L), Log.Payload.None, patience)
+                    shard.Replica.SubmitAsync(ClaimCompaction(1L, 1L), Tansu.Log.Payload.None, patience)
 
                 ()
 
@@ -235,7 +235,7 @@ let private firstUse =
                 Tansu.PropertyTests.Stores.Helpers.failsWith<StoreRefusedException>
 
             let claim = ClaimCompaction(1L, 1L)
-            do! expectRefused "a command" (fun () -> replica.SubmitAsync(claim, Log.Payload.None, patience))
+            do! expectRefused "a command" (fun () -> replica.SubmitAsync(claim, Tansu.Log.Payload.None, patience))
             do! expectRefused "the broker" (fun () -> misled.Broker.Completion.WaitAsync patience)
             Expect.equal replica.Current.EntryNumber 0L "nothing is written to a lost log"
         })
