@@ -1,6 +1,7 @@
 using Tansu.Adapters.Stores;
 using Tansu.Adapters.Threads;
 using Tansu.Domain;
+using Tansu.Engine.Work;
 using Tansu.Lake;
 using Tansu.Log;
 

@@ -2,6 +2,7 @@ using System.Collections.Immutable;
 using Tansu.Adapters.Stores;
 using Tansu.Adapters.Threads;
 using Tansu.Domain;
+using Tansu.Engine.Work;
 using Tansu.Log;
 
 namespace Tansu.Engine.Lake;

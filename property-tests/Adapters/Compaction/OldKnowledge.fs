@@ -427,7 +427,7 @@ let private turn (pair: Pair) (lake: MemoryLake.Lake) =
             Lake = LakeConnection(lake.Files ignore, null, pair.Clock)
         )
 
-    let threads = Tansu.Adapters.Threads.OwnThreads("tables", 1)
+    let threads = Tansu.Engine.Work.OwnThreads("tables", 1)
     let job = TableJob(cluster, options, threads, topic, 1L <<< 20)
     job.Start(LakeRules.configOf topic.Configs, false, none)
     finish job.Turn

@@ -1,6 +1,6 @@
 using Tansu.Adapters.Stores;
 
-namespace Tansu.Adapters.Threads;
+namespace Tansu.Engine.Work;
 
 /// <summary>
 /// Threads of their own for long work, such as writing tables. The thread pool has one thread for each core, so
