@@ -1,6 +1,5 @@
 using Tansu.Adapters.Stores;
 using Tansu.Adapters.Threads;
-using Tansu.Domain;
 
 namespace Tansu.Log;
 

@@ -14,7 +14,7 @@ internal sealed class Round<TState, TCommand, TEvent, TReply>(
     private readonly List<TEvent> _events = [];
     private readonly List<PendingCommand<TCommand, TReply>> _asked = new(commands.Count);
     private PayloadLayout _layout = PayloadLayout.Empty;
-    private (RoomLevel Level, StoreUnavailableException Refusal)? _fullDisk;
+    private (bool IsReserveUsed, StoreUnavailableException Refusal)? _fullDisk;
 
     public List<PendingCommand<TCommand, TReply>> Commands => commands;
 
@@ -97,9 +97,9 @@ internal sealed class Round<TState, TCommand, TEvent, TReply>(
                 continue;
             }
 
-            if (_fullDisk is var (level, noRoom)
+            if (_fullDisk is var (isReserveUsed, noRoom)
                 && decision.Events.Length > 0
-                && !RoomPlan.admits(level, decider.PrecedenceOf(State, pending.Command), pending.HasRecords))
+                && !FullDisk.admits(isReserveUsed, decider.PrecedenceOf(State, pending.Command), pending.HasRecords))
             {
                 pending.Refuse(noRoom);
                 isAnyRefused = true;
@@ -218,7 +218,7 @@ internal sealed class Round<TState, TCommand, TEvent, TReply>(
     public void RefuseWithoutRoom(DiskRoom? disk)
     {
         var level = disk?.Admit(RecordBytes()) ?? RoomLevel.Ample;
-        _fullDisk = level >= RoomLevel.Full ? (level, disk!.Refusal) : null;
+        _fullDisk = level >= RoomLevel.Full ? (level == RoomLevel.Exhausted, disk!.Refusal) : null;
         foreach (var pending in commands)
         {
             if (pending.DataObject?.Refusal is { } refusal)

@@ -47,7 +47,9 @@ public sealed class DataStoreCheck(
             return null;
         }
 
-        await using var data = openDataAsync is null ? throw DataStoreConnection.NotGiven(_attached) : Connect(Reading);
+        await using var data = openDataAsync is null
+            ? throw DataStoreConnection.NotGiven(_attached.DataStorePlace)
+            : Connect(Reading);
         if (await patience.RunAsync(() => data.IsUnlabelledAsync(cancellationToken), cancellationToken))
         {
             return new Finding(null, $"the data store {data.Description} is empty, or has lost its label")
@@ -89,7 +91,7 @@ public sealed class DataStoreCheck(
     private DataStoreConnection Connect(StoreOptions options)
     {
         var data = new DataStoreConnection(_ => openDataAsync!(options), TimeProvider.System);
-        data.Expect(ClusterIdentity.NameOf(_identity), _attached);
+        data.Expect(ClusterIdentity.NameOf(_identity), (_attached!.DataStoreId, _attached.DataStorePlace));
         return data;
     }
 }

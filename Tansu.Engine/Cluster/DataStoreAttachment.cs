@@ -34,7 +34,7 @@ internal static class DataStoreAttachment
             return;
         }
 
-        data.Expect(ClusterIdentity.NameOf(identity), attached);
+        data.Expect(ClusterIdentity.NameOf(identity), (attached.DataStoreId, attached.DataStorePlace));
         try
         {
             await data.ConnectAsync(cancellationToken).WaitAsync(StartPatience, options.TimeProvider, cancellationToken);
@@ -51,10 +51,11 @@ internal static class DataStoreAttachment
     /// <exception cref="StoreUnavailableException">The first store has not answered in time.</exception>
     public static async Task AttachAsync(DataStoreConnection data, CatalogReplica catalog, Node self, ClusterOptions options)
     {
+        var (id, place) = data.Attached!.Value;
         if (catalog.Current.State.DataStore.IsNone)
         {
             var command = CatalogCommand.NewAudited(
-                new Actor($"Broker:{self.Id}", self.Host), CatalogCommand.NewAttachDataStore(data.Attached!));
+                new Actor($"Broker:{self.Id}", self.Host), CatalogCommand.NewAttachDataStore(new DataStore(id, place)));
             try
             {
                 await catalog.SubmitAsync(command, Payload.None, options.StoreTimeout);
@@ -66,9 +67,9 @@ internal static class DataStoreAttachment
         }
 
         var attached = catalog.Current.State.DataStore.Value;
-        if (attached.DataStoreId != data.Attached!.DataStoreId)
+        if (attached.DataStoreId != id)
         {
-            throw DataStoreConnection.NotGiven(attached);
+            throw DataStoreConnection.NotGiven(attached.DataStorePlace);
         }
     }
 }

@@ -111,7 +111,9 @@ internal sealed class ShardSet(
     IEnumerator IEnumerable.GetEnumerator() => GetEnumerator();
 
     private StoreRefusedException? FindMissingStore(CatalogState? state) =>
-        !HasDataStore && state is { DataStore.IsSome: true } ? DataStoreConnection.NotGiven(state.DataStore.Value) : null;
+        !HasDataStore && state is { DataStore.IsSome: true }
+            ? DataStoreConnection.NotGiven(state.DataStore.Value.DataStorePlace)
+            : null;
 
     private bool Has(CatalogState state) => Domain.Catalog.shardCount(settings, state) <= _shards.Length;
 

@@ -1,6 +1,5 @@
 using Tansu.Adapters.Stores;
 using Tansu.Adapters.Threads;
-using Tansu.Domain;
 using Tansu.Log;
 
 namespace Tansu.Engine.Compaction;

@@ -1,5 +1,4 @@
 using Tansu.Codec.Platform;
-using Tansu.Domain;
 
 namespace Tansu.Adapters.Stores;
 
@@ -43,24 +42,24 @@ public sealed class DiskRoom
         _path = Path.Combine(context.Directory, ReserveFile);
         _reserveBytes = new FileInfo(_path) is { Exists: true } reserve ? reserve.Length : null;
         _startedAt = _clock.GetTimestamp();
-        WorkingBytes = RoomPlan.workingBytes(totalBytes);
-        FileBytes = RoomPlan.fileBytes(totalBytes);
+        WorkingBytes = RoomPlan.WorkingBytes(totalBytes);
+        FileBytes = RoomPlan.FileBytes(totalBytes);
     }
 
-    /// <inheritdoc cref="RoomPlan.workingBytes"/>
+    /// <inheritdoc cref="RoomPlan.WorkingBytes"/>
     public long WorkingBytes { get; }
 
     /// <summary>Whether producers have to wait, because the disk is full and the broker may still make room.</summary>
     public bool MustWait => _level >= RoomLevel.Full && !_isRefusing;
 
-    /// <inheritdoc cref="RoomPlan.fileBytes"/>
+    /// <inheritdoc cref="RoomPlan.FileBytes"/>
     internal long FileBytes { get; }
 
     /// <summary>The level at the last measurement.</summary>
     internal RoomLevel Level => _level;
 
-    /// <inheritdoc cref="RoomPlan.portionBytes"/>
-    internal long PortionBytes => RoomPlan.portionBytes(_totalBytes, _freeBytes);
+    /// <inheritdoc cref="RoomPlan.PortionBytes"/>
+    internal long PortionBytes => RoomPlan.PortionBytes(_totalBytes, _freeBytes);
 
     /// <summary>Whether a pass makes room now. Objects may then take the working room, and half the reserve.</summary>
     internal bool IsMakingRoom { get; set; }
@@ -100,7 +99,7 @@ public sealed class DiskRoom
         {
             _freeBytes -= recordBytes;
             if (_level == RoomLevel.Ample
-                && RoomPlan.level(_totalBytes, _freeBytes, isReserveUsed: false) == RoomLevel.Ample
+                && RoomPlan.Level(_totalBytes, _freeBytes, isReserveUsed: false) == RoomLevel.Ample
                 && _clock.GetElapsedTime(_measuredAt) < MostAge)
             {
                 return RoomLevel.Ample;
@@ -109,7 +108,7 @@ public sealed class DiskRoom
 
         // Take the records that are under way while the broker makes room. Later ones wait.
         var level = Measure(recordBytes);
-        return level == RoomLevel.Full && !_isRefusing && RoomPlan.fits(_totalBytes, _freeBytes, recordBytes)
+        return level == RoomLevel.Full && !_isRefusing && RoomPlan.Fits(_totalBytes, _freeBytes, recordBytes)
             ? RoomLevel.Short
             : level;
     }
@@ -119,7 +118,7 @@ public sealed class DiskRoom
     internal void RequireForObject(long bytes)
     {
         Look();
-        if (!IsMakingRoom && bytes > SmallObjectBytes && !RoomPlan.fits(_totalBytes, _freeBytes, bytes))
+        if (!IsMakingRoom && bytes > SmallObjectBytes && !RoomPlan.Fits(_totalBytes, _freeBytes, bytes))
         {
             throw Refusal;
         }
@@ -155,7 +154,7 @@ public sealed class DiskRoom
         lock (_gate)
         {
             _measuredAt = 0;
-            var wanted = RoomPlan.reserveBytes(_totalBytes);
+            var wanted = RoomPlan.ReserveBytes(_totalBytes);
             var least = isForObject ? wanted / 2 : 0;
             if (_reserveBytes is not { } length || length <= least || bytes > 2 * wanted
                 || (isForObject && !IsMakingRoom))
@@ -176,7 +175,7 @@ public sealed class DiskRoom
             // Keep the last sizes while the file system does not answer.
             (_totalBytes, _freeBytes) = DiskCalls.MeasureDisk(_context.Directory) ?? (_totalBytes, _freeBytes);
             _measuredAt = _clock.GetTimestamp();
-            var wanted = RoomPlan.reserveBytes(_totalBytes);
+            var wanted = RoomPlan.ReserveBytes(_totalBytes);
             var missing = wanted - (_reserveBytes ?? 0);
             var isDue = _reserveBytes is not null || recordBytes > 0 || _clock.GetElapsedTime(_startedAt) > StartDelay;
             if (missing > 0 && isDue && _freeBytes >= missing + wanted)
@@ -186,7 +185,7 @@ public sealed class DiskRoom
             }
 
             before = _level;
-            _level = level = RoomPlan.level(_totalBytes, _freeBytes, isReserveUsed: _reserveBytes < wanted);
+            _level = level = RoomPlan.Level(_totalBytes, _freeBytes, isReserveUsed: _reserveBytes < wanted);
             if (level < RoomLevel.Full && _isRefusing)
             {
                 _isRefusing = false;

@@ -1,7 +1,6 @@
 using System.Buffers;
 using System.Runtime.CompilerServices;
 using Tansu.Adapters.Threads;
-using Tansu.Domain;
 
 namespace Tansu.Adapters.Stores;
 
@@ -22,7 +21,7 @@ public sealed class DataStoreConnection(Func<CancellationToken, Task<IStore>> op
     private string? _owner;
 
     /// <summary>The kind and place of the store, without secrets.</summary>
-    public string Description => _store?.Description ?? Attached?.DataStorePlace ?? "(not opened)";
+    public string Description => _store?.Description ?? Attached?.Place ?? "(not opened)";
 
     /// <summary>The requests for objects so far.</summary>
     public StoreMeasures Measures { get; } = new(timeProvider);
@@ -33,7 +32,7 @@ public sealed class DataStoreConnection(Func<CancellationToken, Task<IStore>> op
     internal TimeProvider Clock { get; } = timeProvider;
 
     /// <summary>The data store as the catalog names it, or has to name it; null until that is known.</summary>
-    internal DataStore? Attached { get; private set; }
+    internal (Guid Id, string Place)? Attached { get; private set; }
 
     /// <summary>Opens the data store of a URL (<c>--data-store</c>).</summary>
     /// <exception cref="StoreRefusedException">The store refuses. The message names the flag.</exception>
@@ -51,8 +50,8 @@ public sealed class DataStoreConnection(Func<CancellationToken, Task<IStore>> op
     }
 
     /// <summary>Makes the refusal of a broker or a check that has not been given the cluster's data store.</summary>
-    internal static StoreRefusedException NotGiven(DataStore attached) => new(
-        $"this cluster keeps its records in a data store ({attached.DataStorePlace}): name it with --data-store.");
+    internal static StoreRefusedException NotGiven(string place) => new(
+        $"this cluster keeps its records in a data store ({place}): name it with --data-store.");
 
     /// <inheritdoc/>
     public async ValueTask PutAsync(string name, ReadOnlySequence<byte> content, CancellationToken cancellationToken) =>
@@ -94,7 +93,7 @@ public sealed class DataStoreConnection(Func<CancellationToken, Task<IStore>> op
     /// <summary>Says which store is the right one. Call this before any request.</summary>
     /// <param name="owner">The name of the cluster.</param>
     /// <param name="attached">The catalog's data store; null to label an empty store as the cluster's.</param>
-    internal void Expect(string owner, DataStore? attached) => (_owner, Attached) = (owner, attached);
+    internal void Expect(string owner, (Guid Id, string Place)? attached) => (_owner, Attached) = (owner, attached);
 
     /// <summary>Opens the store and checks its label, unless that has succeeded before.</summary>
     /// <exception cref="StoreRefusedException">The store refuses, or is not the cluster's.</exception>
@@ -119,7 +118,7 @@ public sealed class DataStoreConnection(Func<CancellationToken, Task<IStore>> op
     /// <summary>Labels a store without a label as the expected one, in place of a store that is lost.</summary>
     internal async Task AdoptAsync(CancellationToken cancellationToken) =>
         await (_store ??= await openAsync(cancellationToken)).GetOrCreateClusterAsync(
-            new DataStoreLabel(Attached!.DataStoreId, _owner!).Encode(), cancellationToken);
+            new DataStoreLabel(Attached!.Value.Id, _owner!).Encode(), cancellationToken);
 
     private async Task<IBlobStore> OpenCheckedAsync(CancellationToken cancellationToken)
     {
@@ -134,17 +133,17 @@ public sealed class DataStoreConnection(Func<CancellationToken, Task<IStore>> op
         var problem = stored is null ? "is empty, or has lost its label (see \"A lost data store\" in docs/data-store.md)"
             : label is null ? "holds the logs of a cluster"
             : label.Owner != owner ? $"belongs to {label.Owner}"
-            : Attached is not null && label.Id != Attached.DataStoreId ? "is not the one that this cluster uses"
+            : Attached is { } attached && label.Id != attached.Id ? "is not the one that this cluster uses"
             : null;
         if (problem is not null)
         {
-            var remedy = Attached is null ? "an empty place" : $"this cluster's data store ({Attached.DataStorePlace})";
+            var remedy = Attached is null ? "an empty place" : $"this cluster's data store ({Attached?.Place})";
             var refusal = new StoreRefusedException($"the data store {store.Description} {problem}. Give --data-store {remedy}.");
             _failure.TrySetException(refusal);
             throw refusal;
         }
 
-        Attached ??= new DataStore(label!.Id, store.Description);
+        Attached ??= (label!.Id, store.Description);
         _ = WatchAsync(store);
         return new MeasuredBlobs(store.Blobs, Measures);
     }

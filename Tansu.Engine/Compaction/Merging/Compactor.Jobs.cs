@@ -1,3 +1,4 @@
+using Tansu.Adapters.Stores;
 using Tansu.Adapters.Threads;
 using Tansu.Domain;
 

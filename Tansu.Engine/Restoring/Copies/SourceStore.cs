@@ -108,7 +108,7 @@ internal sealed class SourceStore : IAsyncDisposable
         if (attached is null ? _data is not null : label?.Id != attached.DataStoreId)
         {
             throw attached is null ? new StoreRefusedException("the source has no data store: leave --data-store out.")
-                : _data is null ? DataStoreConnection.NotGiven(attached)
+                : _data is null ? DataStoreConnection.NotGiven(attached.DataStorePlace)
                 : new StoreRefusedException(
                     $"{_data.Description} is not the source's data store, which is {attached.DataStorePlace}.");
         }

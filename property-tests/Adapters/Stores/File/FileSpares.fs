@@ -549,5 +549,17 @@ let private crashing = [
     }
 ]
 
+let private dividing =
+    test "on a disk of any size the history goes before producers, and a log file fits into what they leave" {
+        for total in [ for power in 24..44 -> 1L <<< power ] do
+            let working = RoomPlan.WorkingBytes total
+            let levelAt free = RoomPlan.Level(total, free, false)
+            let levels = List.map levelAt [ total / 2L; working; working - 1L ]
+            Expect.equal levels [ RoomLevel.Ample; RoomLevel.Short; RoomLevel.Full ] $"a disk of {total} bytes"
+            Expect.isFalse (RoomPlan.Fits(total, working, working / 2L + 2L)) "merging leaves half"
+            let portion = RoomPlan.PortionBytes(total, working / 2L)
+            Expect.isLessThanOrEqual (RoomPlan.FileBytes total) portion "a portion empties a file"
+    }
+
 let tests =
-    testList "spares" [ testList "using" using; testList "crashing" crashing; erasing ]
+    testList "spares" [ testList "using" using; testList "crashing" crashing; erasing; dividing ]
