@@ -28,4 +28,4 @@ let private commands () =
     |> Map
 
 [<EntryPoint>]
-let main argv = Runner.run tests (commands ()) argv
+let main argv = Invariants.run tests (commands ()) argv

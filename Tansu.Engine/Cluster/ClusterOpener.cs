@@ -92,7 +92,7 @@ internal static class ClusterOpener
         var catalog = CatalogReplica.OpenAsync(
             await OpenLogAsync(store, Cluster.CatalogName, options, cancellationToken),
             store.PayloadBlobs,
-            new CatalogDecider(settings, identity.FormatLevel),
+            options.Tuning.Catalog(new CatalogDecider(settings, identity.FormatLevel)),
             new CatalogCodec(settings),
             cuts,
             replicaOptions,

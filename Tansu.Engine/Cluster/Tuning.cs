@@ -1,9 +1,11 @@
 using Tansu.Domain;
 using Tansu.Engine.Compaction;
+using Tansu.Engine.Shares;
 using Tansu.Log;
 
 namespace Tansu.Engine;
 
+using CatalogRules = IDecider<CatalogState, CatalogCommand, CatalogEvent, CatalogReply>;
 using ShardRules = IDecider<ShardState, ShardCommand, ShardEvent, ShardReply>;
 
 /// <summary>
@@ -15,6 +17,10 @@ internal class Tuning
     public virtual ReplicaOptions Replicas(ReplicaOptions options) => options;
 
     public virtual CompactorOptions Compactor(CompactorOptions options) => options;
+
+    public virtual ShareOptions Shares(ShareOptions options) => options;
+
+    public virtual CatalogRules Catalog(CatalogRules rules) => rules;
 
     public virtual ShardRules Rules(ShardRules rules) => rules;
 

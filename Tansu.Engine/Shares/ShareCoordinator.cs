@@ -71,7 +71,7 @@ public sealed class ShareCoordinator
     }
 
     /// <summary>Makes the coordinator of a cluster that is being opened.</summary>
-    internal static ShareCoordinator Of(Cluster cluster, ClusterOptions options, bool isShared) => new(new ShareOptions
+    internal static ShareCoordinator Of(Cluster cluster, ClusterOptions options, bool isShared) => new(options.Tuning.Shares(new ShareOptions
     {
         HolderId = cluster.Peers?.Self.Id ?? RandomGuid.Next(),
         Peers = cluster.Peers,
@@ -84,7 +84,7 @@ public sealed class ShareCoordinator
         BuryAsync = new DeadLetters(cluster, options).BuryAsync,
         LockBytes = options.StateBytes / 24,
         TimeProvider = options.TimeProvider,
-    });
+    }));
 
     /// <summary>Does what is due after a test has moved the clock's date by this time.</summary>
     internal Task SkipTimeAsync(TimeSpan time) => _table.SkipTimeAsync(time);

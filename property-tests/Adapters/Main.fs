@@ -17,4 +17,4 @@ let tests () = [
 ]
 
 [<EntryPoint>]
-let main argv = Runner.run tests Map.empty argv
+let main argv = Invariants.run tests Map.empty argv

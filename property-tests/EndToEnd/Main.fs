@@ -15,4 +15,4 @@ let commands () =
     ]
 
 [<EntryPoint>]
-let main argv = Runner.run tests (commands ()) argv
+let main argv = Invariants.run tests (commands ()) argv

@@ -17,4 +17,4 @@ let commands () =
     ]
 
 [<EntryPoint>]
-let main argv = Runner.run tests (commands ()) argv
+let main argv = Invariants.run tests (commands ()) argv

@@ -8,4 +8,4 @@ let commands () =
     Map [ "simulate", Simulation.Tests.simulate ]
 
 [<EntryPoint>]
-let main argv = Runner.run tests (commands ()) argv
+let main argv = Invariants.run tests (commands ()) argv

@@ -40,6 +40,11 @@ let private report countsFile (passed: int) (failed: int) =
     | Some(file: string) -> File.WriteAllText(file, line + "\n")
     | None -> Console.Out.WriteLine line
 
+let private faults = Collections.Concurrent.ConcurrentQueue<string>()
+
+/// Fails the run for a fault that belongs to no test. Any thread may call this.
+let failRun (reason: string) = faults.Enqueue reason
+
 /// The number of slowest tests that are named at the end.
 [<Literal>]
 let private SlowestTold = 25
@@ -198,7 +203,12 @@ let private runTests (all: Test) arguments =
         |> List.filter (fun (_, result) -> isCounted result.result)
         |> List.length
 
-    let failed = count (fun result -> result.IsFailed || result.IsError)
+    for fault in Seq.truncate 3 faults do
+        Console.Out.WriteLine $"FAILED  {fault}"
+
+    let failed =
+        count (fun result -> result.IsFailed || result.IsError) + min 1 faults.Count
+
     report arguments.countsFile (count _.IsPassed) failed
     if failed = 0 then 0 else 1
 

@@ -5,4 +5,4 @@ open Tansu.PropertyTests
 let tests () = [ Stores.Tests.tests ]
 
 [<EntryPoint>]
-let main argv = Runner.run tests Map.empty argv
+let main argv = Invariants.run tests Map.empty argv
