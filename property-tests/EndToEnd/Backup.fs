@@ -11,6 +11,7 @@ open Expecto
 open Tansu.PropertyTests
 open Tansu.PropertyTests.EndToEnd.RealBroker
 open Tansu.PropertyTests.Stores
+open Tansu.PropertyTests.Waiting
 
 let private topic = "kept"
 
@@ -21,13 +22,7 @@ let private restore (scratch: Scratch) environment (arguments: string list) =
     }
 
 let private untilAcknowledged (broker: RealBroker) (acknowledged: int ref) count =
-    SpinWait.SpinUntil(
-        (fun () ->
-            Thread.Sleep 1
-            Volatile.Read(&acknowledged.contents) >= count),
-        patience
-    )
-    |> fun isReached -> Expect.isTrue isReached $"records are acknowledged; the broker said:\n{broker.Log}"
+    broker.Until("records are acknowledged", (fun () -> Volatile.Read(&acknowledged.contents) >= count))
 
 /// Checks that a restored cluster has the records that were acknowledged before the copy, and takes more.
 let private expectRestored (restored: RealBroker) (before: int) =
@@ -38,7 +33,7 @@ let private expectRestored (restored: RealBroker) (before: int) =
             use admin = AdminClientBuilder(config).SetLogHandler(fun _ _ -> ()).Build()
             (admin.GetMetadata(topic, patience)).Brokers.Count = 1
 
-        Expect.isTrue (SpinWait.SpinUntil(isAlone, patience)) "clients are told of no other broker"
+        until "clients are told of no other broker" isAlone
         let records = Clients.readAll restored.Bootstrap topic 0
         Expect.isGreaterThanOrEqual records.Length before "what was acknowledged before the copy"
 
@@ -92,7 +87,7 @@ let private onS3 =
 
             let until = untilAcknowledged broker acknowledged
             until 8_000
-            Expect.isTrue (SpinWait.SpinUntil((fun () -> broker.Log.Contains "compacted"), patience)) "a segment"
+            broker.Until("a segment", (fun () -> broker.Log.Contains "compacted"))
             let before = Volatile.Read(&acknowledged.contents)
 
             do! restore scratch environment [ $"s3://{source}"; $"s3://{target}" ]
@@ -144,7 +139,7 @@ let private whileWriting (broker: RealBroker) (meanwhile: unit -> Task) =
 
         try
             untilAcknowledged broker acknowledged 1_000
-            Expect.isTrue (SpinWait.SpinUntil((fun () -> broker.Log.Contains "compacted"), patience)) "a segment"
+            broker.Until("a segment", (fun () -> broker.Log.Contains "compacted"))
             inGroup broker (fun consumer -> consumer.Commit [ committed ])
             before <- Volatile.Read(&acknowledged.contents)
             do! meanwhile ()

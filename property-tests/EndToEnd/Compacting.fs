@@ -12,6 +12,7 @@ open Confluent.Kafka.Admin
 open Expecto
 open Tansu.PropertyTests
 open Tansu.PropertyTests.EndToEnd.RealBroker
+open Tansu.PropertyTests.Waiting
 
 /// Starts a broker that compacts several times a second.
 let private startEagerWith (flags: string list) (scratch: Scratch) =
@@ -80,17 +81,8 @@ let private produceAll (producer: IProducer<byte array, byte array>) (topic: str
     }
 
 /// Repeats `ask` until its answer passes the check. Fails with the last answer.
-let private until what (ask: unit -> 'answer) (isSo: 'answer -> bool) =
-    let clock = Stopwatch.StartNew()
-    let mutable answer = ask ()
-
-    while not (isSo answer) do
-        if clock.Elapsed > patience then
-            failtest $"{what}: {answer}"
-
-        answer <- ask ()
-
-    answer
+let private answerWhen (what: string) (ask: unit -> 'answer) (isSo: 'answer -> bool) =
+    askUntil patience ask isSo (fun answer -> $"{what}: {answer}")
 
 let private consumerOf (broker: RealBroker) =
     let config =
@@ -147,12 +139,12 @@ let private retained name configs (isCut: int64 -> bool) =
                 let! _ =
                     produceAll producer "retained" [ Message<byte array, byte array>(Value = [| 200uy |]) ]
 
-                let start = until "the log start" (fun () -> startOf broker "retained") isCut
+                let start = answerWhen "the log start" (fun () -> startOf broker "retained") isCut
                 expectOutOfRange broker "retained" 0L
 
                 // A further cut may overtake the reader, which then jumps to the end.
                 let records =
-                    until
+                    answerWhen
                         "the records up to the last offset"
                         (fun () -> Clients.readAll broker.Bootstrap "retained" 0)
                         (List.tryLast >> Option.exists (fun last -> last.Offset.Value = 100L))
@@ -233,7 +225,7 @@ let private codecs =
                     ]
 
                     let content =
-                        until "what is left" (fun () -> contentOf broker "compacted") (fun content ->
+                        answerWhen "what is left" (fun () -> contentOf broker "compacted") (fun content ->
                             content.Length = expected.Length)
 
                     Expect.equal content expected "the newest record of each key"
@@ -295,7 +287,7 @@ let private tombstones =
 
             // As in Kafka, only a later compaction removes a tombstone, and there must be new records for it.
             let content =
-                until
+                answerWhen
                     "what is left"
                     (fun () ->
                         (produceAll producer "deleted" [ keyed "more" "value" ]).Wait()
@@ -350,7 +342,7 @@ let private idempotent =
                 written <- written + 10L
 
                 let content =
-                    until "what is left" (fun () -> contentOf broker "goes-on") (fun content -> content.Length = 10)
+                    answerWhen "what is left" (fun () -> contentOf broker "goes-on") (fun content -> content.Length = 10)
 
                 Expect.equal
                     content
@@ -426,7 +418,7 @@ let highlyCompressed =
 
                 count
 
-            until "the records that are left" recordCount ((=) 5) |> ignore
+            answerWhen "the records that are left" recordCount ((=) 5) |> ignore
             let keys = [ for _, key, _ in contentOf broker "zeros" -> key ]
             Expect.equal (List.sort keys) [ "Gzip"; "Lz4"; "Snappy"; "Zstd"; "same" ] "one record for each key"
         })

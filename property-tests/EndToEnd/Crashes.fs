@@ -46,9 +46,9 @@ let private produceUntil
     }
 
 /// Waits for `more` acknowledgements, so that brokers are killed after an amount of work and not after a time.
-let private untilAcknowledged (acknowledged: ref<int>) (more: int) =
+let private untilAcknowledged (broker: RealBroker) (acknowledged: ref<int>) (more: int) =
     let target = Volatile.Read(&acknowledged.contents) + more
-    SpinWait.SpinUntil((fun () -> Volatile.Read(&acknowledged.contents) >= target), patience)
+    broker.Until("the producer goes on", (fun () -> Volatile.Read(&acknowledged.contents) >= target))
 
 let private sigkill =
     testCaseTask $"an idempotent producer loses, repeats and moves nothing over {rounds} SIGKILLs" (fun () ->
@@ -87,14 +87,12 @@ let private sigkill =
 
             try
                 for _ in 1..rounds do
-                    let isAlive = untilAcknowledged acknowledged (random.Next(1, 2000))
-                    Expect.isTrue isAlive $"the producer goes on; the broker said:\n{broker.Log}"
+                    untilAcknowledged broker acknowledged (random.Next(1, 2000))
                     broker.Kill()
                     (broker :> IDisposable).Dispose()
                     broker <- startAgain ()
 
-                let isAlive = untilAcknowledged acknowledged 500
-                Expect.isTrue isAlive "the producer goes on after the last SIGKILL"
+                untilAcknowledged broker acknowledged 500
                 stop.Cancel()
                 let! offsets = producing
                 let records = Clients.readAll $"127.0.0.1:{port}" "crashes" 0

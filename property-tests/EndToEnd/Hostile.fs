@@ -17,6 +17,7 @@ open Tansu.Host.Requests
 open Tansu.PropertyTests
 open Tansu.PropertyTests.EndToEnd.RawClients
 open Tansu.PropertyTests.Handlers.Desk
+open Tansu.PropertyTests.Waiting
 
 let private topic = "steady"
 let private largeTopic = "large"
@@ -151,17 +152,6 @@ let private work bootstrap (first: int64) (enough: Task) =
         return offset
     }
 
-let private eventually what condition =
-    task {
-        let watch = Diagnostics.Stopwatch.StartNew()
-
-        while not (condition ()) do
-            if watch.Elapsed > patience then
-                failtest $"did not happen: {what}"
-
-            do! Task.Delay 5
-    }
-
 let private attack (desk: Desk) (listener: KafkaListener) (random: Random) first =
     task {
         let port = listener.Endpoint.Port
@@ -181,7 +171,7 @@ let private attack (desk: Desk) (listener: KafkaListener) (random: Random) first
         for socket in stayers do
             socket.Dispose()
 
-        do! eventually "all connections have gone" (fun () -> listener.ConnectionCount = 0)
+        do! eventuallyWithin patience "all connections have gone" (fun () -> listener.ConnectionCount = 0)
         let budget = listener.Budget
         Expect.equal (budget.Small.HeldBytes + budget.Beginnings.HeldBytes + budget.Large.HeldBytes) 0L "requests"
         Expect.equal desk.Broker.FetchBudget.HeldBytes 0L "records"

@@ -10,6 +10,7 @@ open Expecto
 open Tansu.PropertyTests
 open Tansu.PropertyTests.EndToEnd.RealBroker
 open Tansu.PropertyTests.Stores
+open Tansu.PropertyTests.Waiting
 
 /// Starts a broker with the listeners `inside` and `outside` at these ports. Clients of `outside` are told `localhost`
 /// instead of `127.0.0.1`.
@@ -84,18 +85,9 @@ let private twoBrokers =
             use _ = start scratch (server.Url database) ports[1]
 
             let untilTold port expected =
-                task {
-                    let clock = Stopwatch.StartNew()
-                    let! told = toldToKcat port
-                    let mutable told = told
-
-                    while told <> expected && clock.Elapsed < patience do
-                        do! Task.Delay 200
-                        let! again = toldToKcat port
-                        told <- again
-
-                    Expect.equal told expected $"brokers by port {port}"
-                }
+                askUntilAsync patience (fun () -> toldToKcat port) ((=) expected) (fun told ->
+                    $"port {port} names %A{told}, not %A{expected}")
+                :> Threading.Tasks.Task
 
             for inside, outside in ports do
                 do! untilTold inside [ for inside, _ in ports -> $"127.0.0.1:{inside}" ]

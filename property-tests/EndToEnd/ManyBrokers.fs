@@ -14,6 +14,7 @@ open Tansu.PropertyTests
 open Tansu.PropertyTests.EndToEnd.Brokers
 open Tansu.PropertyTests.EndToEnd.RealBroker
 open Tansu.PropertyTests.Stores
+open Tansu.PropertyTests.Waiting
 
 let private brokerCount = 3
 
@@ -139,15 +140,11 @@ let private survive name storageEngine environment (disturb: Random -> int -> Ta
             let untilAcknowledged more =
                 let target = Volatile.Read(&acknowledged.contents) + more
 
-                let isAlive =
-                    SpinWait.SpinUntil(
-                        (fun () ->
-                            Thread.Sleep 1
-                            Volatile.Read(&acknowledged.contents) >= target),
-                        patience * 2.0
-                    )
+                let isAlive () =
+                    Volatile.Read(&acknowledged.contents) >= target
 
-                Expect.isTrue isAlive $"the producers go on; the brokers said:\n{brokers.Log}"
+                askUntil (patience * 2.0) isAlive id (fun _ -> $"the producers stand; the brokers said:\n{brokers.Log}")
+                |> ignore
 
             let producing = [|
                 for partition in 0 .. partitions - 1 ->

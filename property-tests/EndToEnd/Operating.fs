@@ -213,7 +213,7 @@ let private slowRequests =
                 )
                 && (outage ()).Success
 
-            Expect.isTrue (SpinWait.SpinUntil(isTold, patience)) $"it said:\n{broker.Log}"
+            broker.Until("the outage is logged", isTold)
             let told = outage ()
             let awaySeconds = float (told.Groups[1].Value)
             Expect.isLessThan awaySeconds (clock.Elapsed.TotalSeconds + 1.0) "no longer than the store was away"

@@ -11,6 +11,7 @@ open Tansu.PropertyTests
 open Tansu.PropertyTests.EndToEnd.Brokers
 open Tansu.PropertyTests.EndToEnd.RealBroker
 open Tansu.PropertyTests.Stores
+open Tansu.PropertyTests.Waiting
 
 let private topic = "orders"
 
@@ -85,8 +86,8 @@ let private undo (store: string) (place: unit -> Task<string * Map<string, strin
             // Returns the folder of a copy, and the number of transactions that it must have.
             let copy command =
                 let least = committed.Value + 10
-                MirrorScene.until "transactions" (fun () -> writing.IsCompleted || committed.Value >= least)
-                MirrorScene.until "merging" (fun () -> Regex.IsMatch(brokers.Log, @"[1-9]\d* chunks became"))
+                until "transactions" (fun () -> writing.IsCompleted || committed.Value >= least)
+                until "merging" (fun () -> Regex.IsMatch(brokers.Log, @"[1-9]\d* chunks became"))
                 tool $"{command} {url} {command} --yes"
                 command, least
 
@@ -100,7 +101,7 @@ let private undo (store: string) (place: unit -> Task<string * Map<string, strin
 
             let numbers = List.map (List.map snd)
             let whole count = [ for _ in partitions -> [ 0 .. count - 1 ] ]
-            MirrorScene.until "the last markers" (fun () -> numbers (read brokers.Bootstrap) = whole committed.Value)
+            until "the last markers" (fun () -> numbers (read brokers.Bootstrap) = whole committed.Value)
             let written = read brokers.Bootstrap
 
             // Without the history, any of the brokers would delete the topic's objects in this time.
@@ -113,7 +114,7 @@ let private undo (store: string) (place: unit -> Task<string * Map<string, strin
             // The parent forgets the topic, and keeps only what the fork needs.
             tell 1 $"topic delete {topic}"
             tell 0 "cluster set-history 0 --execute"
-            MirrorScene.until "garbage collection" (fun () -> Regex.IsMatch(brokers.Log, @"[1-9]\d* objects deleted"))
+            until "garbage collection" (fun () -> Regex.IsMatch(brokers.Log, @"[1-9]\d* objects deleted"))
             do! Task.Delay 3000
 
             for folder, least in copies do

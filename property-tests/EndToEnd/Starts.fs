@@ -90,15 +90,8 @@ let private waiting (scratch: Scratch) port arguments environment =
     RealBroker.Begin(scratch.Path, arguments, environment), metricsPort
 
 let private untilItWarns (broker: RealBroker) =
-    task {
-        let clock = Stopwatch.StartNew()
-
-        while (warnings broker).Length = 0 do
-            if broker.Started.IsCompleted || clock.Elapsed > patience then
-                failtest $"it does not wait for its store:\n{broker.Log}"
-
-            do! Task.Delay 20
-    }
+    broker.Until("a warning", (fun () -> (warnings broker).Length > 0 || broker.Started.IsCompleted))
+    Expect.isNonEmpty (warnings broker) $"it waits for its store:\n{broker.Log}"
 
 let private health (port: int) (path: string) =
     task {
@@ -129,7 +122,7 @@ let private outage =
                 let broker, metricsPort = waiting scratch port onS3 (environmentOf mock)
 
                 use broker = broker
-                do! untilItWarns broker
+                untilItWarns broker
                 let client = produceOne $"127.0.0.1:{port}"
                 let! live = health metricsPort "/health/live"
                 Expect.equal live (200, "ok\n") "live"
@@ -168,7 +161,7 @@ let private stopped =
                     let broker, _ = waiting scratch (Machine.freePort ()) onS3 (environmentOf mock)
 
                     use broker = broker
-                    do! untilItWarns broker
+                    untilItWarns broker
 
                     while mock.Requests.Length < 2 do
                         do! Task.Delay 20
@@ -197,7 +190,7 @@ let private postgres =
                 let broker, _ = waiting scratch port [ "--storage-engine"; url; "--shards"; "3" ] []
 
                 use broker = broker
-                do! untilItWarns broker
+                untilItWarns broker
                 // Lose every third connection, beginning with the first.
                 let mutable connections = -1
 

@@ -14,6 +14,7 @@ open Tansu.PropertyTests.EndToEnd.Brokers
 open Tansu.PropertyTests.EndToEnd.RawClients
 open Tansu.PropertyTests.EndToEnd.RealBroker
 open Tansu.PropertyTests.Stores
+open Tansu.PropertyTests.Waiting
 
 let private topic = "stopping"
 
@@ -130,22 +131,10 @@ let private named (bootstrap: string) =
         return [ for broker in response.Brokers -> broker.Port ] |> List.sort
     }
 
-let private untilNamed bootstrap (expected: int list) (within: TimeSpan) what =
-    task {
-        let clock = Stopwatch.StartNew()
-        let! first = named bootstrap
-        let mutable ports = first
-        let mutable askedAt = TimeSpan.Zero
-
-        // Judge an answer by the time of its request, since an answer that arrives late may be old.
-        while ports <> expected && askedAt < within do
-            do! Task.Delay 50
-            askedAt <- clock.Elapsed
-            let! next = named bootstrap
-            ports <- next
-
-        Expect.equal ports expected what
-    }
+let private untilNamed bootstrap (expected: int list) (within: TimeSpan) (what: string) =
+    askUntilAsync within (fun () -> named bootstrap) ((=) expected) (fun ports ->
+        $"{what}: %A{ports}, not %A{expected}")
+    :> Task
 
 let private onPostgres () =
     task {

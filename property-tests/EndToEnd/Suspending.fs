@@ -17,6 +17,7 @@ open Tansu.PropertyTests.EndToEnd.Brokers
 open Tansu.PropertyTests.EndToEnd.RawClients
 open Tansu.PropertyTests.EndToEnd.RealBroker
 open Tansu.PropertyTests.Stores
+open Tansu.PropertyTests.Waiting
 
 let private topic = "suspended"
 let private partitions = 2
@@ -33,17 +34,6 @@ let private producerConfig bootstrap =
     config.RequestTimeoutMs <- 2000
     config.SocketTimeoutMs <- 2000
     config
-
-let private until what (condition: unit -> bool) =
-    task {
-        let clock = Stopwatch.StartNew()
-
-        while not (condition ()) do
-            if clock.Elapsed > patience then
-                failtest $"did not happen: {what}"
-
-            do! Task.Delay 10
-    }
 
 /// Member of a group on its own task. Counts the records it read and how often it lost partitions.
 type private Member(bootstrap: string, name: string) =
@@ -128,7 +118,7 @@ let private whileProducing bootstrap (disturb: (int -> Task<unit>) -> Task<unit>
 
         let more count =
             let target = Volatile.Read(&acknowledged.contents) + count
-            until $"{count} more records" (fun () -> Volatile.Read(&acknowledged.contents) >= target)
+            eventuallyWithin patience $"{count} more records" (fun () -> Volatile.Read(&acknowledged.contents) >= target)
 
         try
             do! disturb more
@@ -173,7 +163,7 @@ let private onShared (name: string) (place: unit -> Task<string * (string * stri
                             members.Add(new Member(brokers.Bootstrap, "two"))
 
                             do!
-                                until "both members read" (fun () ->
+                                eventuallyWithin patience "both members read" (fun () ->
                                     members.TrueForAll(fun one -> one.Owned = 1 && one.Records > 0))
 
                             do! old.Send(fetchFrame "unused" 0 1L 1000 1000)
@@ -184,10 +174,10 @@ let private onShared (name: string) (place: unit -> Task<string * (string * stri
                             let read = members |> Seq.map _.Records |> Seq.toArray
 
                             do!
-                                until "both members read from the other broker" (fun () ->
+                                eventuallyWithin patience "both members read from the other broker" (fun () ->
                                     Seq.forall2 (fun (one: Member) before -> one.Records > before + 50) members read)
 
-                            do! until "the pause is over" (fun () -> stopped.Elapsed > pause)
+                            do! eventuallyWithin patience "the pause is over" (fun () -> stopped.Elapsed > pause)
                             let losses = members |> Seq.sumBy _.Losses
                             brokers[0].Signal "CONT"
                             let continued = Stopwatch.StartNew()
@@ -196,7 +186,7 @@ let private onShared (name: string) (place: unit -> Task<string * (string * stri
                             do! more 500
 
                             do!
-                                until "a whole session has passed" (fun () ->
+                                eventuallyWithin patience "a whole session has passed" (fun () ->
                                     continued.Elapsed > session + TimeSpan.FromSeconds 1.0)
 
                             Expect.equal
@@ -258,14 +248,14 @@ let private onFile =
                     task {
                         do! more 500
                         let one = new Member(broker.Bootstrap, "one")
-                        do! until "the member reads" (fun () -> one.Records > 0)
+                        do! eventuallyWithin patience "the member reads" (fun () -> one.Records > 0)
                         broker.Signal "STOP"
                         let stopped = Stopwatch.StartNew()
-                        do! until "the pause is over" (fun () -> stopped.Elapsed > pause)
+                        do! eventuallyWithin patience "the pause is over" (fun () -> stopped.Elapsed > pause)
                         let before = one.Records
                         broker.Signal "CONT"
                         do! more 500
-                        do! until "the member reads on" (fun () -> one.Records > before + 500)
+                        do! eventuallyWithin patience "the member reads on" (fun () -> one.Records > before + 500)
                         do! one.Stop().WaitAsync patience
                     })
 

@@ -148,7 +148,7 @@ let private principals =
                 let saysWhy () =
                     broker.Log.Contains "has shown no certificate"
 
-                Expect.isTrue (Threading.SpinWait.SpinUntil(saysWhy, patience)) $"why; it said:\n{broker.Log}"
+                broker.Until("the reason is logged", saysWhy)
             })
 
 let tests = testList "tls clients" [ librdkafka; principals ]

@@ -11,6 +11,7 @@ open System.Text.RegularExpressions
 open System.Threading
 open System.Threading.Tasks
 open Tansu.PropertyTests
+open Tansu.PropertyTests.Waiting
 
 /// Longest wait of a test for one step; far more than any step takes.
 let patience = TimeSpan.FromSeconds 60.0
@@ -154,6 +155,19 @@ type RealBroker private (broker: Process, lines: ConcurrentQueue<string>, starte
 
     /// Output of the broker so far.
     member _.Log: string = String.Join("\n", lines)
+
+    /// Waits for a condition. A failure shows the broker's output.
+    member this.Until(what: string, isSo: unit -> bool) : unit =
+        askUntil patience isSo id (fun _ -> $"did not happen: {what}; the broker said:\n{this.Log}")
+        |> ignore
+
+    /// URL of the schema registry.
+    member this.Registry: string =
+        let find () =
+            Regex.Match(this.Log, @"Schema registry on .* at (\S+)")
+
+        this.Until("the registry listens", (fun () -> find().Success))
+        find().Groups[1].Value
 
     member _.ProcessId = broker.Id
 

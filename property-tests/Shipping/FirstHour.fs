@@ -58,7 +58,7 @@ let private walk =
 
             let! impatient = impatient
             // Another thread reads the broker's standard error, and may be behind the start line.
-            FlagRig.eventually "the end of the build" (fun () -> (broker.Log + impatient.error).Contains "Built in")
+            FlagRig.soon "the end of the build" (fun () -> (broker.Log + impatient.error).Contains "Built in")
             Expect.isMatch (broker.Log + impatient.error) "(?s)minutes.*Tansu.Host is compiled.*Built in" "progress"
 
             let! read = sh clone start[1]

@@ -9,18 +9,11 @@ open System.Threading.Tasks
 open Tansu.PropertyTests
 open Tansu.PropertyTests.EndToEnd.RealBroker
 open Tansu.PropertyTests.StoredData.Archives
+open Tansu.PropertyTests.Waiting
 
 /// Waits for something that a broker does by itself, such as a compaction pass.
-let until (what: string) (isDone: unit -> bool) =
-    task {
-        let watch = Stopwatch.StartNew()
-
-        while not (isDone ()) do
-            if watch.Elapsed > TimeSpan.FromMinutes 5.0 then
-                failwith $"did not happen: {what}"
-
-            do! Task.Delay 5
-    }
+let atLast what isSo =
+    eventuallyWithin (TimeSpan.FromMinutes 5.0) what isSo
 
 /// Counts the compaction passes in a broker's log whose line matches a pattern.
 let passes (what: string) (broker: RealBroker) =

@@ -15,6 +15,7 @@ open Tansu.PropertyTests.StoredData.Asking
 open Tansu.PropertyTests.StoredData.Brokers
 open Tansu.PropertyTests.StoredData.GroupKindActs
 open Tansu.PropertyTests.StoredData.TopicActs
+open Tansu.PropertyTests.Waiting
 
 /// Addresses of a broker with a schema registry.
 type Ports = { Bootstrap: string; RegistryPort: int }
@@ -102,19 +103,17 @@ let private tableTopic (name: string) (format: string, mode: string) = $"{format
 
 /// Returns the state of a topic's table once it has all records.
 let private settledTable (ports: Ports) (topic: string) =
-    task {
-        let mutable table = JsonElement()
-        let watch = Diagnostics.Stopwatch.StartNew()
-
-        while table.ValueKind = JsonValueKind.Undefined
-              || (Running.at "lag" table).ToString() <> "0" do
-            Expect.isLessThan watch.Elapsed patience $"the table of {topic} catches up: {table}"
-            do! Task.Delay 50
+    let status () =
+        task {
             let! ran = Running.run ports.Bootstrap [ "lake"; "status"; topic; "--json" ]
-            table <- Running.at "tables.0" (Running.json ran.Output)
+            return Running.at "tables.0" (Running.json ran.Output)
+        }
 
-        return table
-    }
+    let isSettled (table: JsonElement) =
+        table.ValueKind <> JsonValueKind.Undefined
+        && (Running.at "lag" table).ToString() = "0"
+
+    askUntilAsync patience status isSettled (fun table -> $"the table of {topic} does not catch up: {table}")
 
 /// Writes an order for each key into every table, in the schema with or without a second field.
 let private writeOrders (ports: Ports) (name: string) (keys: string list) (isWider: bool) =

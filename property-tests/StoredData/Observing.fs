@@ -14,6 +14,7 @@ open Tansu.Codec.Records
 open Tansu.PropertyTests.EndToEnd.RealBroker
 open Tansu.PropertyTests.StoredData.Asking
 open Tansu.PropertyTests.StoredData.SecurityLines
+open Tansu.PropertyTests.Waiting
 
 /// Longest byte string that is shown in full. Longer ones are shown as length and hash.
 [<Literal>]
@@ -271,22 +272,14 @@ let private transactionLine writtenUntilMs (found: DescribeTransactionsResponse.
 
 /// Waits until the broker has completed the half-ended transactions. Returns the states of all transactional ids.
 let private settledTransactions (broker: IBroker) =
-    task {
-        let watch = Stopwatch.StartNew()
-        let! first = transactions broker
-        let mutable found = first
-
-        while found
-              |> Array.exists _.TransactionState.StartsWith("Prepare", StringComparison.Ordinal) do
-            if watch.Elapsed > patience then
-                failwith "a transaction that was left half ended is not ended"
-
-            do! Task.Delay 50
-            let! next = transactions broker
-            found <- next
-
-        return found
-    }
+    askUntilAsync
+        patience
+        (fun () -> transactions broker)
+        (fun found ->
+            found
+            |> Array.exists _.TransactionState.StartsWith("Prepare", StringComparison.Ordinal)
+            |> not)
+        (fun _ -> "a transaction that was left half ended is not ended")
 
 /// Asks a broker for all that clients can ask for. The order of the lines depends only on the answers.
 /// <param name="broker">The broker that is asked.</param>

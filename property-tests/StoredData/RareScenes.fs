@@ -131,7 +131,7 @@ let writtenOver (program: Program) =
 
         do! fill "first" 17
         do! admin real "topic delete first"
-        do! until "two files are trimmed" (fun () -> count "*.spare" = 2)
+        do! atLast "two files are trimmed" (fun () -> count "*.spare" = 2)
         do! fill "second" 9
         real.Kill()
 

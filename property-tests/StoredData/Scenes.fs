@@ -124,7 +124,7 @@ let private third (program: Program) =
             tombstone.Append(firstTimeMs, utf8 "c", nothing, ReadOnlySpan.Empty)
             let! _ = produce broker null (place "latest" 0) (tombstone.Build())
             let! _ = produce broker null (place "latest" 0) (plain "a")
-            do! until "all shards are compacted" (fun () -> passes "" real >= before + 3)
+            do! atLast "all shards are compacted" (fun () -> passes "" real >= before + 3)
             do! Task.Delay 1000
 
         // No compaction pass follows, so this record stays in its entry.

@@ -62,7 +62,7 @@ let play (program: Program) =
             for partition in 0..5 do
                 do! produce client null (place "spread-anna" partition) (plain "after the copies") :> Task
 
-            do! until "the records are merged" (fun () -> passes "" real > before)
+            do! atLast "the records are merged" (fun () -> passes "" real > before)
             do! Task.Delay 1000
 
         // A directory saves a snapshot of the catalog and of the schemas after this many entries.

@@ -131,7 +131,7 @@ let pages (real: RealBroker) (broker: IBroker) (partitions: int list) (rounds: i
                 )
 
             let! _ = broker.Ask<_, ProduceResponse>(request, 9)
-            do! until "the records are moved" (fun () -> passes "" real > before)
+            do! atLast "the records are moved" (fun () -> passes "" real > before)
 
             if round = 50 then
                 for partition in partitions do
@@ -160,5 +160,5 @@ let compacted (real: RealBroker) (broker: IBroker) =
 
             do! endTransaction broker "compacted" id epoch false
             let! _ = produce broker null where (plain "last")
-            do! until "the keys are compacted" (fun () -> passes "[1-9][0-9]* compacted by key" real > before)
+            do! atLast "the keys are compacted" (fun () -> passes "[1-9][0-9]* compacted by key" real > before)
     }

@@ -142,7 +142,7 @@ let private upgradeBeside (older: Started) (newer: Started) =
                 $"broker 1 cannot read format level {FormatLevel.Highest}"
                 "the older broker is named"
 
-            do! until "both versions take records" (fun () -> min ofOlder.Count ofNewer.Count >= 3)
+            do! atLast "both versions take records" (fun () -> min ofOlder.Count ofNewer.Count >= 3)
             do! admin newer.Real "cluster upgrade --force"
             expectTooOld (older.Real.WaitForExit()) older.Real.Log
         finally
@@ -217,7 +217,7 @@ let private upgrade (releasedLevel: int, commit: string) (kind: string) =
         if isShared then
             do! fillCatalog second.Real "anna"
 
-        do! until "today's program has saved snapshots" (fun () -> passes "" second.Real > 0)
+        do! atLast "today's program has saved snapshots" (fun () -> passes "" second.Real > 0)
         let! level = levelOf second
         Expect.equal level (int64 releasedLevel) "the level stays"
         let users = [ "anna"; "bertram" ]

@@ -9,6 +9,7 @@ open System.Threading
 open Expecto
 open Tansu.PropertyTests
 open Tansu.PropertyTests.EndToEnd
+open Tansu.PropertyTests.Waiting
 
 /// Prepares a command. The environment would ruin a broker that reads it.
 let private startOf (variables: (string * string) list) (folder: string) (command: string list) =
@@ -218,7 +219,7 @@ let private onNet8 =
                 Thread.Sleep 50
                 (childrenIn files).IsEmpty
 
-            Expect.isTrue (SpinWait.SpinUntil(isGone, Using.patience)) name
+            until name isGone
 
         expectNoChild "after the tests"
         Directory.Delete(Path.Combine(files, "dotnet"), true)

@@ -11,6 +11,7 @@ open Tansu.Engine.Compaction
 open Tansu.Adapters.Stores
 open Tansu.PropertyTests.Host
 open Tansu.PropertyTests.Replica.Rig
+open Tansu.PropertyTests.Waiting
 
 /// Object store that fails the first listing. Completes `again` at the second one.
 let private failingOnce (failure: exn) (again: TaskCompletionSource) (inner: IBlobStore) =
@@ -111,7 +112,7 @@ let tests =
                         time.Advance(TimeSpan.FromMilliseconds 10.0)
                         again.Task.IsCompleted
 
-                    Expect.isTrue (SpinWait.SpinUntil(hasListedAgain, patience)) "another pass"
+                    untilWithin patience "another pass" hasListedAgain
                     do! (cluster :> IAsyncDisposable).DisposeAsync()
                 })
 
@@ -158,7 +159,7 @@ let tests =
 
                     // After its job the pass rests for the longest time allowed, which is 15 s too. Wait until that
                     // timer is set.
-                    Expect.isTrue (SpinWait.SpinUntil((fun () -> time.Count >= 2), patience)) "it rests"
+                    untilWithin patience "it rests" (fun () -> time.Count >= 2)
                     time.Advance leastPause
                     do! second.Task.WaitAsync patience
                     Expect.equal [ for at in begun -> at.TotalSeconds ] [ 15.0; 50.0 ] "passes begin"

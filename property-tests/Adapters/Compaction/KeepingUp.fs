@@ -14,6 +14,7 @@ open Tansu.PropertyTests
 open Tansu.PropertyTests.Host
 open Tansu.PropertyTests.Replica.Rig
 open Tansu.PropertyTests.Replica.Compacting
+open Tansu.PropertyTests.Waiting
 
 let private none = CancellationToken.None
 
@@ -304,9 +305,7 @@ let private uploading =
                     running.Take().SetResult()
                     do! all[number].WaitAsync patience
 
-                    Expect.isTrue
-                        (SpinWait.SpinUntil((fun () -> running.Count = expected), patience))
-                        $"{expected} run"
+                    untilWithin patience $"{expected} run" (fun () -> running.Count = expected)
                 }
 
             do! endAfter 2.0 0 1
@@ -315,7 +314,7 @@ let private uploading =
             do! endAfter 0.0 3 1
             running.Take().SetException(TimeoutException())
             do! Stores.Helpers.failsWith<TimeoutException> "a failed upload" (fun () -> all[4])
-            Expect.isTrue (SpinWait.SpinUntil((fun () -> running.Count = 1), patience)) "gives up its turn"
+            untilWithin patience "gives up its turn" (fun () -> running.Count = 1)
             upload 1000 |> ignore
             Expect.equal running.Count 2 "a small segment does not wait"
         })

@@ -13,6 +13,7 @@ open Tansu.Domain
 open Tansu.PropertyTests.Replica.LinkRig
 open Tansu.PropertyTests.Replica.Rig
 open Tansu.PropertyTests.Replica.ScriptedLog
+open Tansu.PropertyTests.Waiting
 
 let private first = partition 0
 
@@ -123,12 +124,12 @@ let tests =
                 let! third, _ = fleet.Join()
                 let gate, before = stall writer, writer.log.Appends
                 let held = append writer first 1
-                do! until "the append has begun" (fun () -> writer.log.Appends > before)
+                do! eventually "the append has begun" (fun () -> writer.log.Appends > before)
                 let waiting = [| for one in [ second; third; writer ] -> append one first 1 |]
 
                 // An answered call shows that the messages before it have arrived.
                 for one, links in fleet.Members |> List.tail do
-                    do! until "sent" (fun () -> one.replica.Measures.Forwarded = 1L)
+                    do! eventually "sent" (fun () -> one.replica.Measures.Forwarded = 1L)
 
                     for peer in links.Peers.Linked do
                         do!
@@ -174,7 +175,7 @@ let tests =
                     let! _ = append second (partition 1) 1
                     let! _ = append second (partition 1) 1
                     let! _ = submit writer null valueBytes
-                    do! until "pushed" (fun () -> endOf second = 1L)
+                    do! eventually "pushed" (fun () -> endOf second = 1L)
                     let! _ = readFirst second
                     Expect.equal second.log.PayloadReads reads "reads of the store"
                 }
@@ -186,7 +187,7 @@ let tests =
                 let! second, _ = fleet.Join()
                 let gate, before = stall writer, writer.log.Appends
                 let reply = append second first 1
-                do! until "the append has begun" (fun () -> writer.log.Appends > before)
+                do! eventually "the append has begun" (fun () -> writer.log.Appends > before)
                 writerLinks.Peers.Dispose()
                 let! offset = reply
 
@@ -240,7 +241,7 @@ let tests =
                     }
 
                 let loads = Task.WhenAll(load second, load third)
-                do! until "under way" (fun () -> endOf writer > 20L)
+                do! eventually "under way" (fun () -> endOf writer > 20L)
                 do! writer.replica.StopAsync patience
                 do! writerLinks.Peers.StopAsync patience
                 let! _ = loads

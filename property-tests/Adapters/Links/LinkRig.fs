@@ -12,16 +12,7 @@ open Tansu.Log
 open Tansu.Adapters.Stores
 open Tansu.PropertyTests.Host
 open Tansu.PropertyTests.Replica.Rig
-
-/// Waits until a condition holds.
-let until (what: string) (isSo: unit -> bool) =
-    task {
-        let deadline = DateTime.UtcNow + patience
-
-        while not (isSo ()) do
-            Expect.isLessThan DateTime.UtcNow deadline what
-            do! Task.Delay 5
-    }
+open Tansu.PropertyTests.Waiting
 
 let private made = ref 0
 
@@ -112,7 +103,7 @@ type Fleet() =
                 ()
 
             do!
-                until "all are linked" (fun () ->
+                eventually "all are linked" (fun () ->
                     opened.TrueForAll(fun all -> all.Peers.Linked.Count = opened.Count - 1))
 
             return one, links

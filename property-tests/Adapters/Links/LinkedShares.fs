@@ -10,6 +10,7 @@ open Tansu.Engine.Shares
 open Tansu.Domain
 open Tansu.PropertyTests.Replica.LinkRig
 open Tansu.PropertyTests.Replica.Rig
+open Tansu.PropertyTests.Waiting
 
 let private key = partition 0
 
@@ -110,7 +111,7 @@ let private expectNotHolder (worker: Worker) =
 
 let private kill (victim: Worker) (witness: Worker) =
     victim.Links.Peers.Dispose()
-    until "gone" (fun () -> List.contains PeerChange.Gone witness.Links.Changes)
+    eventually "gone" (fun () -> List.contains PeerChange.Gone witness.Links.Changes)
 
 let tests =
     testList "share groups at linked brokers" [
@@ -156,7 +157,7 @@ let tests =
                 do! holder.BeginFetch()
                 let! _ = append other.Member (partition 1) 1
                 let pushed = other.Member.replica.Current.EntryNumber
-                do! until "pushed" (fun () -> holder.Member.replica.Current.EntryNumber = pushed)
+                do! eventually "pushed" (fun () -> holder.Member.replica.Current.EntryNumber = pushed)
                 do! finishElsewhere fleet holder
                 do! expectNotHolder holder
             })

@@ -11,6 +11,7 @@ open Tansu.Adapters.Links
 open Tansu.Adapters.Stores
 open Tansu.PropertyTests.Replica.LinkRig
 open Tansu.PropertyTests.Replica.Rig
+open Tansu.PropertyTests.Waiting
 
 let private linked name (body: Links -> Links -> MemorySpace -> Task<unit>) =
     testCaseTask name (fun () ->
@@ -19,7 +20,7 @@ let private linked name (body: Links -> Links -> MemorySpace -> Task<unit>) =
             use one = new Links(blobsOf space, "a")
             use other = new Links(blobsOf space, "b")
             one.Peers.Meet other.Address
-            do! until "linked" (fun () -> one.Changes = [ PeerChange.Linked ] && other.Changes = [ PeerChange.Linked ])
+            do! eventually "linked" (fun () -> one.Changes = [ PeerChange.Linked ] && other.Changes = [ PeerChange.Linked ])
             do! body one other space
         })
 
@@ -54,21 +55,21 @@ let tests =
                 let objects () =
                     (blobsOf space).ListAsync("", CancellationToken.None).ToBlockingEnumerable()
 
-                do! until "no object is left" (objects >> Seq.isEmpty)
+                do! eventually "no object is left" (objects >> Seq.isEmpty)
             }
 
         linked "a killed broker is gone, since its address refuses"
         <| fun one other _ ->
             task {
                 other.Peers.Dispose()
-                do! until "gone" (fun () -> one.Changes = [ PeerChange.Linked; PeerChange.Silent; PeerChange.Gone ])
+                do! eventually "gone" (fun () -> one.Changes = [ PeerChange.Linked; PeerChange.Silent; PeerChange.Gone ])
             }
 
         linked "a broker that stops in order says so"
         <| fun one other _ ->
             task {
                 do! other.Peers.StopAsync patience
-                do! until "gone" (fun () -> one.Changes = [ PeerChange.Linked; PeerChange.Gone ])
+                do! eventually "gone" (fun () -> one.Changes = [ PeerChange.Linked; PeerChange.Gone ])
             }
 
         linked "a silent link is closed, and opened again"
@@ -77,11 +78,11 @@ let tests =
                 let old = Seq.exactlyOne one.Peers.Linked
 
                 do!
-                    until "closed" (fun () ->
+                    eventually "closed" (fun () ->
                         one.Time.Advance(TimeSpan.FromMilliseconds 500.0)
                         old.IsClosed)
 
-                do! until "linked again" (fun () -> one.Peers.Linked |> Seq.exists (fun peer -> peer <> old))
+                do! eventually "linked again" (fun () -> one.Peers.Linked |> Seq.exists (fun peer -> peer <> old))
                 Expect.isFalse (List.contains PeerChange.Gone one.Changes) "silence is no death"
             }
 
@@ -102,7 +103,7 @@ let tests =
                 let idle = [ for _ in 1..100 -> new TcpClient("127.0.0.1", one.Endpoint.Port) ]
                 use other = new Links(blobsOf space, null)
                 other.Peers.Meet one.Address
-                do! until "linked" (fun () -> one.Peers.Linked.Count = 1)
+                do! eventually "linked" (fun () -> one.Peers.Linked.Count = 1)
                 idle |> List.iter _.Dispose()
             })
 
@@ -115,7 +116,7 @@ let tests =
                     copy.Time.Advance(TimeSpan.FromSeconds 20.0)
                     copy.Peers.Meet original.Address
 
-                do! until "told" (meet >> fun () -> not copy.Notices.IsEmpty)
+                do! eventually "told" (meet >> fun () -> not copy.Notices.IsEmpty)
                 meet ()
                 let notice = List.exactlyOne copy.Notices
                 Expect.stringContains notice $"cannot link with the broker at {original.Endpoint}" "the address"

@@ -14,6 +14,7 @@ open Tansu.PropertyTests.Domain
 open Tansu.PropertyTests.Host
 open Tansu.PropertyTests.Replica.Rig
 open Tansu.PropertyTests.Replica.ScriptedLog
+open Tansu.PropertyTests.Waiting
 
 let private test name (body: unit -> Task<unit>) = testCaseTask name body
 
@@ -265,9 +266,7 @@ let private unsure =
                         GC.Collect()
                         not bytes.IsAlive
 
-                    Expect.isTrue
-                        (SpinWait.SpinUntil(isGone, patience))
-                        "nobody holds its bytes, though the store hangs"
+                    untilWithin patience "nobody holds its bytes, though the store hangs" isGone
 
                     gate.SetResult()
                     let! _ = first.WaitAsync patience

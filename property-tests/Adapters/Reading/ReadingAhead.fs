@@ -14,6 +14,7 @@ open Tansu.Codec.Records
 open Tansu.Domain
 open Tansu.PropertyTests
 open Tansu.PropertyTests.Replica.Rig
+open Tansu.PropertyTests.Waiting
 
 let private none = CancellationToken.None
 let private partitions = [ 0..7 ]
@@ -233,6 +234,6 @@ let tests =
                 do! consumer.Plan 2
                 Expect.equal consumer.Cache.Ahead.Bytes (int64 (entries * partitions.Length * batchBytes)) "read ahead"
                 consumer.Time.Advance(TimeSpan.FromMinutes 1.0)
-                Expect.isTrue (SpinWait.SpinUntil((fun () -> consumer.Cache.Ahead.Bytes = 0L), patience)) "free"
+                untilWithin patience "free" (fun () -> consumer.Cache.Ahead.Bytes = 0L)
             })
     ]

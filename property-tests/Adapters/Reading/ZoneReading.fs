@@ -13,6 +13,7 @@ open Tansu.Adapters.Stores
 open Tansu.Domain
 open Tansu.PropertyTests.Replica.LinkRig
 open Tansu.PropertyTests.Replica.Rig
+open Tansu.PropertyTests.Waiting
 
 let private batch = recordBatch 1 1000
 
@@ -66,7 +67,7 @@ type private Zone(racks: string list) =
         let areLinked () =
             links |> List.forall (fun one -> one.Peers.Linked.Count = links.Length - 1)
 
-        (until "linked" areLinked).Wait()
+        (eventually "linked" areLinked).Wait()
 
     member _.Links = links
     member _.Caches = caches

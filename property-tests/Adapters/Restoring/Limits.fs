@@ -11,6 +11,7 @@ open Tansu.Adapters.Stores
 open Tansu.Domain
 open Tansu.PropertyTests.Restoring.World
 open Tansu.PropertyTests.Stores.Helpers
+open Tansu.PropertyTests.Waiting
 
 let private weekMs = 604_800_000L
 
@@ -258,9 +259,7 @@ let private keeping = [
         let partitions () =
             broker.Cluster.Shards[0].Replica.Current.State.Partitions.Count
 
-        Expect.isTrue
-            (Threading.SpinWait.SpinUntil((fun () -> partitions () = 2), 120_000))
-            "the shard has the partition"
+        untilWithin (TimeSpan.FromMinutes 2.0) "the shard has the partition" (fun () -> partitions () = 2)
 
         world.Clock.Pass HistoryRules.RestoreTimeoutMs
         broker.Pass()

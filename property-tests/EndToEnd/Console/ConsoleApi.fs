@@ -232,7 +232,7 @@ let private tokens = [
         Expect.equal (far.Get "topics" |> column "topics" "name") [ "t" ] "topics"
         Expect.equal (far.With("Origin", "http://other.example").Status "topics") 403 "another site"
         Expect.equal (fst (broker.Page "/metrics")) HttpStatusCode.OK "metrics"
-        eventually "the refusal is logged" (fun () -> broker.Process.Log.Contains "a wrong token")
+        soon "the refusal is logged" (fun () -> broker.Process.Log.Contains "a wrong token")
 
         for shown in [ broker.Process.Log; string (far.Get "session"); string (far.Get "warnings") ] do
             Expect.isFalse (shown.Contains(consoleToken.Substring 1)) shown
@@ -371,7 +371,7 @@ let private limits = [
         client.DefaultRequestHeaders.Add("Authorization", "Basic " + Convert.ToBase64String("root:wrong"B))
         let url = urlOf broker + "/api/session"
         let answers = [ for _ in 1..13 -> client.GetAsync url ]
-        eventually "an answer" (fun () -> answers |> List.exists _.IsCompleted)
+        soon "an answer" (fun () -> answers |> List.exists _.IsCompleted)
         Expect.equal (fst (broker.Page "/health")) HttpStatusCode.OK "health"
         let answered = answers |> List.filter _.IsCompleted
         Expect.equal [ for answer in answered -> int answer.Result.StatusCode ] [ 429 ] "the others still wait"
@@ -418,11 +418,11 @@ let private severalBrokers =
             writer.Must("POST", $"reset?group={group}&topic=t&to=earliest") |> ignore
 
         for api in [ writer; Api(second, []) ] do
-            eventually "two brokers" (fun () -> (api.Get "overview" |> column "brokers" "id").Length = 2)
-            eventually "all groups" (fun () -> (api.Get "groups" |> column "groups" "group") = groups)
+            soon "two brokers" (fun () -> (api.Get "overview" |> column "brokers" "id").Length = 2)
+            soon "all groups" (fun () -> (api.Get "groups" |> column "groups" "group") = groups)
             Expect.equal (api.Get "lags" |> column "groups" "totalLag") [ "4"; "4"; "4"; "4" ] "their lags"
 
-            eventually "four batches of 68 bytes" (fun () ->
+            soon "four batches of 68 bytes" (fun () ->
                 (api.Get "topics" |> column "topics" "bytes" |> List.tryLast) = Some "272")
 
 let tests =

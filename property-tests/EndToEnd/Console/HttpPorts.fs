@@ -106,7 +106,7 @@ let tests =
                 (fun () -> ask (Some(issue (authority "Other") "CN=boss" [] valid)) "/health" |> ignore)
                 "another CA"
 
-            eventually "the reason is logged" (fun () -> broker.Process.Log.Contains "--tls-client-ca does not name")
+            soon "the reason is logged" (fun () -> broker.Process.Log.Contains "--tls-client-ca does not name")
             Expect.isFalse (broker.Process.Log.Contains " ERR ") broker.Process.Log
 
         testCase "this port may be the only one with TLS, and needs a certificate then"
@@ -190,7 +190,7 @@ let tests =
                     Expect.isTrue (isAnswered first) "the first connection"
                     Expect.isFalse (isNewAnswered port) "the second")
 
-                eventually "another one is served after the first" (fun () -> isNewAnswered port)
+                soon "another one is served after the first" (fun () -> isNewAnswered port)
 
         testCase "connections stay open, but never hold all workers, and a body may come in chunks"
         <| fun () ->

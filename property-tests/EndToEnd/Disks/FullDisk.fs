@@ -11,6 +11,7 @@ open Confluent.Kafka
 open Expecto
 open Tansu.PropertyTests
 open Tansu.PropertyTests.EndToEnd.RealBroker
+open Tansu.PropertyTests.Waiting
 
 /// File system in memory with this many MiB. Disposal removes it.
 type private SmallDisk(mebibytes: int) =
@@ -213,7 +214,9 @@ type private Scene(flags: string list) =
             Thread.Sleep 20
             disk.FreeMiB >= mebibytes
 
-        Expect.isTrue (SpinWait.SpinUntil(isFree, patience)) $"{disk.FreeMiB} MiB are free: {broker.Log}"
+        askUntil patience isFree id (fun _ -> $"{disk.FreeMiB} MiB are free: {broker.Log}")
+        |> ignore
+
         Expect.isTrue (this.Send("keep", 1_000_000)) $"a producer comes back: {broker.Log}"
         let found = Clients.readAll broker.Bootstrap "keep" 0
         Expect.equal [ for record in found -> numberOf record.Message ] (List.ofSeq kept) "the live records"

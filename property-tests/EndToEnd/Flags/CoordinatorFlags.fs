@@ -202,6 +202,6 @@ let rows = [
         takesAtLeast 1000 (fun () ->
             Expect.equal (initProducer caller 5_000) ErrorCode.None "the id is made"
 
-            eventually "the id is gone" (fun () ->
+            soon "the id is gone" (fun () ->
                 caller.Ask<ListTransactionsResponse>(list).TransactionStates.Length = 0))
 ]

@@ -14,6 +14,7 @@ open Expecto
 open Tansu.Codec
 open Tansu.Codec.Messages
 open Tansu.PropertyTests.EndToEnd.RealBroker
+open Tansu.PropertyTests.Waiting
 
 /// Flag with the test of its effect.
 [<NoComparison; NoEquality>]
@@ -26,12 +27,8 @@ let row (flag: string) (effect: string) (check: (string -> string list) -> unit)
 }
 
 /// Waits for a condition. The wait is shorter than the default of each time that a row shortens.
-let eventually (name: string) (condition: unit -> bool) =
-    let clock = Stopwatch.StartNew()
-
-    while not (condition ()) do
-        Expect.isLessThan clock.Elapsed (TimeSpan.FromSeconds 15.0) name
-        Thread.Sleep 20
+let soon what isSo =
+    untilWithin (TimeSpan.FromSeconds 15.0) what isSo
 
 /// Checks that an action takes at least this time, less a tenth for coarse timers.
 let takesAtLeast (leastMs: int) (action: unit -> unit) =

@@ -32,7 +32,7 @@ let private firstRequest (flags: string -> string list) variables =
         )
 
     feed broker
-    eventually "the catalog is asked" (fun () -> not requests.IsEmpty)
+    soon "the catalog is asked" (fun () -> not requests.IsEmpty)
     Seq.head requests
 
 let rows = [
@@ -41,7 +41,7 @@ let rows = [
         use scratch = new Scratch()
         use broker = new FlaggedBroker(given $"file://{scratch.Path}")
         feed broker
-        eventually "a commit" (fun () -> File.Exists $"{scratch.Path}/t/metadata/version-hint.text")
+        soon "a commit" (fun () -> File.Exists $"{scratch.Path}/t/metadata/version-hint.text")
 
     row "--lake-catalog-url" "is asked for the table"
     <| fun given -> Expect.stringStarts (firstRequest given []).target "/api/v1/config" "the request"

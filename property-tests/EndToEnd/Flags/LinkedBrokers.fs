@@ -22,7 +22,7 @@ type LinkedBrokers(racks: string list, flags: string list) =
 
         for broker in brokers do
             let caller = broker.Connect()
-            eventually "all are linked" (fun () -> [ for one in caller.Metadata().Brokers -> one.Rack ] = racks)
+            soon "all are linked" (fun () -> [ for one in caller.Metadata().Brokers -> one.Rack ] = racks)
 
     member _.Mock = mock
 

@@ -34,7 +34,7 @@ let rows = [
         use first = new FlaggedBroker(given url, onS3 mock)
         Expect.stringContains first.Process.Log $"{linkLine} {url}" "the address"
         use _second = new FlaggedBroker([], onS3 mock)
-        eventually "linked" (fun () -> first.Metric "tansu_link_peers" = 1.0)
+        soon "linked" (fun () -> first.Metric "tansu_link_peers" = 1.0)
         use scratch = new Scratch()
 
         for flags, variables in
@@ -52,7 +52,7 @@ let rows = [
         mapped.Start()
         use _first = new FlaggedBroker(given $"tcp://{mapped.LocalEndpoint}", onS3 mock)
         use _second = new FlaggedBroker([], onS3 mock)
-        eventually "dialled" mapped.Pending
+        soon "dialled" mapped.Pending
 
     row "--listener-url" "is where clients are served"
     <| fun given ->
@@ -88,9 +88,7 @@ let rows = [
 
     brokerRow "--schema-registry-listener-url" "tcp://127.0.0.1:0" [] "is where schemas are served"
     <| fun broker ->
-        let url =
-            Regex.Match(broker.Process.Log, @"Schema registry on .* at (\S+)").Groups[1].Value
-
+        let url = broker.Process.Registry
         use client = new System.Net.Http.HttpClient()
         Expect.equal (client.GetStringAsync($"{url}/subjects").Result) "[]" "the subjects"
 
@@ -112,7 +110,7 @@ let rows = [
         let shown () =
             Regex.Match(broker.Process.Log, "until this broker stops: ([0-9a-f]{32})").Groups[1].Value
 
-        eventually "the token" (fun () -> shown () <> "")
+        soon "the token" (fun () -> shown () <> "")
         Expect.equal (fst (broker.Page "/api/topics")) HttpStatusCode.Unauthorized "without it"
         use http = new Http.HttpClient()
         http.DefaultRequestHeaders.Add("Authorization", $"Bearer {shown ()}")
@@ -147,7 +145,7 @@ let rows = [
     <| fun broker ->
         takesAtLeast 1000 (fun () ->
             let reading = (broker.Open "127.0.0.1").ReadAsync([| 0uy |], 0, 1)
-            eventually "the connection is closed" (fun () -> reading.IsCompleted))
+            soon "the connection is closed" (fun () -> reading.IsCompleted))
 
     brokerRow "--slow-client-ms" "1000" [] "closes a connection that takes no replies"
     <| fun broker ->
@@ -159,18 +157,18 @@ let rows = [
 
         takesAtLeast 1000 (fun () ->
             caller.Send(RawClients.fetchFrame "t" 0 0L 30_000_000 0)
-            eventually "the client counts as slow" (fun () -> broker.Metric "tansu_slow_clients_total" = 1.0))
+            soon "the client counts as slow" (fun () -> broker.Metric "tansu_slow_clients_total" = 1.0))
 
-        eventually "the connection is closed" (fun () -> broker.Metric "tansu_connections" = 0.0)
+        soon "the connection is closed" (fun () -> broker.Metric "tansu_connections" = 0.0)
 
     brokerRow "--log-level" "debug" [] "adds lines to the log"
-    <| fun broker -> eventually "a line for debugging" (fun () -> broker.Process.Log.Contains "The heap may grow")
+    <| fun broker -> soon "a line for debugging" (fun () -> broker.Process.Log.Contains "The heap may grow")
 
     brokerRow "--slow-request-ms" "50" [ "COMMIT_INTERVAL", "200" ] "logs a request that waits"
     <| fun broker ->
         let caller = broker.Connect()
 
-        eventually "the line" (fun () ->
+        soon "the line" (fun () ->
             caller.Produce 1
             broker.Process.Log.Contains "Slow request: ")
 ]

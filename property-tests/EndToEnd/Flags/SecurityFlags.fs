@@ -182,7 +182,7 @@ let private passwords = [
 
         takesAtLeast 500 (fun () ->
             Expect.isTrue (annaLogsIn caller "secret") "logged in"
-            eventually "the connection is closed" (fun () -> not (isServed caller.Metadata)))
+            soon "the connection is closed" (fun () -> not (isServed caller.Metadata)))
 
     brokerRow "--failed-authentication-delay-ms" "800" hasAnna "delays the answer to a wrong password"
     <| fun broker -> takesAtLeast 800 (fun () -> Expect.isFalse (annaLogsIn (broker.Connect()) "wrong") "refused")

@@ -27,7 +27,7 @@ let private fetch (caller: Caller) =
     caller.Ask<FetchResponse>(RawClients.fetchFrame "t" 0 0L 10_000_000 0).Responses[0].Partitions[0]
 
 let private untilCompacted (broker: FlaggedBroker) =
-    eventually "a segment is written" (fun () -> broker.Metric "tansu_compaction_objects_written_total" > 0.0)
+    soon "a segment is written" (fun () -> broker.Metric "tansu_compaction_objects_written_total" > 0.0)
 
 let rows = [
     row "--storage-engine" "keeps records for the next broker"
@@ -71,11 +71,11 @@ let rows = [
             let response = caller.Ask<ProduceResponse>(RawClients.produceFrame "t" 0 200_000)
             response.Responses[0].PartitionResponses[0].ErrorCode = error
 
-        eventually "producers are refused" (isAnswered ErrorCode.KafkaStorageError)
+        soon "producers are refused" (isAnswered ErrorCode.KafkaStorageError)
         Expect.isGreaterThan (broker.Metric "tansu_data_store_backlog_bytes") mebibyte "the backlog"
         Expect.equal (fst (broker.Page "/health/ready")) Net.HttpStatusCode.OK "consumers are still served"
         mock.Rule <- fun _ -> S3Mock.Serve
-        eventually "producers go on" (isAnswered ErrorCode.None)
+        soon "producers go on" (isAnswered ErrorCode.None)
 
     brokerRow "--cluster-id" "named" [] "is told to clients"
     <| fun broker -> Expect.equal (broker.Connect().Metadata().ClusterId) "named" "the id"
@@ -99,10 +99,10 @@ let rows = [
         use staying = new FlaggedBroker(given "1000", store)
         use killed = new FlaggedBroker(given "1000", store)
         let caller = staying.Connect()
-        eventually "two brokers" (fun () -> caller.Metadata().Brokers.Length = 2)
+        soon "two brokers" (fun () -> caller.Metadata().Brokers.Length = 2)
         killed.Process.Kill()
         let clock = Stopwatch.StartNew()
-        eventually "one broker" (fun () -> caller.Metadata().Brokers.Length = 1)
+        soon "one broker" (fun () -> caller.Metadata().Brokers.Length = 1)
         Expect.isLessThan clock.Elapsed (TimeSpan.FromSeconds 6.0) "sooner than two thirds of the default lease"
 
     brokerRow "--memory-limit" "256MiB" [] "limits the state"
@@ -150,7 +150,7 @@ let rows = [
         takesAtLeast 1000 (fun () ->
             let request = DeleteTopicsRequest(TopicNames = [| "t" |], TimeoutMs = 30_000)
             caller.Ask<DeleteTopicsResponse>(RawClients.frame request 5) |> ignore
-            eventually "the segment is deleted" (fun () -> broker.Metric "tansu_objects_deleted_total" > 0.0))
+            soon "the segment is deleted" (fun () -> broker.Metric "tansu_objects_deleted_total" > 0.0))
 
     row "--erase-within" "is when the records of a deleted topic are gone from the newest log file"
     <| fun given ->
@@ -168,7 +168,7 @@ let rows = [
         Expect.isTrue (hasRecords ()) "before"
         let request = DeleteTopicsRequest(TopicNames = [| "t" |], TimeoutMs = 30_000)
         caller.Ask<DeleteTopicsResponse>(RawClients.frame request 5) |> ignore
-        eventually "the file is deleted" (hasRecords >> not)
+        soon "the file is deleted" (hasRecords >> not)
 
     brokerRow "--auto-create-topics" "false" [] "leaves a topic unknown"
     <| fun broker -> Expect.equal (broker.Connect().TopicError()) ErrorCode.UnknownTopicOrPartition "the topic"

@@ -12,6 +12,7 @@ open Tansu.PropertyTests
 open Tansu.PropertyTests.EndToEnd.FleetClients
 open Tansu.PropertyTests.EndToEnd.FleetNetwork
 open Tansu.PropertyTests.EndToEnd.RealBroker
+open Tansu.PropertyTests.Waiting
 
 /// The least time that a fault lasts: longer than a lease.
 let private faultTime = TimeSpan.FromSeconds 3.0
@@ -107,16 +108,17 @@ let private survive (fleet: Fleet) (flows: Flow list) (readers: Reader list) (ra
         readers |> List.map (fun reader -> List.sum reader.Counts)
 
     let until (what: string) (condition: unit -> bool) =
-        let deadline = clock.Elapsed + patience
+        let supervised () =
+            let isSo = condition ()
 
-        while not (condition ()) do
-            if clock.Elapsed > deadline then
-                failwith $"waited in vain until {what}; the topics have {String.Join(' ', counts ())} records"
+            if not isSo then
+                for flow in flows do
+                    flow.supervise ()
 
-            for flow in flows do
-                flow.supervise ()
+            isSo
 
-            Thread.Sleep 50
+        askUntil patience supervised id (fun _ -> $"did not happen: {what}; the topics have %A{counts ()} records")
+        |> ignore
 
     let untilProgress () =
         let before = counts ()

@@ -16,6 +16,7 @@ open Tansu.PropertyTests.EndToEnd.Brokers
 open Tansu.PropertyTests.EndToEnd.GroupMembers
 open Tansu.PropertyTests.EndToEnd.RealBroker
 open Tansu.PropertyTests.Stores
+open Tansu.PropertyTests.Waiting
 
 let private topic = "shared"
 let private group = "workers"
@@ -100,18 +101,6 @@ let private reader bootstrap change =
     let config = consumerConfig bootstrap group
     change config
     new Reader(config)
-
-let private until what (condition: unit -> bool) =
-    let isTrue =
-        SpinWait.SpinUntil(
-            (fun () ->
-                condition ()
-                || (Thread.Sleep 10
-                    false)),
-            patience
-        )
-
-    Expect.isTrue isTrue what
 
 let private adminOf bootstrap =
     AdminClientBuilder(Clients.configure (AdminClientConfig()) bootstrap)

@@ -20,31 +20,19 @@ open Tansu.PropertyTests.CommandLine
 open Tansu.PropertyTests.EndToEnd.FlagRig
 open Tansu.PropertyTests.EndToEnd.RealBroker
 open Tansu.PropertyTests.Stores
+open Tansu.PropertyTests.Waiting
 
 let private words (line: string) = List.ofArray (line.Split ' ')
 
 let tool bootstrap line =
     (Running.succeed bootstrap (words line)).GetAwaiter().GetResult() |> ignore
 
-let private until (name: string) (condition: unit -> bool) =
-    let clock = Stopwatch.StartNew()
-
-    while not (condition ()) do
-        Expect.isLessThan clock.Elapsed patience name
-        Thread.Sleep 100
-
 /// Waits until the status of a table is as wanted, and returns it.
 let statusWhen bootstrap (topic: string) (isWanted: JsonElement -> bool) =
-    let last = ref (JsonElement())
+    let status () =
+        Running.at "tables.0" (Running.succeedJson bootstrap [ "lake"; "status"; topic ]).Result
 
-    try
-        until $"the status of {topic}" (fun () ->
-            last.Value <- Running.at "tables.0" (Running.succeedJson bootstrap [ "lake"; "status"; topic ]).Result
-            isWanted last.Value)
-    with :? AssertException ->
-        failtest $"the status stays {last.Value}"
-
-    last.Value
+    askUntil patience status isWanted (fun last -> $"the status of {topic} stays {last}")
 
 let is (name: string) (wanted: int64) status = Running.number name status = wanted
 
@@ -66,14 +54,10 @@ let private onS3 (mock: S3Mock.S3Mock) = [
 ]
 
 let private register (scratch: Scratch) (broker: RealBroker) (subject: string) (fields: string) =
-    let find () =
-        Regex.Match(broker.Log, @"Schema registry on .* at (\S+)").Groups[1].Value
-
-    until "the registry's address" (fun () -> find () <> "")
     let path = Path.Combine(scratch.Path, "order.avsc")
     let schema = "{'type':'record','name':'Order','fields':[" + fields + "]}"
     File.WriteAllText(path, schema.Replace('\'', '"'))
-    tool broker.Bootstrap $"schema register {subject} {path} --registry {find ()}"
+    tool broker.Bootstrap $"schema register {subject} {path} --registry {broker.Registry}"
 
 /// Makes a framed Avro value of whole numbers from 0 to 8191.
 let private framed (schemaId: int) (numbers: int list) = [|

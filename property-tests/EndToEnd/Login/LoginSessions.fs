@@ -85,7 +85,7 @@ type private Scene(scratch: Scratch) =
         |> Seq.exists (fun (_, count) -> count > 1)
 
     member this.ExpectRenewed(mechanism: string) =
-        FlagRig.eventually $"a connection that was renewed by {mechanism}" (fun () -> this.IsRenewed mechanism)
+        FlagRig.soon $"a connection that was renewed by {mechanism}" (fun () -> this.IsRenewed mechanism)
 
     interface IDisposable with
         member _.Dispose() = (broker :> IDisposable).Dispose()

@@ -11,16 +11,10 @@ open Expecto
 open Tansu.PropertyTests.CommandLine
 open Tansu.PropertyTests.EndToEnd.Clients
 open Tansu.PropertyTests.EndToEnd.RealBroker
+open Tansu.PropertyTests.Waiting
 
 let words (line: string) =
     line.Split(' ', StringSplitOptions.RemoveEmptyEntries) |> List.ofArray
-
-let until (what: string) (isDone: unit -> bool) =
-    let clock = Stopwatch.StartNew()
-
-    while not (isDone ()) do
-        Expect.isLessThan clock.Elapsed patience what
-        Thread.Sleep 50
 
 /// Runs a command in this process.
 let attempt (line: string) = (Running.runIn [] (words line)).Result

@@ -8,6 +8,7 @@ open Expecto
 open Tansu.PropertyTests.CommandLine
 open Tansu.PropertyTests.EndToEnd.MirrorScene
 open Tansu.PropertyTests.EndToEnd.RealBroker
+open Tansu.PropertyTests.Waiting
 
 let private scene name (body: Clusters -> unit) =
     testCase name (fun () -> using (new Clusters()) body)

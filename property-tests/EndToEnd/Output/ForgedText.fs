@@ -79,11 +79,7 @@ let tests =
 
         expectText "JSON on a terminal" (onTerminal "--json")
 
-        let hasLogged () =
-            Thread.Sleep 100
-            broker.Log.Contains "FORGED"
-
-        SpinWait.SpinUntil(hasLogged, patience) |> ignore
+        broker.Until("the text is logged", (fun () -> broker.Log.Contains "FORGED"))
         Expect.stringContains broker.Log escaped "the log"
         expectText "the log" broker.Log
 

@@ -15,6 +15,7 @@ open Tansu.PropertyTests.EndToEnd.MirrorScene
 open Tansu.PropertyTests.EndToEnd.RealBroker
 open Tansu.PropertyTests.Host.MechanismTests
 open Tansu.PropertyTests.Stores
+open Tansu.PropertyTests.Waiting
 
 /// Sends a request such as `GET /subjects`, with a schema as its body unless that is empty.
 let private send (broker: FlaggedBroker) (headers: (string * string) list) (line: string) (schema: string) =
@@ -164,7 +165,7 @@ let private secured =
 
         expect (byToken published) "orders-value" "registered as version 1"
 
-        eventually "the change is logged" (fun () ->
+        soon "the change is logged" (fun () ->
             broker.Process.Log.Contains "Audit: User:anna from 127.0.0.1: register schema orders-value")
 
 let private browsers =

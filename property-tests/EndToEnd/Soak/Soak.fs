@@ -16,6 +16,7 @@ open Tansu.PropertyTests.EndToEnd.Brokers
 open Tansu.PropertyTests.EndToEnd.RealBroker
 open Tansu.PropertyTests.EndToEnd.SoakLedger
 open Tansu.PropertyTests.EndToEnd.SoakStore
+open Tansu.PropertyTests.Waiting
 
 let private brokerCount = 3
 
@@ -281,21 +282,9 @@ let private describe (look: Look) =
     $"{look.objects} objects with {look.objectBytes / 1024L} KiB, {look.liveBytes / 1024L} KiB of records in {look.chunks} chunks, "
     + $"{look.weight.entries} entries (of {look.appended}) and {look.weight.snapshots} snapshots with {look.weight.logBytes / 1024L} KiB"
 
-/// Waits until a check of the cluster passes. Fails with the check's last message after `limit`.
-let private until what (limit: TimeSpan) (test: unit -> Task<string voption>) =
-    task {
-        let clock = Stopwatch.StartNew()
-        let mutable wrong = ValueSome ""
-
-        while wrong.IsSome do
-            let! now = test ()
-            wrong <- now
-
-            match wrong with
-            | ValueSome wrong when clock.Elapsed > limit -> failtest $"{what}: {wrong}"
-            | ValueSome _ -> do! Task.Delay 500
-            | ValueNone -> ()
-    }
+/// Waits until a check of the cluster passes. Fails with the check's last message.
+let private untilPassed (what: string) (test: unit -> Task<string voption>) =
+    askUntilAsync (patience * 4.0) test ValueOption.isNone (fun wrong -> $"{what}: {wrong.Value}") :> Task
 
 /// Compares the compacted topic with the ledger: it must have the last value of every key, and nothing of deleted
 /// keys.
@@ -428,7 +417,7 @@ let private run (place: Place) (load: Load) (random: Random) =
         let mutable final = struct (0, 0, 0, 0)
 
         do!
-            until "compaction comes to its end" (patience * 4.0) (fun () ->
+            untilPassed "compaction comes to its end" (fun () ->
                 task {
                     // Keep producing: only a compaction after the tombstones' time removes them, and there must be
                     // new records for it.
@@ -466,8 +455,10 @@ let private run (place: Place) (load: Load) (random: Random) =
             && (look.appended < 10_000L || look.weight.entries < look.appended / 2L)
 
         do!
-            until "what nobody needs goes" (patience * 4.0) (fun () ->
+            untilPassed "what nobody needs goes" (fun () ->
                 task {
+                    // A look reads the whole store.
+                    do! Task.Delay 500
                     let! last = look ()
 
                     return

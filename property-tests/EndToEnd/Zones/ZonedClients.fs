@@ -89,17 +89,17 @@ let private changing =
         brokers[2].Process.Kill()
         writeToAll producer 10
         Expect.equal (leaders caller) (set [ 1; 2 ]) "the leaders after the kill"
-        eventually "after the kill" (fun () -> listed caller = [ 1; 2 ])
+        soon "after the kill" (fun () -> listed caller = [ 1; 2 ])
 
         let joined = brokers.Add("a", []).Connect()
 
         for one in [ caller; brokers[1].Connect(); joined ] do
-            eventually "the same leaders after the join" (fun () -> leaders one = set [ 1; 2; 4 ])
+            soon "the same leaders after the join" (fun () -> leaders one = set [ 1; 2; 4 ])
 
         Expect.equal (listed joined) [ 1; 2; 4 ] "the new broker does not list the killed one"
         brokers[1].Process.Terminate() |> ignore
         writeToAll producer 10
-        eventually "after the stop" (fun () -> listed caller = [ 1; 4 ]))
+        soon "after the stop" (fun () -> listed caller = [ 1; 4 ]))
 
 let private rolling =
     testCase "a broker that starts after another has stopped is linked at once with an idle one" (fun () ->
@@ -110,7 +110,7 @@ let private rolling =
             brokers[index].Process.Terminate() |> ignore
             let caller = brokers.Add(rack, []).Connect()
 
-            eventually $"linked in {rack}" (fun () ->
+            soon $"linked in {rack}" (fun () ->
                 [ for broker in caller.Metadata().Brokers -> isNull broker.Rack ] = [ false; false ]))
 
 let private siblings =
@@ -120,12 +120,12 @@ let private siblings =
         let shared = [ "--advertised-listener-url"; "tcp://127.0.0.1:1" ]
         let racks () = [ for broker in caller.Metadata().Brokers -> broker.Rack ]
         let first = brokers.Add("b", shared)
-        eventually "linked" (fun () -> racks () = [ "a"; "b" ])
+        soon "linked" (fun () -> racks () = [ "a"; "b" ])
         let second = brokers.Add("c", shared)
-        eventually "a node in two zones has no rack" (fun () -> racks () = [ "a"; null ])
+        soon "a node in two zones has no rack" (fun () -> racks () = [ "a"; null ])
         first.Process.Kill()
-        eventually "the node has the rack of the broker that is left" (fun () -> racks () = [ "a"; "c" ])
+        soon "the node has the rack of the broker that is left" (fun () -> racks () = [ "a"; "c" ])
         second.Process.Kill()
-        eventually "the node is gone" (fun () -> racks () = [ "a" ]))
+        soon "the node is gone" (fun () -> racks () = [ "a" ]))
 
 let tests = testList "zones" [ staying; changing; rolling; siblings ]

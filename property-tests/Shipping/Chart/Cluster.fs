@@ -9,18 +9,9 @@ open System.Text.Json.Nodes
 open Tansu.PropertyTests
 open Tansu.PropertyTests.EndToEnd.RealBroker
 open Tansu.PropertyTests.Shipping.Packages
+open Tansu.PropertyTests.Waiting
 
 let private inRepository (path: string) = Path.Combine(Machine.repository, path)
-
-/// Waits for a condition.
-let until (name: string) (condition: unit -> bool) =
-    let clock = Stopwatch.StartNew()
-
-    while not (condition ()) do
-        if clock.Elapsed > patience then
-            failwith $"waited in vain for {name}"
-
-        Threading.Thread.Sleep 100
 
 /// Returns the text of a value below a JSON node, or "" if there is none. The path has names and indexes, with slashes.
 let text (path: string) (node: JsonNode) =

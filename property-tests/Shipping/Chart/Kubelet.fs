@@ -15,6 +15,7 @@ open Tansu.PropertyTests.EndToEnd.RealBroker
 open Tansu.PropertyTests.Shipping
 open Tansu.PropertyTests.Shipping.Chart.Cluster
 open Tansu.PropertyTests.Shipping.Packages
+open Tansu.PropertyTests.Waiting
 
 /// Makes a pod from the Deployment's template, and binds it to a node. Returns the pod as the API server has it then.
 let private schedule (cluster: Cluster) (node: string) =

@@ -15,6 +15,7 @@ open Tansu.PropertyTests.Shipping.Chart.Kubelet
 open Tansu.PropertyTests.Shipping.Packages
 open Tansu.PropertyTests.Shipping.Surroundings
 open Tansu.PropertyTests.Stores
+open Tansu.PropertyTests.Waiting
 
 let private template = "helm template tansu \"$CHART\" --kube-version 1.34.0"
 let private upgrade = "helm upgrade --install tansu \"$CHART\""

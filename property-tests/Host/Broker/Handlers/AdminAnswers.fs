@@ -11,6 +11,7 @@ open Tansu.Host.Login
 open Tansu.PropertyTests.Handlers.Desk
 open Tansu.PropertyTests.Host
 open Tansu.PropertyTests.Host.Fixture
+open Tansu.PropertyTests.Waiting
 
 let private tokens =
     deskTest "delegation tokens are refused to connections that are not authenticated" (fun desk ->
@@ -314,11 +315,7 @@ let private halfChanged =
                         let warnings () =
                             lines.AtLeast Events.LogEventLevel.Warning
 
-                        let stopwatch = Diagnostics.Stopwatch.StartNew()
-
-                        while (warnings ()).Length < count && stopwatch.Elapsed < patience do
-                            do! Task.Delay 10
-
+                        do! eventually "a warning" (fun () -> (warnings ()).Length >= count)
                         Expect.equal (warnings ()).Length count "warnings"
                         return List.tryLast (warnings ()) |> Option.defaultValue ""
                     }

@@ -11,6 +11,7 @@ open Tansu.PropertyTests.Handlers.Desk
 open Tansu.PropertyTests.Handlers.GroupRequests
 open Tansu.PropertyTests.Handlers.TransactionRig
 open Tansu.PropertyTests.Replica.ScriptedLog
+open Tansu.PropertyTests.Waiting
 
 /// Commits this offset for partition 0 of each topic. Returns the errors.
 let private commit (desk: Desk) (topics: string list) (offset: int64) =
@@ -40,9 +41,7 @@ let tests =
                 log.Script [ After gate.Task ]
                 let first = desk.Produce("a", [ 0, batch 1 ])
 
-                Expect.isTrue
-                    (SpinWait.SpinUntil((fun () -> log.Appends = before + 1), patience))
-                    "the first is being stored"
+                untilWithin patience "the first is being stored" (fun () -> log.Appends = before + 1)
 
                 let others = [ for _ in 1..5 -> desk.Produce("a", [ 0, batch 1 ]) ]
                 gate.SetResult()

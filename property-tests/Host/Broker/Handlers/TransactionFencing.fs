@@ -15,6 +15,7 @@ open Tansu.Domain
 open Tansu.PropertyTests.Host
 open Tansu.PropertyTests.Handlers.Desk
 open Tansu.PropertyTests.Handlers.TransactionRig
+open Tansu.PropertyTests.Waiting
 
 let private fenced =
     testList "a producer whose transactional id was taken" [
@@ -160,7 +161,7 @@ let private timedOut =
                         notice.Contains "tx was open for longer than its timeout of 60000 ms"
 
                     // The broker's own search may have aborted the transaction, and reports that afterwards.
-                    do! Fixture.eventually "the operator is told" (fun () -> Seq.exists isTimeout notices)
+                    do! eventually "the operator is told" (fun () -> Seq.exists isTimeout notices)
 
                     for partition in 0..5 do
                         let! read = readCommitted other "a" partition

@@ -27,6 +27,7 @@ open Tansu.Codec.Messages
 open Tansu.Domain
 open Tansu.PropertyTests
 open Tansu.PropertyTests.Host.Fixture
+open Tansu.PropertyTests.Waiting
 
 /// Parses Prometheus' text format 0.0.4 strictly. Returns each series with its value.
 let parse (text: string) : Map<string, float> =

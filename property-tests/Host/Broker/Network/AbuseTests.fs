@@ -12,6 +12,7 @@ open Serilog.Events
 open Tansu.Codec
 open Tansu.Host.Network
 open Tansu.PropertyTests.Host.Fixture
+open Tansu.PropertyTests.Waiting
 
 /// Connects from this loopback address.
 let private connectFrom (address: string) (server: Server) =

@@ -17,6 +17,7 @@ open Tansu.Host.Network
 open Tansu.Codec
 open Tansu.PropertyTests
 open Tansu.PropertyTests.Host.Fixture
+open Tansu.PropertyTests.Waiting
 
 let private options = NetworkOptions()
 let private never = CancellationToken.None

@@ -22,18 +22,6 @@ open Tansu.Host.Network
 /// Longest wait of a test for one step; far more than any step takes.
 let patience = TimeSpan.FromSeconds 20.0
 
-/// Waits until another thread has made the condition true.
-let eventually (what: string) (condition: unit -> bool) =
-    task {
-        let watch = Stopwatch.StartNew()
-
-        while not (condition ()) do
-            if watch.Elapsed > patience then
-                failtest $"did not happen: {what}"
-
-            do! Task.Delay 2
-    }
-
 /// Lets time pass in steps until a task has ended, and returns how much has passed. Once the end is due, each step
 /// waits a second for it, so that the clock does not run away from a slow thread.
 let advanceUntilEnded (time: ManualTime) (step: TimeSpan) (due: TimeSpan) (ending: Task) =

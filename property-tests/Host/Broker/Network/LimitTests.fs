@@ -14,6 +14,7 @@ open Tansu.Host.Memory
 open Tansu.Host.Network
 open Tansu.PropertyTests
 open Tansu.PropertyTests.Host.Fixture
+open Tansu.PropertyTests.Waiting
 
 let private options = NetworkOptions()
 let private never = CancellationToken.None

@@ -12,6 +12,7 @@ open Serilog.Events
 open Tansu.CommandLine
 open Tansu.Host.Network
 open Tansu.PropertyTests.Host.Fixture
+open Tansu.PropertyTests.Waiting
 
 let private ours = [| IPNetwork.Parse "127.0.0.0/8" |]
 

@@ -9,6 +9,7 @@ open Tansu.Adapters.Memory
 open Tansu.Engine.Reading
 open Tansu.Host.Network
 open Tansu.PropertyTests.Host.Fixture
+open Tansu.PropertyTests.Waiting
 
 let private never = CancellationToken.None
 let private length = FrameBuffer.FirstBytes * 2

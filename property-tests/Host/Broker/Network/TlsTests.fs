@@ -17,6 +17,7 @@ open Tansu.Host.Network
 open Tansu.PropertyTests.EndToEnd
 open Tansu.PropertyTests.Host.Fixture
 open Tansu.PropertyTests.Host.TlsFiles
+open Tansu.PropertyTests.Waiting
 
 let private silent = LoggerConfiguration().CreateLogger()
 let private root = authority "Root of tests"

@@ -10,6 +10,7 @@ open Tansu.Domain
 open Tansu.Host.Network
 open Tansu.Host.Quotas
 open Tansu.PropertyTests.Host.Fixture
+open Tansu.PropertyTests.Waiting
 
 /// Answers of Kafka 4.4 for a limit of 1000 per second, by the number of samples. Each answer has the milliseconds
 /// since the one before, the amount that was used, and the milliseconds for which Kafka throttles.

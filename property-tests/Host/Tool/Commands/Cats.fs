@@ -14,6 +14,7 @@ open Tansu.PropertyTests
 open Tansu.PropertyTests.EndToEnd
 open Tansu.PropertyTests.EndToEnd.RealBroker
 open Tansu.PropertyTests.CommandLine.Running
+open Tansu.PropertyTests.Waiting
 
 /// Output stream that keeps the written lines.
 type private Lines() =
@@ -305,11 +306,7 @@ let private sharing (broker: RealBroker) =
             round <- round + 1
 
         let all = 4 + 4 * round
-        clock.Restart()
-
-        while first.Seen.Length + second.Seen.Length < all && clock.Elapsed < patience do
-            do! Task.Delay 2
-
+        do! eventuallyWithin patience "all are read" (fun () -> first.Seen.Length + second.Seen.Length >= all)
         do! stop.CancelAsync()
         let! ended = Task.WhenAll [ runFirst; runSecond ]
         Expect.equal ended [| 0, "note: group g did not exist, and is created\n"; 0, "" |] "quiet ends"

@@ -14,13 +14,7 @@ open Tansu.PropertyTests.CommandLine.Running
 
 type private Scene(scratch: Scratch, broker: RealBroker) =
     let bootstrap = broker.Bootstrap
-
-    let url =
-        let find () =
-            Regex.Match(broker.Log, @"Schema registry on .* at (\S+)").Groups[1].Value
-
-        Threading.SpinWait.SpinUntil((fun () -> find () <> ""), patience) |> ignore
-        find ()
+    let url = broker.Registry
 
     member _.Url = url
 

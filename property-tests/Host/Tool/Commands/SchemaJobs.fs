@@ -36,7 +36,7 @@ type private Registry(scheme: string, environment: (string * string) list) =
         RealBroker.Begin(scratch.Path, words flags, environment)
 
     do Expect.isTrue (broker.Started.Wait patience) $"the broker starts; it said:\n{broker.Log}"
-    let url = Regex.Match(broker.Log, @"Schema registry on .* at (\S+)").Groups[1].Value
+    let url = broker.Registry
 
     new() = new Registry("tcp", [])
     member _.Url = url

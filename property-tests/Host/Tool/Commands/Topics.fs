@@ -8,6 +8,7 @@ open Tansu.PropertyTests.EndToEnd.Brokers
 open Tansu.PropertyTests.EndToEnd.RealBroker
 open Tansu.PropertyTests.Stores
 open Tansu.PropertyTests.CommandLine.Running
+open Tansu.PropertyTests.Waiting
 
 let private lines (output: string) =
     output.Split(Environment.NewLine, StringSplitOptions.RemoveEmptyEntries)
@@ -183,15 +184,7 @@ let private severalBrokers =
                     return ran.ExitCode = 0
                 }
 
-            let clock = Diagnostics.Stopwatch.StartNew()
-            let! known = isKnown ()
-            let mutable known = known
-
-            while not known && clock.Elapsed < patience do
-                let! again = isKnown ()
-                known <- again
-
-            Expect.isTrue known "the first broker has learned of the second"
+            let! _ = askUntilAsync patience isKnown id (fun _ -> "the first broker has not learned of the second")
             let names = [ for index in 1..8 -> $"n{index}" ]
             let! _ = succeed bootstrap ([ "topic"; "create" ] @ names)
             let! document = succeedJson bootstrap ([ "topic"; "describe" ] @ names)

@@ -24,6 +24,7 @@ open Tansu.Host.SchemaApi
 open Tansu.PropertyTests
 open Tansu.PropertyTests.Handlers.Desk
 open Tansu.PropertyTests.Host
+open Tansu.PropertyTests.Waiting
 
 let private mebi = 1024L * 1024L
 let private none = CancellationToken.None
@@ -31,9 +32,6 @@ let private tooLarge = "needs more than 8 MiB of the broker's memory"
 
 let private repeated (item: string) count =
     String.Join(",", Array.create count item)
-
-let private until (isDone: unit -> bool) =
-    (timeUntil TimeProvider.System isDone).WaitAsync patience :> Task
 
 let private openSmall (lake: LakeConnection) =
     Desk.Open(
@@ -48,7 +46,10 @@ let private smallTest name (body: Desk -> Task<unit>) =
             use! desk = openSmall null
             do! body desk
             let memory = desk.Broker.HttpMemory
-            do! until (fun () -> memory.Work.HeldBytes + memory.Bodies.HeldBytes + memory.Answers.HeldBytes = 0L)
+
+            do!
+                eventually "all memory is given back" (fun () ->
+                    memory.Work.HeldBytes + memory.Bodies.HeldBytes + memory.Answers.HeldBytes = 0L)
         })
 
 /// Runs work that keeps this much memory, and then waits for a task.
@@ -103,7 +104,7 @@ let private budget =
                     ending.Task
 
                 let all = [| for _ in 1..20 -> keep budget (mebi / 2L) run |]
-                do! until (fun () -> running.Value >= 5)
+                do! eventually "five run" (fun () -> running.Value >= 5)
                 Expect.equal (running.Value, budget.HeldBytes) (5, 10L * mebi) "four share, and one has the turn"
                 ending.SetResult()
                 do! Task.WhenAll all :> Task
@@ -229,11 +230,11 @@ let private http =
                 let head = "POST / HTTP/1.1\r\nHost: localhost\r\nContent-Length: 3000000\r\n\r\n"
                 do! stalled.GetStream().WriteAsync(Encoding.ASCII.GetBytes(head + String(' ', 70_000)))
                 let bodies = desk.Broker.HttpMemory.Bodies
-                do! until (fun () -> bodies.HeldBytes = 3_000_000L)
+                do! eventually "the body holds memory" (fun () -> bodies.HeldBytes = 3_000_000L)
                 let! small, _ = port.Send("/subjects/small/versions", schema "AVRO" "'int'")
                 Expect.equal small 200 "a small body needs no budget"
                 let large = port.Send("/subjects/s/versions", wideRecord)
-                do! until (fun () -> bodies.HasWaiters)
+                do! eventually "a body waits" (fun () -> bodies.HasWaiters)
                 port.Time.Advance(TimeSpan.FromSeconds 4.0)
                 let! status, text = large
                 Expect.equal status 200 text
@@ -310,7 +311,7 @@ let private tableOf format text (batches: byte[] list) (records: int) =
                 let catalog = desk.Broker.Cluster.Catalog
                 Tansu.Domain.LakeRules.reportOf catalog catalog.TopicsByName["t"]
 
-            do! until (fun () -> report().TableRows + report().TableDeadLetters = int64 records)
+            do! eventually "all are written" (fun () -> report().TableRows + report().TableDeadLetters = int64 records)
 
             let letters =
                 TableRows.read lake.Files (Tansu.Lake.Table.DeadLettersOf "t") Tansu.Lake.TableFormat.Iceberg

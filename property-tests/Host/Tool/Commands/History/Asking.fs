@@ -80,15 +80,10 @@ let private withCluster name (body: (string -> string -> Ran) -> unit) =
                 "SUPER_USERS", "User:ANONYMOUS"
             ]
 
-        let registry () =
-            Regex.Match(broker.Log, @"Schema registry on .* at (\S+)").Groups[1].Value
-
-        Expect.isTrue (SpinWait.SpinUntil((fun () -> registry () <> ""), patience)) "the registry's address"
-
         let run =
             runWith [
                 "BOOTSTRAP_SERVER", broker.Bootstrap
-                "SCHEMA_REGISTRY_URL", registry ()
+                "SCHEMA_REGISTRY_URL", broker.Registry
                 "TANSU_CONFIG_DIR", $"{scratch.Path}/config"
             ]
 

@@ -138,7 +138,7 @@ let private resuming =
         let withRegistry = [ "SCHEMA_REGISTRY_LISTENER_URL", "tcp://127.0.0.1:0" ]
 
         let schema (broker: RealBroker) (user: string) (line: string) =
-            let url = Regex.Match(broker.Log, @"Schema registry on .* at (\S+)").Groups[1].Value
+            let url = broker.Registry
             let login = [ "SCHEMA_REGISTRY_USER", user; "SCHEMA_REGISTRY_PASSWORD", "pass-word" ]
 
             let ran =

@@ -12,6 +12,7 @@ open Tansu.PropertyTests
 open Tansu.PropertyTests.EndToEnd.RealBroker
 open Tansu.PropertyTests.CommandLine.Running
 open Tansu.PropertyTests.CommandLine.HistoryRig
+open Tansu.PropertyTests.Waiting
 
 /// A broker with a lake and a registry, on a new store of a format level.
 type private Scene(level: int) =
@@ -41,25 +42,17 @@ type private Scene(level: int) =
         Expect.equal (this.Produce(topic, " --key-separator :", lines)) 0 "written"
 
     member this.Register(subject: string) =
-        let find () =
-            Regex.Match(broker.Log, @"Schema registry on .* at (\S+)").Groups[1].Value
-
-        Expect.isTrue (SpinWait.SpinUntil((fun () -> find () <> ""), patience)) "the registry's address"
         File.WriteAllText($"{scratch.Path}/n.json", """{"type":"object","properties":{"n":{"type":"integer"}}}""")
-        this.Do $"schema register {subject} {scratch.Path}/n.json --type json --registry {find ()}"
-        find ()
+        this.Do $"schema register {subject} {scratch.Path}/n.json --type json --registry {broker.Registry}"
+        broker.Registry
 
     /// Waits until a table lacks nothing, and returns its status.
     member _.Settled(topic: string) =
         let status () =
             at "tables.0" (json (tell broker $"lake status {topic} --json"))
 
-        let isSettled () =
-            Thread.Sleep 50
-            number "lag" (status ()) = 0L
-
-        Expect.isTrue (SpinWait.SpinUntil(isSettled, patience)) $"the table of {topic} catches up"
-        status ()
+        askUntil patience status (fun table -> number "lag" table = 0L) (fun table ->
+            $"the table of {topic} does not catch up: {table}")
 
     /// Returns a column of a settled table, sorted.
     member this.Column(topic: string, format: string, column: string) =
