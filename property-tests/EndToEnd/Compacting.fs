@@ -3,7 +3,6 @@ module Tansu.PropertyTests.EndToEnd.Compacting
 
 open System
 open System.Collections.Generic
-open System.Diagnostics
 open System.Text
 open System.Threading.Tasks
 open Tansu.Codec

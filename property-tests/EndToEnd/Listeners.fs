@@ -1,7 +1,6 @@
 /// Real brokers with two listeners each, and real clients that come by either.
 module Tansu.PropertyTests.EndToEnd.Listeners
 
-open System.Diagnostics
 open System.Text.RegularExpressions
 open System.Threading.Tasks
 open Confluent.Kafka
@@ -87,7 +86,7 @@ let private twoBrokers =
             let untilTold port expected =
                 askUntilAsync patience (fun () -> toldToKcat port) ((=) expected) (fun told ->
                     $"port {port} names %A{told}, not %A{expected}")
-                :> Threading.Tasks.Task
+                :> Task
 
             for inside, outside in ports do
                 do! untilTold inside [ for inside, _ in ports -> $"127.0.0.1:{inside}" ]

@@ -2,7 +2,6 @@
 module Tansu.PropertyTests.StoredData.Brokers
 
 open System
-open System.Diagnostics
 open System.Text.Json
 open System.Text.RegularExpressions
 open System.Threading.Tasks

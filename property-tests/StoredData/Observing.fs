@@ -3,7 +3,6 @@
 module Tansu.PropertyTests.StoredData.Observing
 
 open System
-open System.Diagnostics
 open System.Security.Cryptography
 open System.Text
 open System.Text.Json

@@ -4,7 +4,6 @@ module Tansu.PropertyTests.StoredData.Opening
 
 open System
 open System.Collections.Concurrent
-open System.Diagnostics
 open System.IO
 open System.Text.RegularExpressions
 open System.Threading
@@ -22,6 +21,7 @@ open Tansu.Host.Memory
 open Tansu.Host.Network
 open Tansu.Host.SchemaApi
 open Tansu.PropertyTests
+open Tansu.PropertyTests.Clocks
 open Tansu.PropertyTests.Handlers.Desk
 open Tansu.PropertyTests.StoredData.Archives
 open Tansu.PropertyTests.StoredData.Asking
@@ -32,12 +32,8 @@ open Tansu.PropertyTests.StoredData.Writing
 
 /// Clock that starts when the store was left. So nothing in the store has expired, however many years later the test
 /// runs.
-type private ClockOf(startMs: int64) =
-    inherit TimeProvider()
-    let watch = Stopwatch.StartNew()
-
-    override _.GetUtcNow() =
-        DateTimeOffset.FromUnixTimeMilliseconds(startMs + 1000L) + watch.Elapsed
+let private clockOf (startMs: int64) =
+    ShiftedTime(DateTimeOffset.FromUnixTimeMilliseconds(startMs + 1000L) - DateTimeOffset.UtcNow)
 
 /// Archived store of a released version.
 type private Kept = { Version: string; Name: string; Archive: string; Expected: Expected }
@@ -63,7 +59,7 @@ let private copy (kept: Kept) =
 /// Opens a store as a broker does, at the address of a broker that wrote it.
 let private using (kept: Kept) (home: Home) (body: Desk -> Task<unit>) =
     task {
-        let clock = ClockOf kept.Expected.WrittenUntilMs
+        let clock = clockOf kept.Expected.WrittenUntilMs
         let! store = home.Open(StoreOptions(TimeProvider = clock))
 
         let options =
@@ -193,7 +189,7 @@ let private opensSite (kept: Kept) =
     testCaseTask $"the site of {kept.Version} has every value that it had, and is used at both levels" (fun () ->
         task {
             let! home, (_, logs) = readCopy kept
-            let serve = serveAt (ClockOf kept.Expected.WrittenUntilMs)
+            let serve = serveAt (clockOf kept.Expected.WrittenUntilMs)
             let! lines = Sites.siteLines serve kept.Expected.WrittenUntilMs
             compare kept.Expected.Lines (logs @ lines)
 

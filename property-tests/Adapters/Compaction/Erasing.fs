@@ -13,6 +13,7 @@ open Tansu.Log
 open Tansu.Adapters.Stores
 open Tansu.Codec.Records
 open Tansu.Domain
+open Tansu.PropertyTests.Clocks
 open Tansu.PropertyTests.Codec.RecordsSamples
 open Tansu.PropertyTests.Stores
 open Tansu.PropertyTests.Stores.Helpers
@@ -22,10 +23,8 @@ let private hours (count: float) = TimeSpan.FromHours count
 
 /// Clock whose date the test moves. Timers run in real time, but the pause before the first pass never ends, so only
 /// the test begins passes.
-type private Calendar() =
-    inherit TimeProvider()
-    member val Ahead = TimeSpan.Zero with get, set
-    override this.GetUtcNow() = DateTimeOffset.UtcNow + this.Ahead
+type private NoFirstPass() =
+    inherit ShiftedTime(TimeSpan.Zero)
 
     override _.CreateTimer(callback, state, dueTime, period) =
         let isPause = dueTime = TimeSpan.FromSeconds 15.0
@@ -113,7 +112,7 @@ let private recordsIn (batches: byte array) =
 
 /// A broker with the default deadline of a day, whose time passes as the test says.
 type private Scene(place: Place) =
-    let time = Calendar()
+    let time = NoFirstPass()
     let mutable store: IStore = null
     let mutable cluster: Cluster = null
 

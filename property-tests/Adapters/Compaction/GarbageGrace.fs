@@ -8,19 +8,14 @@ open Tansu.Log
 open Tansu.Adapters.Stores
 open Tansu.Domain
 open Tansu.PropertyTests
+open Tansu.PropertyTests.Clocks
 open Tansu.PropertyTests.Stores.Helpers
 open Tansu.PropertyTests.Replica.Rig
-
-/// Clock whose date the test sets. Timers run in real time.
-type private Calendar() =
-    inherit TimeProvider()
-    member val Now = DateTimeOffset.FromUnixTimeSeconds 1_900_000_000L with get, set
-    override this.GetUtcNow() = this.Now
 
 let tests =
     testCaseTask "garbage stays for its grace after its last reference, and a stray object after its upload" (fun () ->
         task {
-            let time = Calendar()
+            let time = Calendar(DateTimeOffset.FromUnixTimeSeconds 1_900_000_000L)
             let grace = TimeSpan.FromHours 1.0
             let! one = openWith (ReplicaOptions(TimeProvider = time)) 0L (MemorySpace())
 
@@ -47,7 +42,7 @@ let tests =
             let! _ = one.replica.SubmitAsync(deletion, Payload.None, patience)
 
             let stray =
-                DataObjectName.Make(logName, time.Now.ToUnixTimeMilliseconds(), Guid.Empty, 1L)
+                DataObjectName.Make(logName, time.NowMs, Guid.Empty, 1L)
 
             do! one.blobs.PutAsync(stray, sequence [| 1uy |], none)
             do! expectObjectsAfter grace 2 "both stay to the end of the grace"

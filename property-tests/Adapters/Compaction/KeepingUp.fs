@@ -11,6 +11,7 @@ open Tansu.Log
 open Tansu.Adapters.Stores
 open Tansu.Domain
 open Tansu.PropertyTests
+open Tansu.PropertyTests.Clocks
 open Tansu.PropertyTests.Host
 open Tansu.PropertyTests.Replica.Rig
 open Tansu.PropertyTests.Replica.Compacting
@@ -242,11 +243,7 @@ let private planning =
     ]
 
 /// Clock that shows one second after the timestamps of the tests' records.
-type private Early() =
-    inherit TimeProvider()
-
-    override _.GetUtcNow() =
-        DateTimeOffset.FromUnixTimeMilliseconds 1000L
+let private early = Calendar(DateTimeOffset.FromUnixTimeMilliseconds 1000L)
 
 let private expiring =
     let brief = { kept with Deletes = true; RetentionMs = 60_000L }
@@ -272,7 +269,7 @@ let private expiring =
                         CompactorOptions(
                             NoGainWithin = TimeSpan.FromMinutes 5.0,
                             MostRest = TimeSpan.Zero,
-                            TimeProvider = Early()
+                            TimeProvider = early
                         )
 
                     let compactor = compactorWith options cleanup one

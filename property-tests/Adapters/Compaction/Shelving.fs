@@ -15,6 +15,7 @@ open Tansu.Adapters.Stores
 open Tansu.Codec.Records
 open Tansu.Domain
 open Tansu.PropertyTests
+open Tansu.PropertyTests.Clocks
 open Tansu.PropertyTests.Replica.Rig
 
 let private none = CancellationToken.None
@@ -31,17 +32,11 @@ let chunkLimits = {
 
 let shelving = { BranchedAtPages = 3; BranchPages = 3; FiledAtObjects = 3; PartRows = 6 }
 
-/// Clock that gains a millisecond with each look, so that no test has to wait for garbage to age.
-type private Ticking() =
-    inherit TimeProvider()
-    let mutable nowMs = 1_790_000_000_000L
-
-    override _.GetUtcNow() =
-        DateTimeOffset.FromUnixTimeMilliseconds(Interlocked.Increment &nowMs)
-
 /// Shard without a cache, whose store counts its reads and listed objects.
 type private Scene(?level: int) =
-    let time = Ticking()
+    // The date moves with each look, so that no test has to wait for garbage to age.
+    let time = Calendar(DateTimeOffset.FromUnixTimeSeconds 1_790_000_000L, Ticks = true)
+
     let store = new MemoryStore(MemorySpace(), StoreOptions.Default) :> IStore
     let stored = store.Blobs
     let reads, listed = ref 0, ref 0

@@ -14,6 +14,7 @@ open Tansu.Engine.Restoring
 open Tansu.Adapters.Stores
 open Tansu.Codec.Records
 open Tansu.Domain
+open Tansu.PropertyTests.Clocks
 open Tansu.PropertyTests.Replica
 open Tansu.PropertyTests.Stores.Helpers
 
@@ -32,21 +33,13 @@ let listed (blobs: IBlobStore) prefix =
 
 /// A date that only the test moves. Timers of half a second or more never fire.
 type Clock() =
-    inherit TimeProvider()
-    let mutable nowMs = 1_790_000_000_000L
+    inherit Calendar(DateTimeOffset.FromUnixTimeSeconds 1_790_000_000L)
 
     /// The error of the clock of the broker that writes next.
     member val SkewMs = 0L with get, set
 
-    /// Whether each look moves the date by a millisecond, for work that waits for time to pass.
-    member val Ticks = false with get, set
-
-    member _.NowMs = Interlocked.Read &nowMs
-    member _.Pass(ms: int64) = Interlocked.Add(&nowMs, ms) |> ignore
-
     override this.GetUtcNow() =
-        this.Pass(if this.Ticks then 1L else 0L)
-        DateTimeOffset.FromUnixTimeMilliseconds(this.NowMs + this.SkewMs)
+        base.GetUtcNow().AddTicks(this.SkewMs * TimeSpan.TicksPerMillisecond)
 
     override this.CreateTimer(callback, state, dueTime, period) =
         let isLate = dueTime.TotalMilliseconds >= 500.0 && not this.Ticks

@@ -5,13 +5,10 @@ open System.Threading
 open Expecto
 open Tansu.Engine
 open Tansu.Adapters.Stores
+open Tansu.PropertyTests.Clocks
 
 /// Blocks follow one another only while the clock stands still.
-let private stopped = {
-    new System.TimeProvider() with
-        override _.GetUtcNow() =
-            System.DateTimeOffset.UnixEpoch.AddYears 50
-}
+let private stopped = Calendar(System.DateTimeOffset.UnixEpoch.AddYears 50)
 
 let private openBroker (space: MemorySpace) port =
     let options =

@@ -10,6 +10,7 @@ open Tansu.Codec.Messages
 open Tansu.Host.Http
 open Tansu.Host.WebConsole
 open Tansu.PropertyTests
+open Tansu.PropertyTests.Clocks
 open Tansu.PropertyTests.EndToEnd.ConsoleRig
 open Tansu.PropertyTests.EndToEnd.FlagRig
 open Tansu.PropertyTests.EndToEnd.RealBroker
@@ -183,12 +184,7 @@ let private logins = [
     testCase "a login holds at another broker with the same secret, for twelve hours"
     <| fun () ->
         let loginAt (hours: float) =
-            let clock = {
-                new TimeProvider() with
-                    member _.GetUtcNow() = DateTimeOffset.UnixEpoch.AddHours hours
-            }
-
-            ConsoleLogin((fun _ -> "secret"B), clock)
+            ConsoleLogin((fun _ -> "secret"B), Calendar(DateTimeOffset.UnixEpoch.AddHours hours))
 
         let requestWith (headers: string list) =
             HttpRequest("GET", "/", "HTTP/1.1", Array.ofList headers, IPEndPoint(IPAddress.Loopback, 1))

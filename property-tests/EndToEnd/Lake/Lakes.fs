@@ -8,7 +8,6 @@ open System.Net
 open System.Net.Http
 open System.Text
 open System.Text.Json
-open System.Text.RegularExpressions
 open System.Threading
 open Confluent.Kafka
 open Expecto

@@ -11,11 +11,7 @@ open System.Net.Http
 open System.Text.Json.Nodes
 open System.Threading.Tasks
 open Tansu.Lake
-
-type Clock() =
-    inherit TimeProvider()
-    member val Now = DateTimeOffset(2030, 1, 1, 0, 0, 0, TimeSpan.Zero) with get, set
-    override this.GetUtcNow() = this.Now
+open Tansu.PropertyTests.Clocks
 
 let private reply (status: int) (body: string) =
     new HttpResponseMessage(enum<HttpStatusCode> status, Content = new StringContent(body))
@@ -81,7 +77,7 @@ type Lake(url: string) =
         SortedDictionary<string, byte[] * DateTimeOffset>(StringComparer.Ordinal)
 
     let tables = Dictionary<string, string>()
-    let clock = Clock()
+    let clock = Calendar(DateTimeOffset(2030, 1, 1, 0, 0, 0, TimeSpan.Zero))
 
     let answer (request: HttpRequestMessage) (text: string) =
         let path = request.RequestUri.AbsolutePath

@@ -6,19 +6,15 @@ open System.Net.Http
 open System.Threading.Tasks
 open Expecto
 open Tansu.Adapters.Stores
+open Tansu.PropertyTests.Clocks
 open Tansu.PropertyTests.Host
 open Tansu.PropertyTests.Stores.Helpers
 open Tansu.PropertyTests.Stores.S3Server
 
 /// Wall clock and monotonic clock that the test sets separately: a suspended machine may stop only one of them.
 type private TwoClocks() =
-    inherit TimeProvider()
-    member val Wall = TimeSpan.Zero with get, set
+    inherit Calendar(DateTimeOffset(2030, 1, 1, 0, 0, 0, TimeSpan.Zero))
     member val Monotonic = TimeSpan.Zero with get, set
-
-    override this.GetUtcNow() =
-        DateTimeOffset(2030, 1, 1, 0, 0, 0, TimeSpan.Zero) + this.Wall
-
     override this.GetTimestamp() = this.Monotonic.Ticks
     override _.TimestampFrequency = TimeSpan.TicksPerSecond
 
@@ -266,10 +262,10 @@ let private growing =
 let tests =
     testList "trims" [
         pausedBefore "both clocks went on" (ManualTime()) (fun clock -> clock.Advance(TimeSpan.FromSeconds 11.0))
-        pausedBefore "only the wall clock went on" (TwoClocks()) (fun clock -> clock.Wall <- TimeSpan.FromHours 2.0)
+        pausedBefore "only the wall clock went on" (TwoClocks()) (fun clock -> clock.Now <- clock.Now.AddHours(2.0))
         pausedBefore "only the monotonic clock went on" (TwoClocks()) (fun clock ->
             clock.Monotonic <- TimeSpan.FromHours 2.0)
-        pausedBefore "the wall clock was set back" (TwoClocks()) (fun clock -> clock.Wall <- TimeSpan.FromHours -2.0)
+        pausedBefore "the wall clock was set back" (TwoClocks()) (fun clock -> clock.Now <- clock.Now.AddHours(-2.0))
         pausedInside
         pausedAfter
         pausedReading

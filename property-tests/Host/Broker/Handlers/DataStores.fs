@@ -10,6 +10,7 @@ open Tansu.Codec
 open Tansu.Codec.Messages
 open Tansu.Codec.Records
 open Tansu.Domain
+open Tansu.PropertyTests.Clocks
 open Tansu.PropertyTests.Handlers.Desk
 open Tansu.PropertyTests.Handlers.TransactionRig
 open Tansu.PropertyTests.Host
@@ -22,12 +23,7 @@ type private Place() =
 
     /// Opens the store on a clock that is an hour behind, so that every object is old enough to move.
     member _.Direct =
-        let behind = {
-            new TimeProvider() with
-                member _.GetUtcNow() = DateTimeOffset.UtcNow.AddHours -1.0
-        }
-
-        new MemoryStore(space, StoreOptions(TimeProvider = behind))
+        new MemoryStore(space, StoreOptions(TimeProvider = ShiftedTime(TimeSpan.FromHours -1.0)))
 
     member this.Names = namesOf this.Direct.Blobs ""
 

@@ -12,6 +12,7 @@ open Tansu.Engine.Transactions
 open Tansu.Codec
 open Tansu.Codec.Messages
 open Tansu.Domain
+open Tansu.PropertyTests.Clocks
 open Tansu.PropertyTests.Host
 open Tansu.PropertyTests.Handlers.Desk
 open Tansu.PropertyTests.Handlers.TransactionRig
@@ -71,20 +72,6 @@ let private fenced =
                         })
     ]
 
-/// Clock of one broker, which may be ahead of the others. `Passed` adds time to it.
-type private OwnTime(ahead: TimeSpan) =
-    inherit TimeProvider()
-
-    member val Passed = TimeSpan.Zero with get, set
-
-    override this.GetUtcNow() =
-        TimeProvider.System.GetUtcNow() + ahead + this.Passed
-
-    override this.GetTimestamp() =
-        TimeProvider.System.GetTimestamp()
-        + this.Passed.Ticks
-          * (TimeProvider.System.TimestampFrequency / TimeSpan.TicksPerSecond)
-
 let private openAt (space: MemorySpace) port shards (time: TimeProvider) (onNotice: string -> unit) =
     Desk.Open(
         store = new MemoryStore(space, StoreOptions.Default),
@@ -139,7 +126,7 @@ let private timedOut =
             testCaseTask $"is aborted by whichever broker knows of it, {shards} shard(s)" (fun () ->
                 task {
                     let space = MemorySpace()
-                    let time = OwnTime TimeSpan.Zero
+                    let time = ShiftedTime TimeSpan.Zero
                     let notices = ConcurrentQueue<string>()
                     let! one = openAt space 9092 shards time notices.Enqueue
                     let! _ = one.Create("a", 6, [])
@@ -177,7 +164,7 @@ let private timedOut =
         for isV2 in [ false; true ] do
             testCaseTask $"""leaves its producer the next epoch, {if isV2 then "v2" else "v1"}""" (fun () ->
                 task {
-                    let time = OwnTime TimeSpan.Zero
+                    let time = ShiftedTime TimeSpan.Zero
                     let! desk = openAt (MemorySpace()) 9092 1 time ignore
                     let! _ = desk.Create("a", 1, [])
                     let transactor = Transactor("tx", isV2)
@@ -242,11 +229,11 @@ let private timedOut =
         testCaseTask "is not one that a broker finds whose clock is ahead of the one that began it" (fun () ->
             task {
                 let space = MemorySpace()
-                let! one = openAt space 9092 1 (OwnTime TimeSpan.Zero) ignore
+                let! one = openAt space 9092 1 (ShiftedTime TimeSpan.Zero) ignore
                 let! transactor = transactorOf one
                 let! _ = transactor.Produce(one, "a", [ 0, "yes" ])
                 do! close one
-                let time = OwnTime tooLong
+                let time = ShiftedTime tooLong
                 let! other = openAt space 9093 1 time ignore
                 do! look other
                 time.Passed <- TimeSpan.FromSeconds 5.0
@@ -261,10 +248,10 @@ let private timedOut =
         testCaseTask "is aborted in its time although a clock that was ahead has written to the log" (fun () ->
             task {
                 let space = MemorySpace()
-                let! ahead = openAt space 9092 1 (OwnTime(TimeSpan.FromHours 1.0)) ignore
+                let! ahead = openAt space 9092 1 (ShiftedTime(TimeSpan.FromHours 1.0)) ignore
                 let! transactor = transactorOf ahead
                 do! close ahead
-                let time = OwnTime TimeSpan.Zero
+                let time = ShiftedTime TimeSpan.Zero
                 let! desk = openAt space 9092 1 time ignore
                 let! _ = transactor.Produce(desk, "a", [ 0, "no" ])
                 do! look desk
@@ -275,7 +262,7 @@ let private timedOut =
 
         testCaseTask "is not the next one of its producer, nor is that one taken for it" (fun () ->
             task {
-                let time = OwnTime TimeSpan.Zero
+                let time = ShiftedTime TimeSpan.Zero
                 let! desk = openAt (MemorySpace()) 9092 1 time ignore
                 let coordinator = desk.Broker.Cluster.Transactions
                 let! transactor = transactorOf desk
@@ -303,7 +290,7 @@ let private timedOut =
             task {
                 let space = MemorySpace()
                 let! one = openDesk space 9092 5
-                let time = OwnTime TimeSpan.Zero
+                let time = ShiftedTime TimeSpan.Zero
                 let! other = openAt space 9093 5 time ignore
                 let! _ = one.Create("a", 5, [])
                 let! response = initialize one "tx" 3000

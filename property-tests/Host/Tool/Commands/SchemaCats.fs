@@ -5,7 +5,6 @@ open System
 open System.IO
 open System.Net.Http
 open System.Text.Json.Nodes
-open System.Text.RegularExpressions
 open Expecto
 open Tansu.PropertyTests
 open Tansu.PropertyTests.EndToEnd

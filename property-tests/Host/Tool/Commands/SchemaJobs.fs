@@ -7,7 +7,6 @@ open System.Net
 open System.Net.Http
 open System.Net.Sockets
 open System.Text
-open System.Text.RegularExpressions
 open Expecto
 open Tansu.Host.Commands.Schemas
 open Tansu.PropertyTests

@@ -3,7 +3,6 @@ module Tansu.PropertyTests.CommandLine.ReturningTables
 
 open System
 open System.IO
-open System.Text.RegularExpressions
 open System.Threading
 open Expecto
 open Tansu.Adapters.Lake
