@@ -58,30 +58,48 @@ let private pausedBefore name (clock: #TimeProvider) (pause: #TimeProvider -> un
             do! expectReload log
         })
 
+type private Moment =
+    | BeforeSending
+    | AfterSending
+
+/// Opens a log with five entries. Its next request with this method stands still for two hours, while others go on.
+let private pausedIn (place: string) (paused: HttpMethod) (moment: Moment) =
+    task {
+        let clock = ManualTime()
+        let pausing = ref false
+
+        let pauseAt (reached: Moment) (request: HttpRequestMessage) (nextEntry: int64) =
+            task {
+                if pausing.Value && reached = moment && request.Method = paused then
+                    pausing.Value <- false
+                    do! leaveBehind place nextEntry
+                    clock.Advance(TimeSpan.FromHours 2.0)
+            }
+
+        let pause: Decide =
+            fun request _ send ->
+                task {
+                    do! pauseAt BeforeSending request 6L
+                    let! answer = send ()
+                    do! pauseAt AfterSending request 7L
+                    return answer
+                }
+
+        let! store =
+            openWith { at place with options = atOnce clock; wrap = intercept pause }
+
+        let! log = store.OpenLogAsync("shard-0", none)
+        do! appendRange log 1L 5L
+        pausing.Value <- true
+        return store, log
+    }
+
 let private pausedInside =
     testCaseTask "a writer that was paused while it writes creates an entry that is nobody's" (fun () ->
         task {
             let place = freshPlace ()
-            let clock = ManualTime()
-            let mutable pausing = false
-
-            let pause: Decide =
-                fun request _ send ->
-                    task {
-                        if pausing && request.Method = HttpMethod.Put then
-                            pausing <- false
-                            do! leaveBehind place 6L
-                            clock.Advance(TimeSpan.FromHours 2.0)
-
-                        return! send ()
-                    }
-
-            use! store =
-                openWith { at place with options = atOnce clock; wrap = intercept pause }
-
-            let! log = store.OpenLogAsync("shard-0", none)
-            do! appendRange log 1L 5L
-            pausing <- true
+            let! store, log = pausedIn place HttpMethod.Put BeforeSending
+            use _store = store
             let! outcome = tryAppend log 6L [| 1uy |] [||]
             Expect.equal outcome AppendOutcome.Unknown "entry 6, emptied while it was written"
 
@@ -96,28 +114,8 @@ let private pausedAfter =
     testCaseTask "a writer that was paused before it had the answer does not call its entry another's" (fun () ->
         task {
             let place = freshPlace ()
-            let clock = ManualTime()
-            let mutable pausing = false
-
-            let pause: Decide =
-                fun request _ send ->
-                    task {
-                        let! answer = send ()
-
-                        if pausing && request.Method = HttpMethod.Put then
-                            pausing <- false
-                            do! leaveBehind place 7L
-                            clock.Advance(TimeSpan.FromHours 2.0)
-
-                        return answer
-                    }
-
-            use! store =
-                openWith { at place with options = atOnce clock; wrap = intercept pause }
-
-            let! log = store.OpenLogAsync("shard-0", none)
-            do! appendRange log 1L 5L
-            pausing <- true
+            let! store, log = pausedIn place HttpMethod.Put AfterSending
+            use _store = store
             let! outcome = tryAppend log 6L [| 1uy |] [||]
             Expect.equal outcome AppendOutcome.Unknown "entry 6, which others have read, and trimmed since"
             do! expectReload log
@@ -127,26 +125,8 @@ let private pausedReading =
     testCaseTask "a reader that was paused while it read does not take an emptied number for the log's end" (fun () ->
         task {
             let place = freshPlace ()
-            let clock = ManualTime()
-            let mutable pausing = false
-
-            let pause: Decide =
-                fun request _ send ->
-                    task {
-                        if pausing && request.Method = HttpMethod.Get then
-                            pausing <- false
-                            do! leaveBehind place 6L
-                            clock.Advance(TimeSpan.FromHours 2.0)
-
-                        return! send ()
-                    }
-
-            use! store =
-                openWith { at place with options = atOnce clock; wrap = intercept pause }
-
-            let! log = store.OpenLogAsync("shard-0", none)
-            do! appendRange log 1L 5L
-            pausing <- true
+            let! store, log = pausedIn place HttpMethod.Get BeforeSending
+            use _store = store
             do! expectReload log
         })
 
