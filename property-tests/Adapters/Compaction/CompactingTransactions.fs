@@ -20,17 +20,7 @@ let private write (one: Member) sequence transaction =
         builder.Append(1L, ReadOnlyMemory [| 1uy |], ReadOnlyMemory [| byte sequence |], ReadOnlySpan.Empty)
         let bytes = builder.Build()
 
-        let batch: BatchToAppend = {
-            Partition = partition 0
-            Length = bytes.Length
-            LastOffsetDelta = 0
-            MaxTimestampMs = 1L
-            ProducerId = 7L
-            ProducerEpoch = 0s
-            BaseSequence = sequence
-            Transaction = transaction
-            BumpsEpoch = false
-        }
+        let batch = { sequenced (partition 0) sequence bytes with Transaction = transaction }
 
         match! one.replica.SubmitAsync(AppendBatches [| batch |], Payload [| ReadOnlyMemory bytes |], patience) with
         | BatchesJudged [| Appended _ |] -> ()

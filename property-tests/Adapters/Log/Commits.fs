@@ -112,20 +112,7 @@ let private groupCommit =
                 SpinWait.SpinUntil(fun () -> one.log.Appends = 1)
                 let bytes = recordBatch 1 10
 
-                let command =
-                    AppendBatches [|
-                        {
-                            Partition = partition 0
-                            Length = bytes.Length
-                            LastOffsetDelta = 0
-                            MaxTimestampMs = 1L
-                            ProducerId = 7L
-                            ProducerEpoch = 0s
-                            BaseSequence = 0
-                            Transaction = 0L
-                            BumpsEpoch = false
-                        }
-                    |]
+                let command = AppendBatches [| sequenced (partition 0) 0 bytes |]
 
                 let submit () =
                     one.replica.SubmitAsync(command, Payload [| ReadOnlyMemory bytes |], patience)
@@ -349,19 +336,7 @@ let private brokers =
                     let bytes = recordBatch 1 10
 
                     broker.replica.SubmitAsync(
-                        AppendBatches [|
-                            {
-                                Partition = partition 0
-                                Length = bytes.Length
-                                LastOffsetDelta = 0
-                                MaxTimestampMs = 1L
-                                ProducerId = 7L
-                                ProducerEpoch = 0s
-                                BaseSequence = sequence
-                                Transaction = 0L
-                                BumpsEpoch = false
-                            }
-                        |],
+                        AppendBatches [| sequenced (partition 0) sequence bytes |],
                         Payload [| ReadOnlyMemory bytes |],
                         patience
                     )

@@ -118,6 +118,19 @@ let appendCommand key (records: int) (bytes: byte array) : ShardCommand =
         }
     |]
 
+/// Describes a batch of one record from the idempotent producer 7.
+let sequenced key (sequence: int) (bytes: byte array) : BatchToAppend = {
+    Partition = key
+    Length = bytes.Length
+    LastOffsetDelta = 0
+    MaxTimestampMs = 1L
+    ProducerId = 7L
+    ProducerEpoch = 0s
+    BaseSequence = sequence
+    Transaction = 0L
+    BumpsEpoch = false
+}
+
 /// Appends a batch. The task returns its base offset.
 let appendTo (replica: ShardReplica) key records =
     let bytes = recordBatch records 10

@@ -125,19 +125,7 @@ let tests =
                     let bytes = recordBatch 1 10
 
                     one.replica.SubmitAsync(
-                        AppendBatches [|
-                            {
-                                Partition = partition 1
-                                Length = bytes.Length
-                                LastOffsetDelta = 0
-                                MaxTimestampMs = 1L
-                                ProducerId = 7L
-                                ProducerEpoch = 0s
-                                BaseSequence = sequence
-                                Transaction = 0L
-                                BumpsEpoch = false
-                            }
-                        |],
+                        AppendBatches [| sequenced (partition 1) sequence bytes |],
                         Payload [| ReadOnlyMemory bytes |],
                         patience,
                         chain

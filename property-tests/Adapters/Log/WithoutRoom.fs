@@ -17,19 +17,7 @@ let private submit (one: Member) (chain: CommandChain) sequence =
     let bytes = recordBatch 1 10
 
     one.replica.SubmitAsync(
-        AppendBatches [|
-            {
-                Partition = partition 0
-                Length = bytes.Length
-                LastOffsetDelta = 0
-                MaxTimestampMs = 1L
-                ProducerId = 7L
-                ProducerEpoch = 0s
-                BaseSequence = sequence
-                Transaction = 0L
-                BumpsEpoch = false
-            }
-        |],
+        AppendBatches [| sequenced (partition 0) sequence bytes |],
         Payload [| ReadOnlyMemory bytes |],
         patience,
         chain

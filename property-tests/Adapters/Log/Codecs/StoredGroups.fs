@@ -11,29 +11,7 @@ open Tansu.Domain
 open Tansu.PropertyTests
 open Tansu.PropertyTests.Domain
 open Tansu.PropertyTests.Domain.GroupGiven
-
-let private codec = ShardCodec()
-
-let private written (write: KafkaWriter -> unit) =
-    use writer = new KafkaWriter()
-    write writer
-    writer.ToArray()
-
-let private writtenEvent (event: ShardEvent) =
-    written (fun writer -> codec.WriteEvent(writer, FormatLevel.Highest, event))
-
-let private readEvent (bytes: byte[]) =
-    let mutable reader = KafkaReader(ReadOnlyMemory bytes)
-    let event = codec.ReadEvent &reader
-    Expect.equal reader.Remaining 0 "it is read to its end"
-    event
-
-let private writtenState (state: ShardState) =
-    written (fun writer -> codec.WriteState(writer, state))
-
-let private readState (bytes: byte[]) =
-    let mutable reader = KafkaReader(ReadOnlyMemory bytes)
-    codec.ReadState &reader
+open Tansu.PropertyTests.Replica.ShardBytes
 
 // Values that events may hold: null, empty and unusual text, and the limits of number ranges.
 
@@ -54,18 +32,10 @@ let private number (random: Random) =
     | 2 -> -1
     | _ -> random.Next 1000
 
-let private large (random: Random) =
-    match random.Next 4 with
-    | 0 -> Int64.MinValue
-    | 1 -> Int64.MaxValue
-    | _ -> random.NextInt64 1_000_000L
-
 let private bytes (random: Random) =
     let bytes = Array.zeroCreate (random.Next 20)
     random.NextBytes bytes
     bytes
-
-let private several (random: Random) (one: Random -> 'T) = [| for _ in 1 .. random.Next 4 -> one random |]
 
 let private groupProtocol random : GroupProtocol = { Name = text random; Metadata = bytes random }
 
@@ -84,11 +54,6 @@ let private groupMember random : GroupMember = {
     CommitEntry = 0L
     CommitBroker = 0L
 }
-
-let private partition (random: Random) =
-    let id = Array.zeroCreate 16
-    random.NextBytes id
-    { TopicId = TopicId(Guid id); Partition = random.Next 100 }
 
 let private offsetToCommit random : OffsetToCommit = {
     Partition = partition random

@@ -9,45 +9,11 @@ open Tansu.Codec.Storage
 open Tansu.Domain
 open Tansu.PropertyTests
 open Tansu.PropertyTests.Domain
-
-let private codec = ShardCodec()
-
-let private written (write: KafkaWriter -> unit) =
-    use writer = new KafkaWriter()
-    write writer
-    writer.ToArray()
-
-let private writtenEvent (event: ShardEvent) =
-    written (fun writer -> codec.WriteEvent(writer, FormatLevel.Highest, event))
-
-let private readEvent (bytes: byte[]) =
-    let mutable reader = KafkaReader(ReadOnlyMemory bytes)
-    let event = codec.ReadEvent &reader
-    Expect.equal reader.Remaining 0 "it is read to its end"
-    event
-
-let private writtenState (state: ShardState) =
-    written (fun writer -> codec.WriteState(writer, state))
-
-let private readState (bytes: byte[]) =
-    let mutable reader = KafkaReader(ReadOnlyMemory bytes)
-    codec.ReadState &reader
-
-let private large (random: Random) =
-    match random.Next 4 with
-    | 0 -> Int64.MinValue
-    | 1 -> Int64.MaxValue
-    | _ -> random.NextInt64 1_000_000L
+open Tansu.PropertyTests.Replica.ShardBytes
 
 let private small (random: Random) = random.Next()
 let private epoch (random: Random) = int16 (random.Next(-1, 32768))
 let private flag (random: Random) = random.Next 2 = 0
-let private several (random: Random) (one: Random -> 'T) = [| for _ in 1 .. random.Next 4 -> one random |]
-
-let private partition (random: Random) =
-    let id = Array.zeroCreate 16
-    random.NextBytes id
-    { TopicId = TopicId(Guid id); Partition = random.Next 100 }
 
 let private kinds: (Random -> TransactionEvent) list = [
     fun random ->

@@ -24,8 +24,6 @@ let private topology: StreamsTopology =
 
     { Epoch = 0; Subtopologies = [| part |] }
 
-let private taskOf number : StreamsTask = { Subtopology = "0"; Number = number }
-
 let private idle: StreamsAssignment = { Active = Set.empty; Standby = Set.empty; Warmup = Set.empty }
 
 let private plain: StreamsSettings = { StandbyCount = 0; WarmupCount = 0; AcceptableLag = 10L; InitialDelayMs = 0 }

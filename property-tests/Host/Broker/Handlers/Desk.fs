@@ -57,6 +57,25 @@ let frameOf<'Request when 'Request :> IMessage<'Request>> (request: 'Request) (v
     request.Write(writer, int16 version)
     writer.ToArray()
 
+let produceRequest (transactionalId: string) (topic: string) (batches: (int * byte array) list) =
+    ProduceRequest(
+        TransactionalId = transactionalId,
+        Acks = -1s,
+        TimeoutMs = 20_000,
+        TopicData = [|
+            ProduceRequest.TopicProduceData(
+                Name = topic,
+                PartitionData = [|
+                    for partition, batch in batches ->
+                        ProduceRequest.PartitionProduceData(
+                            Index = partition,
+                            Records = RecordBytes(ReadOnlyMemory batch)
+                        )
+                |]
+            )
+        |]
+    )
+
 /// Broker with one connection to it, by the listener "outside".
 type Desk private (broker: Broker, handlers: ApiTable, stopping: CancellationTokenSource) =
     let log = LoggerConfiguration().CreateLogger()
@@ -212,24 +231,8 @@ type Desk private (broker: Broker, handlers: ApiTable, stopping: CancellationTok
     /// Produces a batch to each of these partitions. Returns the partitions' answers in order.
     member this.Produce(topic: string, batches: (int * byte array) list, ?acks: int16) =
         task {
-            let request =
-                ProduceRequest(
-                    Acks = defaultArg acks -1s,
-                    TimeoutMs = 20_000,
-                    TopicData = [|
-                        ProduceRequest.TopicProduceData(
-                            Name = topic,
-                            PartitionData = [|
-                                for partition, batch in batches ->
-                                    ProduceRequest.PartitionProduceData(
-                                        Index = partition,
-                                        Records = RecordBytes(ReadOnlyMemory batch)
-                                    )
-                            |]
-                        )
-                    |]
-                )
-
+            let request = produceRequest null topic batches
+            request.Acks <- defaultArg acks -1s
             let! response = this.Ask<_, ProduceResponse>(request, 9)
 
             match response with

@@ -35,14 +35,6 @@ let private join (space: MemorySpace) (time: ManualTime) port (further: (string 
 let private kill (desk: Desk) =
     (desk.Broker.Cluster :> IAsyncDisposable).DisposeAsync().AsTask()
 
-let private catalogEntries (space: MemorySpace) =
-    task {
-        let store = new MemoryStore(space, StoreOptions.Default) :> IStore
-        let! log = store.OpenLogAsync("catalog", CancellationToken.None)
-        let! heads = log.ReadHeadsAsync(0L, 100_000, CancellationToken.None)
-        return heads.Count
-    }
-
 let private addresses =
     testCaseTask "clients are told the addresses of their listener, and a node's only address if it has none" (fun () ->
         task {
@@ -93,11 +85,11 @@ let private stored =
 
             let restart further =
                 task {
-                    let! before = catalogEntries space
+                    let! before = SeveralNodes.catalogEntries space
                     let! desk = join space time 9001 further
                     let stored = desk.Broker.Cluster.Catalog.Listeners
                     do! kill desk
-                    let! after = catalogEntries space
+                    let! after = SeveralNodes.catalogEntries space
 
                     return
                         after - before,

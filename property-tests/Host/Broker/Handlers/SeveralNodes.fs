@@ -94,7 +94,7 @@ let private kill (desk: Desk) =
 let private stop (time: ManualTime) (desk: Desk) =
     drive time ((desk :> IAsyncDisposable).DisposeAsync().AsTask())
 
-let private catalogEntries (space: MemorySpace) =
+let catalogEntries (space: MemorySpace) =
     task {
         let store = new MemoryStore(space, StoreOptions.Default) :> IStore
         let! log = store.OpenLogAsync("catalog", CancellationToken.None)

@@ -59,25 +59,6 @@ let transactionalBatch (producerId: int64) (epoch: int16) (sequence: int) (value
 
     builder.Build()
 
-let produceRequest (transactionalId: string) (topic: string) (batches: (int * byte array) list) =
-    ProduceRequest(
-        TransactionalId = transactionalId,
-        Acks = -1s,
-        TimeoutMs = 20_000,
-        TopicData = [|
-            ProduceRequest.TopicProduceData(
-                Name = topic,
-                PartitionData = [|
-                    for partition, batch in batches ->
-                        ProduceRequest.PartitionProduceData(
-                            Index = partition,
-                            Records = RecordBytes(ReadOnlyMemory batch)
-                        )
-                |]
-            )
-        |]
-    )
-
 /// Initializes a transactional id. The response has the producer id and epoch, or the error.
 let initialize (desk: Desk) (transactionalId: string) (timeoutMs: int) =
     desk.Ask<_, InitProducerIdResponse>(
