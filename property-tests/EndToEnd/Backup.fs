@@ -29,8 +29,7 @@ let private expectRestored (restored: RealBroker) (before: int) =
     task {
         // The copy lists the original's broker as live until that one's lease has run out.
         let isAlone () =
-            let config = Clients.configure (AdminClientConfig()) restored.Bootstrap
-            use admin = AdminClientBuilder(config).SetLogHandler(fun _ _ -> ()).Build()
+            use admin = Clients.adminOf restored.Bootstrap
             (admin.GetMetadata(topic, patience)).Brokers.Count = 1
 
         until "clients are told of no other broker" isAlone

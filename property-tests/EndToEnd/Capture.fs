@@ -93,8 +93,7 @@ type private Proxy(client: string, target: IPEndPoint, seen: ConcurrentDictionar
 
 let private useConfluent (bootstrap: string) =
     task {
-        use admin =
-            AdminClientBuilder(Clients.configure (AdminClientConfig()) bootstrap).SetLogHandler(fun _ _ -> ()).Build()
+        use admin = Clients.adminOf bootstrap
 
         do! admin.CreateTopicsAsync [ TopicSpecification(Name = "golden", NumPartitions = 2) ]
         let topic = ConfigResource(Type = ResourceType.Topic, Name = "golden")

@@ -20,6 +20,13 @@ let configure (config: #ClientConfig) (bootstrap: string) =
     config.LogConnectionClose <- false
     config
 
+/// Makes an admin client that logs nothing.
+let adminOf (bootstrap: string) =
+    AdminClientBuilder(configure (AdminClientConfig()) bootstrap)
+        .SetLogHandler(fun _ _ -> ())
+        .SetErrorHandler(fun _ _ -> ())
+        .Build()
+
 /// Runs the blocking loop of a client. On a thread of the pool it would hold up the tasks of all tests.
 let onOwnThread (loop: unit -> 'result) : Task<'result> =
     Task.Factory.StartNew(Func<'result> loop, TaskCreationOptions.LongRunning)

@@ -32,12 +32,9 @@ let private startEagerWith (flags: string list) (scratch: Scratch) =
 
 let private startEager = startEagerWith []
 
-let private adminOf (broker: RealBroker) =
-    AdminClientBuilder(Clients.configure (AdminClientConfig()) broker.Bootstrap).SetLogHandler(fun _ _ -> ()).Build()
-
 let private createTopic (broker: RealBroker) (name: string) (configs: (string * string) list) =
     task {
-        use admin = adminOf broker
+        use admin = Clients.adminOf broker.Bootstrap
 
         do!
             admin.CreateTopicsAsync [

@@ -177,10 +177,7 @@ type RealBroker private (broker: Process, lines: ConcurrentQueue<string>, starte
         broker.WaitForExit()
 
     /// Sends the broker the signal with this name.
-    member _.Signal(name: string) =
-        // The shell has `kill` built in; the program of that name is missing on small systems.
-        use kill = Process.Start("sh", [ "-c"; $"kill -{name} {broker.Id}" ])
-        kill.WaitForExit()
+    member _.Signal(name: string) = Machine.signal name broker.Id
 
     /// Waits until the broker has ended and all its output is in `Log`. Returns the exit code.
     member _.WaitForExit() =

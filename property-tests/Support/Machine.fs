@@ -78,6 +78,12 @@ let nativeProgram () =
     prepare [ "publish"; "program" ]
     Path.Combine(repository, "artifacts", "tansu")
 
+/// Sends a process the signal with this name.
+let signal (name: string) (processId: int) =
+    // The shell has `kill` built in; the program of that name is missing on small systems.
+    use kill = Process.Start("sh", [ "-c"; $"kill -{name} {processId}" ])
+    kill.WaitForExit()
+
 /// Counts the ports that `freePort` has tried. The start is random, so that two runs on one machine seldom meet.
 let private portsTried = ref (Random.Shared.Next 10_000)
 

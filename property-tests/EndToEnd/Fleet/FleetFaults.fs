@@ -91,8 +91,7 @@ let private strike (struck: Member) (others: Member list) (untilProgress: unit -
     | Wall -> cut (fun other -> other.BlockConnectionsTo struck)
 
 let private createTopics (bootstrap: string) =
-    use admin =
-        AdminClientBuilder(Clients.configure (AdminClientConfig()) bootstrap).SetLogHandler(fun _ _ -> ()).Build()
+    use admin = Clients.adminOf bootstrap
 
     let topics = [
         for topic in librdkafkaTopics @ javaTopics ->

@@ -102,12 +102,6 @@ let private reader bootstrap change =
     change config
     new Reader(config)
 
-let private adminOf bootstrap =
-    AdminClientBuilder(Clients.configure (AdminClientConfig()) bootstrap)
-        .SetLogHandler(fun _ _ -> ())
-        .SetErrorHandler(fun _ _ -> ())
-        .Build()
-
 let private createTopic (admin: IAdminClient) partitions =
     admin.CreateTopicsAsync [
         TopicSpecification(Name = topic, NumPartitions = partitions, ReplicationFactor = -1s)
@@ -169,7 +163,7 @@ let private staticMembers =
             task {
                 use scratch = new Scratch()
                 use broker = start scratch
-                use admin = adminOf broker.Bootstrap
+                use admin = Clients.adminOf broker.Bootstrap
                 do! createTopic admin 4
 
                 let named name =
@@ -209,7 +203,7 @@ let private cooperative =
         task {
             use scratch = new Scratch()
             use broker = start scratch
-            use admin = adminOf broker.Bootstrap
+            use admin = Clients.adminOf broker.Bootstrap
             do! createTopic admin 6
 
             let join () =
@@ -250,7 +244,7 @@ let private bothProtocols =
             use broker =
                 RealBroker.Start(scratch.Path, flags @ [ "--storage-engine"; scratch.Store ])
 
-            use admin = adminOf broker.Bootstrap
+            use admin = Clients.adminOf broker.Bootstrap
             do! createTopic admin 6
 
             let ownedBy (one: Reader) =
@@ -312,7 +306,7 @@ let private administration =
         task {
             use scratch = new Scratch()
             use broker = start scratch
-            use admin = adminOf broker.Bootstrap
+            use admin = Clients.adminOf broker.Bootstrap
             do! createTopic admin 2
 
             use producer =
@@ -447,7 +441,7 @@ let private quiet =
             let server = PostgresServer.shared.Value
             let! database = server.NewDatabase()
             use brokers = new Brokers(3, scratch.Path, server.Url database, [], [])
-            use admin = adminOf brokers.Bootstrap
+            use admin = Clients.adminOf brokers.Bootstrap
             do! createTopic admin 4
             use first = reader brokers.Bootstrap ignore
             let! _ = whenStable admin 1 _.ConsumerId
@@ -455,7 +449,7 @@ let private quiet =
             brokers.KillAndRestart(brokers.IndexOf described.Coordinator.Port)
 
             // Use a new client. The old one once waited a whole minute for a connection to the killed broker.
-            use admin = adminOf brokers.Bootstrap
+            use admin = Clients.adminOf brokers.Bootstrap
             use second = reader brokers.Bootstrap ignore
             let! before = whenStable admin 2 _.ConsumerId
 

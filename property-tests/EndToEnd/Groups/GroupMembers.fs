@@ -186,8 +186,7 @@ type GroupMember
     member this.Leave() =
         // Read the time before the signal, since a process that has ended has none.
         let worked = running.TotalProcessorTime
-        use kill = Process.Start("kill", $"-TERM {running.Id}")
-        kill.WaitForExit()
+        Machine.signal "TERM" running.Id
 
         if
             family = Kafkajs

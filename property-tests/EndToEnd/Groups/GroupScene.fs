@@ -93,12 +93,6 @@ type Ledger(partitions: int) =
     member _.Missing (partition: int) (last: int) =
         [ 0L .. int64 last - 1L ] |> List.filter (counts[partition].ContainsKey >> not)
 
-let private adminClient bootstrap =
-    AdminClientBuilder(Clients.configure (AdminClientConfig()) bootstrap)
-        .SetLogHandler(fun _ _ -> ())
-        .SetErrorHandler(fun _ _ -> ())
-        .Build()
-
 /// Describes the group, or returns nothing while no broker answers.
 let tryDescribe (admin: IAdminClient) =
     task {
@@ -127,7 +121,7 @@ type Watch(bootstrap: string) =
     let watching =
         Task.Run<unit>(fun () ->
             task {
-                use admin = adminClient bootstrap
+                use admin = Clients.adminOf bootstrap
 
                 while not stop.IsCancellationRequested do
                     match! tryDescribe admin with
@@ -165,7 +159,7 @@ type Setting = {
 type Scene(setting: Setting, brokers: Brokers, random: Random) =
     let acknowledged: Acknowledged = Array.zeroCreate setting.partitions
     let ledger = Ledger setting.partitions
-    let mutable admin = adminClient brokers.Bootstrap
+    let mutable admin = Clients.adminOf brokers.Bootstrap
     let members = List<GroupMember>()
     let all = List<GroupMember>()
     let timeline = ConcurrentQueue<string>()
@@ -197,7 +191,7 @@ type Scene(setting: Setting, brokers: Brokers, random: Random) =
     member _.KillAndRestart(broker: int) =
         brokers.KillAndRestart broker
         admin.Dispose()
-        admin <- adminClient brokers.Bootstrap
+        admin <- Clients.adminOf brokers.Bootstrap
 
     /// Removes a random member of this library from the list and returns it.
     member _.Pick(family: Family) =

@@ -8,6 +8,7 @@ open System.Text
 open System.Threading
 open Confluent.Kafka
 open Expecto
+open Tansu.PropertyTests
 open Tansu.PropertyTests.CommandLine
 open Tansu.PropertyTests.EndToEnd.Clients
 open Tansu.PropertyTests.EndToEnd.RealBroker
@@ -102,9 +103,7 @@ type Copying(line: string) =
         until text (fun () -> running.HasExited || this.Said.Contains text)
         Expect.stringContains this.Said text "the output"
 
-    member _.Stop() =
-        use kill = Process.Start("kill", $"-TERM {running.Id}")
-        kill.WaitForExit()
+    member _.Stop() = Machine.signal "TERM" running.Id
 
     member this.EndWith(exitCode: int) =
         Expect.isTrue (running.WaitForExit patience) "the mirror ends"

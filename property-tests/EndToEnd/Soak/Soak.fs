@@ -217,8 +217,7 @@ let private readOnce
 
 let private createTopics bootstrap (plan: Plan) =
     task {
-        use admin =
-            AdminClientBuilder(Clients.configure (AdminClientConfig()) bootstrap).SetLogHandler(fun _ _ -> ()).Build()
+        use admin = Clients.adminOf bootstrap
 
         do!
             admin.CreateTopicsAsync [
@@ -256,8 +255,7 @@ let private createTopics bootstrap (plan: Plan) =
 /// Makes compaction clean all new records at once, by setting min.cleanable.dirty.ratio to 0.
 let private compactEagerly bootstrap (plan: Plan) =
     task {
-        use admin =
-            AdminClientBuilder(Clients.configure (AdminClientConfig()) bootstrap).SetLogHandler(fun _ _ -> ()).Build()
+        use admin = Clients.adminOf bootstrap
 
         let! _ =
             admin.IncrementalAlterConfigsAsync(

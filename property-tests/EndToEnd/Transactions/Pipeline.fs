@@ -60,8 +60,7 @@ let private padding = String.replicate 80 "."
 
 let private create bootstrap =
     task {
-        use admin =
-            AdminClientBuilder(Clients.configure (AdminClientConfig()) bootstrap).SetLogHandler(fun _ _ -> ()).Build()
+        use admin = Clients.adminOf bootstrap
 
         do!
             admin.CreateTopicsAsync [

@@ -295,9 +295,7 @@ type Worker(bootstrap: string, transactionalId: string, instance: string option,
         running.BeginOutputReadLine()
         running.BeginErrorReadLine()
 
-    let signal (name: string) =
-        use kill = Process.Start("kill", $"-{name} {running.Id}")
-        kill.WaitForExit()
+    let signal (name: string) = Machine.signal name running.Id
 
     /// Number of transactions that the worker reported as committed. A killed worker may not have reported all.
     member _.Committed = Volatile.Read &committed

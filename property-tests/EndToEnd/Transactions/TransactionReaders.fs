@@ -29,8 +29,7 @@ let private startWith (scratch: Scratch) (arguments: string list) =
 
 let private create bootstrap topic partitions (settings: (string * string) list) =
     task {
-        use admin =
-            AdminClientBuilder(Clients.configure (AdminClientConfig()) bootstrap).SetLogHandler(fun _ _ -> ()).Build()
+        use admin = Clients.adminOf bootstrap
 
         do!
             admin.CreateTopicsAsync [

@@ -64,8 +64,7 @@ let signal (name: string) =
         let pid =
             File.ReadAllText(Path.Combine(directory, "run", "client.rgw.a.pid")).Trim()
 
-        use kill = Process.Start("kill", $"-{name} {pid}")
-        do! kill.WaitForExitAsync()
+        Machine.signal name (int pid)
     }
 
 /// Environment variables of a broker that may use the bucket `test`.

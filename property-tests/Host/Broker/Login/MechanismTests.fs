@@ -228,8 +228,8 @@ let claims (expires: int) (rest: string) =
 let private tokens =
     testCase "tokens: signature, issuer, audience, times and the user's claim are checked"
     <| fun () ->
-        let folder = Directory.CreateTempSubdirectory "tansu-"
-        let issuing = Issuer folder.FullName
+        use folder = new Stores.Helpers.TemporaryDirectory(true)
+        let issuing = Issuer folder.Path
         issuing.Publish()
         use log = LoggerConfiguration().CreateLogger()
         use source = new TokenKeySource(issuing.Url, log, TimeProvider.System)
@@ -287,13 +287,11 @@ let private tokens =
             issuer
             "another claim may name the user"
 
-        folder.Delete true
-
 let private newKeys =
     testCase "tokens: a new key of the issuer is found"
     <| fun () ->
-        let folder = Directory.CreateTempSubdirectory "tansu-"
-        let issuing = Issuer folder.FullName
+        use folder = new Stores.Helpers.TemporaryDirectory(true)
+        let issuing = Issuer folder.Path
         let time = ManualTime()
         use log = LoggerConfiguration().CreateLogger()
         use source = new TokenKeySource(issuing.Url, log, time)
@@ -310,7 +308,6 @@ let private newKeys =
         Expect.isNull (tell (issuing.Sign(claims 60 ""))) "the keys were read a moment ago"
         time.Advance(TimeSpan.FromSeconds 11.0)
         Expect.equal (tell (issuing.Sign(claims 60 ""))) "anna" "the new key"
-        folder.Delete true
 
 let private document (keys: string) = $$"""{"keys":[{{keys}}]}"""
 

@@ -292,33 +292,30 @@ let private unframed = "tansu.value.schema.subject", "t-value"
 /// Writes batches to a table. Returns the number of its rows, and its dead letters as JSON.
 let private tableOf format text (batches: byte[] list) (records: int) =
     task {
-        let directory = Directory.CreateTempSubdirectory "tansu-work"
+        use directory = new Stores.Helpers.TemporaryDirectory(true)
 
-        try
-            use lake =
-                LakeConnection.Open($"file://{directory.FullName}", [], null, StoreOptions.Default)
+        use lake =
+            LakeConnection.Open($"file://{directory.Path}", [], null, StoreOptions.Default)
 
-            use! desk = openSmall lake
-            do! register desk format text
-            let configs = [ "tansu.lake", "iceberg"; "tansu.lake.commit.ms", "100" ]
-            let! _ = desk.Create("t", 1, configs)
+        use! desk = openSmall lake
+        do! register desk format text
+        let configs = [ "tansu.lake", "iceberg"; "tansu.lake.commit.ms", "100" ]
+        let! _ = desk.Create("t", 1, configs)
 
-            for batch in batches do
-                let! _ = desk.Produce("t", [ 0, batch ])
-                ()
+        for batch in batches do
+            let! _ = desk.Produce("t", [ 0, batch ])
+            ()
 
-            let report () =
-                let catalog = desk.Broker.Cluster.Catalog
-                Tansu.Domain.LakeRules.reportOf catalog catalog.TopicsByName["t"]
+        let report () =
+            let catalog = desk.Broker.Cluster.Catalog
+            Tansu.Domain.LakeRules.reportOf catalog catalog.TopicsByName["t"]
 
-            do! eventually "all are written" (fun () -> report().TableRows + report().TableDeadLetters = int64 records)
+        do! eventually "all are written" (fun () -> report().TableRows + report().TableDeadLetters = int64 records)
 
-            let letters =
-                TableRows.read lake.Files (Tansu.Lake.Table.DeadLettersOf "t") Tansu.Lake.TableFormat.Iceberg
+        let letters =
+            TableRows.read lake.Files (Tansu.Lake.Table.DeadLettersOf "t") Tansu.Lake.TableFormat.Iceberg
 
-            return report().TableRows, [ for letter in letters -> letter.ToJsonString().Replace("\\u0027", "'") ]
-        finally
-            directory.Delete true
+        return report().TableRows, [ for letter in letters -> letter.ToJsonString().Replace("\\u0027", "'") ]
     }
 
 let private framed (datum: byte[]) =

@@ -263,7 +263,8 @@ let tests =
             using (start ()) (fun api -> api.Fails("GET /schemas/ids/1", 50001)))
 
         testCase "a lost log is refused, and a check finds it" (fun () ->
-            let directory = Directory.CreateTempSubdirectory("tansu-").FullName
+            use temporary = new Stores.Helpers.TemporaryDirectory(true)
+            let directory = temporary.Path
             let url = $"file://{directory}/store"
 
             let withApi (work: Api -> unit) =
@@ -273,23 +274,20 @@ let tests =
                 using (openOn store (optionsOf 9092)) work
                 store.DisposeAsync().AsTask().Wait()
 
-            try
-                withApi (fun api ->
-                    api.Adds("s", numbered 1, 1, 1)
-                    let log = wait (api.Desk.Broker.Cluster.FindLogAsync("schemas", Desk.patience))
-                    let entry = Seq.head (wait (log.ReadAsync(1L, 1, CancellationToken.None)))
-                    let names = [ for event in entry.Events -> event.Name ]
-                    Expect.equal names [ "SchemaStoredEvent"; "SchemaVersionAddedEvent" ] "a dump")
+            withApi (fun api ->
+                api.Adds("s", numbered 1, 1, 1)
+                let log = wait (api.Desk.Broker.Cluster.FindLogAsync("schemas", Desk.patience))
+                let entry = Seq.head (wait (log.ReadAsync(1L, 1, CancellationToken.None)))
+                let names = [ for event in entry.Events -> event.Name ]
+                Expect.equal names [ "SchemaStoredEvent"; "SchemaVersionAddedEvent" ] "a dump")
 
-                Expect.isEmpty (check url) "a whole store"
+            Expect.isEmpty (check url) "a whole store"
 
-                Directory.Delete(
-                    Array.exactlyOne (Directory.GetDirectories(directory, "schemas", SearchOption.AllDirectories)),
-                    true
-                )
+            Directory.Delete(
+                Array.exactlyOne (Directory.GetDirectories(directory, "schemas", SearchOption.AllDirectories)),
+                true
+            )
 
-                withApi (fun api -> api.Fails("POST /subjects/s/versions", 50001, numbered 2))
-                Expect.equal (check url) [ "schemas" ] "the finding"
-            finally
-                Directory.Delete(directory, true))
+            withApi (fun api -> api.Fails("POST /subjects/s/versions", 50001, numbered 2))
+            Expect.equal (check url) [ "schemas" ] "the finding")
     ]
