@@ -10,6 +10,9 @@ internal sealed partial class KafkaAdmin
     /// <summary>The configuration in which a Tansu broker tells its version.</summary>
     public const string VersionConfig = "tansu.version";
 
+    /// <summary>Tells whether the first ACL would secure a Tansu cluster. Ask for it alone.</summary>
+    public const string FirstAclConfig = "tansu.first.acl.closes";
+
     /// <summary>Each of these requests gets a fifth of the client's timeout.</summary>
     private const int DetailShare = 5;
 

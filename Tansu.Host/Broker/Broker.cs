@@ -13,10 +13,10 @@ using Tansu.Engine.Reading;
 using Tansu.Host.Access;
 using Tansu.Host.Configs;
 using Tansu.Host.Fetching;
-using Tansu.Host.History;
 using Tansu.Host.Login;
 using Tansu.Host.Memory;
 using Tansu.Host.Network;
+using Tansu.Host.Operations;
 using Tansu.Host.Quotas;
 using Tansu.Host.Requests;
 using Tansu.Host.Tables;
@@ -88,8 +88,8 @@ internal sealed class Broker(Cluster cluster, BrokerSettings settings, ILogger l
     /// <summary>Fetch sessions of this broker's clients (KIP-227).</summary>
     public FetchSessions FetchSessions { get; } = new(settings.MaxFetchSessions, settings.MaxFetchSessionPartitions, timeProvider);
 
-    /// <summary>The work on the history that clients have asked for.</summary>
-    public HistoryJobs HistoryJobs { get; } = new(timeProvider);
+    /// <summary>The operations that outlast their requests.</summary>
+    public OperationJobs Jobs { get; } = new(timeProvider);
 
     /// <summary>Logs clients in.</summary>
     public Authenticator Logins { get; } = new(settings.Login, cluster, log, timeProvider);
@@ -303,7 +303,7 @@ internal sealed class Broker(Cluster cluster, BrokerSettings settings, ILogger l
     /// <summary>Lets commits under way end, then closes the store.</summary>
     public async ValueTask DisposeAsync()
     {
-        await HistoryJobs.StopAsync(StopGrace);
+        await Jobs.StopAsync(StopGrace);
         await cluster.StopAsync(StopGrace);
         await cluster.DisposeAsync();
         await (cluster.Lake?.DisposeAsync() ?? default);

@@ -33,9 +33,6 @@ public sealed class Erasure
 /// </summary>
 public sealed class Erasures
 {
-    /// <summary>The most erasures that this broker remembers.</summary>
-    private const int MostKnown = 16;
-
     /// <summary>Another broker's pass may be in the way of the first try.</summary>
     private const int MostTries = 3;
 
@@ -44,7 +41,7 @@ public sealed class Erasures
 
     private static readonly TimeSpan LongestPause = TimeSpan.FromSeconds(5);
 
-    private readonly OrderedDictionary<Guid, Erasure> _known = [];
+    private readonly List<Task> _running = [];
     private readonly Cluster _cluster;
     private readonly ClusterOptions _options;
     private readonly SemaphoreSlim _turn;
@@ -57,34 +54,17 @@ public sealed class Erasures
     internal Erasures(Cluster cluster, ClusterOptions options, SemaphoreSlim turn, CancellationToken stopping) =>
         (_cluster, _options, _turn, _stopping) = (cluster, options, turn, stopping);
 
-    /// <summary>
-    /// Returns the erasure with an id that the client has chosen, and starts it if this broker does not know it. So a
-    /// client may go on with any broker. Null if too many erasures are under way.
-    /// </summary>
-    public Erasure? GetOrStart(Guid id, out bool isNew)
+    /// <summary>Starts an erasure.</summary>
+    public Erasure Start()
     {
-        lock (_known)
+        var erasure = new Erasure();
+        lock (_running)
         {
-            isNew = !_known.ContainsKey(id);
-            if (_known.TryGetValue(id, out var erasure))
-            {
-                return erasure;
-            }
-
-            if (_known.Count == MostKnown)
-            {
-                if (!_known.GetAt(0).Value.Completion.IsCompleted)
-                {
-                    return null;
-                }
-
-                _known.RemoveAt(0);
-            }
-
-            _known[id] = erasure = new Erasure();
-            erasure.Completion = RunAsync(erasure);
-            return erasure;
+            _running.RemoveAll(static earlier => earlier.IsCompleted);
+            _running.Add(erasure.Completion = RunAsync(erasure));
         }
+
+        return erasure;
     }
 
     /// <summary>Finds the places that an erasure does not reach. Changes nothing.</summary>
@@ -93,9 +73,9 @@ public sealed class Erasures
     /// <summary>Completes when the erasures under way have ended.</summary>
     internal Task WaitAsync()
     {
-        lock (_known)
+        lock (_running)
         {
-            return Task.WhenAll(_known.Values.Select(static erasure => erasure.Completion));
+            return Task.WhenAll(_running);
         }
     }
 

@@ -14,12 +14,9 @@ internal static class BrokerConfigs
 {
     private const string Never = "9223372036854775807";
 
-    /// <summary>The name of <see cref="FirstAcl"/>. Only a request for this key alone gets it.</summary>
-    public const string FirstAclName = "tansu.first.acl.closes";
-
     /// <summary>Whether this broker serves everybody, and would stop that at the first ACL.</summary>
     public static DescribedConfig FirstAcl(Broker broker) => Row(
-        FirstAclName,
+        Client.KafkaAdmin.FirstAclConfig,
         ConfigType.Boolean,
         broker.Authorizer.IsOpenToAll && broker.Settings.Acls.AllowsWithoutAcl is null ? "true" : "false",
         null,

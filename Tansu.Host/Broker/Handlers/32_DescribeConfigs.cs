@@ -4,20 +4,17 @@ using Tansu.CommandLine;
 using Tansu.Domain;
 using Tansu.Host.Access;
 using Tansu.Host.Configs;
-using Tansu.Host.Dumping;
-using Tansu.Host.Erasing;
-using Tansu.Host.History;
+using Tansu.Host.Operations;
 using Tansu.Host.Requests;
-using Tansu.Host.Tables;
 
 namespace Tansu.Host.Handlers;
 
 /// <summary>
 /// DescribeConfigs (API key 32). Version 1 brought sources and synonyms (KIP-226), 3 types and documentation (KIP-569),
-/// 4 is flexible. `tansu dump`, `erase`, `audit`, `lake status` and the history have resource types of their own.
+/// 4 is flexible. Tansu's own operations come as resources of types that Kafka lacks.
 /// </summary>
 internal sealed class DescribeConfigsHandler(
-    TopicAccess topicAccess, GroupAccess groupAccess, ClusterAccess clusterAccess)
+    TopicAccess topicAccess, GroupAccess groupAccess, ClusterAccess clusterAccess, OperationRequests operations)
     : Handler<DescribeConfigsRequest, DescribeConfigsResponse>
 {
     public override async ValueTask<DescribeConfigsResponse?> HandleAsync(
@@ -25,34 +22,13 @@ internal sealed class DescribeConfigsHandler(
         DescribeConfigsRequest request,
         CancellationToken cancellationToken)
     {
+        if (await operations.TryDescribeAsync(context, request, cancellationToken) is { } answer)
+        {
+            return answer;
+        }
+
         // Tools read back what they have written, perhaps through another broker.
         await topicAccess.CatchUpCatalogAsync();
-        if (request.Resources is [{ ResourceType: DumpQuery.ResourceType } log])
-        {
-            return new DescribeConfigsResponse { Results = [await DumpAnswer.MakeAsync(clusterAccess, context, log, cancellationToken)] };
-        }
-
-        if (request.Resources is [{ ResourceType: EraseAnswer.ResourceType, ResourceName: var id }])
-        {
-            return new DescribeConfigsResponse { Results = [await EraseAnswer.MakeAsync(clusterAccess, context, id)] };
-        }
-
-        if (request.Resources is [{ ResourceType: AuditAnswer.ResourceType, ResourceName: var count }])
-        {
-            return new DescribeConfigsResponse { Results = [await AuditAnswer.MakeAsync(clusterAccess, context, count, cancellationToken)] };
-        }
-
-        if (request.Resources is [{ ResourceType: Client.HistoryQuery.ResourceType } query])
-        {
-            var answer = await HistoryAnswer.MakeAsync(clusterAccess, context, query, cancellationToken);
-            return new DescribeConfigsResponse { Results = [answer] };
-        }
-
-        if (request.Resources is [{ ResourceType: TablesAnswer.ResourceType, ResourceName: var any }])
-        {
-            return new DescribeConfigsResponse { Results = [await TablesAnswer.MakeAsync(topicAccess, context, any, cancellationToken)] };
-        }
-
         await topicAccess.Messages.HoldResponseAsync(
             context, request.Resources.SelectMany(resource => Describe(context, request, resource).Configs).Select(BytesOf), cancellationToken);
 
@@ -137,7 +113,7 @@ internal sealed class DescribeConfigsHandler(
         return whole is null ? Failed(error, null) : type switch
         {
             ConfigResourceType.Broker when resource.ConfigurationKeys is [ProgramVersion.ConfigName] => Select(request, resource, [BrokerConfigs.Version]),
-            ConfigResourceType.Broker when resource.ConfigurationKeys is [BrokerConfigs.FirstAclName] =>
+            ConfigResourceType.Broker when resource.ConfigurationKeys is [Client.KafkaAdmin.FirstAclConfig] =>
                 Select(request, resource, [BrokerConfigs.FirstAcl(whole)]),
             ConfigResourceType.Broker => Select(request, resource, BrokerConfigs.Of(whole, ofAllBrokers: resource.ResourceName.Length == 0)),
             ConfigResourceType.BrokerLogger => Select(

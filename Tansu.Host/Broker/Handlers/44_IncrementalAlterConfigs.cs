@@ -1,20 +1,28 @@
 using Tansu.Codec.Messages;
 using Tansu.Host.Access;
 using Tansu.Host.Configs;
+using Tansu.Host.Operations;
 using Tansu.Host.Requests;
 
 namespace Tansu.Host.Handlers;
 
 /// <summary>
-/// IncrementalAlterConfigs (API key 44, KIP-339) changes single configurations. Version 1 is flexible.
+/// IncrementalAlterConfigs (API key 44, KIP-339) changes single configurations. Version 1 is flexible. The API also
+/// starts those of Tansu's own operations that change the cluster.
 /// </summary>
-internal sealed class IncrementalAlterConfigsHandler(ClusterAccess broker) : Handler<IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse>
+internal sealed class IncrementalAlterConfigsHandler(ClusterAccess broker, OperationRequests operations)
+    : Handler<IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse>
 {
     public override async ValueTask<IncrementalAlterConfigsResponse?> HandleAsync(
         RequestContext context,
         IncrementalAlterConfigsRequest request,
         CancellationToken cancellationToken)
     {
+        if (await operations.TryStartAsync(context, request, cancellationToken) is { } answer)
+        {
+            return answer;
+        }
+
         AlteredResource[] resources = [.. request.Resources.Select(static resource => new AlteredResource(
             resource.ResourceType,
             resource.ResourceName,

@@ -1,4 +1,5 @@
 using Tansu.Host.Access;
+using Tansu.Host.Operations;
 using Tansu.Host.Requests;
 
 namespace Tansu.Host.Handlers;
@@ -18,6 +19,7 @@ internal static class HandlerList
         var shares = new ShareAccess(broker);
         var transactions = new TransactionAccess(broker);
         var cluster = new ClusterAccess(broker);
+        var operations = new OperationRequests(cluster, topics);
         var apiVersions = new ApiVersionsHandler(() => (broker.Cluster.ClusterId, broker.Cluster.Self.Id))
         {
             Level = () => broker.Cluster.Catalog.Level,
@@ -53,7 +55,7 @@ internal static class HandlerList
             new DescribeAclsHandler(cluster),
             new CreateAclsHandler(cluster),
             new DeleteAclsHandler(cluster),
-            new DescribeConfigsHandler(topics, groups, cluster),
+            new DescribeConfigsHandler(topics, groups, cluster, operations),
             new AlterConfigsHandler(cluster),
             new AlterReplicaLogDirsHandler(cluster),
             new DescribeLogDirsHandler(cluster, topics),
@@ -65,7 +67,7 @@ internal static class HandlerList
             new DescribeDelegationTokenHandler(),
             new DeleteGroupsHandler(groups),
             new ElectLeadersHandler(cluster),
-            new IncrementalAlterConfigsHandler(cluster),
+            new IncrementalAlterConfigsHandler(cluster, operations),
             new AlterPartitionReassignmentsHandler(cluster),
             new ListPartitionReassignmentsHandler(access),
             new OffsetDeleteHandler(groups, topics),

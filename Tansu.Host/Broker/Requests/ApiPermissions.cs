@@ -47,10 +47,14 @@ internal sealed class ApiPermissions
         ["CreateAcls"] = Of(Cluster(Operation.Alter)),
         ["DeleteAcls"] = Of(Cluster(Operation.Alter)),
 
-        // Only `tansu dump` and `tansu erase` need Alter.
+        // Only Tansu's own operations need Alter.
         ["DescribeConfigs"] = Of(Topic(Operation.DescribeConfigs), Group(Operation.DescribeConfigs), Cluster(Operation.DescribeConfigs), Cluster(Operation.Alter)),
         ["AlterConfigs"] = Of(Topic(Operation.AlterConfigs), Group(Operation.AlterConfigs), Cluster(Operation.AlterConfigs)),
-        ["IncrementalAlterConfigs"] = Of(Topic(Operation.AlterConfigs), Group(Operation.AlterConfigs), Cluster(Operation.AlterConfigs)),
+        ["IncrementalAlterConfigs"] = Of(
+            Topic(Operation.AlterConfigs),
+            Group(Operation.AlterConfigs),
+            Cluster(Operation.AlterConfigs),
+            Cluster(Operation.Alter)),
         ["AlterReplicaLogDirs"] = Of(Cluster(Operation.Alter)),
         ["DescribeLogDirs"] = Of(Cluster(Operation.Describe)),
         ["CreatePartitions"] = Of(Topic(Operation.Alter)),

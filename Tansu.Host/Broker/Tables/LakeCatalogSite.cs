@@ -7,6 +7,7 @@ using Tansu.CommandLine;
 using Tansu.Domain;
 using Tansu.Engine.Lake;
 using Tansu.Engine.Work;
+using Tansu.Host.Commands;
 using Tansu.Host.Http;
 using Tansu.Host.Network;
 using Tansu.Host.Requests;
@@ -86,19 +87,15 @@ internal sealed class LakeCatalogSite(Broker broker, LakeConnection lake) : IHtt
 
     private static HttpAnswer Error(int status, string type, string message)
     {
-        var buffer = new ArrayBufferWriter<byte>();
-        using (var json = new Utf8JsonWriter(buffer))
+        var body = JsonShapes.BytesOf(json =>
         {
-            json.WriteStartObject();
             json.WriteStartObject("error");
             json.WriteString("message", message);
             json.WriteString("type", type);
             json.WriteNumber("code", status);
             json.WriteEndObject();
-            json.WriteEndObject();
-        }
-
-        return Json(status, buffer.WrittenSpan.ToArray());
+        });
+        return Json(status, body.ToArray());
     }
 
     private async Task<HttpAnswer> AskAsync(HttpRequest request, CancellationToken cancellationToken)

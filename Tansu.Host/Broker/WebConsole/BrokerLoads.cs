@@ -1,8 +1,7 @@
-using System.Buffers;
-using System.Text.Json;
 using Tansu.Adapters.Links;
 using Tansu.Adapters.Threads;
 using Tansu.CommandLine;
+using Tansu.Host.Commands;
 using Tansu.Host.Requests;
 
 namespace Tansu.Host.WebConsole;
@@ -66,27 +65,17 @@ internal sealed class BrokerLoads : IDisposable
     {
         var (then, now) = (_older, Take());
         var seconds = Math.Max(1, _broker.TimeProvider.GetElapsedTime(then.At, now.At).TotalSeconds);
-        var bytes = new ArrayBufferWriter<byte>();
-        using (var json = new Utf8JsonWriter(bytes))
+        return JsonShapes.BytesOf(json =>
         {
-            json.WriteStartObject();
             json.WriteBoolean("self", isSelf);
             json.WriteString("rack", _broker.Settings.Get(BrokerFlags.Rack));
             json.WriteBoolean("writesCatalog", _broker.Cluster.Logs.First().IsWriter);
-            json.WriteStartArray("writesShards");
-            foreach (var shard in _broker.Cluster.Shards.Where(static shard => shard.Replica.IsWriter))
-            {
-                json.WriteNumberValue(shard.Index);
-            }
-
-            json.WriteEndArray();
+            json.WriteNumbers(
+                "writesShards", from shard in _broker.Cluster.Shards where shard.Replica.IsWriter select shard.Index);
             json.WriteNumber("bytesInPerSecond", Math.Round((now.BytesIn - then.BytesIn) / seconds));
             json.WriteNumber("bytesOutPerSecond", Math.Round((now.BytesOut - then.BytesOut) / seconds));
             json.WriteNumber("requestsPerSecond", Math.Round((now.Requests - then.Requests) / seconds, 1));
-            json.WriteEndObject();
-        }
-
-        return bytes.WrittenMemory;
+        });
     }
 
     private sealed record Sample(long At, long BytesIn, long BytesOut, long Requests);

@@ -1,10 +1,10 @@
 using System.Text.Json;
 using Tansu.Client;
+using Tansu.Client.Operations;
 using Tansu.CommandLine;
 using Tansu.Host.Commands;
 using Tansu.Host.Commands.Records;
 using Tansu.Host.Http;
-using Tansu.Host.Network;
 
 namespace Tansu.Host.WebConsole;
 
@@ -16,12 +16,13 @@ internal static class ClusterCalls
 {
     /// <summary>Finds the call for a request.</summary>
     public static ClusterCall Find(
-        HttpRequest request, JsonAnswer answer, Broker broker, ConnectionInfo user, int maxBytes)
+        HttpRequest request, JsonAnswer answer, Broker broker, LocalConnection connection, int maxBytes)
     {
-        var schemas = new ConsoleSchemas(broker, user);
-        var topics = new ConsoleTopics(broker, user);
+        var schemas = new ConsoleSchemas(broker, connection.User);
+        var topics = new ConsoleTopics(broker, connection.User);
         var access = new AccessCalls(request, answer, broker);
-        var history = new HistoryCalls(request, answer);
+        var history = new HistoryCalls(request, answer, connection);
+        var operations = new OperationClient(connection.AskAsync);
         RecordPieces Pieces() => new(request, answer, schemas, maxBytes);
         Task RunCommandAsync(KafkaClient client, CancellationToken token) =>
             ClusterCommand.RunAsync(client, TaskOf(request), answer.AsOutput(), token);
@@ -48,9 +49,13 @@ internal static class ClusterCalls
             ("POST", "/api/acls") => access.CreateAclsAsync,
             ("DELETE", "/api/acls") => access.DeleteAclsAsync,
             ("PATCH", "/api/quotas") => access.AlterQuotasAsync,
-            ("GET", "/api/history") => history.DescribeAsync,
-            ("GET", "/api/deleted") => history.ListDeletedAsync,
-            ("GET" or "POST", "/api/history-length") => history.SetLengthAsync,
+            ("GET", "/api/tables") => (_, token) =>
+                new LakeStatusCommand(operations, answer.AsOutput()).RunAsync([], token),
+            ("GET", "/api/audit") => (_, token) => new AuditCommand(operations, answer.AsOutput())
+                .RunAsync([], (int)request.Number("count", 1, int.MaxValue, fallback: 200), token),
+            ("GET", "/api/history") => (_, token) => history.DescribeAsync(token),
+            ("GET", "/api/deleted") => (_, token) => history.ListDeletedAsync(token),
+            ("GET" or "POST", "/api/history-length") => (_, token) => history.SetLengthAsync(token),
             ("GET" or "POST", "/api/restore") => history.RestoreAsync,
             ("GET" or "POST", "/api/reset") when request.Parameter("to") == "as-of" => history.ResetAsync,
             _ => RunCommandAsync,
@@ -103,8 +108,6 @@ internal static class ClusterCalls
             ("GET" or "POST", "/api/reset") => ClientTask.NewOnGroups(
                 GroupTask.NewResetOffsets([Group()], ScopeOf(request), TargetOf(request), request.Method == "POST")),
             ("GET", "/api/transactions") => ClientTask.NewOnTransactions(TransactionTask.NewListTransactionalIds([])),
-            ("GET", "/api/tables") => ClientTask.NewShowTables([]),
-            ("GET", "/api/audit") => ClientTask.NewShowAudit([], (int)request.Number("count", 1, int.MaxValue, fallback: 200)),
             ("GET", "/api/users") => ClientTask.NewOnUsers(UserTask.ListUsers),
             ("DELETE", "/api/users") => ClientTask.NewOnUsers(UserTask.NewDeleteUsers([request.Required("user")])),
             ("GET", "/api/quotas") => ClientTask.NewOnQuotas(QuotaTask.NewListQuotas([])),
@@ -167,9 +170,7 @@ internal static class ClusterCalls
         var held = partitions.Where(
             one => stable[one] < latest[one] && (only < 0 || one.Partition == only)).ToHashSet();
         var owners = held.Count == 0 ? [] : await HeldBackRecords.OwnersAsync(client, held, cancellationToken);
-        json.WriteStartArray("heldBy");
-        owners.GetValueOrDefault(topic)?.ForEach(json.WriteStringValue);
-        json.WriteEndArray();
+        json.WriteStrings("heldBy", owners.GetValueOrDefault(topic) ?? []);
         json.WriteObjects("partitions", partitions, partition =>
         {
             json.WriteNumber("partition", partition.Partition);

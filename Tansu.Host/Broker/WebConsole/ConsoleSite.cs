@@ -3,6 +3,7 @@ using Tansu.CommandLine;
 using Tansu.Engine.Schemas;
 using Tansu.Host.Http;
 using Tansu.Host.Memory;
+using Tansu.Host.Network;
 using Tansu.Host.Requests;
 using Tansu.Schemas;
 
@@ -24,6 +25,7 @@ internal sealed class ConsoleSite : IHttpSite, IDisposable
     private readonly History _history;
     private readonly Overview _overview;
     private readonly ConsoleTurns _turns;
+    private readonly Func<ConnectionInfo, LocalConnection> _connect;
     private readonly int _maxBytes;
     private int _requestCount;
     private int _admittingCount;
@@ -45,7 +47,8 @@ internal sealed class ConsoleSite : IHttpSite, IDisposable
         _access.WarnIfTokenIsUseless();
         _history = new History(broker, apis);
         _overview = new Overview(broker, metrics, _history, loads);
-        _turns = new ConsoleTurns(user => new LocalConnection(broker, dispatcher, budget, user, _maxBytes), broker.TimeProvider);
+        _turns = new ConsoleTurns(broker.TimeProvider);
+        _connect = user => new LocalConnection(broker, dispatcher, budget, user, _maxBytes);
     }
 
     /// <summary>The routes of the page's files and of the API.</summary>
@@ -176,9 +179,9 @@ internal sealed class ConsoleSite : IHttpSite, IDisposable
                 Logging.Warnings.Write(answer.Json);
                 break;
             default:
-                var user = visitor.RequireUser();
-                var call = ClusterCalls.Find(request, answer, _broker, user, _maxBytes);
-                await _turns.RunAsync(user, call, cancellationToken);
+                var connection = _connect(visitor.RequireUser());
+                var call = ClusterCalls.Find(request, answer, _broker, connection, _maxBytes);
+                await _turns.RunAsync(connection, call, cancellationToken);
                 break;
         }
 

@@ -8,7 +8,7 @@ namespace Tansu.Host.WebConsole;
 /// the memory. Safe for any thread.
 /// </summary>
 #pragma warning disable CA1001 // The semaphore has no handle, and calls may outlive the console.
-internal sealed class ConsoleTurns(Func<ConnectionInfo, LocalConnection> connect, TimeProvider timeProvider)
+internal sealed class ConsoleTurns(TimeProvider timeProvider)
 #pragma warning restore CA1001
 {
     /// <summary>A rest is nine times as long as the work before it: the console gets a tenth of a processor.</summary>
@@ -34,7 +34,7 @@ internal sealed class ConsoleTurns(Func<ConnectionInfo, LocalConnection> connect
 
     /// <summary>Runs a call as a user, when it has its turn.</summary>
     /// <exception cref="ConsoleException">The call gets no turn, or fails.</exception>
-    public async Task RunAsync(ConnectionInfo user, ClusterCall call, CancellationToken cancellationToken)
+    public async Task RunAsync(LocalConnection connection, ClusterCall call, CancellationToken cancellationToken)
     {
         if (!await _places.WaitAsync(LongestWait, cancellationToken))
         {
@@ -43,17 +43,16 @@ internal sealed class ConsoleTurns(Func<ConnectionInfo, LocalConnection> connect
 
         try
         {
-            await Task.Delay(RestBefore(user), timeProvider, cancellationToken);
+            await Task.Delay(RestBefore(connection.User), timeProvider, cancellationToken);
             var begun = Now;
-            var connection = connect(user);
             try
             {
-                await using var client = connection.CreateClient();
+                await using var client = connection.Client;
                 await call(client, cancellationToken);
             }
             finally
             {
-                Charge(user, Now - begun - connection.Waited);
+                Charge(connection.User, Now - begun - connection.Waited);
             }
         }
         catch (KafkaClientException failure)

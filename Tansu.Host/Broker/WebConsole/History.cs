@@ -1,6 +1,7 @@
 using System.Text.Json;
 using Tansu.Adapters.Stores;
 using Tansu.Codec;
+using Tansu.Host.Commands;
 using Tansu.Host.Requests;
 
 namespace Tansu.Host.WebConsole;
@@ -39,13 +40,7 @@ internal sealed class History : IDisposable
         json.WriteStartObject("history");
         for (var column = 0; column < Columns.Length; column++)
         {
-            json.WriteStartArray(Columns[column]);
-            foreach (var sample in samples)
-            {
-                json.WriteNumberValue(sample[column]);
-            }
-
-            json.WriteEndArray();
+            json.WriteArray(Columns[column], samples, sample => json.WriteNumberValue(sample[column]));
         }
 
         json.WriteEndObject();

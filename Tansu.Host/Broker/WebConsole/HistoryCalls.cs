@@ -1,4 +1,5 @@
 using Tansu.Client;
+using Tansu.Client.Operations;
 using Tansu.CommandLine;
 using Tansu.Host.Commands;
 using Tansu.Host.Http;
@@ -9,21 +10,20 @@ namespace Tansu.Host.WebConsole;
 /// Asks about the cluster's history, and undoes mistakes. The broker may work for minutes, and no request may hold a
 /// turn that long. So an answer may have only the step and the id of the job, with which the page asks again.
 /// </summary>
-internal sealed class HistoryCalls(HttpRequest request, JsonAnswer answer)
+internal sealed class HistoryCalls(HttpRequest request, JsonAnswer answer, LocalConnection connection)
 {
     private bool Executes => request.Method == "POST";
 
     /// <summary>Describes the history and the forks.</summary>
-    public Task DescribeAsync(KafkaClient client, CancellationToken cancellationToken) =>
-        AskAsync(client, async admin => (await admin.DescribeHistoryAsync(cancellationToken)).Write(answer.Json));
+    public Task DescribeAsync(CancellationToken cancellationToken) =>
+        RunAsync(new DescribeHistory(), answer.Json.WriteFields, cancellationToken);
 
     /// <summary>Lists the deleted topics that can come back.</summary>
-    public Task ListDeletedAsync(KafkaClient client, CancellationToken cancellationToken) => AskAsync(
-        client,
-        async admin => answer.Json.WriteReports("topics", await admin.ListDeletedTopicsAsync(cancellationToken)));
+    public Task ListDeletedAsync(CancellationToken cancellationToken) =>
+        RunAsync(new ListDeletedTopics(), topics => answer.Json.WriteReport("topics", topics), cancellationToken);
 
     /// <summary>Plans or sets the length of the history.</summary>
-    public Task SetLengthAsync(KafkaClient client, CancellationToken cancellationToken)
+    public Task SetLengthAsync(CancellationToken cancellationToken)
     {
         long? lengthMs = request.Required("length") switch
         {
@@ -32,8 +32,7 @@ internal sealed class HistoryCalls(HttpRequest request, JsonAnswer answer)
             var text => Units.tryTime(text)?.Value
                 ?? throw new FormatException("the length must be a time with a unit, such as 12h or 7d; 0; or default"),
         };
-        return AskAsync(
-            client, async admin => Write(await admin.SetHistoryAsync(lengthMs, Executes, cancellationToken)));
+        return RunAsync(new SetHistoryLength(lengthMs, Executes), WriteChange, cancellationToken);
     }
 
     /// <summary>Plans or makes a topic from a deleted one, or from a topic as it was just before a time.</summary>
@@ -42,46 +41,42 @@ internal sealed class HistoryCalls(HttpRequest request, JsonAnswer answer)
         var topic = request.Required("topic");
         var name = request.Parameter("as") ?? topic;
         long? momentMs = request.Parameter("at") is null ? null : TimeOf("at").MomentMs(client.Options.TimeProvider);
-        return AskAsync(
-            client,
-            async admin => Write(await admin.RestoreTopicAsync(topic, name, momentMs, Executes, cancellationToken)));
+        return RunAsync(new RestoreTopic(topic, name, momentMs, Executes), WriteChange, cancellationToken);
     }
 
     /// <summary>Plans or commits the offsets that a group had committed just before a time.</summary>
-    public Task ResetAsync(KafkaClient client, CancellationToken cancellationToken) => AskAsync(client, async admin =>
+    public Task ResetAsync(KafkaClient client, CancellationToken cancellationToken) => AskAsync(async operations =>
     {
         // A topic that is left out is no error, so these lines get an output of their own.
         await using var notices = new JsonAnswer.FirstLines();
-        var past = new PastOffsets(client, new CommandOutput(TextWriter.Null, notices, json: true)) { Admin = admin };
+        var output = new CommandOutput(TextWriter.Null, notices, json: true);
+        var past = new PastOffsets(client, output) { Operations = operations };
         await new OffsetReset(client, answer.AsOutput(), Executes) { Past = past }.RunAsync(
             [request.Required("group")],
             ClusterCalls.ScopeOf(request),
             ResetTarget.NewCommittedAt(TimeOf("value")),
             cancellationToken);
-        answer.Json.WriteStartArray("notices");
-        notices.Lines.ForEach(answer.Json.WriteStringValue);
-        answer.Json.WriteEndArray();
+        answer.Json.WriteStrings("notices", notices.Lines);
     });
 
     private PastTime TimeOf(string parameter) => PastTime.NewJustBefore(request.Number(parameter, 0, long.MaxValue));
 
-    private void Write(IHistoryReport report)
-    {
-        answer.Json.WriteBoolean("executed", Executes);
-        report.Write(answer.Json);
-    }
+    private void WriteChange(object report) => answer.Json.WriteChange(Executes, report);
 
-    private async Task AskAsync(KafkaClient client, Func<KafkaAdmin, Task> ask)
+    private Task RunAsync<TReport>(ClusterOperation<TReport> operation, Action<object> write, CancellationToken token)
+        where TReport : class => AskAsync(async operations => write(await operations.RunAsync(operation, token)));
+
+    private async Task AskAsync(Func<OperationClient, Task> ask)
     {
         var job = request.Parameter("job") is not { } text ? Guid.NewGuid()
             : Guid.TryParse(text, out var id) ? id
             : throw new FormatException("job must be a UUID");
         try
         {
-            await ask(new KafkaAdmin(client)
+            await ask(new OperationClient(connection.AskAsync)
             {
-                HistoryJobId = job,
-                OnHistoryStep = static step => throw new UnfinishedException(step),
+                JobId = job,
+                OnStep = static step => throw new UnfinishedException(step),
             });
         }
         catch (UnfinishedException unfinished)

@@ -53,9 +53,7 @@ internal sealed class JsonAnswer : IDisposable
             };
         }
 
-        Json.WriteStartArray("errors");
-        _errors.Lines.ForEach(Json.WriteStringValue);
-        Json.WriteEndArray();
+        Json.WriteStrings("errors", _errors.Lines);
         Json.WriteEndObject();
         Json.Flush();
         return new HttpAnswer(_errors.Lines.Count == 0 ? "200 OK" : ConsoleException.Refused, _buffer.ToArray())

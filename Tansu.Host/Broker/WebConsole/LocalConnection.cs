@@ -1,17 +1,21 @@
 using System.Buffers;
 using System.Buffers.Binary;
+using System.Diagnostics;
 using Tansu.Client;
+using Tansu.Client.Operations;
 using Tansu.Codec;
+using Tansu.Host.Access;
 using Tansu.Host.Commands;
 using Tansu.Host.Memory;
 using Tansu.Host.Network;
+using Tansu.Host.Operations;
 using Tansu.Host.Requests;
 
 namespace Tansu.Host.WebConsole;
 
 /// <summary>
-/// Gives the requests of one call of the console to the broker's handlers, one at a time and without a socket. So
-/// permissions, quotas, validation and memory budgets hold as for any client.
+/// Gives the requests of one call of the console to the broker's handlers and operations, one at a time and without a
+/// socket. So permissions, quotas, validation and memory budgets hold as for any client.
 /// </summary>
 /// <param name="broker">The broker, which answers for all nodes.</param>
 /// <param name="dispatcher">The way to the handlers.</param>
@@ -26,6 +30,8 @@ internal sealed class LocalConnection(Broker broker, RequestDispatcher dispatche
     /// <summary>Assignments count several times, since every four bytes of them become several objects.</summary>
     private const int AssignmentWeight = 8;
 
+    private const string ClientId = "tansu-console";
+
     private static readonly TimeSpan ClientTimeout = TimeSpan.FromSeconds(8);
 
     private long _replyBytes;
@@ -33,14 +39,65 @@ internal sealed class LocalConnection(Broker broker, RequestDispatcher dispatche
     /// <summary>The time for which handlers have waited, mostly for the store.</summary>
     public TimeSpan Waited { get; private set; }
 
-    /// <summary>Creates a client that uses this connection for every address.</summary>
-    public KafkaClient CreateClient() => new(new ClientOptions
+    /// <summary>The principal and the address of the visitor.</summary>
+    public ConnectionInfo User => user;
+
+    /// <summary>The client that uses this connection for every address.</summary>
+    public KafkaClient Client => field ??= new(new ClientOptions
     {
         BootstrapServers = [broker.Settings.Listeners[0].Told.ToAddress()],
-        ClientId = "tansu-console",
+        ClientId = ClientId,
         Timeout = ClientTimeout,
         InProcess = ExchangeAsync,
     });
+
+    /// <summary>Gives an operation to the service, within the client's timeout.</summary>
+    public Task<OperationAnswer> AskAsync(OperationCall call, CancellationToken cancellationToken) =>
+        Client.RetryAsync(token => AnswerAsync(call, token), cancellationToken);
+
+    private async Task<OperationAnswer> AnswerAsync(OperationCall call, CancellationToken cancellationToken)
+    {
+        var access = new ClusterAccess(broker);
+        var context = new RequestContext(user, 0, 0, ClientId) { Permissions = ApiPermissions.For("DescribeConfigs") };
+        try
+        {
+            await WaitAsync(access.RenewConfigsAndAclsAsync());
+            var startedAt = Stopwatch.GetTimestamp();
+            var answering = new OperationService(access, new(broker), context, mayStartChange: true, cancellationToken)
+                .AnswerAsync(call);
+            var computed = Stopwatch.GetElapsedTime(startedAt);
+            context.Use(broker.Quotas.Of(user, ClientId)?.RequestTime, computed.TotalSeconds * 100);
+            await WaitAsync(answering);
+            var answer = await answering;
+            Count(answer.Report is { } report ? MessageBudget.BytesOf(OperationJson.Write(report)) : 0);
+            return answer;
+        }
+        catch (KafkaFormatException refusal)
+        {
+            throw new ConsoleException(ConsoleException.Refused, refusal.Message);
+        }
+        finally
+        {
+            context.TakeBorrowed()?.Dispose();
+        }
+    }
+
+    /// <summary>Gives the thread back after each request, since clients may wait for it.</summary>
+    private async Task WaitAsync(Task work)
+    {
+        var begun = broker.TimeProvider.GetTimestamp();
+        await work.ConfigureAwait(ConfigureAwaitOptions.ForceYielding | ConfigureAwaitOptions.SuppressThrowing);
+        Waited += broker.TimeProvider.GetElapsedTime(begun);
+        await work;
+    }
+
+    private void Count(long replyBytes)
+    {
+        if ((_replyBytes += replyBytes) > maxBytes + SpareBytes)
+        {
+            throw ConsoleException.TooLarge();
+        }
+    }
 
     private async Task<ReplyFrame> ExchangeAsync(
         BrokerAddress address, KafkaWriter request, CancellationToken cancellationToken)
@@ -58,16 +115,13 @@ internal sealed class LocalConnection(Broker broker, RequestDispatcher dispatche
         try
         {
             var answering = dispatcher.ProcessAsync(user, frame, cancellationToken).AsTask();
-            var begun = broker.TimeProvider.GetTimestamp();
-
-            // Give the thread back after each request, since clients may wait for it.
-            using var reply = await answering.ConfigureAwait(ConfigureAwaitOptions.ForceYielding)
+            await WaitAsync(answering);
+            using var reply = await answering
                 ?? throw new InvalidOperationException("The console sends only requests that get a reply.");
-            Waited += broker.TimeProvider.GetElapsedTime(begun);
             var hasAssignments =
                 apiKey is ApiKeys.DescribeGroups or ApiKeys.ConsumerGroupDescribe or ApiKeys.ShareGroupDescribe or ApiKeys.StreamsGroupDescribe;
-            _replyBytes += (long)reply.Length * (hasAssignments ? AssignmentWeight : 1);
-            return _replyBytes <= maxBytes + SpareBytes ? Copy(reply) : throw ConsoleException.TooLarge();
+            Count((long)reply.Length * (hasAssignments ? AssignmentWeight : 1));
+            return Copy(reply);
         }
         catch (KafkaFormatException refusal)
         {

@@ -40,20 +40,8 @@ internal sealed class Overview(Broker broker, BrokerMetrics metrics, History his
             json.WriteString("address", new Endpoint(node.Host, node.Port).Text);
             json.WriteBoolean("self", node.Id == broker.Cluster.Self.Id);
             json.WriteString("rack", nodes.RackOf(node.Id));
-            json.WriteStartArray("mergesShards");
-            foreach (var shard in housekept[node.Id])
-            {
-                json.WriteNumberValue(shard);
-            }
-
-            json.WriteEndArray();
-            json.WriteStartArray("processes");
-            foreach (var process in processes[node.Id])
-            {
-                json.WriteRawValue(process.Span);
-            }
-
-            json.WriteEndArray();
+            json.WriteNumbers("mergesShards", housekept[node.Id]);
+            json.WriteArray("processes", processes[node.Id], process => json.WriteRawValue(process.Span));
         });
     }
 

@@ -1,4 +1,5 @@
 using Tansu.Client;
+using Tansu.Client.Operations;
 using Tansu.CommandLine;
 using Tansu.Domain;
 using ConfigChange = Tansu.CommandLine.ConfigChange;
@@ -24,6 +25,10 @@ internal static class ClientValues
         acl.Entry.Host,
         (sbyte)acl.Entry.Operation,
         (sbyte)acl.Entry.Permission);
+
+    /// <summary>The hold for a client.</summary>
+    public static HoldReport ToReport(this Hold hold) => new(
+        hold.HoldId, hold.IsOfFork, hold.HeldFor, hold.HeldBy.ActingPrincipal, hold.HeldMomentMs, hold.HeldUntilMs);
 
     /// <summary>The ACL that a cluster has sent.</summary>
     public static Acl ToAcl(this AclBinding acl) => new(

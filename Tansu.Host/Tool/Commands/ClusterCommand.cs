@@ -55,7 +55,7 @@ public static class ClusterCommand
             }
             else
             {
-                var client = ClientOf(settings, version);
+                var client = Clients.ClientOf(settings, version);
                 await using var _ = client.ConfigureAwait(false);
                 var consequences = new Consequences(client, CancellationToken.None);
                 if (Consequences.IsDryRun(task)
@@ -76,27 +76,6 @@ public static class ClusterCommand
             confirmation.GoesOnAsync(planAsync, CancellationToken.None);
     }
 
-    /// <summary>Creates a client for the cluster in the settings.</summary>
-    /// <exception cref="KafkaClientException">The settings for encryption or login are wrong.</exception>
-    internal static KafkaClient ClientOf(ClientSettings settings, string version) => new(OptionsOf(settings, version));
-
-    /// <summary>Makes the options of clients for the cluster in the settings.</summary>
-    /// <exception cref="KafkaClientException">The settings for encryption or login are wrong.</exception>
-    internal static ClientOptions OptionsOf(ClientSettings settings, string version)
-    {
-        var protection = ClientProtection.Read(settings.Security, PasswordPrompt.Ask);
-        var servers = settings.HasBootstrapServers ? null : protection.BootstrapServers;
-        return new ClientOptions
-        {
-            BootstrapServers = [.. (servers ?? settings.BootstrapServers).Select(ClientValues.ToAddress)],
-            Timeout = TimeSpan.FromMilliseconds(settings.TimeoutMs),
-            Tls = protection.Tls,
-            Login = protection.Login,
-            ClientId = protection.ClientId ?? "tansu",
-            SoftwareVersion = version,
-        };
-    }
-
     /// <summary>Runs a task with a client that the caller keeps.</summary>
     internal static Task RunAsync(KafkaClient client, ClientTask task, CommandOutput output, CancellationToken cancellationToken) =>
         task switch
@@ -111,13 +90,15 @@ public static class ClusterCommand
             ClientTask.OnQuotas quotas => new QuotaCommands(client, output).RunAsync(quotas.Item, cancellationToken),
             ClientTask.CompleteNames names => NameHints.CompleteAsync(client, names, output, cancellationToken),
             ClientTask.OnTransactions transactions => new TransactionCommands(client, output).RunAsync(transactions.Item, cancellationToken),
-            ClientTask.DumpThroughBroker dump => DumpCommand.AskBrokerAsync(client, dump.Item, output, cancellationToken),
-            { IsEraseDeleted: true } => EraseCommand.RunAsync(client, output, cancellationToken),
+            ClientTask.DumpThroughBroker dump => DumpCommand.AskBrokerAsync(new(client), dump.Item, output, cancellationToken),
+            { IsEraseDeleted: true } => EraseCommand.RunAsync(new(client), output, cancellationToken),
             { IsShowCluster: true } => new ClusterOverview(client, output).RunAsync(cancellationToken),
             ClientTask.UpgradeCluster upgrade => new UpgradeCommand(client, output).RunAsync(upgrade, cancellationToken),
             ClientTask.AddShards add => new UpgradeCommand(client, output).RunAsync(add, cancellationToken),
-            ClientTask.ShowTables tables => new LakeStatusCommand(client, output).RunAsync(tables.topics, cancellationToken),
-            ClientTask.ShowAudit audit => new AuditCommand(client, output).RunAsync(audit, cancellationToken),
+            ClientTask.ShowTables tables =>
+                new LakeStatusCommand(new(client), output).RunAsync(tables.topics, cancellationToken),
+            ClientTask.ShowAudit audit =>
+                new AuditCommand(new(client), output).RunAsync(audit.words, audit.count, cancellationToken),
             _ => throw new ArgumentOutOfRangeException(nameof(task)),
         };
 }

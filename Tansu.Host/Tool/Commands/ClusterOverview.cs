@@ -1,8 +1,9 @@
 using Tansu.Client;
+using Tansu.Client.Operations;
 using Tansu.Codec;
 using Tansu.Domain;
 
-using static Tansu.Host.Commands.TopicCommands;
+using static Tansu.Host.Commands.ValueText;
 
 namespace Tansu.Host.Commands;
 
@@ -85,7 +86,7 @@ internal sealed class ClusterOverview(KafkaClient client, CommandOutput output)
         using var either = CancellationTokenSource.CreateLinkedTokenSource(deadline.Token, cancellationToken);
         try
         {
-            return await _admin.DescribeHistoryAsync(either.Token);
+            return await new OperationClient(client).RunAsync(new DescribeHistory(), either.Token);
         }
         catch (OperationCanceledException) when (!cancellationToken.IsCancellationRequested)
         {

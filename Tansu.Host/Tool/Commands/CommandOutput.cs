@@ -1,9 +1,5 @@
-using System.Buffers;
-using System.Text;
 using System.Text.Encodings.Web;
 using System.Text.Json;
-using Tansu.Client;
-using Tansu.Codec;
 using Tansu.Host.Escaping;
 
 namespace Tansu.Host.Commands;
@@ -87,75 +83,9 @@ internal sealed class CommandOutput(TextWriter output, TextWriter errors, bool j
             return;
         }
 
-        var buffer = new ArrayBufferWriter<byte>();
-        using (var writer = new Utf8JsonWriter(buffer, Readable))
-        {
-            writer.WriteStartObject();
-            write(writer);
-            writer.WriteEndObject();
-        }
-
-        Verbatim(Encoding.UTF8.GetString(buffer.WrittenSpan) + "\n");
+        Verbatim(JsonShapes.TextOf(write, Readable) + "\n");
     }
 
     private static void WriteLine(TextWriter writer, string line) =>
         writer.WriteLine(ControlCharacters.EscapeLine(line));
-}
-
-/// <summary>Writes the parts that JSON documents have in common.</summary>
-internal static class JsonShapes
-{
-    /// <summary>Writes an array of objects.</summary>
-    public static void WriteObjects<T>(this Utf8JsonWriter writer, string name, IEnumerable<T> elements, Action<T> write)
-    {
-        writer.WriteStartArray(name);
-        foreach (var element in elements)
-        {
-            writer.WriteStartObject();
-            write(element);
-            writer.WriteEndObject();
-        }
-
-        writer.WriteEndArray();
-    }
-
-    /// <summary>Writes an array of numbers.</summary>
-    public static void WriteNumbers(this Utf8JsonWriter writer, string name, IEnumerable<int> numbers)
-    {
-        writer.WriteStartArray(name);
-        foreach (var number in numbers)
-        {
-            writer.WriteNumberValue(number);
-        }
-
-        writer.WriteEndArray();
-    }
-
-    /// <summary>Writes a number or null.</summary>
-    public static void WriteNumberOrNull(this Utf8JsonWriter writer, string name, long? number)
-    {
-        if (number is { } value)
-        {
-            writer.WriteNumber(name, value);
-        }
-        else
-        {
-            writer.WriteNull(name);
-        }
-    }
-
-    /// <summary>Writes the property `error`: Kafka's name of the code and a text, or null.</summary>
-    public static void WriteError(this Utf8JsonWriter writer, KafkaError? error)
-    {
-        if (error is not { } failure)
-        {
-            writer.WriteNull("error");
-            return;
-        }
-
-        writer.WriteStartObject("error");
-        writer.WriteString("code", failure.Code.KafkaName());
-        writer.WriteString("message", failure.Message);
-        writer.WriteEndObject();
-    }
 }

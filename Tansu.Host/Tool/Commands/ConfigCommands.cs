@@ -144,7 +144,7 @@ internal sealed class ConfigCommands(KafkaClient client, CommandOutput output)
         public static Owner Of(ConfigOwner owner) => owner switch
         {
             ConfigOwner.OfTopic topic => new Owner(ConfigResourceType.Topic, "topic", topic.name),
-            ConfigOwner.OfBroker broker => new Owner(ConfigResourceType.Broker, "broker", TopicCommands.Number(broker.id)),
+            ConfigOwner.OfBroker broker => new Owner(ConfigResourceType.Broker, "broker", ValueText.Number(broker.id)),
             ConfigOwner.OfGroup group => new Owner(ConfigResourceType.Group, "group", group.name),
             _ => new Owner(ConfigResourceType.Broker, "broker", ""),
         };

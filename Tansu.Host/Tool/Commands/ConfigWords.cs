@@ -1,11 +1,13 @@
 using Tansu.Codec.Messages;
-using Tansu.Host.Configs;
 
 namespace Tansu.Host.Commands;
 
 /// <summary>Converts the numbers in DescribeConfigs to Kafka's words (KIP-226, KIP-569).</summary>
 internal static class ConfigWords
 {
+    /// <summary>The source of a value that is set on a topic.</summary>
+    public const sbyte TopicSource = 1;
+
     private const sbyte DefaultSource = 5;
     private const sbyte DynamicDefaultSource = 3;
     private const sbyte StaticBrokerSource = 4;
@@ -13,7 +15,7 @@ internal static class ConfigWords
     /// <summary>The source of a value.</summary>
     public static string Source(sbyte source) => source switch
     {
-        1 => "DYNAMIC_TOPIC_CONFIG",
+        TopicSource => "DYNAMIC_TOPIC_CONFIG",
         2 => "DYNAMIC_BROKER_CONFIG",
         DynamicDefaultSource => "DYNAMIC_DEFAULT_BROKER_CONFIG",
         StaticBrokerSource => "STATIC_BROKER_CONFIG",

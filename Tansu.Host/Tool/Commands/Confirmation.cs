@@ -1,3 +1,4 @@
+using Tansu.Client;
 using Tansu.CommandLine;
 
 namespace Tansu.Host.Commands;
@@ -9,6 +10,20 @@ internal sealed record ChangePlan(string Action, params string[] Losses)
 {
     /// <summary>Further sentences for a dry run.</summary>
     public string[] Notes { get; init; } = [];
+
+    /// <summary>Awaits a detail for a plan; null if the broker refuses it.</summary>
+    public static async Task<T?> UnlessRefusedAsync<T>(Task<T> request)
+        where T : class
+    {
+        try
+        {
+            return await request;
+        }
+        catch (KafkaClientException failure) when (failure.Error is not null)
+        {
+            return null;
+        }
+    }
 }
 
 /// <summary>Decides whether a command makes a change that cannot be undone.</summary>
@@ -68,12 +83,8 @@ internal sealed class Confirmation(Consent consent, TextReader? answers, Command
         {
             json.WriteBoolean("executed", false);
             json.WriteString("action", plan.Action);
-            foreach (var (name, lines) in new[] { ("losses", plan.Losses), ("notes", plan.Notes) })
-            {
-                json.WriteStartArray(name);
-                Array.ForEach(lines, json.WriteStringValue);
-                json.WriteEndArray();
-            }
+            json.WriteStrings("losses", plan.Losses);
+            json.WriteStrings("notes", plan.Notes);
         });
     }
 

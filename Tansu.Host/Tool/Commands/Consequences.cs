@@ -1,10 +1,13 @@
 using System.Globalization;
 using Tansu.Client;
+using Tansu.Client.Operations;
 using Tansu.Codec;
 using Tansu.CommandLine;
 using Tansu.Domain;
 using Tansu.Host.Commands.Records;
+using static Tansu.Host.Commands.ChangePlan;
 using static Tansu.Host.Commands.HistoryText;
+using static Tansu.Host.Commands.ValueText;
 using ConfigChange = Tansu.CommandLine.ConfigChange;
 using ConfigOwner = Tansu.CommandLine.ConfigOwner;
 
@@ -16,9 +19,8 @@ namespace Tansu.Host.Commands;
 /// </summary>
 internal sealed class Consequences(KafkaClient client, CancellationToken cancellationToken)
 {
-    private const int MostNamed = 10;
-
     private readonly KafkaAdmin _admin = new(client);
+    private readonly OperationClient _operations = new(client);
 
     /// <summary>Whether a task only shows a plan of its own.</summary>
     public static bool IsDryRun(ClientTask task) => task
@@ -39,29 +41,11 @@ internal sealed class Consequences(KafkaClient client, CancellationToken cancell
         _ => null,
     };
 
-    /// <summary>Lists some names, and counts the others.</summary>
-    public static string Listed(string[] names) => string.Join(", ", names.Take(MostNamed))
-        + (names.Length > MostNamed ? $" and {names.Length - MostNamed} more" : "");
-
-    /// <summary>The result of a request; null if the broker refuses it.</summary>
-    public static async Task<T?> UnlessRefusedAsync<T>(Task<T> request)
-        where T : class
-    {
-        try
-        {
-            return await request;
-        }
-        catch (KafkaClientException failure) when (failure.Error is not null)
-        {
-            return null;
-        }
-    }
-
     /// <summary>The plan of a task; null for a harmless task.</summary>
     /// <exception cref="KafkaClientException">No broker answers.</exception>
     public async Task<ChangePlan?> OfAsync(ClientTask task) => task switch
     {
-        { IsEraseDeleted: true } => await EraseCommand.PlanAsync(client, cancellationToken),
+        { IsEraseDeleted: true } => await EraseCommand.PlanAsync(_operations, cancellationToken),
         ClientTask.UpgradeCluster => await OfUpgradeAsync(),
         ClientTask.AddShards add => new($"add shards: {add.count}", "Shards cannot be removed."),
         ClientTask.OnHistory { Item: HistoryTask.SetHistoryLength set } => await OfHistoryAsync(set.lengthMs),
@@ -130,8 +114,8 @@ internal sealed class Consequences(KafkaClient client, CancellationToken cancell
             : null;
 
     private async Task<ChangePlan?> OfHistoryAsync(long? lengthMs) =>
-        await UnlessRefusedAsync(_admin.SetHistoryAsync(lengthMs, execute: false, cancellationToken)) is { } change
-        && change.LengthMs < change.Previous.LengthMs
+        await UnlessRefusedAsync(_operations.RunAsync(new SetHistoryLength(lengthMs, false), cancellationToken))
+            is { } change && change.LengthMs < change.Previous.LengthMs
             ? new(
                 $"shorten the history from {Length(change.Previous.LengthMs)} to {Length(change.LengthMs)}",
                 $"Nothing from before {Moment(change.OldestMs)} can come back.")
@@ -142,7 +126,9 @@ internal sealed class Consequences(KafkaClient client, CancellationToken cancell
     {
         long? lengthMs = await FeaturesAsync(ofAllBrokers: false) is [{ FormatLevel: < HistoryRules.Level }]
             ? 0
-            : (await UnlessRefusedAsync(_admin.HistoryLengthAsync(cancellationToken)))?.LengthMs;
+            : (await UnlessRefusedAsync(_operations.RunAsync(new ReadHistoryLength(), cancellationToken)))?.LengthMs
+                // A broker of Tansu 0.2.0 tells the length only with the whole history, which needs an ACL.
+                ?? (await UnlessRefusedAsync(_operations.RunAsync(new DescribeHistory(), cancellationToken)))?.LengthMs;
         return lengthMs switch
         {
             null => new(action, $"The broker does not tell whether its history can bring {lost} back."),

@@ -1,6 +1,6 @@
 using System.Text.Json;
 using Tansu.Client;
-using static Tansu.Host.Commands.TopicCommands;
+using static Tansu.Host.Commands.ValueText;
 
 namespace Tansu.Host.Commands;
 

@@ -1,8 +1,6 @@
 using System.Text.Json;
 using Tansu.Client;
-using Tansu.Host.Configs;
-using Tansu.Host.Handlers;
-using static Tansu.Host.Commands.TopicCommands;
+using static Tansu.Host.Commands.ValueText;
 using Config = Tansu.Codec.Messages.DescribeConfigsResponse.DescribeConfigsResourceResult;
 using MetadataTopic = Tansu.Codec.Messages.MetadataResponse.MetadataResponseTopic;
 using Offsets = System.Collections.Generic.IReadOnlyDictionary<Tansu.Client.TopicPartition, Tansu.Client.FoundOffset>;
@@ -20,7 +18,7 @@ internal sealed class DescribedTopic(
     /// <summary>Writes the topic for people.</summary>
     public void WriteText(CommandOutput output)
     {
-        output.Line($"topic {topic.Name}, id {IdOf(topic.TopicId)}, partitions {topic.Partitions.Length}, replicas {ReplicasOf(topic)}");
+        output.Line($"topic {topic.Name}, id {IdOf(topic.TopicId)}, partitions {topic.Partitions.Length}, replicas {TopicCommands.ReplicasOf(topic)}");
         var table = new TextTable("PARTITION", "LEADER", "EPOCH", "REPLICAS", "IN SYNC", "EARLIEST", "LATEST");
         foreach (var partition in topic.Partitions)
         {
@@ -50,7 +48,7 @@ internal sealed class DescribedTopic(
         json.WriteString("name", topic.Name);
         json.WriteString("id", IdOf(topic.TopicId));
         json.WriteBoolean("internal", topic.IsInternal);
-        json.WriteNumber("replicationFactor", ReplicasOf(topic));
+        json.WriteNumber("replicationFactor", TopicCommands.ReplicasOf(topic));
         json.WriteObjects("partitions", topic.Partitions, partition =>
         {
             json.WriteNumber("partition", partition.PartitionIndex);

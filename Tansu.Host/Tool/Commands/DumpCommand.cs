@@ -1,8 +1,7 @@
 using Tansu.Adapters.Stores;
 using Tansu.Client;
-using Tansu.Codec;
+using Tansu.Client.Operations;
 using Tansu.CommandLine;
-using Tansu.Host.Dumping;
 using Tansu.Log;
 
 namespace Tansu.Host.Commands;
@@ -60,24 +59,15 @@ public static class DumpCommand
 
     /// <summary>Prints the pages that a running broker makes of its store.</summary>
     /// <exception cref="KafkaClientException">The broker does not answer, or cannot read the log.</exception>
-    internal static async Task AskBrokerAsync(KafkaClient client, DumpTask task, CommandOutput output, CancellationToken cancellationToken)
+    internal static async Task AskBrokerAsync(
+        OperationClient operations, DumpTask task, CommandOutput output, CancellationToken cancellationToken)
     {
-        var admin = new KafkaAdmin(client);
-        var problems = 0;
-        string? query = new DumpQuery(task.Snapshots, task.Json, task.From, task.Count < 0 ? long.MaxValue : task.Count, Part: 0).ToString();
-        try
+        var (problems, count) = (0, task.Count < 0 ? long.MaxValue : task.Count);
+        for (var next = new ReadDump(task.Log, task.Snapshots, task.Json, task.From, count, Part: 0); next is not null;)
         {
-            while (query is not null)
-            {
-                var page = (await admin.DescribeKeyAsync(DumpQuery.ResourceType, task.Log, query, cancellationToken).ConfigureAwait(false)).Configs;
-                output.Verbatim(string.Concat(page.Where(item => item.Name == DumpPage.TextName).Select(item => item.Value)));
-                problems += page.Count(item => item.Name == DumpPage.ProblemName);
-                query = Array.Find(page, item => item.Name == DumpPage.NextName)?.Value;
-            }
-        }
-        catch (KafkaClientException failure) when (failure.Code == ErrorCode.InvalidRequest)
-        {
-            output.Fail("the broker makes no dumps: it is not Tansu, or an older version");
+            var page = await operations.RunAsync(next, cancellationToken).ConfigureAwait(false);
+            output.Verbatim(page.Text);
+            (problems, next) = (problems + page.Problems.Length, page.Next);
         }
 
         if (problems > 0)

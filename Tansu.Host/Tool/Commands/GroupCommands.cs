@@ -84,7 +84,7 @@ internal sealed class GroupCommands(KafkaClient client, CommandOutput output)
         var lags = withLag ? await LagsAsync(groups, null, cancellationToken) : [];
         foreach (var group in groups)
         {
-            var lagText = lags.GetValueOrDefault(group.GroupId) is { } lag ? TopicCommands.Number(lag) : null;
+            var lagText = lags.GetValueOrDefault(group.GroupId) is { } lag ? ValueText.Number(lag) : null;
             string?[] cells = [group.GroupId, group.GroupType, group.GroupState, group.ProtocolType];
             table.Add(withLag ? [.. cells, lagText] : cells);
         }

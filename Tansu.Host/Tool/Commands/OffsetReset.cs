@@ -48,8 +48,8 @@ internal sealed class OffsetReset(KafkaClient client, CommandOutput output, bool
         {
             foreach (var row in Array.FindAll(rows, row => row.Error is null))
             {
-                var before = row.Before is { } offset ? TopicCommands.Number(offset) : null;
-                table.Add(group, row.Partition.Topic, TopicCommands.Number(row.Partition.Partition), before, TopicCommands.Number(row.After));
+                var before = row.Before is { } offset ? ValueText.Number(offset) : null;
+                table.Add(group, row.Partition.Topic, ValueText.Number(row.Partition.Partition), before, ValueText.Number(row.After));
             }
         }
 

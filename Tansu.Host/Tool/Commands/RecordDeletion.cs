@@ -1,7 +1,7 @@
 using Tansu.Client;
 using Tansu.Codec;
 using Tansu.CommandLine;
-using static Tansu.Host.Commands.TopicCommands;
+using static Tansu.Host.Commands.ValueText;
 
 namespace Tansu.Host.Commands;
 

@@ -1,11 +1,8 @@
-using System.Buffers.Text;
-using System.Globalization;
-using System.IO.Enumeration;
 using Tansu.Client;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.CommandLine;
-using Tansu.Host.Handlers;
+using static Tansu.Host.Commands.ValueText;
 using MetadataTopic = Tansu.Codec.Messages.MetadataResponse.MetadataResponseTopic;
 
 namespace Tansu.Host.Commands;
@@ -108,10 +105,6 @@ internal sealed class TopicCommands(KafkaClient client, CommandOutput output)
         }));
     }
 
-    /// <summary>Whether a name fits a pattern with `*` and `?`, or contains a text without them.</summary>
-    internal static bool Fits(string pattern, string? name) =>
-        FileSystemName.MatchesSimpleExpression(pattern.AsSpan().ContainsAny('*', '?') ? pattern : $"*{pattern}*", name, ignoreCase: false);
-
     private async Task DescribeAsync(string[] names, CancellationToken cancellationToken)
     {
         var asked = names.Length == 0 ? null : names;
@@ -167,26 +160,6 @@ internal sealed class TopicCommands(KafkaClient client, CommandOutput output)
         Array.Sort(topic.Partitions, (one, other) => one.PartitionIndex.CompareTo(other.PartitionIndex));
         return new DescribedTopic(topic, earliest, latest, Array.FindAll(configs, ConfigWords.IsSet));
     }
-
-    /// <summary>Formats a number, in the same form everywhere.</summary>
-    internal static string Number(long number) => number.ToString(CultureInfo.InvariantCulture);
-
-    /// <summary>Formats a size for people, such as `1.5MiB`; null if it is unknown.</summary>
-    internal static string? SizeOf(long? bytes)
-    {
-        if (bytes is not { } known)
-        {
-            return null;
-        }
-
-        var power = (int)long.Log2(Math.Max(1, known)) / 10;
-        return power == 0
-            ? $"{Number(known)}B"
-            : string.Create(CultureInfo.InvariantCulture, $"{known / Math.Pow(1024, power):F1}{"KMGTPE"[power - 1]}iB");
-    }
-
-    /// <summary>Formats a topic id as Kafka's tools do, as URL-safe Base64; empty if there is none.</summary>
-    internal static string IdOf(Guid id) => id == Guid.Empty ? "" : Base64Url.EncodeToString(id.ToByteArray(bigEndian: true));
 
     /// <summary>The number of replicas of the topic's partitions.</summary>
     internal static int ReplicasOf(MetadataTopic topic) => topic.Partitions.Length == 0 ? 0 : topic.Partitions[0].ReplicaNodes.Length;

@@ -1,6 +1,6 @@
 using Tansu.Client;
 using Tansu.CommandLine;
-using static Tansu.Host.Commands.TopicCommands;
+using static Tansu.Host.Commands.ValueText;
 using DescribedTransaction = Tansu.Codec.Messages.DescribeTransactionsResponse.TransactionStateData;
 
 namespace Tansu.Host.Commands;

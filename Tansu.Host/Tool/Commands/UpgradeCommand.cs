@@ -115,8 +115,6 @@ internal static class FormatLevelJson
     {
         json.WriteNumberOrNull("formatLevel", level > 0 ? level : null);
         json.WriteNumberOrNull("highestFormatLevel", level > 0 ? highest : null);
-        json.WriteStartArray("upgradeBrings");
-        Array.ForEach(level < highest ? FormatLevel.gainsAbove(level) : [], json.WriteStringValue);
-        json.WriteEndArray();
+        json.WriteStrings("upgradeBrings", level < highest ? FormatLevel.gainsAbove(level) : []);
     }
 }

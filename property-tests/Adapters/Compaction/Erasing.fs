@@ -236,7 +236,7 @@ type private Scene(place: Place) =
         }
 
     member _.Erase() =
-        (fst (cluster.Erasures.GetOrStart(Guid.NewGuid()))).Completion.WaitAsync patience
+        cluster.Erasures.Start().Completion.WaitAsync patience
 
 let private on (make: unit -> Task<Place>) name (body: Scene -> Task<unit>) =
     testCaseTask name (fun () ->

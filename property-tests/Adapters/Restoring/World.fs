@@ -322,7 +322,7 @@ type Broker(world: World, name: string, ?eraseWithin: TimeSpan, ?level: int, ?wr
     /// Erases as `tansu erase` does.
     member _.Erase() =
         world.Clock.Ticks <- true
-        let erasure, _ = cluster.Erasures.GetOrStart(Guid.NewGuid())
+        let erasure = cluster.Erasures.Start()
         Expect.isTrue (wait erasure.Completion) $"erased: {String.Join('\n', notices)}"
         world.Clock.Ticks <- false
         settle ()

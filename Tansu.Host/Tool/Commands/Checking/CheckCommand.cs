@@ -4,7 +4,6 @@ using System.Text.Json;
 using Tansu.Adapters.Stores;
 using Tansu.CommandLine;
 using Tansu.Engine.Checking;
-using Tansu.Host.Commands.Mirror;
 
 namespace Tansu.Host.Commands;
 
@@ -181,7 +180,7 @@ public static class CheckCommand
                 {
                     toldAtSeconds = seconds;
                     answer.Notice(
-                        $"checking {log}: {MirrorProgress.Describe((double)bytes / allBytes, bytes, seconds)}");
+                        $"checking {log}: {ValueText.Progress((double)bytes / allBytes, bytes, seconds)}");
                 }
             }
         };

@@ -4,9 +4,8 @@ using Tansu.Adapters.Stores;
 using Tansu.CommandLine;
 using Tansu.Engine.Checking;
 using Tansu.Engine.Restoring;
-using Tansu.Host.Commands.Mirror;
 using static Tansu.Host.Commands.HistoryText;
-using static Tansu.Host.Commands.TopicCommands;
+using static Tansu.Host.Commands.ValueText;
 
 namespace Tansu.Host.Commands;
 
@@ -147,7 +146,7 @@ internal sealed class CopyCommand(ClusterCopyTask task, CommandOutput output)
             {
                 _toldAtSeconds = seconds;
                 var share = Math.Min(1, (double)_copiedBytes / _plan!.BytesToCopy);
-                output.Notice($"copying: {MirrorProgress.Describe(share, _copiedBytes, seconds)}");
+                output.Notice($"copying: {ValueText.Progress(share, _copiedBytes, seconds)}");
             }
         }
     }

@@ -1,14 +1,15 @@
 using Tansu.Client;
+using Tansu.Client.Operations;
 using Tansu.CommandLine;
 using static Tansu.Host.Commands.HistoryText;
-using static Tansu.Host.Commands.TopicCommands;
+using static Tansu.Host.Commands.ValueText;
 
 namespace Tansu.Host.Commands;
 
 /// <summary>Runs `tansu cluster set-history`, `topic list --deleted`, `topic undelete` and `topic restore`.</summary>
 internal sealed class HistoryCommands(KafkaClient client, CommandOutput output)
 {
-    private readonly KafkaAdmin _admin = new(client) { OnHistoryStep = Progress(output) };
+    private readonly OperationClient _operations = new(client) { OnStep = Progress(output) };
 
     /// <summary>Runs a task.</summary>
     /// <exception cref="KafkaClientException">The broker refuses, or has failed.</exception>
@@ -23,7 +24,7 @@ internal sealed class HistoryCommands(KafkaClient client, CommandOutput output)
 
     private async Task SetLengthAsync(long? lengthMs, bool execute, CancellationToken cancellationToken)
     {
-        var change = await _admin.SetHistoryAsync(lengthMs, execute, cancellationToken);
+        var change = await _operations.RunAsync(new SetHistoryLength(lengthMs, execute), cancellationToken);
         var (previous, isShorter) = (change.Previous, change.LengthMs < change.Previous.LengthMs);
         output.Line($"{(execute ? "Set" : "Would set")} the history to {Length(change.WantedMs)}"
             + (lengthMs is null ? ", the default" : "")
@@ -60,20 +61,20 @@ internal sealed class HistoryCommands(KafkaClient client, CommandOutput output)
     private async Task ListDeletedAsync(string[] patterns, CancellationToken cancellationToken)
     {
         var topics = Array.FindAll(
-            await _admin.ListDeletedTopicsAsync(cancellationToken),
+            await _operations.RunAsync(new ListDeletedTopics(), cancellationToken),
             topic => patterns.Length == 0 || Array.Exists(patterns, pattern => Fits(pattern, topic.Name)));
         var table = new TextTable("TOPIC", "PARTITIONS", "ID", "DELETED");
         Array.ForEach(
             topics, topic => table.Add(topic.Name, Number(topic.Partitions), topic.Id, Moment(topic.DeletedAtMs)));
         output.Table(table);
-        output.Document(json => json.WriteReports("topics", topics));
+        output.Document(json => json.WriteReport("topics", topics));
     }
 
     private async Task RestoreAsync(
         string source, string name, PastTime? time, bool execute, CancellationToken cancellationToken)
     {
         var momentMs = time?.MomentMs(client.Options.TimeProvider);
-        var topic = await _admin.RestoreTopicAsync(source, name, momentMs, execute, cancellationToken);
+        var topic = await _operations.RunAsync(new RestoreTopic(source, name, momentMs, execute), cancellationToken);
         output.Line($"{(execute ? "Restored" : "Would restore")} topic {source}"
             + (name == source ? ", " : $" as {name}, ")
             + (time is null ? $"which was deleted at {Moment(topic.MomentMs)}:" : $"as of {Moment(topic.MomentMs)}:"));
@@ -88,17 +89,13 @@ internal sealed class HistoryCommands(KafkaClient client, CommandOutput output)
         static string Listed(string[] items) => items.Length == 0 ? "none" : string.Join(", ", items);
     }
 
-    private void End(IHistoryReport report, bool execute, string flags)
+    private void End(object report, bool execute, string flags)
     {
         if (!execute)
         {
             output.Line($"Nothing was changed: do it with {flags}.");
         }
 
-        output.Document(json =>
-        {
-            json.WriteBoolean("executed", execute);
-            report.Write(json);
-        });
+        output.Document(json => json.WriteChange(execute, report));
     }
 }

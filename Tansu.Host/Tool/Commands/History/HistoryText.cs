@@ -1,6 +1,6 @@
 using System.Diagnostics;
 using System.Globalization;
-using Tansu.Client;
+using Tansu.Client.Operations;
 using Tansu.Domain;
 
 namespace Tansu.Host.Commands;
@@ -27,7 +27,7 @@ internal static class HistoryText
         + (history.LengthMs < history.WantedMs ? $" (--erase-within does not allow {Length(history.WantedMs)})"
             : history.IsDefault ? " (the default)"
             : "")
-        + $", back to {Moment(history.OldestMs)}, about {TopicCommands.SizeOf(history.Bytes)}";
+        + $", back to {Moment(history.OldestMs)}, about {ValueText.SizeOf(history.EstimatedBytes)}";
 
     /// <summary>Makes a table of forks and running restores.</summary>
     public static TextTable TableOf(IEnumerable<HoldReport> holds)

@@ -1,4 +1,5 @@
 using Tansu.Client;
+using Tansu.Client.Operations;
 using Tansu.CommandLine;
 
 namespace Tansu.Host.Commands;
@@ -7,7 +8,7 @@ namespace Tansu.Host.Commands;
 internal sealed class PastOffsets(KafkaClient client, CommandOutput output)
 {
     /// <summary>Asks the broker, and tells its progress.</summary>
-    public KafkaAdmin Admin { get; init; } = new(client) { OnHistoryStep = HistoryText.Progress(output) };
+    public OperationClient Operations { get; init; } = new(client) { OnStep = HistoryText.Progress(output) };
 
     /// <summary>Finds the offsets that a group had committed at a moment.</summary>
     /// <param name="group">The group.</param>
@@ -20,9 +21,9 @@ internal sealed class PastOffsets(KafkaClient client, CommandOutput output)
         var named = topics.Length == 0
             ? null
             : await new PositionLookup(client).PartitionsOfAsync(topics, cancellationToken);
-        var past = await Admin.PastOffsetsAsync(group, momentMs, cancellationToken);
-        past = Array.FindAll(past, one => named?.Contains(one.Partition) != false);
-        var others = past.Where(static one => !one.IsSameTopic).Select(static one => one.Partition.Topic);
+        var past = await Operations.RunAsync(new ReadPastOffsets(group, momentMs), cancellationToken);
+        past = Array.FindAll(past, one => named?.Contains(new(one.Topic, one.Partition)) != false);
+        var others = past.Where(static one => !one.IsSameTopic).Select(static one => one.Topic);
         foreach (var topic in others.Distinct())
         {
             output.Notice($"group {group}: topic {topic} is no longer the same one: it was deleted since. "
@@ -32,7 +33,7 @@ internal sealed class PastOffsets(KafkaClient client, CommandOutput output)
         }
 
         var offsets = past.Where(one => one.IsSameTopic || named is not null)
-            .ToDictionary(static one => one.Partition, static one => one.Offset);
+            .ToDictionary(static one => new TopicPartition(one.Topic, one.Partition), static one => one.Offset);
         if (offsets.Count > 0 && named?.Count - offsets.Count is > 0 and var missing)
         {
             output.Notice(

@@ -2,7 +2,6 @@ using Tansu.Adapters.Stores;
 using Tansu.Client;
 using Tansu.CommandLine;
 using Tansu.Engine.Restoring;
-using Tansu.Host.History;
 
 namespace Tansu.Host.Commands;
 
@@ -53,15 +52,15 @@ public static class StoreCommand
 
     private static async Task ListAsync(string url, CommandOutput answer, CancellationToken stop)
     {
-        var holds = Array.ConvertAll(await Forks.ListAsync(url, stop), HistoryWork.ReportOf);
+        var holds = Array.ConvertAll(await Forks.ListAsync(url, stop), ClientValues.ToReport);
         answer.Table(HistoryText.TableOf(holds));
-        answer.Document(json => json.WriteReports("holds", holds));
+        answer.Document(json => json.WriteReport("holds", holds));
     }
 
     private static async Task ReleaseAsync(
         StoreTask.ReleaseFork task, CommandOutput answer, Func<Task<bool>> agreesAsync, CancellationToken stop)
     {
-        var hold = HistoryWork.ReportOf(
+        var hold = ClientValues.ToReport(
             Array.Find(await Forks.ListAsync(task.url, stop), one => one.HoldId == task.id)
                 ?? throw new RestoreException(
                     $"the cluster has no fork {task.id}. `tansu fork list` shows those that it has."));
@@ -76,10 +75,6 @@ public static class StoreCommand
                 : "Released. The restore fails once its moment has left the history.");
         }
 
-        answer.Document(json =>
-        {
-            json.WriteBoolean("executed", agrees);
-            hold.Write(json);
-        });
+        answer.Document(json => json.WriteChange(agrees, hold));
     }
 }

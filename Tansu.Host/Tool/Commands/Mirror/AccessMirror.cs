@@ -4,7 +4,6 @@ using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.CommandLine;
 using Tansu.Domain;
-using Tansu.Host.Configs;
 
 namespace Tansu.Host.Commands.Mirror;
 
@@ -175,7 +174,7 @@ internal sealed class AccessMirror(
     private async Task<bool> IsTargetOpenAsync()
     {
         var controller = (await target.MetadataAsync([])).ControllerId;
-        return await target.Admin.TryBrokerConfigAsync(controller, BrokerConfigs.FirstAclName, None) == "true";
+        return await target.Admin.TryBrokerConfigAsync(controller, KafkaAdmin.FirstAclConfig, None) == "true";
     }
 
     private async Task CopyQuotasAsync()

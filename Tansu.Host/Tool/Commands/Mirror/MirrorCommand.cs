@@ -35,7 +35,7 @@ internal sealed class MirrorCommand(
     {
         try
         {
-            return ClusterCommand.OptionsOf(settings, version);
+            return Clients.OptionsOf(settings, version);
         }
         catch (KafkaClientException wrong)
         {

@@ -24,17 +24,6 @@ internal sealed class MirrorProgress
         }
     }
 
-    /// <summary>Describes the progress, with an estimate of the rest.</summary>
-    /// <param name="share">The share of the offsets that is done, above 0 and up to 1.</param>
-    /// <param name="bytes">The bytes so far.</param>
-    /// <param name="seconds">The time so far.</param>
-    public static string Describe(double share, long bytes, double seconds)
-    {
-        var left = Math.Ceiling(seconds * (1 - share) / share);
-        var estimate = left < 120 ? $"{left:F0} s" : left < 7200 ? $"{left / 60:F0} min" : $"{left / 3600:F0} h";
-        return $"{Math.Floor(100 * share):F0}%, {bytes / 1e6:F0} MB, {bytes / 1e6 / seconds:F0} MB/s, about {estimate} left";
-    }
-
     public void Add(FetchedBatches fetched)
     {
         lock (_lock)
@@ -45,7 +34,8 @@ internal sealed class MirrorProgress
             if (seconds >= _toldAtSeconds + 1 && _offsets > 0)
             {
                 _toldAtSeconds = seconds;
-                _output.Notice($"{_activity}: {Describe(Math.Min(1, _offsets / _allOffsets), _bytes, seconds)}");
+                var share = Math.Min(1, _offsets / _allOffsets);
+                _output.Notice($"{_activity}: {ValueText.Progress(share, _bytes, seconds)}");
             }
         }
     }

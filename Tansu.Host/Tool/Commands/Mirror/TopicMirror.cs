@@ -3,7 +3,6 @@ using Tansu.Client;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.CommandLine;
-using Tansu.Host.Configs;
 
 namespace Tansu.Host.Commands.Mirror;
 
@@ -204,7 +203,7 @@ internal sealed class TopicMirror(MirrorSide source, MirrorSide target, MirrorTa
 
     /// <summary>The configurations that the source has set, and its essential defaults.</summary>
     private static IEnumerable<ConfigChange> OwnConfigs(MirroredTopic topic) => topic.Configs
-        .Where(config => config.ConfigSource == (sbyte)ConfigSource.DynamicTopic || Essential.Contains(config.Name))
+        .Where(config => config.ConfigSource == ConfigWords.TopicSource || Essential.Contains(config.Name))
         .Select(config => new ConfigChange(config.Name, config.Value));
 
     private Dictionary<string, ConfigChange> WantedConfigs(MirroredTopic topic, Func<string, bool> isKnown)

@@ -5,6 +5,7 @@ using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.CommandLine;
 using Tansu.Host.Commands.Records;
+using Tansu.Host.Commands.Security;
 
 namespace Tansu.Host.Commands.Perf;
 
@@ -27,7 +28,7 @@ public static class PerfCommand
         var answer = new CommandOutput(output, errors, settings.Json);
         try
         {
-            var client = ClusterCommand.ClientOf(settings, version);
+            var client = Clients.ClientOf(settings, version);
             await using var _ = client.ConfigureAwait(false);
             using var stop = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
             await CreateAsync(client, task, cancellationToken).ConfigureAwait(false);

@@ -2,6 +2,7 @@ using Tansu.Client;
 using Tansu.Codec.Platform;
 using Tansu.CommandLine;
 using Tansu.Host.Commands.Schemas;
+using Tansu.Host.Commands.Security;
 
 namespace Tansu.Host.Commands.Records;
 
@@ -45,7 +46,7 @@ public static class CatCommand
         ArgumentNullException.ThrowIfNull(errors);
         try
         {
-            var client = ClusterCommand.ClientOf(settings, version);
+            var client = Clients.ClientOf(settings, version);
             await using var _ = client.ConfigureAwait(false);
             switch (task)
             {

@@ -121,9 +121,7 @@ internal sealed class SchemaCommands(RegistryClient registry, CommandOutput outp
         {
             json.WriteString("subject", subject);
             json.WriteBoolean("compatible", problems.Length == 0);
-            json.WriteStartArray("problems");
-            Array.ForEach(problems, json.WriteStringValue);
-            json.WriteEndArray();
+            json.WriteStrings("problems", problems);
         });
     }
 
@@ -131,7 +129,7 @@ internal sealed class SchemaCommands(RegistryClient registry, CommandOutput outp
     {
         var subjects = Array.FindAll(
             await registry.SubjectsAsync(withDeleted: false, CancellationToken.None),
-            subject => patterns.Length == 0 || Array.Exists(patterns, pattern => TopicCommands.Fits(pattern, subject)));
+            subject => patterns.Length == 0 || Array.Exists(patterns, pattern => ValueText.Fits(pattern, subject)));
         var rows = new List<(string Subject, int Version, int Id, string Format)>();
         await Registries.ForEachAsync(subjects, "reading", output, async subject =>
         {

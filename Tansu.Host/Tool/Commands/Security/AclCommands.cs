@@ -3,7 +3,6 @@ using Tansu.Client;
 using Tansu.Codec.Messages;
 using Tansu.CommandLine;
 using Tansu.Domain;
-using Tansu.Host.Configs;
 
 namespace Tansu.Host.Commands;
 
@@ -77,7 +76,7 @@ internal sealed class AclCommands(KafkaClient client, CommandOutput output)
     private async Task<bool> IsOpenAsync(CancellationToken cancellationToken)
     {
         var metadata = await client.RetryAsync(token => client.MetadataAsync([], token), cancellationToken);
-        return await _admin.TryBrokerConfigAsync(metadata.ControllerId, BrokerConfigs.FirstAclName, cancellationToken)
+        return await _admin.TryBrokerConfigAsync(metadata.ControllerId, KafkaAdmin.FirstAclConfig, cancellationToken)
             == "true";
     }
 

@@ -1,53 +1,26 @@
-using System.Globalization;
-using System.Text.Json;
 using Tansu.Client;
-using Tansu.Codec;
-using Tansu.CommandLine;
-using Tansu.Host.Dumping;
+using Tansu.Client.Operations;
 
 namespace Tansu.Host.Commands;
 
 /// <summary>Runs `tansu audit`.</summary>
-internal sealed class AuditCommand(KafkaClient client, CommandOutput output)
+internal sealed class AuditCommand(OperationClient operations, CommandOutput output)
 {
-    private static readonly string[] Texts = ["principal", "address", "action", "subject", "details"];
-
-    /// <summary>Shows the newest records that contain all words of the task.</summary>
+    /// <summary>Shows the newest records that contain all words.</summary>
     /// <exception cref="KafkaClientException">The broker does not tell them.</exception>
-    public async Task RunAsync(ClientTask.ShowAudit task, CancellationToken cancellationToken)
+    public async Task RunAsync(string[] words, int count, CancellationToken cancellationToken)
     {
-        var all = await AskAsync(task.words.Length > 0 ? int.MaxValue : task.count, cancellationToken);
-        JsonElement[] records = [.. all.Where(record => task.words.All(word => Contains(record, word))).TakeLast(task.count)];
+        var all = await operations.RunAsync(new ReadAudit(words.Length > 0 ? int.MaxValue : count), cancellationToken);
+        AuditReport[] records = [.. all.Where(record => words.All(word => Contains(record, word))).TakeLast(count)];
         var table = new TextTable("TIME", "PRINCIPAL", "ADDRESS", "ACTION", "SUBJECT", "DETAILS");
-        foreach (var record in records)
-        {
-            var time = HistoryText.Moment(record.GetProperty("timeMs").GetInt64());
-            table.Add([time, .. Texts.Select(name => record.GetProperty(name).GetString())]);
-        }
-
+        Array.ForEach(records, record => table.Add([HistoryText.Moment(record.TimeMs), .. TextsOf(record)]));
         output.Table(table);
-        output.Document(json =>
-        {
-            json.WriteStartArray("changes");
-            Array.ForEach(records, record => record.WriteTo(json));
-            json.WriteEndArray();
-        });
+        output.Document(json => json.WriteReport("changes", records));
     }
 
-    private static bool Contains(JsonElement record, string word) =>
-        Texts.Any(name => record.GetProperty(name).GetString()?.Contains(word, StringComparison.OrdinalIgnoreCase) == true);
+    private static string[] TextsOf(AuditReport record) =>
+        [record.Principal, record.Address, record.Action, record.Subject, record.Details];
 
-    private async Task<JsonElement[]> AskAsync(int count, CancellationToken cancellationToken)
-    {
-        try
-        {
-            var result = await new KafkaAdmin(client).DescribeKeyAsync(
-                AuditAnswer.ResourceType, count.ToString(CultureInfo.InvariantCulture), "record", cancellationToken);
-            return Array.ConvertAll(result.Configs, static config => JsonElement.Parse(config.Value ?? ""));
-        }
-        catch (Exception failure) when (failure is JsonException or KafkaClientException { Code: ErrorCode.InvalidRequest })
-        {
-            throw new KafkaClientException("the broker keeps no audit trail: it is not Tansu, or an older version", isRetriable: false);
-        }
-    }
+    private static bool Contains(AuditReport record, string word) =>
+        TextsOf(record).Any(text => text.Contains(word, StringComparison.OrdinalIgnoreCase));
 }

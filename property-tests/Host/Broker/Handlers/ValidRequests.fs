@@ -520,13 +520,29 @@ let private clusterRequests = [
         (DescribeConfigsRequest(
             Resources = [|
                 DescribeConfigsRequest.DescribeConfigsResource(
-                    ResourceType = Tansu.Host.Dumping.DumpQuery.ResourceType,
+                    ResourceType = Tansu.Client.Operations.FormsOf020.DumpType,
                     ResourceName = "catalog",
                     ConfigurationKeys = [| "entries text 0 10 0" |]
                 )
             |]
         ))
     valid 1 alterConfigs
+    valid
+        1
+        (IncrementalAlterConfigsRequest(
+            Resources = [|
+                IncrementalAlterConfigsRequest.AlterConfigsResource(
+                    ResourceType = Tansu.Client.Operations.OperationForm.OperationType,
+                    ResourceName = "8c1d7a52-0b0e-4b5e-9d55-1f6f3c1a0003",
+                    Configs = [|
+                        IncrementalAlterConfigsRequest.AlterableConfig(
+                            Name = "operation",
+                            Value = """{"operation":"set-history-length","lengthMs":null,"executes":true}"""
+                        )
+                    |]
+                )
+            |]
+        ))
     valid
         2
         (AlterConfigsRequest(

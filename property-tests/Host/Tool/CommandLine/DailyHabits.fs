@@ -148,7 +148,7 @@ let private transactions (broker: RealBroker) =
         | UseCluster(settings, asked) -> settings, asked
         | other -> failtest $"{other}"
 
-    let client = ClusterCommand.ClientOf(settings, "1")
+    let client = Tansu.Host.Commands.Security.Clients.ClientOf(settings, "1")
     let follower = HeldBackRecords(client, [| TopicPartition("held", 0) |], FromEnd)
 
     let look () =

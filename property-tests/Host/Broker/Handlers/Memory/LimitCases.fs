@@ -5,6 +5,7 @@ open System
 open System.IO
 open System.Reflection
 open Expecto
+open Tansu.Client.Operations
 open Tansu.Host.Http
 open Tansu.PropertyTests
 open Tansu.PropertyTests.Handlers.Desk
@@ -55,14 +56,13 @@ let tests =
         testCase "each resource of Tansu's own commands has a case"
         <| fun () ->
             let types = [
-                for owner in Array.append (hostTypes ()) (typeof<Tansu.Client.KafkaClient>.Assembly.GetTypes()) do
-                    match owner.GetField("ResourceType", BindingFlags.Public ||| BindingFlags.Static) with
-                    | null -> ()
-                    | field -> $"ResourceType={field.GetValue null}"
+                for owner in [ typeof<OperationForm>; typeof<FormsOf020> ] do
+                    for field in owner.GetFields(BindingFlags.Public ||| BindingFlags.Static) do
+                        $"ResourceType={field.GetValue null}"
             ]
 
             let named = lines () |> List.filter (List.contains "DescribeConfigs") |> List.concat
-            Expect.isGreaterThanOrEqual types.Length 5 "the check finds the resources"
+            Expect.isGreaterThanOrEqual types.Length 6 "the check finds the resources"
             Expect.equal (List.except named types) [] $"resources without a line in {file}"
 
         testCase "each route of each site has a case"

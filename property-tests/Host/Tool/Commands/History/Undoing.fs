@@ -5,6 +5,7 @@ open System
 open System.Threading
 open Expecto
 open Tansu.Client
+open Tansu.Client.Operations
 open Tansu.Codec
 open Tansu.Codec.Messages
 open Tansu.Host.Commands
@@ -21,13 +22,13 @@ let private committed broker (group: string) = [
         text "topic" one, number "committed" one
 ]
 
-let private withAdmin (broker: RealBroker) (onStep: string -> unit) (action: KafkaAdmin -> 'result) =
+let private withClient (broker: RealBroker) (action: KafkaClient -> 'result) =
     match parse [ "cluster"; "-b"; broker.Bootstrap ] with
     | UseCluster(settings, _) ->
-        let client = ClusterCommand.ClientOf(settings, "1.2.3")
+        let client = Tansu.Host.Commands.Security.Clients.ClientOf(settings, "1.2.3")
 
         try
-            action (KafkaAdmin(client, OnHistoryStep = Action<string> onStep))
+            action client
         finally
             client.DisposeAsync().AsTask().Wait()
     | other -> failtest $"{other}"
@@ -114,22 +115,32 @@ let private resetting broker =
     Expect.equal (committed broker "workers") [ "jobs", 1L; "jobs", 1L; "jobs", 3L ] "those of that time"
 
 let private repeating (broker: RealBroker) =
-    let id = string (Guid.NewGuid())
+    let id, nowMs = Guid.NewGuid(), DateTimeOffset.UtcNow.ToUnixTimeMilliseconds()
 
-    let query =
-        HistoryQuery(HistoryQuery.RestoreTopic, "jobs", "once", DateTimeOffset.UtcNow.ToUnixTimeMilliseconds(), true)
+    let describe (kind: sbyte) (key: string) (client: KafkaClient) =
+        KafkaAdmin(client).DescribeKeyAsync(kind, string id, key, CancellationToken.None).GetAwaiter().GetResult()
 
-    let rec ask (admin: KafkaAdmin) =
-        let answer =
-            admin.DescribeKeyAsync(HistoryQuery.ResourceType, id, query.Key, CancellationToken.None).Result
+    let restore = Tansu.Client.Operations.RestoreTopic("jobs", "once", nowMs, true)
 
-        if answer.Configs[0].Name = HistoryQuery.StepName then
-            ask admin
-        else
-            answer.Configs[0].Value
+    let run (client: KafkaClient) =
+        OperationJson.Write(OperationClient(client, JobId = id).RunAsync(restore, CancellationToken.None).Result)
 
-    Expect.equal (withAdmin broker ignore ask) (withAdmin broker ignore ask) "a repeated request gets the same answer"
+    Expect.throwsC
+        (fun () ->
+            withClient broker (describe OperationForm.OperationType (OperationJson.Write restore))
+            |> ignore)
+        (fun refusal -> Expect.stringContains refusal.Message "has not started" "DescribeConfigs starts no change")
+
+    Expect.equal (withClient broker run) (withClient broker run) "a repeated request gets the same answer"
     Expect.hasLength (cells (tell broker "audit restore once")) 2 "one restore, below the heading"
+
+    let rec askAs020 client =
+        match (describe 88y $"restore execute {nowMs} formerly jobs" client).Configs[0] with
+        | item when item.Name = "step" -> askAs020 client
+        | item -> item.Value
+
+    Expect.equal (withClient broker askAs020) (withClient broker askAs020) "also in the form of 0.2.0"
+    Expect.hasLength (cells (tell broker "audit restore formerly")) 2 "one restore in that form"
 
 let private setting broker =
     let length () =
@@ -229,7 +240,10 @@ let private slowStore =
                 steps.Signal() |> ignore
 
         let history =
-            withAdmin broker onStep _.DescribeHistoryAsync(CancellationToken.None).Result
+            withClient broker (fun client ->
+                OperationClient(client, OnStep = Action<string> onStep)
+                    .RunAsync(DescribeHistory(), CancellationToken.None)
+                    .Result)
 
         Expect.equal (steps.IsSet, history.LengthMs) (true, 3_600_000L) "the answer after the progress"
         mock.Rule <- fun _ -> S3Mock.Serve

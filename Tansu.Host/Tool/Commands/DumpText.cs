@@ -1,13 +1,11 @@
-using System.Buffers;
 using System.Globalization;
-using System.Text;
 using System.Text.Encodings.Web;
 using System.Text.Json;
 using Tansu.Domain;
 using Tansu.Host.Escaping;
 using Tansu.Log;
 
-namespace Tansu.Host.Dumping;
+namespace Tansu.Host.Commands;
 
 /// <summary>Formats entries and snapshots for `tansu dump`, with their line ends.</summary>
 internal static class DumpText
@@ -90,18 +88,7 @@ internal static class DumpText
         json.WriteString("problem", snapshot.Problem);
     }
 
-    private static string JsonOf(Action<Utf8JsonWriter> write)
-    {
-        var buffer = new ArrayBufferWriter<byte>();
-        using (var json = new Utf8JsonWriter(buffer, Relaxed))
-        {
-            json.WriteStartObject();
-            write(json);
-            json.WriteEndObject();
-        }
-
-        return Encoding.UTF8.GetString(buffer.WrittenSpan);
-    }
+    private static string JsonOf(Action<Utf8JsonWriter> write) => JsonShapes.TextOf(write, Relaxed);
 
     // Leave out the suffix "Event" of the stored forms' names.
     private static string NameOf(StoredEvent stored) =>

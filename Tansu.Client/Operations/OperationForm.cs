@@ -1,0 +1,54 @@
+using Item = Tansu.Codec.Messages.DescribeConfigsResponse.DescribeConfigsResourceResult;
+using Resource = Tansu.Codec.Messages.DescribeConfigsRequest.DescribeConfigsResource;
+
+namespace Tansu.Client.Operations;
+
+/// <summary>
+/// The form in which operations travel: a resource of Kafka's APIs for configurations. Its name is the call's id, and
+/// its only key the operation in JSON. See docs/decisions/0012-dumps-through-describe-configs.md.
+/// </summary>
+internal static class OperationForm
+{
+    /// <summary>The type of the resource. Kafka's own types are powers of two.</summary>
+    public const sbyte OperationType = 89;
+
+    /// <summary>A string of the protocol has at most 32,767 bytes, and a character takes up to three.</summary>
+    private const int ItemCharacters = 10_000;
+
+    /// <summary>Writes a call.</summary>
+    public static Resource ResourceOf(OperationCall call) =>
+        ResourceOf(OperationType, call.Id.ToString(), OperationJson.Write(call.Operation));
+
+    /// <summary>Makes a resource with one key.</summary>
+    public static Resource ResourceOf(sbyte type, string name, string key) =>
+        new() { ResourceType = type, ResourceName = name, ConfigurationKeys = [key] };
+
+    /// <summary>Reads a call.</summary>
+    /// <exception cref="FormatException">The name is no id, or the keys are no operation of this version.</exception>
+    public static OperationCall CallOf(string name, string[]? keys) => new(
+        OperationJson.Read<ClusterOperation>(keys is [var key] ? key : null),
+        Guid.TryParse(name, out var id) ? id : throw new FormatException("the name is no id"));
+
+    /// <summary>Writes an answer.</summary>
+    public static Item[] ItemsOf(OperationAnswer answer) =>
+    [
+        .. Cut("step", answer.Step),
+        .. Cut("report", answer.Report is null ? null : OperationJson.Write(answer.Report)),
+    ];
+
+    /// <summary>Reads an answer.</summary>
+    /// <exception cref="FormatException">The items are no answer to the operation.</exception>
+    public static OperationAnswer AnswerOf(ClusterOperation operation, Item[] items)
+    {
+        var (report, step) = (string.Concat(ValuesOf(items, "report")), ValuesOf(items, "step").FirstOrDefault());
+        return new(report == "" && step is not null ? null : OperationJson.Read(report, operation.ReportType), step);
+    }
+
+    /// <summary>Cuts JSON or a dump into items. Both have surrogates escaped, so no cut divides a pair.</summary>
+    public static IEnumerable<Item> Cut(string name, string? text) =>
+        (text ?? "").Chunk(ItemCharacters).Select(piece => new Item { Name = name, Value = new string(piece) });
+
+    /// <summary>The values of the items with a name.</summary>
+    public static string[] ValuesOf(Item[] items, string name) =>
+        [.. items.Where(item => item.Name == name).Select(static item => item.Value).OfType<string>()];
+}

@@ -1,0 +1,79 @@
+using Tansu.Codec;
+using Tansu.Codec.Messages;
+using Resource = Tansu.Codec.Messages.DescribeConfigsRequest.DescribeConfigsResource;
+
+namespace Tansu.Client.Operations;
+
+/// <summary>Sends operations to any broker of a cluster, in the form that this broker knows.</summary>
+internal sealed class RemoteOperations(KafkaClient client)
+{
+    /// <summary>Asks for the result or the progress of a call.</summary>
+    /// <exception cref="KafkaClientException">The broker refuses, has failed, or lacks the operation.</exception>
+    public async Task<OperationAnswer> AskAsync(OperationCall call, CancellationToken cancellationToken)
+    {
+        try
+        {
+            return await client.RetryAsync(token => AskOnceAsync(call, token), cancellationToken);
+        }
+        catch (Exception failure) when (
+            failure is FormatException or KafkaClientException { Code: ErrorCode.InvalidRequest })
+        {
+            const string reason = "it is not Tansu, or an older version";
+            throw call.Operation switch
+            {
+                ReadDump => new KafkaClientException($"the broker makes no dumps: {reason}", isRetriable: false),
+                Erase => new($"the broker cannot erase: {reason}", isRetriable: false),
+                ReadAudit => new($"the broker keeps no audit trail: {reason}", isRetriable: false),
+                ListTables => new($"the broker knows no tables: {reason}", isRetriable: false),
+                DescribeHistory or SetHistoryLength or ListDeletedTopics or ReadPastOffsets or RestoreTopic =>
+                    new(new KafkaError(ErrorCode.UnsupportedVersion, $"the broker keeps no history: {reason}")),
+                _ => new(new KafkaError(ErrorCode.UnsupportedVersion, $"the broker lacks the operation: {reason}")),
+            };
+        }
+    }
+
+    private static async Task<DescribeConfigsResponse.DescribeConfigsResult> DescribeAsync(
+        KafkaConnection connection, Resource resource, CancellationToken cancellationToken)
+    {
+        var response = await connection.AskAsync<DescribeConfigsRequest, DescribeConfigsResponse>(
+            new() { Resources = [resource] }, connection.VersionOf<DescribeConfigsRequest>(), cancellationToken);
+        return response.Results is [var result] ? result : throw new FormatException("the response has no result");
+    }
+
+    private static async Task StartAsync(
+        KafkaConnection connection, Resource resource, CancellationToken cancellationToken)
+    {
+        var started = new IncrementalAlterConfigsRequest.AlterConfigsResource
+        {
+            ResourceType = resource.ResourceType,
+            ResourceName = resource.ResourceName,
+            Configs = [new() { Name = "operation", Value = resource.ConfigurationKeys![0] }],
+        };
+        var response = await connection.AskAsync<IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse>(
+            new() { Resources = [started] }, connection.VersionOf<IncrementalAlterConfigsRequest>(), cancellationToken);
+        Array.ForEach(response.Responses, static result => KafkaError.ThrowIf(result.ErrorCode, result.ErrorMessage));
+    }
+
+    private async Task<OperationAnswer> AskOnceAsync(OperationCall call, CancellationToken cancellationToken)
+    {
+        // A job is known only to its broker, so these requests share a connection.
+        var connection = await client.AnyAsync(cancellationToken);
+        var resource = OperationForm.ResourceOf(call);
+        var result = await DescribeAsync(connection, resource, cancellationToken);
+        if (result.ErrorCode == ErrorCode.InvalidRequest && FormsOf020.ResourceOf(call) is { } older)
+        {
+            result = await DescribeAsync(connection, older, cancellationToken);
+            KafkaError.ThrowIf(result.ErrorCode, result.ErrorMessage);
+            return FormsOf020.AnswerOf(call.Operation, result.Configs);
+        }
+
+        if (result.ErrorCode == ErrorCode.ResourceNotFound && call.Operation.Changes)
+        {
+            await StartAsync(connection, resource, cancellationToken);
+            result = await DescribeAsync(connection, resource, cancellationToken);
+        }
+
+        KafkaError.ThrowIf(result.ErrorCode, result.ErrorMessage);
+        return OperationForm.AnswerOf(call.Operation, result.Configs);
+    }
+}

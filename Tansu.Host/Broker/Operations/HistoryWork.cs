@@ -1,0 +1,111 @@
+using Microsoft.FSharp.Core;
+using Tansu.Client.Operations;
+using Tansu.Domain;
+using Tansu.Engine.Groups;
+using Tansu.Engine.Restoring;
+using Tansu.Host.Commands;
+using Tansu.Host.Handlers;
+
+namespace Tansu.Host.Operations;
+
+/// <summary>Carries out an operation on the history. A refusal is a <see cref="RestoreException"/>.</summary>
+/// <param name="broker">The broker.</param>
+/// <param name="submit">Submits a command to the catalog in the client's name.</param>
+/// <param name="job">The job that does this work.</param>
+internal sealed class HistoryWork(
+    Broker broker, Func<CatalogCommand, TimeSpan, Task<CatalogReply>> submit, OperationJob job)
+{
+    /// <summary>The limits of jobs on the history.</summary>
+    public static readonly JobKind Kind =
+        new(32, TimeSpan.FromMilliseconds(250), "too many requests read the history: try again later");
+
+    private ClusterHistory History => broker.Cluster.History;
+
+    /// <inheritdoc cref="DescribeHistory"/>
+    public async Task<HistoryReport> DescribeAsync()
+    {
+        // The tool's --at means the millisecond before a time, and must take the oldest moment as it is shown.
+        var status = await History.DescribeAsync(job.Ending.Token);
+        return new HistoryReport(
+            MsOf(status.Length),
+            MsOf(status.Wanted),
+            status.IsDefault,
+            status.OldestMs + 1,
+            status.Bytes,
+            [.. status.Holds.Select(ClientValues.ToReport)]);
+    }
+
+    /// <inheritdoc cref="ListDeletedTopics"/>
+    public async Task<DeletedTopicReport[]> ListDeletedAsync() => Array.ConvertAll(
+        await History.DeletedTopicsAsync(job.Ending.Token),
+        static one => new DeletedTopicReport(
+            one.DeletedName, ValueText.IdOf(one.DeletedId.Value), one.DeletedPartitions, one.DeletedAtMs));
+
+    /// <summary>Lists the offsets that a group had committed at a moment.</summary>
+    public async Task<PastOffsetReport[]> ReadOffsetsAsync(ReadPastOffsets read) => Array.ConvertAll(
+        await History.OffsetsAsync(read.Group, read.MomentMs, job.Ending.Token),
+        static one => new PastOffsetReport(one.Topic, one.Partition, one.Offset, one.IsSameTopic));
+
+    /// <summary>Plans or sets the length of the history.</summary>
+    public async Task<HistoryChangeReport> SetLengthAsync(SetHistoryLength set)
+    {
+        var keptMs = set.LengthMs is { } ms ? FSharpValueOption<long>.Some(ms) : FSharpValueOption<long>.None;
+        var catalog = broker.Cluster.Catalog;
+        Require(HistoryRules.judgeLength(catalog.Level, catalog.History, keptMs) is { IsError: true } judged
+            ? judged.ErrorValue
+            : null);
+        var previous = await DescribeAsync();
+        if (set.Executes)
+        {
+            var reply = await submit(CatalogCommand.NewSetHistory(keptMs), broker.Settings.AdminTimeout);
+            Require(reply is CatalogReply.ChangeJudged { refusal.IsSome: true } refused ? refused.refusal.Value : null);
+        }
+
+        var wantedMs = set.LengthMs ?? MsOf(History.DefaultLength);
+        var lengthMs = Math.Min(wantedMs, MsOf(History.MostLength));
+        var oldestMs = lengthMs < previous.LengthMs
+            ? Math.Max(previous.OldestMs, broker.NowMs - lengthMs)
+            : previous.OldestMs;
+        return new HistoryChangeReport(lengthMs, wantedMs, oldestMs, previous);
+    }
+
+    /// <summary>Plans or makes a topic from its past.</summary>
+    public async Task<RestoredTopicReport> RestoreAsync(RestoreTopic restore)
+    {
+        if (InternalTopics.IsInternal(restore.NewName))
+        {
+            throw new RestoreException(
+                $"{restore.NewName} is the name of an internal topic. Choose another one with --as.");
+        }
+
+        var plan = await History.RestoreTopicAsync(
+            restore.Topic,
+            restore.NewName,
+            restore.MomentMs,
+            restore.Executes ? submit : null,
+            job.Tell,
+            job.Ending.Token);
+        return new RestoredTopicReport(
+            plan.Topic.Name,
+            plan.Topic.PartitionCount,
+            plan.MomentMs,
+            plan.Offsets,
+            plan.Bytes,
+            plan.CopiedBytes,
+            plan.Topic.Configs.ToDictionary(),
+            [.. plan.Groups])
+        {
+            Warnings = [.. plan.Warnings],
+        };
+    }
+
+    private static long MsOf(TimeSpan time) => (long)time.TotalMilliseconds;
+
+    private static void Require(Refusal? refusal)
+    {
+        if (refusal is not null)
+        {
+            throw new RestoreException(Errors.Describe(refusal) ?? "the catalog does not take the change");
+        }
+    }
+}

@@ -1,0 +1,78 @@
+using Tansu.Client;
+using Tansu.Client.Operations;
+using Tansu.Codec;
+using Tansu.Codec.Messages;
+using Tansu.Host.Access;
+using Tansu.Host.Requests;
+
+namespace Tansu.Host.Operations;
+
+/// <summary>Finds operations in the requests for configurations, and gives them to the service.</summary>
+internal sealed class OperationRequests(ClusterAccess access, TopicAccess topics)
+{
+    /// <summary>Answers an operation, or tells how far a change is; null if the request has no operation.</summary>
+    public async Task<DescribeConfigsResponse?> TryDescribeAsync(
+        RequestContext context, DescribeConfigsRequest request, CancellationToken cancellationToken)
+    {
+        if (request.Resources is not [{ ResourceType: >= FormsOf020.DumpType and <= OperationForm.OperationType } one])
+        {
+            return null;
+        }
+
+        // The tool of 0.2.0 starts its changes with DescribeConfigs too.
+        var isOld = one.ResourceType != OperationForm.OperationType;
+        var (answer, error) = await AnswerAsync(
+            new OperationService(access, topics, context, mayStartChange: isOld, cancellationToken),
+            () => isOld ? FormsOf020.CallOf(one) : OperationForm.CallOf(one.ResourceName, one.ConfigurationKeys));
+        var result = new DescribeConfigsResponse.DescribeConfigsResult
+        {
+            ErrorCode = error?.Code ?? ErrorCode.None,
+            ErrorMessage = error?.Message,
+            ResourceType = one.ResourceType,
+            ResourceName = one.ResourceName,
+            Configs = answer is null ? [] : isOld ? FormsOf020.ItemsOf(answer) : OperationForm.ItemsOf(answer),
+        };
+        return new() { Results = [result] };
+    }
+
+    /// <summary>Starts an operation that changes the cluster; null if the request has none.</summary>
+    public async Task<IncrementalAlterConfigsResponse?> TryStartAsync(
+        RequestContext context, IncrementalAlterConfigsRequest request, CancellationToken cancellationToken)
+    {
+        if (request is not { ValidateOnly: false, Resources: [{ ResourceType: OperationForm.OperationType } one] })
+        {
+            return null;
+        }
+
+        var (_, error) = await AnswerAsync(
+            new OperationService(access, topics, context, mayStartChange: true, cancellationToken),
+            () => OperationForm.CallOf(one.ResourceName, [.. one.Configs.Select(static item => item.Value ?? "")])
+                is { Operation.Changes: true } call ? call : throw new FormatException("the operation is no change"));
+        var result = new IncrementalAlterConfigsResponse.AlterConfigsResourceResponse
+        {
+            ErrorCode = error?.Code ?? ErrorCode.None,
+            ErrorMessage = error?.Message,
+            ResourceType = one.ResourceType,
+            ResourceName = one.ResourceName,
+        };
+        return new() { Responses = [result] };
+    }
+
+    private static async Task<(OperationAnswer? Answer, KafkaError? Error)> AnswerAsync(
+        OperationService service, Func<OperationCall> read)
+    {
+        OperationCall? call = null;
+        try
+        {
+            return (await service.AnswerAsync(call = read()), null);
+        }
+        catch (FormatException malformed) when (call is null)
+        {
+            return (null, new(ErrorCode.InvalidRequest, malformed.Message));
+        }
+        catch (KafkaClientException refusal)
+        {
+            return (null, refusal.Error);
+        }
+    }
+}

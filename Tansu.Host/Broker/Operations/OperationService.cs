@@ -1,0 +1,192 @@
+using Tansu.Client;
+using Tansu.Client.Operations;
+using Tansu.Codec;
+using Tansu.Domain;
+using Tansu.Engine.Restoring;
+using Tansu.Host.Access;
+using Tansu.Host.Requests;
+using Tansu.Log;
+
+namespace Tansu.Host.Operations;
+
+/// <summary>
+/// Carries out Tansu's own operations for one request of the tool or of the console, within the client's ACLs and the
+/// memory for responses.
+/// </summary>
+/// <param name="access">The cluster.</param>
+/// <param name="topics">The topics.</param>
+/// <param name="context">The request.</param>
+/// <param name="mayStartChange">Whether the request may start a change. Otherwise it can only follow one.</param>
+/// <param name="cancellationToken">Ends the waiting. A job goes on.</param>
+internal sealed class OperationService(
+    ClusterAccess access,
+    TopicAccess topics,
+    RequestContext context,
+    bool mayStartChange,
+    CancellationToken cancellationToken)
+{
+    /// <summary>The memory of a record of the audit trail in a response, without its texts.</summary>
+    private const int AuditRecordBytes = 600;
+
+    /// <summary>The most memory of a table in a response.</summary>
+    private const long TableBytes = 8 * 1024;
+
+    /// <summary>Answers a call with its result, or with the progress of its job.</summary>
+    /// <exception cref="KafkaClientException">The operation is refused, or has failed.</exception>
+    public async Task<OperationAnswer> AnswerAsync(OperationCall call)
+    {
+        // Tools read back what they have written, perhaps through another broker.
+        await access.CatchUpCatalogAsync();
+
+        // Dumps and the past name all topics and groups. A client with Alter can give itself any other ACL.
+        return call.Operation switch
+        {
+            ReadDump dump =>
+                new(await DumpWork.ReadAsync(Enter(Operation.Alter, "a dump"), context, dump, cancellationToken)),
+            ReadAudit audit => new(await ReadAuditAsync(Enter(Operation.DescribeConfigs, "the audit trail"), audit)),
+            ListTables => new(await ListTablesAsync()),
+            PlanErasure => new(await EraseWork.PlanAsync(Enter(Operation.Alter, "an erasure"))),
+            Erase => await EraseAsync(call, Enter(Operation.Alter, "an erasure")),
+
+            // A client that may delete a topic has to know whether that can be undone.
+            ReadHistoryLength => new(new HistoryLengthReport((long)access.HistoryLength.TotalMilliseconds)),
+            DescribeHistory => await OnHistoryAsync(call, static work => work.DescribeAsync()),
+            SetHistoryLength set => await OnHistoryAsync(call, work => work.SetLengthAsync(set)),
+            ListDeletedTopics => await OnHistoryAsync(call, static work => work.ListDeletedAsync()),
+            ReadPastOffsets read => await OnHistoryAsync(call, work => work.ReadOffsetsAsync(read)),
+            RestoreTopic restore => await OnHistoryAsync(call, work => work.RestoreAsync(restore)),
+            _ => throw new ArgumentOutOfRangeException(nameof(call)),
+        };
+    }
+
+    private Broker Enter(Operation needed, string subject)
+    {
+        var (broker, denied) = access.EnterCluster(context, needed);
+        return broker ?? throw OperationRefusal.Of(denied, $"{subject} needs an ACL for {needed} on the cluster");
+    }
+
+    private async Task<AuditReport[]> ReadAuditAsync(Broker broker, ReadAudit audit)
+    {
+        if (FormatLevel.require(Audit.Level, "The audit trail", broker.Cluster.Catalog.Level)
+            is { IsSome: true, Value: Refusal.FormatLevelTooLow low })
+        {
+            throw OperationRefusal.Of(ErrorCode.UnsupportedVersion, low.reason);
+        }
+
+        // Looking at the holds adds new forks to the trail. If the store fails, a later look does.
+        await ((Task)broker.Cluster.History.Holds.ListAsync(cancellationToken))
+            .WaitAsync(access.Settings.CatchUpTimeout, access.TimeProvider, cancellationToken)
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        AuditRecord[] records = [.. Audit.all(broker.Cluster.Catalog.Trail).TakeLast(audit.Count)];
+        await access.Messages.HoldResponseAsync(context, records.Select(BytesOf), cancellationToken);
+        return Array.ConvertAll(records, static one => new AuditReport(
+            one.ChangedAtMs,
+            one.Actor.ActingPrincipal,
+            one.Actor.ActingAddress,
+            one.Change.Action,
+            one.Change.Subject,
+            one.Change.Details));
+
+        static long BytesOf(AuditRecord one) => AuditRecordBytes + MessageBudget.BytesOf(one.Actor.ActingPrincipal)
+            + MessageBudget.BytesOf(one.Change.Subject) + MessageBudget.BytesOf(one.Change.Details);
+    }
+
+    private async Task<TableStatus[]> ListTablesAsync()
+    {
+        var tables = await topics.TablesAsync(context, Operation.DescribeConfigs);
+        await access.Messages.HoldResponseAsync(context, tables.Select(static _ => TableBytes), cancellationToken);
+        return Array.ConvertAll(tables, static table => new TableStatus(
+            table.Topic.Name,
+            table.Config.LakeFormat,
+            table.Config.LakeUpserts ? "upsert" : "append",
+            table.Report.TableLake.Length > 0 ? $"{table.Report.TableLake}/{table.Topic.Name}" : null,
+            table.WriterId,
+            table.Lag,
+            table.Report.TableRows,
+            table.Report.TableFiles,
+            table.Report.TableBytes,
+            table.Report.TableDeadLetters,
+            table.ExpiredLag,
+            table.Report.TableMissed,
+            table.Report.TableCommitMs > 0 ? table.Report.TableCommitMs : null,
+            table.Problem));
+    }
+
+    private async Task<OperationAnswer> EraseAsync(OperationCall call, Broker broker)
+    {
+        var job = JobOf(call, broker, EraseWork.Kind, started => EraseWork.RunAsync(broker, started), out var isNew);
+        if (isNew)
+        {
+            await access.AuditAsync(context, "erase", [("deleted records", "")]);
+        }
+
+        return await FollowAsync(call, broker, job);
+    }
+
+    private Task<OperationAnswer> OnHistoryAsync<TReport>(OperationCall call, Func<HistoryWork, Task<TReport>> run)
+        where TReport : class
+    {
+        var broker = Enter(Operation.Alter, "the history");
+        var submit = access.SubmitterFor(context);
+        return FollowAsync(call, broker, JobOf(call, broker, HistoryWork.Kind, Start, out _));
+
+        Task<object> Start(OperationJob job)
+        {
+            job.Tell("reading the history");
+            return Task.Run<object>(async () => await run(new HistoryWork(broker, submit, job)));
+        }
+    }
+
+    private OperationJob JobOf(
+        OperationCall call, Broker broker, JobKind kind, Func<OperationJob, Task<object>> start, out bool isNew) =>
+        call.Operation.Changes && !mayStartChange && !broker.Jobs.Knows(call)
+            ? throw OperationRefusal.Of(ErrorCode.ResourceNotFound, "this broker has not started the change")
+            : broker.Jobs.GetOrStart(call, kind, start, out isNew) ?? throw OperationRefusal.Of(kind.Crowded);
+
+    private async Task<OperationAnswer> FollowAsync(OperationCall call, Broker broker, OperationJob job)
+    {
+        await ((Task)job.Report).WaitAsync(job.Kind.Patience, access.TimeProvider, cancellationToken)
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if (!job.Report.IsCompleted)
+        {
+            return job.Progress();
+        }
+
+        // Remember only changes, so that a request whose response was lost does not make them again.
+        if (!call.Operation.Changes)
+        {
+            broker.Jobs.Forget(call);
+        }
+
+        if (!job.Report.IsCompletedSuccessfully)
+        {
+            throw Explain(call.Operation, job.Report.Exception?.InnerException);
+        }
+
+        var report = await job.Report;
+        await access.Messages.HoldResponseAsync(
+            context,
+            (report as object[] ?? [report]).Select(static part => MessageBudget.ItemOf(OperationJson.Write(part))),
+            cancellationToken);
+        return new(report);
+    }
+
+    private KafkaClientException Explain(ClusterOperation operation, Exception? failure)
+    {
+        if (failure is KafkaClientException refusal)
+        {
+            return refusal.Again();
+        }
+
+        if (failure is null or RestoreException or StateFullException or EntryTooLargeException)
+        {
+            return OperationRefusal.Of(failure?.Message ?? "the broker stops");
+        }
+
+        // A store's own words may name its user or access key, so only the log gets them.
+        access.Log.Warning("Cannot work on the history: {Kind:l}: {Reason:l}", failure.GetType().Name, failure.Message);
+        return OperationRefusal.Of(operation.Changes
+            ? "the broker has failed: its log says why, and `tansu audit` shows whether the change was made"
+            : "the broker cannot read the history: its log says why");
+    }
+}
