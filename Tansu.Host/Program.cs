@@ -2,11 +2,12 @@ using System.Diagnostics;
 using Tansu.Codec.Platform;
 using Tansu.CommandLine;
 using Tansu.Host;
-using Tansu.Host.Commands;
-using Tansu.Host.Commands.Perf;
-using Tansu.Host.Commands.Records;
-using Tansu.Host.Escaping;
 using Tansu.Host.Login;
+using Tansu.Tool;
+using Tansu.Tool.Perf;
+using Tansu.Tool.Records;
+using Tansu.Tool.Stores;
+using Tansu.Tool.Terminal;
 
 var startedAt = Stopwatch.GetTimestamp();
 ThisProcess.WriteUtf8();

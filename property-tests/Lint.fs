@@ -94,6 +94,7 @@ let tests =
                 "Tansu.Log"
                 "Tansu.Engine"
                 "Tansu.CommandLine"
+                "Tansu.Tool"
                 "Tansu.Host"
                 "Tansu.Codec"
                 "Tansu.Client"

@@ -3,7 +3,6 @@ using Serilog;
 using Serilog.Configuration;
 using Serilog.Core;
 using Serilog.Events;
-using Tansu.Host.Escaping;
 using Tansu.Host.WebConsole;
 using LogLevel = Tansu.CommandLine.LogLevel;
 

@@ -4,7 +4,6 @@ using Tansu.Adapters.Stores;
 using Tansu.CommandLine;
 using Tansu.Engine.Restoring;
 using Tansu.Host;
-using Tansu.Host.Escaping;
 
 namespace Tansu.Testing.Hosting;
 

@@ -5,9 +5,9 @@ using Tansu.Codec.Messages;
 using Tansu.CommandLine;
 using Tansu.Domain;
 using Tansu.Engine.Restoring;
-using Tansu.Host.Commands;
 using Tansu.Host.Http;
 using Tansu.Host.SchemaApi;
+using Tansu.Tool.Connecting;
 
 namespace Tansu.Testing.Hosting;
 

@@ -2,10 +2,10 @@ using Tansu.Client;
 using Tansu.CommandLine;
 using Tansu.Engine;
 using Tansu.Host;
-using Tansu.Host.Commands;
 using Tansu.Host.Handlers;
 using Tansu.Host.Memory;
 using Tansu.Host.Network;
+using Tansu.Tool.Connecting;
 
 namespace Tansu.Testing.Hosting;
 

@@ -3,7 +3,7 @@ using Tansu.Client;
 using Tansu.Codec;
 using Tansu.Codec.Records;
 using Tansu.CommandLine;
-using Tansu.Host.Commands.Records;
+using Tansu.Tool.Records;
 
 namespace Tansu.Testing.Hosting;
 

@@ -2,9 +2,9 @@ using System.Text;
 using Tansu.Adapters.Stores;
 using Tansu.Client.Operations;
 using Tansu.Codec;
-using Tansu.Host.Commands;
 using Tansu.Host.Requests;
 using Tansu.Log;
+using Tansu.Tool.Stores;
 
 namespace Tansu.Host.Operations;
 

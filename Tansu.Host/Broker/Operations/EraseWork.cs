@@ -1,7 +1,7 @@
 using Tansu.Client.Operations;
 using Tansu.Domain;
 using Tansu.Engine.Compaction;
-using Tansu.Host.Commands;
+using Tansu.Tool.Connecting;
 
 namespace Tansu.Host.Operations;
 

@@ -3,8 +3,9 @@ using Tansu.Client.Operations;
 using Tansu.Domain;
 using Tansu.Engine.Groups;
 using Tansu.Engine.Restoring;
-using Tansu.Host.Commands;
 using Tansu.Host.Handlers;
+using Tansu.Tool.Connecting;
+using Tansu.Tool.Terminal;
 
 namespace Tansu.Host.Operations;
 

@@ -1,5 +1,4 @@
 using System.Buffers;
-using System.Text.Json;
 using Tansu.Adapters.Lake;
 using Tansu.Adapters.Stores;
 using Tansu.Codec;
@@ -7,12 +6,12 @@ using Tansu.CommandLine;
 using Tansu.Domain;
 using Tansu.Engine.Lake;
 using Tansu.Engine.Work;
-using Tansu.Host.Commands;
 using Tansu.Host.Http;
 using Tansu.Host.Network;
 using Tansu.Host.Requests;
 using Tansu.Lake;
 using Tansu.Schemas;
+using Tansu.Tool.Terminal;
 
 namespace Tansu.Host.Tables;
 

@@ -2,10 +2,11 @@ using Tansu.Client;
 using Tansu.Codec.Messages;
 using Tansu.CommandLine;
 using Tansu.Domain;
-using Tansu.Host.Commands;
-using Tansu.Host.Commands.Security;
 using Tansu.Host.Configs;
 using Tansu.Host.Http;
+using Tansu.Tool.Admin;
+using Tansu.Tool.Connecting;
+using Tansu.Tool.Terminal;
 
 namespace Tansu.Host.WebConsole;
 

@@ -1,8 +1,8 @@
 using Tansu.Adapters.Links;
 using Tansu.Adapters.Threads;
 using Tansu.CommandLine;
-using Tansu.Host.Commands;
 using Tansu.Host.Requests;
+using Tansu.Tool.Terminal;
 
 namespace Tansu.Host.WebConsole;
 

@@ -2,9 +2,12 @@ using System.Text.Json;
 using Tansu.Client;
 using Tansu.Client.Operations;
 using Tansu.CommandLine;
-using Tansu.Host.Commands;
-using Tansu.Host.Commands.Records;
 using Tansu.Host.Http;
+using Tansu.Tool;
+using Tansu.Tool.Admin;
+using Tansu.Tool.Operations;
+using Tansu.Tool.Records;
+using Tansu.Tool.Terminal;
 
 namespace Tansu.Host.WebConsole;
 

@@ -4,11 +4,11 @@ using System.Text;
 using System.Text.Json;
 using Tansu.Codec;
 using Tansu.CommandLine;
-using Tansu.Host.Commands;
 using Tansu.Host.Http;
 using Tansu.Host.Login;
 using Tansu.Host.Network;
 using Tansu.Host.Requests;
+using Tansu.Tool.Terminal;
 
 namespace Tansu.Host.WebConsole;
 

@@ -3,11 +3,11 @@ using Tansu.Domain;
 using Tansu.Domain.Schemas;
 using Tansu.Engine.Schemas;
 using Tansu.Engine.Work;
-using Tansu.Host.Commands;
 using Tansu.Host.Http;
 using Tansu.Host.Network;
 using Tansu.Host.SchemaApi;
 using Tansu.Schemas;
+using Tansu.Tool.Terminal;
 
 namespace Tansu.Host.WebConsole;
 

@@ -1,8 +1,8 @@
 using System.Text.Json;
 using Tansu.Adapters.Stores;
 using Tansu.Codec;
-using Tansu.Host.Commands;
 using Tansu.Host.Requests;
+using Tansu.Tool.Terminal;
 
 namespace Tansu.Host.WebConsole;
 

@@ -1,8 +1,9 @@
 using Tansu.Client;
 using Tansu.Client.Operations;
 using Tansu.CommandLine;
-using Tansu.Host.Commands;
 using Tansu.Host.Http;
+using Tansu.Tool.Admin;
+using Tansu.Tool.Terminal;
 
 namespace Tansu.Host.WebConsole;
 

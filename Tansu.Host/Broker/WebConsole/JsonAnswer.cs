@@ -1,8 +1,8 @@
 using System.Buffers;
 using System.Text;
 using System.Text.Json;
-using Tansu.Host.Commands;
 using Tansu.Host.Http;
+using Tansu.Tool.Terminal;
 
 namespace Tansu.Host.WebConsole;
 

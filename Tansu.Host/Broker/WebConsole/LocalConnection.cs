@@ -5,11 +5,11 @@ using Tansu.Client;
 using Tansu.Client.Operations;
 using Tansu.Codec;
 using Tansu.Host.Access;
-using Tansu.Host.Commands;
 using Tansu.Host.Memory;
 using Tansu.Host.Network;
 using Tansu.Host.Operations;
 using Tansu.Host.Requests;
+using Tansu.Tool.Connecting;
 
 namespace Tansu.Host.WebConsole;
 

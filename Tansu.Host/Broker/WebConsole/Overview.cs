@@ -1,8 +1,9 @@
 using System.Text.Json;
 using Tansu.CommandLine;
 using Tansu.Domain;
-using Tansu.Host.Commands;
 using Tansu.Host.Http;
+using Tansu.Tool.Admin;
+using Tansu.Tool.Terminal;
 
 namespace Tansu.Host.WebConsole;
 

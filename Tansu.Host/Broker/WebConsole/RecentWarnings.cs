@@ -2,8 +2,7 @@ using System.Globalization;
 using System.Text.Json;
 using Serilog.Core;
 using Serilog.Events;
-using Tansu.Host.Commands;
-using Tansu.Host.Escaping;
+using Tansu.Tool.Terminal;
 
 namespace Tansu.Host.WebConsole;
 

@@ -6,7 +6,7 @@ open System.IO
 open System.Text.Json
 open Expecto
 open Tansu.CommandLine
-open Tansu.Host.Commands
+open Tansu.Tool
 
 /// Parses a command line with these environment variables and no `.env` file.
 let parseIn (environment: (string * string) list) (arguments: string list) =

@@ -1,7 +1,7 @@
 using System.Text.Json;
 using System.Text.Unicode;
 using Tansu.Codec.Records;
-using Tansu.Host.Commands;
+using Tansu.Tool.Terminal;
 
 namespace Tansu.Host.WebConsole;
 

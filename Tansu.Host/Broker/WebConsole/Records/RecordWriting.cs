@@ -3,8 +3,8 @@ using Tansu.Client;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Codec.Records;
-using Tansu.Host.Commands.Records;
 using Tansu.Host.Http;
+using Tansu.Tool.Records;
 
 namespace Tansu.Host.WebConsole;
 

@@ -7,7 +7,7 @@ open System.Text
 open Expecto
 open Tansu.Client
 open Tansu.CommandLine
-open Tansu.Host.Commands.Security
+open Tansu.Tool.Connecting
 
 /// File that is deleted with the value.
 type TextFile(bytes: byte array) =

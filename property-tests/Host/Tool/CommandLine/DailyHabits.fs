@@ -7,8 +7,7 @@ open System.Threading
 open Expecto
 open Tansu.Client
 open Tansu.CommandLine
-open Tansu.Host.Commands
-open Tansu.Host.Commands.Records
+open Tansu.Tool.Records
 open Tansu.PropertyTests
 open Tansu.PropertyTests.EndToEnd.RealBroker
 open Tansu.PropertyTests.CommandLine.Running
@@ -148,7 +147,7 @@ let private transactions (broker: RealBroker) =
         | UseCluster(settings, asked) -> settings, asked
         | other -> failtest $"{other}"
 
-    let client = Tansu.Host.Commands.Security.Clients.ClientOf(settings, "1")
+    let client = Tansu.Tool.Connecting.Clients.ClientOf(settings, "1")
     let follower = HeldBackRecords(client, [| TopicPartition("held", 0) |], FromEnd)
 
     let look () =

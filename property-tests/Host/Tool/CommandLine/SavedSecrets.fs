@@ -11,7 +11,7 @@ open System.Threading
 open Expecto
 open Tansu.Codec.Text
 open Tansu.CommandLine
-open Tansu.Host.Commands.Security
+open Tansu.Tool.Connecting
 open Tansu.PropertyTests
 open Tansu.PropertyTests.EndToEnd.RealBroker
 open Tansu.PropertyTests.CommandLine.Running

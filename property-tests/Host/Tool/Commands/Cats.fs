@@ -9,7 +9,7 @@ open System.Threading
 open System.Threading.Tasks
 open Expecto
 open Tansu.CommandLine
-open Tansu.Host.Commands.Records
+open Tansu.Tool.Records
 open Tansu.PropertyTests
 open Tansu.PropertyTests.EndToEnd
 open Tansu.PropertyTests.EndToEnd.RealBroker

@@ -8,7 +8,7 @@ open System.Text
 open System.Text.RegularExpressions
 open Confluent.Kafka
 open Expecto
-open Tansu.Host.Commands
+open Tansu.Tool.Stores
 open Tansu.CommandLine
 open Tansu.PropertyTests.EndToEnd
 open Tansu.PropertyTests.EndToEnd.RealBroker

@@ -9,9 +9,8 @@ open System.Threading
 open Expecto
 open Serilog
 open Serilog.Core
-open Tansu.Host.Commands
-open Tansu.Host.Commands.Records
-open Tansu.Host.Escaping
+open Tansu.Tool.Records
+open Tansu.Tool.Terminal
 open Tansu.Host.Http
 open Tansu.Host.WebConsole
 

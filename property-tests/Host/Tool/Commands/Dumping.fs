@@ -7,7 +7,7 @@ open System.Security.Cryptography
 open System.Threading
 open Expecto
 open Tansu.Log
-open Tansu.Host.Commands
+open Tansu.Tool.Stores
 open Tansu.Codec
 open Tansu.CommandLine
 open Tansu.PropertyTests.EndToEnd.RealBroker

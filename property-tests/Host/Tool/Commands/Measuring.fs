@@ -5,7 +5,7 @@ open System.IO
 open System.Threading
 open Expecto
 open Tansu.CommandLine
-open Tansu.Host.Commands.Perf
+open Tansu.Tool.Perf
 open Tansu.PropertyTests.EndToEnd.RealBroker
 open Tansu.PropertyTests.CommandLine.Running
 

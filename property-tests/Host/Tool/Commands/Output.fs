@@ -6,7 +6,7 @@ open System.IO
 open Expecto
 open Tansu.Codec
 open Tansu.Client
-open Tansu.Host.Commands
+open Tansu.Tool.Terminal
 open Tansu.PropertyTests
 open Tansu.PropertyTests.CommandLine.Running
 

@@ -11,8 +11,8 @@ open FsCheck.FSharp
 open Tansu.Codec.Records
 open Tansu.Client
 open Tansu.CommandLine
-open Tansu.Host.Commands.Perf
-open Tansu.Host.Commands.Records
+open Tansu.Tool.Perf
+open Tansu.Tool.Records
 open Tansu.PropertyTests
 open Tansu.PropertyTests.CommandLine.Running
 

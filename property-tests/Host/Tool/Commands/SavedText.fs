@@ -7,7 +7,7 @@ open System.Text
 open System.Threading
 open Expecto
 open Tansu.CommandLine
-open Tansu.Host.Commands.Records
+open Tansu.Tool.Records
 open Tansu.PropertyTests.EndToEnd.RealBroker
 open Tansu.PropertyTests.CommandLine.Running
 

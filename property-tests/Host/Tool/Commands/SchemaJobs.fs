@@ -8,7 +8,7 @@ open System.Net.Http
 open System.Net.Sockets
 open System.Text
 open Expecto
-open Tansu.Host.Commands.Schemas
+open Tansu.Tool.Schemas
 open Tansu.PropertyTests
 open Tansu.PropertyTests.EndToEnd.RealBroker
 open Tansu.PropertyTests.CommandLine.Running

@@ -8,7 +8,7 @@ open System.Threading
 open Confluent.Kafka
 open Expecto
 open Tansu.CommandLine
-open Tansu.Host.Commands
+open Tansu.Tool
 open Tansu.PropertyTests.EndToEnd
 open Tansu.PropertyTests.EndToEnd.RealBroker
 open Tansu.PropertyTests.CommandLine.Running

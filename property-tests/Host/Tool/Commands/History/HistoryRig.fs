@@ -7,7 +7,7 @@ open Expecto
 open Tansu.Engine
 open Tansu.Adapters.Stores
 open Tansu.CommandLine
-open Tansu.Host.Commands
+open Tansu.Tool.Stores
 open Tansu.PropertyTests.EndToEnd.RealBroker
 open Tansu.PropertyTests.CommandLine.Running
 

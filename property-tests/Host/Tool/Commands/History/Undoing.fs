@@ -8,7 +8,6 @@ open Tansu.Client
 open Tansu.Client.Operations
 open Tansu.Codec
 open Tansu.Codec.Messages
-open Tansu.Host.Commands
 open Tansu.CommandLine
 open Tansu.PropertyTests
 open Tansu.PropertyTests.EndToEnd.RealBroker
@@ -25,7 +24,7 @@ let private committed broker (group: string) = [
 let private withClient (broker: RealBroker) (action: KafkaClient -> 'result) =
     match parse [ "cluster"; "-b"; broker.Bootstrap ] with
     | UseCluster(settings, _) ->
-        let client = Tansu.Host.Commands.Security.Clients.ClientOf(settings, "1.2.3")
+        let client = Tansu.Tool.Connecting.Clients.ClientOf(settings, "1.2.3")
 
         try
             action client

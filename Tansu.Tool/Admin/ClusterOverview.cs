@@ -1,0 +1,152 @@
+using Tansu.Client;
+using Tansu.Client.Operations;
+using Tansu.Codec;
+using Tansu.Domain;
+using Tansu.Tool.Terminal;
+
+using static Tansu.Tool.Terminal.ValueText;
+
+namespace Tansu.Tool.Admin;
+
+/// <summary>Runs `tansu cluster`.</summary>
+internal sealed class ClusterOverview(KafkaClient client, CommandOutput output)
+{
+    private readonly KafkaAdmin _admin = new(client);
+
+    /// <summary>Shows the cluster. Details that a broker does not tell this client are left out.</summary>
+    /// <exception cref="KafkaClientException">No broker answers.</exception>
+    public async Task RunAsync(CancellationToken cancellationToken)
+    {
+        var metadata = await client.RetryAsync(token => client.MetadataAsync(null, token), cancellationToken);
+        var partitions = metadata.Topics.Values.SelectMany(topic => topic.Partitions).ToArray();
+        var brokers = new List<Row>();
+        long? bytes = 0;
+        foreach (var id in new SortedSet<int>(metadata.Nodes.Keys))
+        {
+            var row = new Row(id, metadata.Nodes[id].Text, partitions.Count(partition => partition.LeaderId == id));
+            brokers.Add(await WithDetailsAsync(row, cancellationToken));
+            bytes += brokers[^1].Bytes;
+        }
+
+        int? shards = brokers.Select(static broker => broker.Features.ShardCount).DefaultIfEmpty().Max() is > 0 and var told ? told : null;
+        output.Line($"cluster {metadata.ClusterId ?? "-"}, controller {metadata.ControllerId}, topics {metadata.Topics.Count}, "
+            + $"partitions {partitions.Length}, size {SizeOf(bytes) ?? "-"}{(shards is null ? "" : $", shards {shards}")}");
+        var (level, highest) = UpgradeCommand.LevelsOf([.. brokers.Select(static broker => broker.Features)]);
+        if (level > 0)
+        {
+            var line = level < highest ? $"; `tansu cluster upgrade` raises it to {highest}" : "";
+            UpgradeCommand.WriteWithGains(output, $"format level {level}{line}", level);
+        }
+
+        var history = level >= HistoryRules.Level ? await FindHistoryAsync(cancellationToken) : null;
+        if (history is not null)
+        {
+            output.Line(HistoryText.Summary(history));
+        }
+
+        var table = new TextTable("BROKER", "ADDRESS", "TANSU", "KAFKA", "LEADS", "SIZE", "STORE");
+        foreach (var broker in brokers)
+        {
+            table.Add(Number(broker.Id), broker.Address, broker.Tansu, broker.Kafka, Number(broker.Leads), SizeOf(broker.Bytes), broker.Store);
+        }
+
+        output.Table(table);
+        if (history is { Holds.Length: > 0 })
+        {
+            output.Line();
+            output.Table(HistoryText.TableOf(history.Holds));
+        }
+
+        output.Document(json =>
+        {
+            json.WriteString("clusterId", metadata.ClusterId);
+            json.WriteNumber("controller", metadata.ControllerId);
+            json.WriteNumber("topics", metadata.Topics.Count);
+            json.WriteNumber("partitions", partitions.Length);
+            json.WriteNumberOrNull("bytes", bytes);
+            json.WriteNumberOrNull("shards", shards);
+            json.WriteFormatLevel(level, highest);
+            json.WriteReport("history", history);
+            json.WriteObjects("brokers", brokers, broker =>
+            {
+                json.WriteNumber("id", broker.Id);
+                json.WriteString("address", broker.Address);
+                json.WriteString("tansuVersion", broker.Tansu);
+                json.WriteString("kafkaVersion", broker.Kafka);
+                json.WriteNumber("leads", broker.Leads);
+                json.WriteNumberOrNull("bytes", broker.Bytes);
+                json.WriteString("store", broker.Store);
+            });
+        });
+    }
+
+    private async Task<HistoryReport?> FindHistoryAsync(CancellationToken cancellationToken)
+    {
+        // The overview must also come while the store is away.
+        using var deadline = new CancellationTokenSource(client.Options.Timeout, client.Options.TimeProvider);
+        using var either = CancellationTokenSource.CreateLinkedTokenSource(deadline.Token, cancellationToken);
+        try
+        {
+            return await new OperationClient(client).RunAsync(new DescribeHistory(), either.Token);
+        }
+        catch (OperationCanceledException) when (!cancellationToken.IsCancellationRequested)
+        {
+            output.Notice("the history is left out: the broker has not read it within --timeout-ms");
+            return null;
+        }
+        catch (KafkaClientException failure)
+        {
+            if (failure.Code is not (ErrorCode.ClusterAuthorizationFailed or ErrorCode.UnsupportedVersion))
+            {
+                output.Notice($"the history is left out: {failure.Message}");
+            }
+
+            return null;
+        }
+    }
+
+    private async Task<Row> WithDetailsAsync(Row broker, CancellationToken cancellationToken)
+    {
+        try
+        {
+            broker = broker with { Features = await _admin.FeaturesAsync(broker.Id, cancellationToken) };
+        }
+        catch (KafkaClientException failure)
+        {
+            output.Fail($"broker {broker.Id}: {failure.Message}");
+            return broker;
+        }
+
+        var directories = await _admin.TryDescribeLogDirsAsync(broker.Id, cancellationToken);
+        return broker with
+        {
+            Tansu = await _admin.TansuVersionAsync(broker.Id, cancellationToken),
+            Bytes = directories?.SelectMany(directory => directory.Topics).SelectMany(topic => topic.Partitions).Sum(replica => replica.PartitionSize),
+            Store = directories is null ? null : string.Join(',', Array.ConvertAll(directories, directory => directory.LogDir)),
+        };
+    }
+
+    // No API tells Kafka's version, but each release has brought new levels of metadata.version (KIP-778).
+    private static string? ReleaseOf(int metadataLevel) => metadataLevel switch
+    {
+        < 4 => null,
+        <= 7 => "3.3",
+        8 => "3.4",
+        <= 11 => "3.5",
+        <= 14 => "3.6",
+        <= 19 => "3.7",
+        20 => "3.8",
+        21 => "3.9",
+        <= 25 => "4.0",
+        <= 27 => "4.1",
+        <= 29 => "4.2",
+        30 => "4.3",
+        <= 33 => "4.4",
+        _ => ">4.4",
+    };
+
+    private sealed record Row(int Id, string Address, int Leads, string? Tansu = null, BrokerFeatures Features = default, long? Bytes = null, string? Store = null)
+    {
+        public string? Kafka => ReleaseOf(Features.MetadataLevel);
+    }
+}

@@ -1,0 +1,237 @@
+using System.Text.Json;
+using Tansu.Client;
+using Tansu.Codec;
+using Tansu.CommandLine;
+using Tansu.Tool.Terminal;
+using ListedGroup = Tansu.Codec.Messages.ListGroupsResponse.ListedGroup;
+
+namespace Tansu.Tool.Admin;
+
+/// <summary>Runs `tansu group`, except for reset-offsets.</summary>
+internal sealed class GroupCommands(KafkaClient client, CommandOutput output)
+{
+    private readonly KafkaAdmin _admin = new(client);
+
+    /// <summary>Runs a task.</summary>
+    /// <exception cref="KafkaClientException">The task failed completely.</exception>
+    public Task RunAsync(GroupTask task, CancellationToken cancellationToken) => task switch
+    {
+        GroupTask.ListGroups list => ListAsync(list.states, list.types, list.withLag, cancellationToken),
+        GroupTask.DescribeGroups describe => DescribeAsync(describe.groups, describe.onlyMembers, cancellationToken),
+        GroupTask.ResetOffsets reset => new OffsetReset(client, output, reset.execute).RunAsync(
+            reset.groups, reset.topics, reset.target, cancellationToken),
+        GroupTask.DeleteGroups delete => DeleteAsync(delete.groups, cancellationToken),
+        GroupTask.DeleteOffsets delete => DeleteOffsetsAsync(delete.group, delete.topics, cancellationToken),
+        _ => throw new ArgumentOutOfRangeException(nameof(task)),
+    };
+
+    /// <summary>Writes a listed group for programs, as the properties of a JSON object.</summary>
+    internal static void WriteJson(Utf8JsonWriter json, ListedGroup group)
+    {
+        json.WriteString("group", group.GroupId);
+        json.WriteString("type", group.GroupType);
+        json.WriteString("state", group.GroupState);
+        json.WriteString("protocolType", group.ProtocolType);
+    }
+
+    /// <summary>Finds the lags of groups with a few requests. A group without committed offsets is missing.</summary>
+    /// <param name="groups">The groups.</param>
+    /// <param name="topic">The only topic that counts; null for all.</param>
+    /// <param name="cancellationToken">Cancels the operation.</param>
+    internal async Task<Dictionary<string, long?>> LagsAsync(
+        ListedGroup[] groups, string? topic, CancellationToken cancellationToken)
+    {
+        var found = await _admin.TryGroupOffsetsAsync(groups, cancellationToken);
+        var all = new List<(string Group, TopicPartition Partition, CommittedOffset Offset)>();
+        foreach (var group in groups)
+        {
+            try
+            {
+                var isShare = group.GroupType == KafkaAdmin.ShareType;
+                var committed = found.GetValueOrDefault(group.GroupId)
+                    ?? await _admin.GroupOffsetsAsync(group.GroupId, isShare, cancellationToken);
+                all.AddRange(committed.Where(one => topic is null || one.Key.Topic == topic)
+                    .Select(one => (group.GroupId, one.Key, one.Value)));
+            }
+            catch (KafkaClientException failure) when (failure.Error is not null)
+            {
+                output.Fail($"group {group.GroupId}: {failure.Message}");
+            }
+        }
+
+        IReadOnlyDictionary<TopicPartition, FoundOffset> ends = new Dictionary<TopicPartition, FoundOffset>();
+        try
+        {
+            ends = await _admin.ListOffsetsAsync(
+                all.Select(static one => one.Partition), KafkaAdmin.Latest, cancellationToken);
+        }
+        catch (KafkaClientException failure) when (failure.Error is not null)
+        {
+            output.Fail($"the ends of the partitions: {failure.Message}");
+        }
+
+        var offsets =
+            from one in all
+            let end = ends.GetValueOrDefault(one.Partition) is { Error: null } known ? known.Offset : (long?)null
+            group new GroupOffset(one.Partition, one.Offset, end, null) by one.Group;
+        return offsets.ToDictionary(static one => one.Key, static one => GroupOffset.TotalLag([.. one]));
+    }
+
+    private async Task ListAsync(string[] states, string[] types, bool withLag, CancellationToken cancellationToken)
+    {
+        var groups = await _admin.ListGroupsAsync(states, types, cancellationToken);
+        string[] headings = ["GROUP", "TYPE", "STATE", "PROTOCOL"];
+        var table = new TextTable(withLag ? [.. headings, "LAG"] : headings);
+        var lags = withLag ? await LagsAsync(groups, null, cancellationToken) : [];
+        foreach (var group in groups)
+        {
+            var lagText = lags.GetValueOrDefault(group.GroupId) is { } lag ? ValueText.Number(lag) : null;
+            string?[] cells = [group.GroupId, group.GroupType, group.GroupState, group.ProtocolType];
+            table.Add(withLag ? [.. cells, lagText] : cells);
+        }
+
+        output.Table(table);
+        output.Document(json => json.WriteObjects("groups", groups, group =>
+        {
+            WriteJson(json, group);
+            if (withLag)
+            {
+                json.WriteNumberOrNull("totalLag", lags.GetValueOrDefault(group.GroupId));
+            }
+        }));
+    }
+
+    private async Task DescribeAsync(string[] names, bool onlyMembers, CancellationToken cancellationToken)
+    {
+        if (names.Length == 0)
+        {
+            names = Array.ConvertAll(await _admin.ListGroupsAsync([], [], cancellationToken), group => group.GroupId);
+        }
+
+        var described = new List<DescribedGroup>();
+        foreach (var name in names)
+        {
+            try
+            {
+                var group = await _admin.DescribeGroupAsync(name, cancellationToken);
+                described.Add(new DescribedGroup(group, onlyMembers ? [] : await OffsetsAsync(name, group.Type, group.Members, cancellationToken)));
+            }
+            catch (KafkaClientException failure) when (failure.Error is not null)
+            {
+                var hint = failure.Code == ErrorCode.GroupIdNotFound ? await NameHints.ForGroupAsync(client, name, cancellationToken) : "";
+                output.Fail($"group {name}: {failure.Message}", hint);
+            }
+        }
+
+        for (var i = 0; i < described.Count; i++)
+        {
+            if (i > 0)
+            {
+                output.Line();
+            }
+
+            described[i].WriteText(output);
+        }
+
+        output.Document(json => json.WriteObjects("groups", described, group => group.WriteJson(json)));
+    }
+
+    private async Task<GroupOffset[]> OffsetsAsync(
+        string groupId, string type, IEnumerable<GroupMember> members, CancellationToken cancellationToken)
+    {
+        var committed = await _admin.GroupOffsetsAsync(groupId, type == KafkaAdmin.ShareType, cancellationToken);
+        var readers = new SortedDictionary<TopicPartition, GroupMember?>(TopicPartition.InOrder);
+        foreach (var partition in committed.Keys)
+        {
+            readers[partition] = null;
+        }
+
+        foreach (var member in members)
+        {
+            foreach (var partition in member.Assignment)
+            {
+                readers[partition] = member;
+            }
+        }
+
+        TopicPartition[] partitions = [.. readers.Keys];
+        var ends = await _admin.ListOffsetsAsync(partitions, KafkaAdmin.Latest, cancellationToken);
+        return Array.ConvertAll(partitions, partition => new GroupOffset(
+            partition,
+            committed.TryGetValue(partition, out var offset) ? offset : null,
+            ends[partition] is { Error: null, Offset: var end } ? end : null,
+            readers[partition]));
+    }
+
+    private async Task DeleteAsync(string[] names, CancellationToken cancellationToken) =>
+        Report.Write(output, "group", await _admin.DeleteGroupsAsync(names, cancellationToken), "deleted");
+
+    private async Task DeleteOffsetsAsync(string group, TopicScope[] topics, CancellationToken cancellationToken)
+    {
+        var isShare = await _admin.IsShareGroupAsync(group, cancellationToken);
+        if (isShare && Array.Exists(topics, static topic => topic.Partitions.Length > 0))
+        {
+            output.Fail($"group {group}: a share group's offsets are deleted for whole topics; name no partitions");
+            return;
+        }
+
+        var committed = await _admin.GroupOffsetsAsync(group, isShare, cancellationToken);
+        var partitions = new SortedSet<TopicPartition>(TopicPartition.InOrder);
+        foreach (var topic in topics)
+        {
+            var isThere = false;
+            foreach (var partition in committed.Keys)
+            {
+                var isMeant = partition.Topic == topic.Topic
+                    && (topic.Partitions.Length == 0 || Array.IndexOf(topic.Partitions, partition.Partition) >= 0);
+                if (isMeant)
+                {
+                    isThere = true;
+                    partitions.Add(partition);
+                }
+            }
+
+            if (!isThere)
+            {
+                output.Fail($"group {group}: nothing is committed for topic {topic.Topic}");
+            }
+        }
+
+        Outcome<TopicPartition>[] outcomes;
+        try
+        {
+            outcomes = await (isShare
+                ? _admin.DeleteShareOffsetsAsync(group, [.. partitions], cancellationToken)
+                : _admin.DeleteOffsetsAsync(group, [.. partitions], cancellationToken));
+        }
+        catch (KafkaClientException failure) when (failure.Error is not null)
+        {
+            output.Fail($"group {group}: {failure.Message}");
+            return;
+        }
+
+        foreach (var (partition, error) in outcomes)
+        {
+            if (error is { } failure)
+            {
+                output.Fail($"group {group}, topic {partition.Topic}, partition {partition.Partition}: {failure}");
+            }
+            else
+            {
+                output.Line($"{partition.Topic} {partition.Partition}: deleted");
+            }
+        }
+
+        output.Document(json =>
+        {
+            json.WriteString("group", group);
+            json.WriteObjects("partitions", outcomes, outcome =>
+            {
+                json.WriteString("topic", outcome.Key.Topic);
+                json.WriteNumber("partition", outcome.Key.Partition);
+                json.WriteString("result", outcome.Error is null ? "deleted" : "failed");
+                json.WriteError(outcome.Error);
+            });
+        });
+    }
+}

@@ -1,0 +1,183 @@
+using Tansu.Client;
+using Tansu.Codec;
+using Tansu.CommandLine;
+using Tansu.Tool.Terminal;
+
+namespace Tansu.Tool.Admin;
+
+/// <summary>Runs `tansu group reset-offsets`: finds the new offsets, and commits them only with `execute`.</summary>
+/// <param name="client">The cluster.</param>
+/// <param name="output">Gets the result.</param>
+/// <param name="execute">Whether to commit the offsets.</param>
+internal sealed class OffsetReset(KafkaClient client, CommandOutput output, bool execute)
+{
+    private readonly KafkaAdmin _admin = new(client);
+    private readonly PositionLookup _lookup = new(client);
+
+    /// <summary>The moment of `--as-of`, which is the same for all groups.</summary>
+    private long? _momentMs;
+
+    /// <summary>Finds the offsets of `--as-of`.</summary>
+    public PastOffsets Past { get; init; } = new(client, output);
+
+    /// <summary>Resets groups. Each is reset as a whole, or not at all if there is a problem with it.</summary>
+    /// <exception cref="KafkaClientException">The cluster does not answer.</exception>
+    public async Task RunAsync(string[] groups, TopicScope[] topics, ResetTarget target, CancellationToken cancellationToken)
+    {
+        var done = new List<Done>();
+        foreach (var group in groups)
+        {
+            try
+            {
+                var type = await TypeWithoutMembersAsync(group, cancellationToken);
+                var isShare = type == KafkaAdmin.ShareType;
+                var rows = await PlanAsync(group, isShare, topics, target, cancellationToken);
+                done.Add(new Done(group, execute ? await CommitAsync(group, isShare, rows, cancellationToken) : rows, IsNew: type is null));
+            }
+            catch (KafkaClientException failure) when (failure.Error is not null)
+            {
+                output.Fail($"group {group}: {failure.Message}");
+            }
+            catch (NotResettableException refusal)
+            {
+                output.Fail($"group {group}: {refusal.Message}");
+            }
+        }
+
+        var table = new TextTable("GROUP", "TOPIC", "PARTITION", "COMMITTED", "NEW");
+        foreach (var (group, rows, _) in done)
+        {
+            foreach (var row in Array.FindAll(rows, row => row.Error is null))
+            {
+                var before = row.Before is { } offset ? ValueText.Number(offset) : null;
+                table.Add(group, row.Partition.Topic, ValueText.Number(row.Partition.Partition), before, ValueText.Number(row.After));
+            }
+        }
+
+        output.Table(table);
+        foreach (var (group, _, _) in done.FindAll(group => group.IsNew && Array.Exists(group.Rows, row => row.Error is null)))
+        {
+            var news = execute ? "did not exist, and was created" : "does not exist, and would be created";
+            output.Line($"Group {group} {news}.{await NameHints.ForGroupAsync(client, group, cancellationToken)}");
+        }
+
+        if (!execute && !table.IsEmpty)
+        {
+            output.Line("Nothing was changed: do it with --execute.");
+        }
+
+        output.Document(json =>
+        {
+            json.WriteBoolean("executed", execute);
+            json.WriteObjects("groups", done, group =>
+            {
+                json.WriteString("group", group.Group);
+                json.WriteBoolean("newGroup", group.IsNew);
+                json.WriteObjects("partitions", group.Rows, row =>
+                {
+                    json.WriteString("topic", row.Partition.Topic);
+                    json.WriteNumber("partition", row.Partition.Partition);
+                    json.WriteNumberOrNull("committed", row.Before);
+                    json.WriteNumber("new", row.After);
+                    json.WriteError(row.Error);
+                });
+            });
+        });
+    }
+
+    private async Task<Row[]> PlanAsync(
+        string group, bool isShare, TopicScope[] topics, ResetTarget target, CancellationToken cancellationToken)
+    {
+        var committed = await _admin.GroupOffsetsAsync(group, isShare, cancellationToken);
+        var past = target is not ResetTarget.CommittedAt asOf ? null
+            : isShare ? throw new NotResettableException("a share group has no committed offsets: use --to-datetime")
+            : await Past.FindAsync(group, topics, _momentMs ??= MomentOf(asOf), cancellationToken);
+        var partitions = past is not null ? new SortedSet<TopicPartition>(past.Keys, TopicPartition.InOrder)
+            : topics.Length == 0 ? new SortedSet<TopicPartition>(committed.Keys, TopicPartition.InOrder)
+            : await _lookup.PartitionsOfAsync(topics, cancellationToken);
+        if (partitions.Count == 0)
+        {
+            throw new NotResettableException(past is null ? "nothing is committed" : "no offset of that time fits");
+        }
+
+        var earliest = await _lookup.OffsetsAsync(partitions, KafkaAdmin.Earliest, cancellationToken);
+        var latest = await _lookup.OffsetsAsync(partitions, KafkaAdmin.Latest, cancellationToken);
+        var found = _lookup.TimeOf(target) is { } time ? await _lookup.OffsetsAsync(partitions, time, cancellationToken) : latest;
+        var rows = new List<Row>();
+        foreach (var partition in partitions)
+        {
+            long? before = committed.TryGetValue(partition, out var offset) ? offset.Offset : null;
+            var wanted = target switch
+            {
+                _ when past is not null => past[partition],
+                ResetTarget.ToOffset to => to.offset,
+                ResetTarget.ShiftBy shift => Saturated(RequireCommitted(partition, before), shift.records),
+                _ when target.IsToEarliest => earliest[partition],
+                _ when target.IsToLatest => latest[partition],
+                _ when target.IsToCurrent => RequireCommitted(partition, before),
+                // All records are older than the time asked for, so use the end.
+                _ => found[partition] < 0 ? latest[partition] : found[partition],
+            };
+            rows.Add(new Row(partition, before, Math.Max(earliest[partition], Math.Min(latest[partition], wanted)), null));
+        }
+
+        return [.. rows];
+    }
+
+    private async Task<Row[]> CommitAsync(string group, bool isShare, Row[] rows, CancellationToken cancellationToken)
+    {
+        var offsets = new Dictionary<TopicPartition, long>();
+        foreach (var row in rows)
+        {
+            offsets.Add(row.Partition, row.After);
+        }
+
+        var outcomes = await (isShare
+            ? _admin.SetShareOffsetsAsync(group, offsets, cancellationToken)
+            : _admin.CommitOffsetsAsync(group, offsets, cancellationToken));
+        foreach (var (partition, error) in outcomes)
+        {
+            if (error is not null)
+            {
+                output.Fail($"group {group}, topic {partition.Topic}, partition {partition.Partition}: {error}");
+            }
+        }
+
+        var rowOf = rows.ToDictionary(row => row.Partition);
+        return Array.ConvertAll(outcomes, outcome => rowOf[outcome.Key] with { Error = outcome.Error });
+    }
+
+    // Throws for a group with members. A group that does not exist has no type: committed offsets create it.
+    private async Task<string?> TypeWithoutMembersAsync(string groupId, CancellationToken cancellationToken)
+    {
+        try
+        {
+            var group = await _admin.DescribeGroupAsync(groupId, cancellationToken);
+            if (group.State is not ("Empty" or "Dead"))
+            {
+                throw new NotResettableException($"it has {group.Members.Count} members and is in state {group.State}: stop them first");
+            }
+
+            return group.Type;
+        }
+        catch (KafkaClientException failure) when (failure.Code == ErrorCode.GroupIdNotFound)
+        {
+            return null;
+        }
+    }
+
+    private long MomentOf(ResetTarget.CommittedAt target) => target.time.MomentMs(client.Options.TimeProvider);
+
+    private static long RequireCommitted(TopicPartition partition, long? committed) => committed
+        ?? throw new NotResettableException($"nothing is committed for topic {partition.Topic}, partition {partition.Partition}");
+
+    private static long Saturated(long offset, long records) =>
+        records > long.MaxValue - offset ? long.MaxValue : offset + records;
+
+    /// <summary>A problem of a group that prevents its reset, and that no broker has reported.</summary>
+    private sealed class NotResettableException(string message) : Exception(message);
+
+    private sealed record Done(string Group, Row[] Rows, bool IsNew);
+
+    private sealed record Row(TopicPartition Partition, long? Before, long After, KafkaError? Error);
+}

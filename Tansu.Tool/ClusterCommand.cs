@@ -1,0 +1,107 @@
+using Tansu.Client;
+using Tansu.CommandLine;
+using Tansu.Tool.Admin;
+using Tansu.Tool.Connecting;
+using Tansu.Tool.Mirror;
+using Tansu.Tool.Operations;
+using Tansu.Tool.Schemas;
+using Tansu.Tool.Stores;
+using Tansu.Tool.Terminal;
+
+namespace Tansu.Tool;
+
+/// <summary>
+/// Runs the commands for a cluster. They use the Kafka protocol, and so work with any broker that speaks it.
+/// </summary>
+public static class ClusterCommand
+{
+    /// <summary>Runs a task.</summary>
+    /// <param name="settings">The cluster's addresses, and the form of the output.</param>
+    /// <param name="task">The task to run.</param>
+    /// <param name="version">The program's version, which it tells the brokers.</param>
+    /// <param name="output">Gets the result.</param>
+    /// <param name="errors">Gets a line for each failure.</param>
+    /// <param name="answers">The user's terminal, for a change that cannot be undone; null in a script.</param>
+    /// <returns>The exit code: 0 for success, 1 if anything failed.</returns>
+    public static async Task<int> RunAsync(
+        ClientSettings settings,
+        ClientTask task,
+        string version,
+        TextWriter output,
+        TextWriter errors,
+        TextReader? answers = null)
+    {
+        ArgumentNullException.ThrowIfNull(settings);
+        ArgumentNullException.ThrowIfNull(task);
+        var answer = new CommandOutput(output, errors, settings.Json);
+        var confirmation = new Confirmation(settings.Consent, answers, answer, errors);
+        try
+        {
+            if (task is ClientTask.OnProfiles or ClientTask.OnSchemas
+                && !await GoesOnAsync(() => Task.FromResult(Consequences.WithoutCluster(task))).ConfigureAwait(false))
+            {
+                return answer.HasFailed ? 1 : 0;
+            }
+
+            if (task is ClientTask.MirrorTo mirror)
+            {
+                await MirrorCommand.RunAsync(settings, mirror.Item, version, answer).ConfigureAwait(false);
+            }
+            else if (task is ClientTask.OnProfiles profiles)
+            {
+                new ProfileCommands(new Profiles(profiles.folder), answer).Run(profiles.task);
+            }
+            else if (task is ClientTask.OnSchemas schemas)
+            {
+                using var registry = Registries.ClientOf(settings);
+                await new SchemaCommands(registry, answer).RunAsync(schemas.Item).ConfigureAwait(false);
+            }
+            else
+            {
+                var client = Clients.ClientOf(settings, version);
+                await using var _ = client.ConfigureAwait(false);
+                var consequences = new Consequences(client, CancellationToken.None);
+                if (Consequences.IsDryRun(task)
+                    || await GoesOnAsync(() => consequences.OfAsync(task)).ConfigureAwait(false))
+                {
+                    await RunAsync(client, task, answer, CancellationToken.None).ConfigureAwait(false);
+                }
+            }
+        }
+        catch (KafkaClientException failure)
+        {
+            answer.Fail(failure.Message);
+        }
+
+        return answer.HasFailed ? 1 : 0;
+
+        Task<bool> GoesOnAsync(Func<Task<ChangePlan?>> planAsync) =>
+            confirmation.GoesOnAsync(planAsync, CancellationToken.None);
+    }
+
+    /// <summary>Runs a task with a client that the caller keeps.</summary>
+    internal static Task RunAsync(KafkaClient client, ClientTask task, CommandOutput output, CancellationToken cancellationToken) =>
+        task switch
+        {
+            ClientTask.OnTopics topics => new TopicCommands(client, output).RunAsync(topics.Item, cancellationToken),
+            ClientTask.OnHistory history =>
+                new HistoryCommands(client, output).RunAsync(history.Item, cancellationToken),
+            ClientTask.OnGroups groups => new GroupCommands(client, output).RunAsync(groups.Item, cancellationToken),
+            ClientTask.OnConfigs configs => new ConfigCommands(client, output).RunAsync(configs.Item, cancellationToken),
+            ClientTask.OnUsers users => new UserCommands(client, output).RunAsync(users.Item, cancellationToken),
+            ClientTask.OnAcls acls => new AclCommands(client, output).RunAsync(acls.Item, cancellationToken),
+            ClientTask.OnQuotas quotas => new QuotaCommands(client, output).RunAsync(quotas.Item, cancellationToken),
+            ClientTask.CompleteNames names => NameHints.CompleteAsync(client, names, output, cancellationToken),
+            ClientTask.OnTransactions transactions => new TransactionCommands(client, output).RunAsync(transactions.Item, cancellationToken),
+            ClientTask.DumpThroughBroker dump => DumpCommand.AskBrokerAsync(new(client), dump.Item, output, cancellationToken),
+            { IsEraseDeleted: true } => EraseCommand.RunAsync(new(client), output, cancellationToken),
+            { IsShowCluster: true } => new ClusterOverview(client, output).RunAsync(cancellationToken),
+            ClientTask.UpgradeCluster upgrade => new UpgradeCommand(client, output).RunAsync(upgrade, cancellationToken),
+            ClientTask.AddShards add => new UpgradeCommand(client, output).RunAsync(add, cancellationToken),
+            ClientTask.ShowTables tables =>
+                new LakeStatusCommand(new(client), output).RunAsync(tables.topics, cancellationToken),
+            ClientTask.ShowAudit audit =>
+                new AuditCommand(new(client), output).RunAsync(audit.words, audit.count, cancellationToken),
+            _ => throw new ArgumentOutOfRangeException(nameof(task)),
+        };
+}

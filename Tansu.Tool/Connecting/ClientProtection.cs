@@ -1,0 +1,127 @@
+using System.Text;
+using Tansu.Client;
+using Tansu.CommandLine;
+
+namespace Tansu.Tool.Connecting;
+
+/// <summary>
+/// The encryption and login of a client's connections, from Kafka's client properties or from environment variables.
+/// </summary>
+internal sealed class ClientProtection
+{
+    private const string Plaintext = "PLAINTEXT";
+
+    /// <summary>The settings for TLS; null for plain connections.</summary>
+    public TlsClient? Tls { get; private init; }
+
+    /// <summary>The login; null for none.</summary>
+    public SaslLogin? Login { get; private init; }
+
+    /// <summary>The client id in the properties; null if they have none.</summary>
+    public string? ClientId { get; private init; }
+
+    /// <summary>The brokers in the properties; null if they name none.</summary>
+    public IReadOnlyList<Endpoint>? BootstrapServers { get; private init; }
+
+    /// <summary>Reads the settings of the user.</summary>
+    /// <param name="asked">The flags and variables.</param>
+    /// <param name="askPassword">Asks for the password of a user; returns null if nobody can be asked.</param>
+    /// <exception cref="KafkaClientException">A setting is wrong, or the client does not support it.</exception>
+    public static ClientProtection Read(ClientSecurity asked, Func<string, string?> askPassword) =>
+        asked.PropertiesFile is { } file ? OfFile(file, asked.Protocol) : OfVariables(asked, askPassword);
+
+    /// <summary>Creates an exception for a wrong setting.</summary>
+    public static KafkaClientException Refuse(string line, Exception? cause = null) => new(line, isRetriable: false, cause);
+
+    private static ClientProtection OfFile(string file, string? scheme)
+    {
+        var bytes = CertificateFiles.Read("--command-config", file);
+        var text = JavaProperties.Decode(bytes);
+        var properties = new ClientProperties(file, text);
+        var protocol = properties.Protocol ?? scheme ?? Plaintext;
+        if (scheme is not null && scheme != protocol)
+        {
+            throw Refuse($"{file}: security.protocol is {protocol}, but the address of the bootstrap server asks for {scheme}");
+        }
+
+        properties.RefuseUnknown(HasTls(protocol), HasLogin(protocol));
+        return new ClientProtection
+        {
+            Tls = HasTls(protocol) ? properties.Tls() : null,
+            Login = HasLogin(protocol) ? properties.Login(LoginAsJavaReads(file, bytes, text)) : null,
+            ClientId = properties["client.id"],
+            BootstrapServers = properties.BootstrapServers,
+        };
+    }
+
+    private static SaslLogin? LoginAsJavaReads(string file, byte[] bytes, string text)
+    {
+        var javas = Encoding.Latin1.GetString(bytes);
+        try
+        {
+            return javas == text ? null : new ClientProperties(file, javas).Login(asJavaReads: null);
+        }
+        catch (KafkaClientException)
+        {
+            // Java cannot read this encoding, such as UTF-16.
+            return null;
+        }
+    }
+
+    private static ClientProtection OfVariables(ClientSecurity asked, Func<string, string?> askPassword)
+    {
+        var protocol = asked.Protocol ?? Plaintext;
+        if (!HasLogin(protocol) && (asked.User ?? asked.Token) is not null)
+        {
+            throw Refuse(
+                "BOOTSTRAP_USER and BOOTSTRAP_TOKEN need an address such as sasl+tls://host:port, "
+                + "or sasl+tcp://host:port without encryption");
+        }
+
+        if (!HasTls(protocol) && asked.AuthorityFile is not null)
+        {
+            throw Refuse("BOOTSTRAP_CA needs an address such as tls://host:port or sasl+tls://host:port");
+        }
+
+        return new ClientProtection
+        {
+            Tls = HasTls(protocol)
+                ? new TlsClient
+                {
+                    Authorities = asked.AuthorityFile is { } file
+                        ? CertificateFiles.Authorities("BOOTSTRAP_CA", CertificateFiles.Read("BOOTSTRAP_CA", file), password: null)
+                        : null,
+                }
+                : null,
+            Login = HasLogin(protocol) ? LoginOf(asked, askPassword) : null,
+        };
+    }
+
+    private static SaslLogin LoginOf(ClientSecurity asked, Func<string, string?> askPassword)
+    {
+        if (asked.Token is { } token && asked.Mechanism is null or SaslLogin.OAuthBearer)
+        {
+            return new SaslLogin { Mechanism = SaslLogin.OAuthBearer, Token = () => token };
+        }
+
+        var mechanism = asked.Mechanism?.ToUpperInvariant() ?? SaslLogin.Scram512;
+        if (mechanism is not (SaslLogin.Plain or SaslLogin.Scram256 or SaslLogin.Scram512))
+        {
+            throw Refuse(
+                $"BOOTSTRAP_MECHANISM: '{asked.Mechanism}' is not allowed: expected {SaslLogin.Mechanisms}, the last with BOOTSTRAP_TOKEN");
+        }
+
+        var user = asked.User
+            ?? throw Refuse("the address asks for a login: set BOOTSTRAP_USER and BOOTSTRAP_PASSWORD, or give --command-config");
+        return new SaslLogin
+        {
+            Mechanism = mechanism,
+            User = user,
+            Password = asked.Password ?? askPassword(user) ?? throw Refuse("BOOTSTRAP_PASSWORD is not set"),
+        };
+    }
+
+    private static bool HasTls(string protocol) => protocol is "SSL" or "SASL_SSL";
+
+    private static bool HasLogin(string protocol) => protocol is "SASL_PLAINTEXT" or "SASL_SSL";
+}

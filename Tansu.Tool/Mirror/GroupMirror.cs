@@ -1,0 +1,174 @@
+using Tansu.Client;
+using Tansu.Codec;
+using Tansu.Tool.Terminal;
+
+namespace Tansu.Tool.Mirror;
+
+/// <summary>A group of the source with its committed offsets.</summary>
+internal sealed class MirroredGroup(string name, bool isActive, IReadOnlyDictionary<TopicPartition, CommittedOffset> offsets)
+{
+    public string Name => name;
+
+    /// <summary>Whether members or an open transaction may still change the offsets.</summary>
+    public bool IsActive => isActive;
+
+    public IReadOnlyDictionary<TopicPartition, CommittedOffset> Offsets => offsets;
+
+    /// <summary>Whether the offsets are the start offsets of a share group.</summary>
+    public bool IsShare { get; init; }
+
+    /// <summary>The outcome in words; null if the group has no offsets of the chosen topics.</summary>
+    public string? Result { get; set; }
+}
+
+/// <summary>Copies committed offsets. An offset at the target never goes back, and never beyond the copy.</summary>
+internal sealed class GroupMirror(MirrorSide source, MirrorSide target, CommandOutput output)
+{
+    private const string Failed = "failed";
+    private const string ReadsFailedTopic = "reads a topic that is not copied";
+
+    private readonly Dictionary<string, string?> _lastResults = [];
+
+    /// <summary>The groups of the last round.</summary>
+    public List<MirroredGroup> Groups { get; } = [];
+
+    /// <summary>Whether each change of a group's result is told at once.</summary>
+    public bool TellsChanges { get; set; }
+
+    /// <summary>
+    /// Reads the offsets at the source. A group that is listed without members has made its last commit.
+    /// </summary>
+    public async Task ReadAsync()
+    {
+        Groups.Clear();
+        foreach (var listed in await source.Admin.ListGroupsAsync([], [], CancellationToken.None))
+        {
+            try
+            {
+                if (listed.GroupType == KafkaAdmin.ShareType)
+                {
+                    var offsets = await source.Admin.GroupOffsetsAsync(listed.GroupId, isShare: true, CancellationToken.None);
+                    Groups.Add(new(listed.GroupId, isActive: listed.GroupState != "Empty", offsets) { IsShare = true });
+                }
+                else if (listed.GroupId != RenumberingCopier.NotesGroup)
+                {
+                    // Before Kafka 2.6 the list has no states.
+                    var state = listed.GroupState.Length > 0
+                        ? listed.GroupState
+                        : (await source.Admin.DescribeGroupAsync(listed.GroupId, CancellationToken.None)).State;
+
+                    // The last commit of a group without members may still wait for its transaction.
+                    var last = state == "Empty"
+                        ? await source.Admin.CommittedOffsetsAsync(listed.GroupId, requireStable: true, CancellationToken.None)
+                        : null;
+                    Groups.Add(new(listed.GroupId, isActive: last is null, last ?? await source.Admin.CommittedOffsetsAsync(listed.GroupId, CancellationToken.None)));
+                }
+            }
+            catch (KafkaClientException failure) when (failure.Code == ErrorCode.GroupIdNotFound)
+            {
+                // The group was deleted after it was listed.
+            }
+            catch (KafkaClientException failure) when (failure.Error is not null)
+            {
+                var none = new Dictionary<TopicPartition, CommittedOffset>();
+                Groups.Add(new(listed.GroupId, isActive: true, none) { Result = Failed });
+                Fail(listed.GroupId, $"at the source: {failure.Message}");
+            }
+        }
+    }
+
+    /// <summary>Gives the groups the results of a dry run.</summary>
+    public void Plan() => Groups
+        .FindAll(group => group.Offsets.Keys.Any(name => source.Topics.ContainsKey(name.Topic)))
+        .ForEach(group => group.Result = MirrorReport.WouldBeCopied);
+
+    /// <summary>Fails the groups that read a failed topic, also if nothing else of them is copied.</summary>
+    public void FailReadersOf(HashSet<string> failedTopics)
+    {
+        foreach (var group in Groups.Where(group => group.Offsets.Keys.Any(name => failedTopics.Contains(name.Topic))))
+        {
+            group.Result = Failed;
+            Fail(group.Name, ReadsFailedTopic);
+        }
+    }
+
+    /// <summary>Commits the offsets that were read at the target.</summary>
+    public async Task WriteAsync(List<MirroredPartition> partitions, HashSet<string> failedTopics, IRecordCopier copier)
+    {
+        var byName = partitions.ToDictionary(partition => partition.Source.Name);
+        foreach (var group in Groups.Where(group => group.Offsets.Keys.Any(byName.ContainsKey)))
+        {
+            try
+            {
+                group.Result = await WriteAsync(group, [.. group.Offsets.Keys.Where(byName.ContainsKey).Select(name => byName[name])], copier);
+                if (group.Offsets.Keys.Any(name => failedTopics.Contains(name.Topic)))
+                {
+                    group.Result = Failed;
+                    Fail(group.Name, ReadsFailedTopic);
+                }
+            }
+            catch (KafkaClientException failure) when (failure.Error is not null)
+            {
+                group.Result = Failed;
+                Fail(group.Name, $"at the target: {failure.Message}");
+            }
+
+            if (TellsChanges && _lastResults.GetValueOrDefault(group.Name) != group.Result)
+            {
+                _lastResults[group.Name] = group.Result;
+                output.Notice($"group {group.Name}: {group.Result}");
+            }
+        }
+    }
+
+    private void Fail(string group, string reason)
+    {
+        if (_lastResults.GetValueOrDefault(group) != Failed)
+        {
+            _lastResults[group] = Failed;
+            output.Fail($"group {group} {reason}");
+        }
+    }
+
+    private async Task<string> WriteAsync(MirroredGroup group, List<MirroredPartition> partitions, IRecordCopier copier)
+    {
+        var present = await target.Admin.GroupOffsetsAsync(group.Name, group.IsShare, CancellationToken.None);
+        var commits = new Dictionary<TopicPartition, CommittedOffset>();
+        var (isAheadOfCopy, isAheadAtTarget, missesRecords) = (false, false, false);
+        foreach (var partition in partitions)
+        {
+            var original = group.Offsets[partition.Source.Name];
+            var offset = await copier.TranslateAsync(partition, Math.Min(original.Offset, partition.Source.Copied));
+            var old = present.GetValueOrDefault(partition.Target.Name);
+            isAheadOfCopy |= original.Offset > partition.Next;
+            isAheadAtTarget |= old?.Offset > offset;
+            missesRecords |= copier is ExactCopier
+                && Math.Max(Math.Max(offset, old?.Offset ?? 0), partition.Source.Start) < partition.Target.Start;
+            if (old is null || old.Offset < offset || (old.Offset == offset && old.Metadata != original.Metadata))
+            {
+                commits[partition.Target.Name] = original with { Offset = offset };
+            }
+        }
+
+        var outcomes = await (group.IsShare
+            ? target.Admin.SetShareOffsetsAsync(group.Name, commits.ToDictionary(one => one.Key, one => one.Value.Offset), CancellationToken.None)
+            : target.Admin.CommitWithMetadataAsync(group.Name, commits, CancellationToken.None));
+        foreach (var (_, error) in outcomes)
+        {
+            if (error?.Code is ErrorCode.UnknownMemberId or ErrorCode.IllegalGeneration or ErrorCode.RebalanceInProgress or ErrorCode.NonEmptyGroup)
+            {
+                return "active at the target";
+            }
+
+            KafkaError.ThrowIf(error?.Code ?? ErrorCode.None, error?.Message);
+        }
+
+        if (missesRecords)
+        {
+            Fail(group.Name, "has not read records that the target has deleted: copy anew, with --config retention.ms=-1");
+            return Failed;
+        }
+
+        return isAheadAtTarget ? "ahead at the target" : isAheadOfCopy ? "ahead of the copy" : group.IsActive ? "active at the source" : "ready to move";
+    }
+}

@@ -1,0 +1,86 @@
+using System.Diagnostics;
+using Tansu.Client;
+using Tansu.Client.Operations;
+using Tansu.Tool.Terminal;
+using static Tansu.Tool.Terminal.ChangePlan;
+using static Tansu.Tool.Terminal.ValueText;
+
+namespace Tansu.Tool.Operations;
+
+/// <summary>Runs `tansu erase`: asks a broker to erase deleted records, and waits until they are gone.</summary>
+internal static class EraseCommand
+{
+    private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(200);
+
+    /// <summary>The least time between two lines of progress.</summary>
+    private static readonly TimeSpan ProgressEvery = TimeSpan.FromSeconds(2);
+
+    /// <summary>Finds all that an erasure would end, and the places that it would not reach. Starts none.</summary>
+    /// <exception cref="KafkaClientException">No broker answers.</exception>
+    public static async Task<ChangePlan> PlanAsync(OperationClient operations, CancellationToken cancellationToken)
+    {
+        var history = await UnlessRefusedAsync(operations.RunAsync(new DescribeHistory(), cancellationToken));
+        List<string> losses = ["It gives up the whole history, and ends all forks and running restores."];
+        if (history is null)
+        {
+            return new("erase all deleted records", [.. losses]) { Notes = ["The broker tells no details."] };
+        }
+
+        if (await UnlessRefusedAsync(operations.RunAsync(new ListDeletedTopics(), cancellationToken))
+            is { Length: > 0 } deleted)
+        {
+            losses.Add(
+                $"These topics can no longer come back: {Listed([.. deleted.Select(static one => one.Name)])}.");
+        }
+
+        var plan = await UnlessRefusedAsync(operations.RunAsync(new PlanErasure(), cancellationToken)) ?? new([], []);
+        losses.AddRange(history.Holds.Select(
+            static hold => $"The {(hold.IsFork ? "fork" : "restore")} in {hold.Store} ends."));
+        losses.AddRange(plan.Restores.Select(static one => $"The unfinished restore {one} ends."));
+        return new("erase all deleted records", [.. losses])
+        {
+            Notes = [.. plan.Remains.Select(
+                static one => $"It does not reach the {one.Kind} {one.Place}: {one.Advice}.")],
+        };
+    }
+
+    /// <exception cref="KafkaClientException">The broker refuses, or could not erase everything.</exception>
+    public static async Task RunAsync(
+        OperationClient operations, CommandOutput output, CancellationToken cancellationToken)
+    {
+        var (id, told, sinceTold) = (Guid.NewGuid(), "", Stopwatch.StartNew());
+        while (true)
+        {
+            var (report, step) = await operations.AskAsync(new Erase(), id, cancellationToken);
+            var work = $"{report!.RewrittenBytes / 1e6:F1} MB rewritten, {report.DeletedObjects} objects deleted";
+            if (step is null)
+            {
+                WriteEnd(output, report, work);
+                return;
+            }
+
+            if (sinceTold.Elapsed >= ProgressEvery && told != $"{step}: {work}")
+            {
+                output.Notice(told = $"{step}: {work}");
+                sinceTold.Restart();
+            }
+
+            await Task.Delay(Pause, cancellationToken);
+        }
+    }
+
+    private static void WriteEnd(CommandOutput output, ErasureReport report, string work)
+    {
+        output.Line($"All deleted records are erased from the store ({work})"
+            + (report.Remains.Length == 0 ? "." : ", but these places may still hold some:"));
+        Array.ForEach(report.Remains, one => output.Line($"  {one.Kind} {one.Place}: {one.Advice}"));
+        Array.ForEach(report.EndedRestores, one => output.Line($"The erasure has ended the unfinished restore {one}."));
+        if (report.EndedHolds.Length > 0)
+        {
+            output.Line("The erasure has ended these forks and restores. Delete their stores:");
+            output.Table(HistoryText.TableOf(report.EndedHolds));
+        }
+
+        output.Document(json => json.WriteFields(report));
+    }
+}

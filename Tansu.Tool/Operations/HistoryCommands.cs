@@ -1,0 +1,102 @@
+using Tansu.Client;
+using Tansu.Client.Operations;
+using Tansu.CommandLine;
+using Tansu.Tool.Terminal;
+using static Tansu.Tool.Terminal.HistoryText;
+using static Tansu.Tool.Terminal.ValueText;
+
+namespace Tansu.Tool.Operations;
+
+/// <summary>Runs `tansu cluster set-history`, `topic list --deleted`, `topic undelete` and `topic restore`.</summary>
+internal sealed class HistoryCommands(KafkaClient client, CommandOutput output)
+{
+    private readonly OperationClient _operations = new(client) { OnStep = Progress(output) };
+
+    /// <summary>Runs a task.</summary>
+    /// <exception cref="KafkaClientException">The broker refuses, or has failed.</exception>
+    public Task RunAsync(HistoryTask task, CancellationToken cancellationToken) => task switch
+    {
+        HistoryTask.SetHistoryLength set => SetLengthAsync(set.lengthMs, set.execute, cancellationToken),
+        HistoryTask.ListDeletedTopics list => ListDeletedAsync(list.patterns, cancellationToken),
+        HistoryTask.UndeleteTopic one => RestoreAsync(one.topic, one.newName, null, one.execute, cancellationToken),
+        HistoryTask.RestoreTopic one => RestoreAsync(one.topic, one.newName, one.time, one.execute, cancellationToken),
+        _ => throw new ArgumentOutOfRangeException(nameof(task)),
+    };
+
+    private async Task SetLengthAsync(long? lengthMs, bool execute, CancellationToken cancellationToken)
+    {
+        var change = await _operations.RunAsync(new SetHistoryLength(lengthMs, execute), cancellationToken);
+        var (previous, isShorter) = (change.Previous, change.LengthMs < change.Previous.LengthMs);
+        output.Line($"{(execute ? "Set" : "Would set")} the history to {Length(change.WantedMs)}"
+            + (lengthMs is null ? ", the default" : "")
+            + $". It {(execute ? "was" : "is")} {Length(previous.LengthMs)}.");
+        if (change.LengthMs < change.WantedMs)
+        {
+            output.Line(
+                $"The broker's --erase-within allows only {Length(change.LengthMs)}. Raise it, or leave it out.");
+        }
+
+        if (change.OldestMs > previous.OldestMs)
+        {
+            output.Line(
+                $"This gives up the past from {Moment(previous.OldestMs)} to {Moment(change.OldestMs)}, for good.");
+        }
+
+        if (change.LengthMs == 0)
+        {
+            output.Line("Without a history, no deletion can be undone.");
+        }
+        else if (isShorter)
+        {
+            output.Line($"A mistake can then be undone only within {Length(change.LengthMs)}.");
+        }
+        else if (change.LengthMs > previous.LengthMs)
+        {
+            output.Line($"The history grows from {Moment(previous.OldestMs)} on. Deleted records stay in the store "
+                + $"{Length(change.LengthMs - previous.LengthMs)} longer, unless you run `tansu erase`.");
+        }
+
+        End(change, execute, "--execute");
+    }
+
+    private async Task ListDeletedAsync(string[] patterns, CancellationToken cancellationToken)
+    {
+        var topics = Array.FindAll(
+            await _operations.RunAsync(new ListDeletedTopics(), cancellationToken),
+            topic => patterns.Length == 0 || Array.Exists(patterns, pattern => Fits(pattern, topic.Name)));
+        var table = new TextTable("TOPIC", "PARTITIONS", "ID", "DELETED");
+        Array.ForEach(
+            topics, topic => table.Add(topic.Name, Number(topic.Partitions), topic.Id, Moment(topic.DeletedAtMs)));
+        output.Table(table);
+        output.Document(json => json.WriteReport("topics", topics));
+    }
+
+    private async Task RestoreAsync(
+        string source, string name, PastTime? time, bool execute, CancellationToken cancellationToken)
+    {
+        var momentMs = time?.MomentMs(client.Options.TimeProvider);
+        var topic = await _operations.RunAsync(new RestoreTopic(source, name, momentMs, execute), cancellationToken);
+        output.Line($"{(execute ? "Restored" : "Would restore")} topic {source}"
+            + (name == source ? ", " : $" as {name}, ")
+            + (time is null ? $"which was deleted at {Moment(topic.MomentMs)}:" : $"as of {Moment(topic.MomentMs)}:"));
+        output.Line($"  partitions {topic.Partitions}, offsets {topic.Offsets}, size {SizeOf(topic.Bytes)}, "
+            + $"of which {SizeOf(topic.CopiedBytes)} {(execute ? "were" : "are")} copied");
+        output.Line($"  configs: {Listed([.. topic.Configs.Select(static config => $"{config.Key}={config.Value}")])}");
+        output.Line($"  committed offsets of groups: {Listed(topic.Groups)}");
+        output.Line("The topic has a new id, and its retention applies at once.");
+        Array.ForEach(topic.Warnings, warning => output.Line($"Warning: {warning}"));
+        End(topic, execute, time is { IsTimeAgo: true } ? $"--at {Moment(topic.MomentMs + 1)} --execute" : "--execute");
+
+        static string Listed(string[] items) => items.Length == 0 ? "none" : string.Join(", ", items);
+    }
+
+    private void End(object report, bool execute, string flags)
+    {
+        if (!execute)
+        {
+            output.Line($"Nothing was changed: do it with {flags}.");
+        }
+
+        output.Document(json => json.WriteChange(execute, report));
+    }
+}

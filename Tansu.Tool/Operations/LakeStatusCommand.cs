@@ -1,0 +1,68 @@
+using System.Globalization;
+using Tansu.Client;
+using Tansu.Client.Operations;
+using Tansu.Tool.Terminal;
+using static Tansu.Tool.Terminal.ValueText;
+
+namespace Tansu.Tool.Operations;
+
+/// <summary>Runs `tansu lake status`.</summary>
+internal sealed class LakeStatusCommand(OperationClient operations, CommandOutput output)
+{
+    /// <summary>Shows the tables of these topics, or all. Problems of tables are notices, and no failures.</summary>
+    /// <exception cref="KafkaClientException">The broker does not know tables.</exception>
+    public async Task RunAsync(string[] topics, CancellationToken cancellationToken)
+    {
+        var all = await operations.RunAsync(new ListTables(), cancellationToken);
+        var tables = Array.FindAll(all, table => topics.Length == 0 || topics.Contains(table.Topic));
+        var rows = new TextTable("TOPIC", "FORMAT", "MODE", "LAG", "ROWS", "FILES", "SIZE", "DEAD LETTERS", "LAST COMMIT", "BROKER", "LOCATION");
+        foreach (var table in tables)
+        {
+            DateTimeOffset? committed =
+                table.LastCommitMs is { } ms ? DateTimeOffset.FromUnixTimeMilliseconds(ms) : null;
+            rows.Add(
+                table.Topic,
+                table.Format,
+                table.Mode,
+                Number(table.Lag),
+                Number(table.Rows),
+                Number(table.Files),
+                SizeOf(table.Bytes),
+                Number(table.DeadLetters),
+                committed?.ToString("yyyy-MM-dd'T'HH:mm:ss'Z'", CultureInfo.InvariantCulture),
+                table.Broker is { } id ? Number(id) : "",
+                table.Location ?? "");
+        }
+
+        output.Table(rows);
+        output.Document(json => json.WriteReport("tables", tables));
+        Array.ForEach(output.IsJson ? [] : tables, Explain);
+        foreach (var topic in topics.Except(all.Select(static table => table.Topic)))
+        {
+            output.Fail($"topic {topic} has no table that you may see", $" `tansu config set --topic {topic} tansu.lake=iceberg` gives it one.");
+        }
+
+        if (all.Length + topics.Length == 0)
+        {
+            output.Line("No topic has a table. `tansu config set --topic NAME tansu.lake=iceberg` gives it one.");
+        }
+    }
+
+    private void Explain(TableStatus table)
+    {
+        if (table.Problem is { Length: > 0 } problem)
+        {
+            output.Notice($"table {table.Topic}: {problem}");
+        }
+
+        if (table.ExpiredLag > 0)
+        {
+            output.Notice($"table {table.Topic}: it lacks {table.ExpiredLag} offsets that are due for retention");
+        }
+
+        if (table.MissedOffsets > 0)
+        {
+            output.Notice($"table {table.Topic}: {table.MissedOffsets} offsets were deleted before it got them");
+        }
+    }
+}

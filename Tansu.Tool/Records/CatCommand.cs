@@ -1,0 +1,93 @@
+using Tansu.Client;
+using Tansu.Codec.Platform;
+using Tansu.CommandLine;
+using Tansu.Tool.Connecting;
+using Tansu.Tool.Schemas;
+using Tansu.Tool.Terminal;
+
+namespace Tansu.Tool.Records;
+
+/// <summary>Runs `tansu cat`, which writes records from standard input or prints them to standard output.</summary>
+public static class CatCommand
+{
+    /// <summary>Writes or reads records with the process's own streams, until SIGINT or SIGTERM.</summary>
+    /// <param name="settings">The cluster's addresses.</param>
+    /// <param name="task">The task to run.</param>
+    /// <param name="version">The program's version, which it tells the brokers.</param>
+    /// <returns>The exit code: 0 for success, 1 if anything failed.</returns>
+    public static async Task<int> RunHereAsync(ClientSettings settings, ClientTask task, string version)
+    {
+        var input = Console.OpenStandardInput();
+        await using var output = new StandardOutputStream();
+        return await Interruption.RunUntilStoppedAsync(stop => RunAsync(settings, task, version, input, output, Console.Error, stop)).ConfigureAwait(false);
+    }
+
+    /// <summary>Writes or reads records.</summary>
+    /// <param name="settings">The cluster's addresses.</param>
+    /// <param name="task">The task to run.</param>
+    /// <param name="version">The program's version, which it tells the brokers.</param>
+    /// <param name="input">The records to write.</param>
+    /// <param name="output">Gets the records that were read.</param>
+    /// <param name="errors">Gets failures, and the number of written records.</param>
+    /// <param name="cancellationToken">Stops the command, which is not a failure.</param>
+    /// <returns>The exit code: 0 for success, 1 if anything failed.</returns>
+    public static async Task<int> RunAsync(
+        ClientSettings settings,
+        ClientTask task,
+        string version,
+        Stream input,
+        Stream output,
+        TextWriter errors,
+        CancellationToken cancellationToken)
+    {
+        ArgumentNullException.ThrowIfNull(settings);
+        ArgumentNullException.ThrowIfNull(task);
+        ArgumentNullException.ThrowIfNull(input);
+        ArgumentNullException.ThrowIfNull(output);
+        ArgumentNullException.ThrowIfNull(errors);
+        try
+        {
+            var client = Clients.ClientOf(settings, version);
+            await using var _ = client.ConfigureAwait(false);
+            switch (task)
+            {
+                case ClientTask.ProduceRecords produce:
+                    var encoders =
+                        await RecordEncoder.OpenAsync(settings, produce.Item, cancellationToken).ConfigureAwait(false);
+                    var command = new ProduceCommand(client, produce.Item, input, errors) { Encoders = encoders };
+                    return await command.RunAsync(cancellationToken).ConfigureAwait(false) ? 0 : 1;
+                case ClientTask.ConsumeRecords consume:
+                    using (var registry = consume.Item.Decodes ? Registries.ClientOf(settings) : null)
+                    {
+                        var decoder = registry is null
+                            ? null
+                            : new RecordDecoder(registry, new(client), consume.Item.IsReadable, errors);
+                        await new ConsumeCommand(client, consume.Item, decoder, output, errors)
+                            .RunAsync(cancellationToken).ConfigureAwait(false);
+                    }
+
+                    return 0;
+                default:
+                    throw new ArgumentOutOfRangeException(nameof(task));
+            }
+        }
+        catch (KafkaClientException failure)
+        {
+            await errors.WriteLineAsync($"tansu: {failure.Message.ReplaceLineEndings(" ")}").ConfigureAwait(false);
+            return 1;
+        }
+        catch (OperationCanceledException) when (cancellationToken.IsCancellationRequested)
+        {
+            return 0;
+        }
+        catch (IOException closed) when (SystemErrors.IsBrokenPipe(closed))
+        {
+            return 0;
+        }
+        catch (IOException failure)
+        {
+            await errors.WriteLineAsync($"tansu: {failure.Message}").ConfigureAwait(false);
+            return 1;
+        }
+    }
+}

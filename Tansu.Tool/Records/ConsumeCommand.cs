@@ -1,0 +1,297 @@
+using System.Diagnostics;
+using Tansu.Client;
+using Tansu.Codec.Platform;
+using Tansu.Codec.Records;
+using Tansu.CommandLine;
+using Tansu.Tool.Schemas;
+
+namespace Tansu.Tool.Records;
+
+/// <summary>Runs `tansu cat consume`, which prints records.</summary>
+internal sealed class ConsumeCommand(
+    KafkaClient client, ConsumeTask task, RecordDecoder? decoder, Stream output, TextWriter errors)
+{
+    private static readonly TimeSpan CommitInterval = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan HeldBackInterval = TimeSpan.FromSeconds(10);
+
+    private readonly OutputBuffer _buffer =
+        new(output) { IsTerminal = output is StandardOutputStream && !Console.IsOutputRedirected };
+
+    private readonly Dictionary<TopicPartition, long> _toCommit = [];
+    private readonly Dictionary<TopicPartition, long> _passed = [];
+    private Dictionary<TopicPartition, long>? _ends;
+    private RecordPrinter? _printer;
+    private long _left = task.Count < 0 ? long.MaxValue : task.Count;
+
+    /// <summary>Prints records until the end, or until it is cancelled.</summary>
+    /// <exception cref="KafkaClientException">The topic cannot be read.</exception>
+    /// <exception cref="IOException">Standard output is closed, or its disk is full.</exception>
+    public async Task RunAsync(CancellationToken cancellationToken)
+    {
+        _printer = new RecordPrinter(task, _buffer) { Decoder = decoder };
+        try
+        {
+            var names = new TypedNames(client, errors);
+            var partitions = await names.PartitionsAsync(task.Topics, task.Partitions, cancellationToken);
+            if (task.Group is { } group)
+            {
+                await names.TellIfNewGroupAsync(group, cancellationToken);
+                await RunInGroupAsync(group, cancellationToken);
+            }
+            else
+            {
+                await PrintAsync(await StartPositions.FindAsync(client, partitions, task.From, cancellationToken), null, cancellationToken);
+            }
+        }
+        catch (OperationCanceledException) when (cancellationToken.IsCancellationRequested)
+        {
+            // The user stopped the command.
+        }
+
+        await _buffer.FlushAsync(CancellationToken.None);
+    }
+
+    private async Task RunInGroupAsync(string group, CancellationToken cancellationToken)
+    {
+        await using var member = new ClassicMember(client.Options, group, task.Topics);
+        try
+        {
+            while (true)
+            {
+                var partitions = await member.JoinAsync(cancellationToken);
+                _toCommit.Clear();
+                var from = await CommittedOrStartAsync(group, partitions, cancellationToken);
+                if (!await PrintGenerationAsync(member, from, cancellationToken))
+                {
+                    return;
+                }
+            }
+        }
+        finally
+        {
+            await LeaveAsync(member);
+        }
+    }
+
+    // Returns true if the group rebalances.
+    private async Task<bool> PrintGenerationAsync(ClassicMember member, IReadOnlyDictionary<TopicPartition, long> from, CancellationToken cancellationToken)
+    {
+        using var generation = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
+        var heartbeats = SendHeartbeatsAsync(member, generation);
+        var isOver = false;
+        try
+        {
+            if (from.Count == 0 && task.Follows)
+            {
+                await Task.Delay(Timeout.Infinite, generation.Token);
+            }
+
+            await PrintAsync(from, member, generation.Token);
+        }
+        catch (OperationCanceledException) when (generation.IsCancellationRequested && !cancellationToken.IsCancellationRequested)
+        {
+            isOver = true;
+        }
+        finally
+        {
+            await generation.CancelAsync();
+            await heartbeats;
+        }
+
+        await _buffer.FlushAsync(cancellationToken);
+        await CommitAsync(member, cancellationToken);
+        return isOver;
+    }
+
+    // Sends heartbeats, and cancels the generation when it ends.
+    private static async Task SendHeartbeatsAsync(ClassicMember member, CancellationTokenSource generation)
+    {
+        try
+        {
+            await member.HeartbeatAsync(generation.Token);
+            await generation.CancelAsync();
+        }
+        catch (OperationCanceledException)
+        {
+            // The generation had ended already.
+        }
+        catch (KafkaClientException)
+        {
+            // Ignore the error: joining again will report it.
+            await generation.CancelAsync();
+        }
+    }
+
+    // Commit the offsets of printed records even after a stop, so that they are not printed again.
+    private async Task LeaveAsync(ClassicMember member)
+    {
+        using var limit = new CancellationTokenSource(TimeSpan.FromSeconds(5));
+        try
+        {
+            await _buffer.FlushAsync(limit.Token);
+            await CommitAsync(member, limit.Token);
+            await member.LeaveAsync(limit.Token);
+        }
+        catch (Exception failure) when (failure is KafkaClientException or OperationCanceledException)
+        {
+            await errors.WriteLineAsync($"tansu: group {task.Group}: the last offsets may not be committed: {failure.Message}");
+        }
+        catch (IOException)
+        {
+            // Standard output failed, so the last records are not committed: they have to come again.
+        }
+    }
+
+    private async Task CommitAsync(ClassicMember member, CancellationToken cancellationToken)
+    {
+        if (_toCommit.Count > 0 && await member.CommitAsync(_toCommit, cancellationToken))
+        {
+            _toCommit.Clear();
+        }
+    }
+
+    private async Task<IReadOnlyDictionary<TopicPartition, long>> CommittedOrStartAsync(
+        string group, IReadOnlyList<TopicPartition> partitions, CancellationToken cancellationToken)
+    {
+        var from = await StartPositions.FindInGroupAsync(client, group, partitions, task.From, cancellationToken);
+        // Skip records that were printed, but could not be committed while the group rebalanced.
+        foreach (var partition in partitions)
+        {
+            if (_passed.TryGetValue(partition, out var passed) && passed > from[partition])
+            {
+                from[partition] = _toCommit[partition] = passed;
+            }
+        }
+
+        return from;
+    }
+
+    private async Task PrintAsync(IReadOnlyDictionary<TopicPartition, long> from, ClassicMember? member, CancellationToken cancellationToken)
+    {
+        if (_left == 0 || from.Count == 0)
+        {
+            return;
+        }
+
+        TopicPartition[] partitions = [.. from.Keys];
+        var heldBack = task.IsReadCommitted ? new HeldBackRecords(client, partitions, task.Until) : null;
+        var notes = heldBack is null ? [] : await heldBack.NotesAsync(cancellationToken);
+        var lookedAt = Stopwatch.GetTimestamp();
+        _ends = task.Until.IsFromEnd ? null : await StartPositions.FindEndsAsync(client, partitions, task, cancellationToken);
+        var options = new FetcherOptions
+        {
+            Until = _ends,
+            IsReadCommitted = task.IsReadCommitted,
+            Follows = task.Follows,
+            OnNotice = notice => errors.WriteLine($"tansu: {notice}"),
+        };
+        var committedAt = Stopwatch.GetTimestamp();
+        await foreach (var fetched in new RecordFetcher(client, options, from).ReadAsync(cancellationToken))
+        {
+            using (fetched)
+            {
+                foreach (var batch in fetched.Batches)
+                {
+                    var offset = batch.FromOffset;
+                    while (Print(batch, ref offset) is { } schema)
+                    {
+                        await decoder!.FetchAsync(schema, cancellationToken);
+                    }
+
+                    if (_buffer.HasEnough)
+                    {
+                        await _buffer.FlushAsync(cancellationToken);
+                    }
+
+                    if (_left == 0)
+                    {
+                        return;
+                    }
+                }
+
+                foreach (var position in fetched.Positions)
+                {
+                    AdvancePosition(position.Partition, position.Offset, from);
+                }
+            }
+
+            await _buffer.FlushAsync(cancellationToken);
+            if (member is not null && Stopwatch.GetElapsedTime(committedAt) >= CommitInterval)
+            {
+                await CommitAsync(member, cancellationToken);
+                committedAt = Stopwatch.GetTimestamp();
+            }
+
+            if (task.Follows && heldBack is not null)
+            {
+                notes.ForEach(errors.WriteLine);
+                notes.Clear();
+                if (Stopwatch.GetElapsedTime(lookedAt) >= HeldBackInterval)
+                {
+                    notes = await heldBack.NotesAsync(cancellationToken);
+                    lookedAt = Stopwatch.GetTimestamp();
+                }
+            }
+        }
+
+        // The notes come last, where the user looks for the missing records.
+        notes.ForEach(errors.WriteLine);
+    }
+
+    // Stops at a record whose schema must be fetched first, and returns that schema. The offset is then that record's.
+    private NamedSchema? Print(FetchedBatch batch, ref long fromOffset)
+    {
+        var next = -1L;
+        var end = EndOf(batch.Partition);
+        try
+        {
+            using var records = new RecordReader(batch.Bytes);
+            foreach (var record in records)
+            {
+                if (record.Offset < fromOffset || record.Offset >= end)
+                {
+                    continue;
+                }
+
+                if (decoder?.Missing(batch.Partition.Topic, record) is { } schema)
+                {
+                    fromOffset = record.Offset;
+                    return schema;
+                }
+
+                _printer!.Print(batch.Partition, record);
+                next = record.Offset + 1;
+                if (--_left == 0)
+                {
+                    break;
+                }
+            }
+
+            return null;
+        }
+        catch (RecordFormatException malformed)
+        {
+            throw new KafkaClientException(
+                $"topic {batch.Partition.Topic}, partition {batch.Partition.Partition}, offset {batch.Header.BaseOffset}: {malformed.Message.TrimEnd('.')}", isRetriable: false);
+        }
+        finally
+        {
+            if (next >= 0)
+            {
+                _toCommit[batch.Partition] = _passed[batch.Partition] = next;
+            }
+        }
+    }
+
+    private long EndOf(TopicPartition partition) => _ends?[partition] ?? long.MaxValue;
+
+    // Advance the position past markers and aborted records at the end as well.
+    private void AdvancePosition(TopicPartition partition, long offset, IReadOnlyDictionary<TopicPartition, long> from)
+    {
+        offset = Math.Min(offset, EndOf(partition));
+        if (offset > from[partition])
+        {
+            _toCommit[partition] = _passed[partition] = offset;
+        }
+    }
+}

@@ -1,0 +1,89 @@
+using Tansu.Client;
+using Tansu.CommandLine;
+
+namespace Tansu.Tool.Records;
+
+/// <summary>Keeps account of the lines of `tansu cat produce`, and tells the user which were not written.</summary>
+internal sealed class LineReport
+{
+    private const int MaxReportedMistakes = 10;
+
+    private readonly TextWriter _errors;
+    private readonly Queue<LineRange> _wanted;
+    private readonly List<string> _noted = [];
+    private readonly LineSet _unwritten = new();
+    private readonly LineSet _inDoubt = new();
+    private long _mistakes;
+
+    /// <summary>Starts before the first line.</summary>
+    /// <param name="wanted">The lines to write.</param>
+    /// <param name="errors">Gets all that is told.</param>
+    public LineReport(LineRange[] wanted, TextWriter errors)
+    {
+        var lines = new LineSet();
+        Array.ForEach(wanted, lines.Add);
+        _wanted = new Queue<LineRange>(lines.ToRanges());
+        _errors = errors;
+    }
+
+    /// <summary>The number of the current line. Each wanted line before it is in a batch, blank or refused.</summary>
+    public long Line { get; private set; } = 1;
+
+    /// <summary>Whether the current line is to be written.</summary>
+    public bool IsWanted => _wanted.TryPeek(out var range) && range.First <= Line;
+
+    /// <summary>Whether a line was refused.</summary>
+    public bool HasMistakes => _mistakes > 0;
+
+    /// <summary>Goes on to the next line.</summary>
+    public void Advance()
+    {
+        Line++;
+        if (_wanted.TryPeek(out var range) && range.Last < Line)
+        {
+            _wanted.Dequeue();
+        }
+    }
+
+    /// <summary>Tells how the input is understood. Each text is told once, so it must not hold any input.</summary>
+    public void Note(string notice)
+    {
+        if (!_noted.Contains(notice))
+        {
+            _noted.Add(notice);
+            _errors.WriteLine($"note: from line {Line}: {notice}");
+        }
+    }
+
+    /// <summary>Tells why the current line is not written.</summary>
+    public void Refuse(string mistake)
+    {
+        _unwritten.Add(Line);
+        if (++_mistakes <= MaxReportedMistakes)
+        {
+            _errors.WriteLine($"tansu: line {Line}: {mistake}");
+        }
+    }
+
+    /// <summary>Remembers the lines of a batch that no broker has acknowledged. Any thread may call this.</summary>
+    public void GiveUp(ProducerBatch batch) => batch.Lines.ForEach((batch.IsInDoubt ? _inDoubt : _unwritten).Add);
+
+    /// <summary>Tells which lines a second run has to write.</summary>
+    /// <param name="isWhole">Whether the input was read to its end.</param>
+    public void Summarize(bool isWhole)
+    {
+        while (!isWhole && _wanted.TryDequeue(out var range))
+        {
+            _unwritten.Add(new LineRange(Math.Max(range.First, Line), range.Last));
+        }
+
+        if (_inDoubt.ToString() is { Length: > 0 } inDoubt)
+        {
+            _errors.WriteLine($"tansu: these lines were sent without a clear answer, so look for them in the topic: {inDoubt}");
+        }
+
+        _errors.WriteLine(_unwritten.ToString() is { Length: > 0 } unwritten
+            ? $"tansu: to write the lines that are missing, and none twice, give the input again with --only-lines {unwritten}"
+            : "tansu: all other lines are written");
+    }
+}

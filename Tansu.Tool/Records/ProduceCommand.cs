@@ -1,0 +1,307 @@
+using System.Collections.Concurrent;
+using System.Diagnostics;
+using System.Globalization;
+using System.Runtime.InteropServices;
+using Tansu.Client;
+using Tansu.Codec;
+using Tansu.Codec.Records;
+using Tansu.CommandLine;
+using Tansu.Tool.Schemas;
+
+namespace Tansu.Tool.Records;
+
+/// <summary>Runs `tansu cat produce`, which writes a record for each line.</summary>
+internal sealed class ProduceCommand(KafkaClient client, ProduceTask task, Stream input, TextWriter errors)
+{
+    private const int MaxLineBytes = 256 * 1024 * 1024;
+
+    private readonly ConcurrentQueue<ProducerBatch> _free = [];
+    private readonly Dictionary<int, ProducerBatch> _open = [];
+    private readonly CompressionCodec _codec = Codecs.Named(task.Compression);
+    private readonly LineReport _report = new(task.Lines, errors);
+    private long _oldestOpen;
+    private int _maxMessageBytes;
+    private int _inTurn;
+
+    /// <summary>Encode the JSON of keys and of values; null for those that have no subject.</summary>
+    public (RecordEncoder? Keys, RecordEncoder? Values) Encoders { get; init; }
+
+    // Stay well below the topic's limit, because compression makes some batches larger.
+    private int BatchBytes => Math.Min(task.BatchBytes, _maxMessageBytes / 2);
+
+    /// <summary>Writes all lines, and reports their number.</summary>
+    /// <returns>Whether all lines were written.</returns>
+    /// <exception cref="KafkaClientException">
+    /// The topic does not exist, or no broker answers. Nothing was written.
+    /// </exception>
+    public async Task<bool> RunAsync(CancellationToken cancellationToken)
+    {
+        await new TypedNames(client, errors).CreateIfNewTopicAsync(task.Topic, cancellationToken);
+        var options = new ProducerOptions { Topic = task.Topic, Acks = (short)task.Acks, Codec = _codec, TransactionalId = task.TransactionalId };
+        await using var producer = await RecordProducer.OpenAsync(client, options, Recycle, cancellationToken);
+        _inTurn = Random.Shared.Next(producer.PartitionCount);
+        if (task.Partition >= producer.PartitionCount)
+        {
+            throw new KafkaClientException($"topic {task.Topic} has no partition {task.Partition}", isRetriable: false);
+        }
+
+        _maxMessageBytes = await MaxMessageBytesAsync(cancellationToken);
+        var isWhole = false;
+        KafkaClientException? failure = null;
+        try
+        {
+            isWhole = await SendLinesAsync(producer, cancellationToken);
+            await SendOpenAsync(producer);
+        }
+        catch (KafkaClientException refusal)
+        {
+            // Report the failure below, when the outcome of the other batches is known.
+            failure = refusal;
+        }
+
+        await producer.FlushAsync(CancellationToken.None);
+        failure ??= producer.Failure;
+        if (failure is not null)
+        {
+            await errors.WriteLineAsync($"tansu: topic {task.Topic}: {failure.Message}");
+        }
+
+        var isWritten = failure is null && !_report.HasMistakes;
+        if (task.TransactionalId is not null)
+        {
+            return await EndTransactionAsync(producer, isWritten && isWhole);
+        }
+
+        await errors.WriteLineAsync($"{Records(producer.Written)} written{(isWritten && !isWhole ? $", stopped before line {_report.Line}" : "")}");
+        if (!isWritten)
+        {
+            _open.Values.ToList().ForEach(_report.GiveUp);
+            _report.Summarize(isWhole);
+        }
+
+        return isWritten;
+    }
+
+    private async Task<int> MaxMessageBytesAsync(CancellationToken cancellationToken)
+    {
+        try
+        {
+            var configs = await new KafkaAdmin(client).DescribeConfigsAsync(ConfigResourceType.Topic, task.Topic, cancellationToken);
+            var text = Array.Find(configs, config => config.Name == "max.message.bytes")?.Value;
+            return int.TryParse(text, CultureInfo.InvariantCulture, out var bytes) ? bytes : int.MaxValue;
+        }
+        catch (KafkaClientException)
+        {
+            // A producer need not be allowed to read configurations. Then only the broker judges sizes.
+            return int.MaxValue;
+        }
+    }
+
+    private async Task<bool> EndTransactionAsync(RecordProducer producer, bool isCommit)
+    {
+        try
+        {
+            await producer.EndTransactionAsync(isCommit, CancellationToken.None);
+        }
+        catch (KafkaClientException failure)
+        {
+            var outcome = isCommit ? "whether the transaction counts is not known" : "the transaction was not written whole, and is aborted when its time is up";
+            await errors.WriteLineAsync($"tansu: topic {task.Topic}: {outcome}: {failure.Message}");
+            return false;
+        }
+
+        await errors.WriteLineAsync(isCommit ? $"{Records(producer.Written)} written in a transaction" : "0 records written: the transaction was aborted");
+        return isCommit;
+    }
+
+    // Returns false if it was stopped before the end.
+    private async Task<bool> SendLinesAsync(RecordProducer producer, CancellationToken cancellationToken)
+    {
+        var lines = new LineReader(new TextInput(input, task.IsRaw, _report.Note), MaxLineBytes);
+        var parser = new RecordLines(task, _report.Note, Encoders.Keys, Encoders.Values);
+        var record = new ParsedRecord();
+        while (true)
+        {
+            while (lines.TryNext(out var line))
+            {
+                try
+                {
+                    if (_report.IsWanted && parser.Read(line, record))
+                    {
+                        await AppendAsync(producer, record);
+                    }
+                }
+                catch (FormatException mistake)
+                {
+                    _report.Refuse(mistake.Message);
+                }
+
+                _report.Advance();
+            }
+
+            if (lines.IsAtEnd)
+            {
+                return true;
+            }
+
+            try
+            {
+                if (cancellationToken.IsCancellationRequested || !await FillAsync(producer, lines, cancellationToken))
+                {
+                    return false;
+                }
+            }
+            catch (Exception mistake) when (mistake is InvalidDataException or IOException)
+            {
+                _report.Refuse(mistake.Message);
+                return false;
+            }
+            catch (OperationCanceledException)
+            {
+                return false;
+            }
+        }
+    }
+
+    // Sends the open batches when no more input comes for a while, or when they have waited long enough.
+    private async Task<bool> FillAsync(RecordProducer producer, LineReader lines, CancellationToken cancellationToken)
+    {
+        var coming = lines.FillAsync(cancellationToken).AsTask();
+        if (!coming.IsCompleted)
+        {
+            if (_open.Count > 0)
+            {
+                await Task.WhenAny(coming, Task.Delay(task.LingerMs, CancellationToken.None));
+            }
+
+            if (!coming.IsCompleted)
+            {
+                await SendOpenAsync(producer);
+                // Do not wait for the read after a stop: a read of a terminal cannot be cancelled.
+                await Task.WhenAny(coming, Task.Delay(Timeout.Infinite, cancellationToken));
+                if (!coming.IsCompleted)
+                {
+                    return false;
+                }
+            }
+        }
+
+        await coming;
+        if (_open.Count > 0 && Stopwatch.GetElapsedTime(_oldestOpen).TotalMilliseconds > task.LingerMs)
+        {
+            await SendOpenAsync(producer);
+        }
+
+        return true;
+    }
+
+    private async ValueTask AppendAsync(RecordProducer producer, ParsedRecord record)
+    {
+        var partition = PartitionOf(record, producer.PartitionCount);
+        if (partition >= producer.PartitionCount)
+        {
+            _report.Refuse($"topic {task.Topic} has no partition {partition}");
+            return;
+        }
+
+        var bytes = RecordBatchWriter.MostBytesOf(
+            record.Key?.Length ?? 0, record.Value?.Length ?? 0, CollectionsMarshal.AsSpan(record.Headers));
+        if (_open.TryGetValue(partition, out var batch) && batch.Writer.UncompressedBytes + bytes > BatchBytes)
+        {
+            await SendAsync(producer, batch);
+            batch = null;
+        }
+
+        batch ??= Open(partition);
+        var timestampMs = record.TimestampMs >= 0 ? record.TimestampMs : client.Options.TimeProvider.GetUtcNow().ToUnixTimeMilliseconds();
+        batch.Writer.Append(timestampMs, record.Key, record.Value, CollectionsMarshal.AsSpan(record.Headers));
+        batch.Lines.Add(_report.Line);
+        if (batch.Writer.UncompressedBytes >= BatchBytes && !RefuseIfTooLarge(batch))
+        {
+            await SendAsync(producer, batch);
+        }
+    }
+
+    // A large record is alone in its batch. The topic's limit applies to that batch after compression.
+    private bool RefuseIfTooLarge(ProducerBatch batch)
+    {
+        var bytes = batch.Writer.RecordCount == 1 ? batch.Writer.Seal(0, 0, 0, isTransactional: false).Length : 0;
+        if (bytes <= _maxMessageBytes)
+        {
+            return false;
+        }
+
+        _report.Refuse($"the record takes {bytes} bytes, but max.message.bytes of topic {task.Topic} is {_maxMessageBytes} (MESSAGE_TOO_LARGE)");
+        _open.Remove(batch.Partition);
+        batch.Dispose();
+        return true;
+    }
+
+    private int PartitionOf(ParsedRecord record, int partitionCount)
+    {
+        var partition = record switch
+        {
+            { Partition: >= 0 } when task.KeepsPartitions => record.Partition,
+            _ when task.Partition >= 0 => task.Partition,
+            { Key: { } key } => Murmur2.PartitionOf(key.Span, partitionCount),
+            // Records of one partition stay together, and so keep their order.
+            { Partition: >= 0 } => record.Partition % partitionCount,
+            _ => _inTurn % partitionCount,
+        };
+        if (record.Partition >= 0 && record.Partition != partition)
+        {
+            _report.Note("records go to other partitions than they name; --keep-partitions keeps the numbers, in a topic with enough partitions");
+        }
+
+        return partition;
+    }
+
+    private ProducerBatch Open(int partition)
+    {
+        if (!_free.TryDequeue(out var batch))
+        {
+            batch = new ProducerBatch(_codec);
+        }
+
+        if (_open.Count == 0)
+        {
+            _oldestOpen = Stopwatch.GetTimestamp();
+        }
+
+        batch.Partition = partition;
+        _open.Add(partition, batch);
+        return batch;
+    }
+
+    private async ValueTask SendOpenAsync(RecordProducer producer)
+    {
+        foreach (var batch in _open.Values.ToArray())
+        {
+            await SendAsync(producer, batch);
+        }
+    }
+
+    // Ignore the caller's cancellation: lines that were read are written even after a stop.
+    private async ValueTask SendAsync(RecordProducer producer, ProducerBatch batch)
+    {
+        await producer.SendAsync(batch, CancellationToken.None);
+        _open.Remove(batch.Partition);
+        // Records without keys fill a batch of one partition, then one of the next.
+        _inTurn = (_inTurn + 1) % producer.PartitionCount;
+    }
+
+    private static string Records(long count) => count == 1 ? "1 record" : $"{count} records";
+
+    private void Recycle(ProducerBatch batch)
+    {
+        if (batch.IsLost)
+        {
+            _report.GiveUp(batch);
+        }
+
+        batch.IsInDoubt = false;
+        batch.Lines.Clear();
+        batch.Writer.Reset();
+        _free.Enqueue(batch);
+    }
+}

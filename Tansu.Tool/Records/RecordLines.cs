@@ -1,0 +1,140 @@
+using System.Text;
+using System.Text.Unicode;
+using Tansu.Codec.Records;
+using Tansu.CommandLine;
+using Tansu.Tool.Schemas;
+
+namespace Tansu.Tool.Records;
+
+/// <summary>Turns lines of text into records, by the flags of `tansu cat produce`.</summary>
+internal sealed class RecordLines
+{
+    private readonly byte[]? _separator;
+    private readonly byte[]? _key;
+    private readonly byte[]? _null;
+    private readonly RecordHeader[] _headers;
+    private readonly RecordJsonReader? _json;
+    private readonly RecordEncoder? _keys;
+    private readonly RecordEncoder? _values;
+    private readonly bool _isRaw;
+    private readonly Action<string> _onNotice;
+
+    /// <summary>Reads the flags.</summary>
+    /// <param name="task">The flags.</param>
+    /// <param name="onNotice">Gets a text for each line that may not be meant as it is read.</param>
+    /// <param name="keys">Encodes keys, if they have a subject.</param>
+    /// <param name="values">Encodes values, if they have a subject.</param>
+    public RecordLines(
+        ProduceTask task, Action<string> onNotice, RecordEncoder? keys = null, RecordEncoder? values = null)
+    {
+        (_keys, _values) = (keys, values);
+        _isRaw = task.IsRaw;
+        _onNotice = onNotice;
+        _separator = BytesOf(task.KeySeparator);
+        _key = BytesOf(task.Key);
+        _null = BytesOf(task.NullValue);
+        _headers = Array.ConvertAll(
+            task.Headers, header => new RecordHeader(Encoding.UTF8.GetBytes(header.Name), Encoding.UTF8.GetBytes(header.Value)));
+        _json = task.IsJson
+            ? new RecordJsonReader(new RecordTimes(task.IsRaw, onNotice)) { Keys = keys, Values = values }
+            : null;
+    }
+
+    private static ReadOnlySpan<byte> Mark => "\uFEFF"u8;
+
+    private static ReadOnlySpan<byte> Blanks => " \t"u8;
+
+    /// <summary>Reads a line.</summary>
+    /// <param name="line">The line, without its line feed.</param>
+    /// <param name="record">Gets the content of the line. Its bytes are valid as long as those of the line.</param>
+    /// <returns>False for a blank line that is no record.</returns>
+    /// <exception cref="FormatException">The line is malformed; the message gives the reason.</exception>
+    public bool Read(ReadOnlyMemory<byte> line, ParsedRecord record)
+    {
+        line = _isRaw ? line : Stripped(line);
+        var isJson = _json is not null || (_values is not null && _null is not []);
+        if (isJson ? line.Span.TrimStart(Blanks).IsEmpty : line.IsEmpty && _separator is not null && !_isRaw)
+        {
+            return false;
+        }
+
+        if (!_isRaw)
+        {
+            CheckText(line.Span);
+        }
+
+        record.Clear();
+        foreach (var header in _headers)
+        {
+            record.Headers.Add(header);
+        }
+
+        if (_json is not null)
+        {
+            _json.Read(line, record);
+            if (!_json.HasValue)
+            {
+                _onNotice("objects without a value are tombstones, which delete their key in a compacted topic; write \"value\":null if that is meant");
+            }
+
+            return true;
+        }
+
+        // A null array would convert to empty bytes instead of null.
+        record.Key = _key is null ? default(ReadOnlyMemory<byte>?) : _key;
+        record.Value = OrNull(_separator is null ? line : TakeKey(line, record));
+        record.Key = _keys is null ? record.Key : _keys.Encode(record.Key);
+        record.Value = _values is null ? record.Value : _values.Encode(record.Value);
+        _keys?.RemoveHeaders(record.Headers);
+        _values?.RemoveHeaders(record.Headers);
+        return true;
+    }
+
+    // Files that were joined have a byte-order mark each, so any line may begin with one.
+    private static ReadOnlyMemory<byte> Stripped(ReadOnlyMemory<byte> line) =>
+        (line.Span.StartsWith(Mark) ? line[Mark.Length..] : line).TrimEnd((byte)'\r');
+
+    // Only JSON is refused: a value may be any bytes, and many encodings look like Latin-1.
+    private void CheckText(ReadOnlySpan<byte> line)
+    {
+        const string latin1 = "not UTF-8, but perhaps Latin-1 (iconv -f latin1 -t utf-8 converts that)";
+        const string kept = "; the bytes are written as they are";
+        if (!Utf8.IsValid(line))
+        {
+            _onNotice(_json is null ? latin1 + kept : throw new FormatException(latin1));
+        }
+        else if (line.Contains((byte)0))
+        {
+            _onNotice("zero bytes, perhaps of UTF-16 (iconv -f utf-16le -t utf-8 converts that)");
+        }
+        else if (line.Contains((byte)'\r'))
+        {
+            _onNotice(@"a \r alone does not end a line (tr '\r' '\n' converts that)");
+        }
+        else if (line.IsEmpty && _null is not [])
+        {
+            _onNotice("empty lines are written as records with an empty value (grep . leaves them out)");
+        }
+    }
+
+    // Returns the rest of the line.
+    private ReadOnlyMemory<byte> TakeKey(ReadOnlyMemory<byte> line, ParsedRecord record)
+    {
+        var isRun = !_isRaw && _separator is [(byte)' '];
+        line = isRun ? line.TrimStart(Blanks) : line;
+        var at = isRun ? line.Span.IndexOfAny(Blanks) : line.Span.IndexOf(_separator);
+        if (at < 0)
+        {
+            _onNotice("lines without the --key-separator are written without a key");
+            return line;
+        }
+
+        record.Key = OrNull(line[..at]);
+        return isRun ? line[at..].TrimStart(Blanks) : line[(at + _separator!.Length)..];
+    }
+
+    private ReadOnlyMemory<byte>? OrNull(ReadOnlyMemory<byte> bytes) =>
+        _null is not null && bytes.Span.SequenceEqual(_null) ? default(ReadOnlyMemory<byte>?) : bytes;
+
+    private static byte[]? BytesOf(string? text) => text is null ? null : Encoding.UTF8.GetBytes(text);
+}

@@ -1,0 +1,76 @@
+using System.Text.Json;
+using Tansu.Client;
+using Tansu.Codec.Records;
+using Tansu.CommandLine;
+using Tansu.Schemas;
+using Tansu.Tool.Connecting;
+
+namespace Tansu.Tool.Schemas;
+
+/// <summary>Turns the JSON of keys or of values into Confluent's framing, by the latest schema of a subject.</summary>
+internal sealed class RecordEncoder(string subject, int id, Schema schema, bool isKey)
+{
+    // A schema decides how deep its data may be. A union or a list adds levels to their JSON.
+    private static readonly JsonDocumentOptions Deep = new() { MaxDepth = 4 * Schema.MaxDepth };
+
+    /// <summary>Fetches the schemas of the subjects that a task names.</summary>
+    /// <exception cref="KafkaClientException">The registry fails, or lacks a subject.</exception>
+    public static async Task<(RecordEncoder? Keys, RecordEncoder? Values)> OpenAsync(
+        ClientSettings settings, ProduceTask task, CancellationToken cancellationToken)
+    {
+        using var registry = task is { KeySubject: null, ValueSubject: null } ? null : Registries.ClientOf(settings);
+        return (await OpenAsync(task.KeySubject, isKey: true), await OpenAsync(task.ValueSubject, isKey: false));
+
+        async Task<RecordEncoder?> OpenAsync(string? subject, bool isKey)
+        {
+            if (subject is null)
+            {
+                return null;
+            }
+
+            var latest = await registry!.SearchAsync(
+                subject, RegistryClient.Latest, withDeleted: false, cancellationToken)
+                ?? throw ClientProtection.Refuse(
+                    $"the registry at {registry.Address} has no subject {subject}: see `tansu schema register --help`");
+            try
+            {
+                var references = await registry.ReferencesAsync(latest, cancellationToken);
+                return new(subject, latest.Id, Schema.Parse(latest.Format, latest.Text, references), isKey);
+            }
+            catch (SchemaException invalid)
+            {
+                throw ClientProtection.Refuse(
+                    $"the schema of subject {subject} is invalid: {invalid.Message}", invalid);
+            }
+        }
+    }
+
+    /// <summary>Encodes a key or value. Null stays null, so that tombstones need no schema.</summary>
+    /// <exception cref="FormatException">The text is no JSON, or does not fit the schema.</exception>
+    public ReadOnlyMemory<byte>? Encode(ReadOnlyMemory<byte>? json)
+    {
+        if (json is not { } text)
+        {
+            return null;
+        }
+
+        var part = isKey ? "key" : "value";
+        try
+        {
+            using var document = JsonDocument.Parse(text, Deep);
+            return Framing.Write(id, schema.Encode(document.RootElement, isFramed: true));
+        }
+        catch (JsonException malformed)
+        {
+            throw new FormatException($"the {part} is not JSON, in which a string needs quotes", malformed);
+        }
+        catch (SchemaException misfit)
+        {
+            throw new FormatException($"the {part} does not fit subject {subject}: {misfit.Message}", misfit);
+        }
+    }
+
+    /// <summary>Removes headers that name a schema, since consumers prefer those to the id in the payload.</summary>
+    public void RemoveHeaders(List<RecordHeader> headers) =>
+        headers.RemoveAll(header => header.Key.Span.SequenceEqual(Framing.HeaderKey(isKey)));
+}

@@ -1,0 +1,201 @@
+using System.Diagnostics;
+using System.Text.Json;
+using Tansu.Adapters.Stores;
+using Tansu.CommandLine;
+using Tansu.Engine.Checking;
+using Tansu.Engine.Restoring;
+using Tansu.Tool.Terminal;
+using static Tansu.Tool.Terminal.HistoryText;
+using static Tansu.Tool.Terminal.ValueText;
+
+namespace Tansu.Tool.Stores;
+
+/// <summary>Runs `tansu restore` and `tansu fork`: shows the plan, makes the copy, and checks a restore.</summary>
+internal sealed class CopyCommand(ClusterCopyTask task, CommandOutput output)
+{
+    private readonly Lock _gate = new();
+    private readonly Stopwatch _copying = new();
+    private double _toldAtSeconds;
+    private long _copiedBytes;
+    private CopyPlan? _plan;
+    private string? _clusterId;
+    private Guid? _forkId;
+    private long? _checkedBytes;
+
+    private bool IsFork => task.ForkKeptMs is not null;
+
+    /// <summary>Runs the task, and reports its failures.</summary>
+    /// <param name="agreesAsync">Tells whether to carry out the plan that was shown.</param>
+    /// <param name="stop">Ends the command early.</param>
+    public async Task RunAsync(Func<Task<bool>> agreesAsync, CancellationToken stop)
+    {
+        string? problem = null;
+        try
+        {
+            RequireApart(task.SourceUrl, "the source");
+            RequireApart(task.SourceDataUrl, "the source's data store");
+            var request = MakeRequest(stop);
+            await CopyAsync(request, agreesAsync, stop);
+            if (_clusterId is not null)
+            {
+                await (request.Checker is { } checker ? CheckAsync(checker, stop) : Task.CompletedTask);
+                ShowNextSteps(_plan!);
+            }
+        }
+        catch (Exception failure) when (StoreCommand.ProblemOf(failure, stop) is { } known)
+        {
+            problem = failure is not OperationCanceledException ? known
+                : _clusterId is not null ? "stopped: the copy is complete, but not checked"
+                : !_copying.IsRunning ? "stopped: nothing was changed"
+                : IsFork ? "stopped: empty the target before you fork again"
+                : "stopped: the same command goes on from here";
+            output.Fail(problem);
+        }
+
+        output.Document(json => Write(json, problem));
+    }
+
+    /// <summary>Refuses a target whose names would mix with those of another store.</summary>
+    private void RequireApart(string? url, string name)
+    {
+        static string PlaceOf(string url) => StoreUrl.ToKeep(url).TrimEnd('/') + "/";
+        var (place, target) = (url is null ? null : PlaceOf(url), PlaceOf(task.CopyUrl));
+        var relation = place is null ? null
+            : place == target ? "is"
+            : target.StartsWith(place, StringComparison.Ordinal) ? "lies inside"
+            : place.StartsWith(target, StringComparison.Ordinal) ? "contains"
+            : null;
+        if (relation is not null)
+        {
+            throw new RestoreException($"the target {relation} {name}, {place!.TrimEnd('/')}. Name a place beside it.");
+        }
+    }
+
+    private CopyRequest MakeRequest(CancellationToken stop)
+    {
+        var (clock, trouble) = (TimeProvider.System, new TroubleNotice(output.Notice, TimeProvider.System));
+        var remote = Array.Find(
+            [task.SourceUrl, task.SourceDataUrl], url => url is not null && StoreUrl.DirectoryOf(url) is null);
+        var patience = StoreUrl.PatienceWith(remote ?? task.CopyUrl, StorePatience.OfCommand, trouble.Tell, clock);
+        var checker = new StoreChecker(options => StoreUrl.OpenAsync(task.CopyUrl, options, stop), patience)
+        {
+            OnProgress = CheckCommand.Progress(output),
+        };
+        return new CopyRequest(task.SourceUrl, task.CopyUrl)
+        {
+            FromDataUrl = task.SourceDataUrl,
+            MomentMs = task.CopiedTime is PastTime.TimeAgo { milliseconds: 0 } ? null : task.CopiedTime.MomentMs(clock),
+            IsFork = IsFork,
+            ForkLife = task.ForkKeptMs is { } keptMs ? TimeSpan.FromMilliseconds(keptMs) : null,
+            Patience = patience,
+            Checker = task.ChecksCopy ? checker : null,
+            OnCopied = CountCopied,
+            OnNotice = output.Notice,
+        };
+    }
+
+    private async Task CopyAsync(CopyRequest request, Func<Task<bool>> agreesAsync, CancellationToken stop)
+    {
+        await using var copy = await PlanAsync(request, stop);
+        var plan = _plan = copy.Plan;
+        output.Line(
+            $"The plan: {(IsFork ? "fork" : "restore")} {plan.From}, as of {Moment(plan.MomentMs)}, into {plan.To}");
+        output.Line($"  topics {plan.Topics}, groups {plan.Groups}, users {plan.Users}, schemas {plan.Schemas}, "
+            + $"size {SizeOf(plan.RecordBytes)}, to copy {SizeOf(plan.BytesToCopy)}");
+        if (task.ForkKeptMs is { } keptMs)
+        {
+            output.Line($"  the parent keeps these records for {Length(keptMs)}, and then the fork ends");
+        }
+
+        if (plan.IsSecuredSince)
+        {
+            output.Line("  the source was secured after that moment, so the copy gets the users and ACLs of today");
+        }
+
+        if (plan.ReplacedMomentMs is { } replacedMs)
+        {
+            output.Line($"  this replaces the copy as of {Moment(replacedMs)}, which is lost");
+        }
+
+        if (await agreesAsync())
+        {
+            _copying.Start();
+            _clusterId = await copy.RunAsync(stop);
+            _forkId = IsFork ? copy.ForkId : null;
+            output.Line(
+                $"Made cluster {_clusterId}: {SizeOf(_copiedBytes)} copied in {_copying.Elapsed.TotalSeconds:F1} s.");
+        }
+    }
+
+    private async Task<ClusterCopy> PlanAsync(CopyRequest request, CancellationToken stop)
+    {
+        var (planning, tell) = (ClusterCopy.PlanAsync(request, stop), Progress(output));
+        while (await Task.WhenAny(planning, Task.Delay(TimeSpan.FromSeconds(1), CancellationToken.None)) != planning)
+        {
+            tell("making the plan");
+        }
+
+        return await planning;
+    }
+
+    private void CountCopied(long bytes)
+    {
+        lock (_gate)
+        {
+            _copiedBytes += bytes;
+            if (_copying.Elapsed.TotalSeconds is var seconds && seconds >= _toldAtSeconds + 1 && _copiedBytes > 0)
+            {
+                _toldAtSeconds = seconds;
+                var share = Math.Min(1, (double)_copiedBytes / _plan!.BytesToCopy);
+                output.Notice($"copying: {ValueText.Progress(share, _copiedBytes, seconds)}");
+            }
+        }
+    }
+
+    private async Task CheckAsync(StoreChecker checker, CancellationToken stop)
+    {
+        var findings = await checker.CheckAsync(stop);
+        _checkedBytes = checker.CheckedBytes;
+        CheckCommand.Show(checker, findings, output);
+        if (findings.Count > 0)
+        {
+            throw new RestoreException(
+                "the copy has damage. Run `tansu check` on the source: if that is sound, restore into an empty place.");
+        }
+    }
+
+    private void ShowNextSteps(CopyPlan plan)
+    {
+        output.Line(IsFork
+            ? $"When you are done, run `tansu fork release {Quoted(StoreUrl.ToKeep(task.SourceUrl))} {_forkId}`."
+            : "As a backup, the same command renews the copy, until a broker has started on it.");
+        var password = plan.To.StartsWith("postgres", StringComparison.Ordinal) ? ", with PGPASSWORD set" : "";
+        output.Line($"Start a broker on it{password}. Beside another broker, give it its own --listener-url:");
+        output.Line($"  tansu --storage-engine {Quoted(plan.To)}");
+
+        static string Quoted(string url) =>
+            url.All(static one => char.IsAsciiLetterOrDigit(one) || "/:._-@%".Contains(one))
+            ? url
+            : $"'{url.Replace("'", "%27", StringComparison.Ordinal)}'";
+    }
+
+    private void Write(Utf8JsonWriter json, string? problem)
+    {
+        json.WriteBoolean("executed", _clusterId is not null);
+        json.WriteString("from", _plan?.From);
+        json.WriteString("to", _plan?.To);
+        json.WriteNumberOrNull("momentMs", _plan?.MomentMs);
+        json.WriteNumberOrNull("replacedMomentMs", _plan?.ReplacedMomentMs);
+        json.WriteNumberOrNull("topics", _plan?.Topics);
+        json.WriteNumberOrNull("groups", _plan?.Groups);
+        json.WriteNumberOrNull("users", _plan?.Users);
+        json.WriteNumberOrNull("schemas", _plan?.Schemas);
+        json.WriteNumberOrNull("bytes", _plan?.RecordBytes);
+        json.WriteNumberOrNull("bytesToCopy", _plan?.BytesToCopy);
+        json.WriteNumber("copiedBytes", _copiedBytes);
+        json.WriteNumberOrNull("checkedBytes", _checkedBytes);
+        json.WriteString("clusterId", _clusterId);
+        json.WriteString("forkId", _forkId?.ToString());
+        json.WriteString("problem", problem);
+    }
+}

@@ -1,0 +1,90 @@
+using System.Text.Encodings.Web;
+using System.Text.Json;
+
+namespace Tansu.Tool.Terminal;
+
+/// <summary>
+/// The output of a command: tables or a JSON document to standard output, and a line for each failure to standard
+/// error. Control characters are escaped, so callers pass names from clients as they are.
+/// </summary>
+internal sealed class CommandOutput(TextWriter output, TextWriter errors, bool json)
+{
+    private static readonly JsonWriterOptions Readable = new()
+    {
+        Indented = true,
+        NewLine = "\n",
+        // The output goes to a terminal or a program, never into a web page.
+        Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping,
+    };
+
+    private readonly Lock _noticing = new();
+
+    /// <summary>Whether the output is JSON.</summary>
+    public bool IsJson => json;
+
+    /// <summary>An open object that gets the document's properties; null to print the document.</summary>
+    public Utf8JsonWriter? Into { get; init; }
+
+    /// <summary>Whether any failure was reported.</summary>
+    public bool HasFailed { get; private set; }
+
+    /// <summary>Reports a failure.</summary>
+    /// <param name="what">The failure and its reason.</param>
+    /// <param name="hint">A further sentence, with a blank before it.</param>
+    public void Fail(string what, string hint = "")
+    {
+        HasFailed = true;
+        Notice($"{what.ReplaceLineEndings(" ")}{(hint.Length > 0 ? "." : "")}{hint}");
+    }
+
+    /// <summary>Writes a line that is no failure to standard error. Safe for several threads.</summary>
+    public void Notice(string text)
+    {
+        lock (_noticing)
+        {
+            WriteLine(errors, $"tansu: {text}");
+        }
+    }
+
+    /// <summary>Writes a line for people. Does nothing for JSON output.</summary>
+    public void Line(string text = "")
+    {
+        if (!json)
+        {
+            WriteLine(output, text);
+        }
+    }
+
+    /// <summary>Writes text that has its line ends already.</summary>
+    public void Verbatim(string? text) => output.Write(ControlCharacters.EscapeLines(text ?? ""));
+
+    /// <summary>Writes a table for people. Does nothing for JSON output, or if the table has no rows.</summary>
+    public void Table(TextTable table)
+    {
+        if (!json && !table.IsEmpty)
+        {
+            output.Write(table.ToString());
+        }
+    }
+
+    /// <summary>Writes the JSON document, an object. Does nothing for text output.</summary>
+    /// <param name="write">Writes the object's properties.</param>
+    public void Document(Action<Utf8JsonWriter> write)
+    {
+        if (!json)
+        {
+            return;
+        }
+
+        if (Into is not null)
+        {
+            write(Into);
+            return;
+        }
+
+        Verbatim(JsonShapes.TextOf(write, Readable) + "\n");
+    }
+
+    private static void WriteLine(TextWriter writer, string line) =>
+        writer.WriteLine(ControlCharacters.EscapeLine(line));
+}

@@ -1,0 +1,49 @@
+using System.Buffers;
+using System.Globalization;
+using System.Text;
+
+namespace Tansu.Tool.Terminal;
+
+/// <summary>
+/// Escapes the characters with which text from a client could begin a line, command a terminal or reorder a line.
+/// Each becomes <c>\u</c> and four hexadecimal digits, which means the same character in a JSON string. Escaped text
+/// does not change when it is escaped again.
+/// </summary>
+internal static class ControlCharacters
+{
+    /// <summary>Unicode's line and paragraph separators, and all characters with the property Bidi_Control.</summary>
+    private const string OfUnicode =
+        "\u2028\u2029\u061c\u200e\u200f\u202a\u202b\u202c\u202d\u202e\u2066\u2067\u2068\u2069";
+
+    private static readonly SearchValues<char> All = SearchValues.Create(
+        [.. Enumerable.Range(0, 0xa0).Select(static code => (char)code).Where(char.IsControl), .. OfUnicode]);
+
+    /// <summary>Escapes all of them, so that the text stays on its line.</summary>
+    public static string EscapeLine(string text) => Escape(text, kept: "");
+
+    /// <summary>Escapes all but line feeds and tabs, for text that may have several lines.</summary>
+    public static string EscapeLines(string text) => Escape(text, kept: "\n\t");
+
+    private static string Escape(string text, string kept)
+    {
+        if (!text.AsSpan().ContainsAny(All))
+        {
+            return text;
+        }
+
+        var escaped = new StringBuilder();
+        foreach (var character in text)
+        {
+            if (All.Contains(character) && !kept.Contains(character, StringComparison.Ordinal))
+            {
+                escaped.Append(CultureInfo.InvariantCulture, $"\\u{(int)character:x4}");
+            }
+            else
+            {
+                escaped.Append(character);
+            }
+        }
+
+        return escaped.ToString();
+    }
+}

@@ -1,0 +1,62 @@
+using System.Globalization;
+using System.Text;
+
+namespace Tansu.Tool.Terminal;
+
+/// <summary>A table for people, with headings and rows. Columns are as wide as their longest cell.</summary>
+/// <param name="headings">
+/// The heading of each column. Columns in which all cells are numbers are aligned to the right.
+/// </param>
+internal sealed class TextTable(params string[] headings)
+{
+    private const string Gap = "  ";
+    private const string Nothing = "-";
+
+    private readonly List<string[]> _rows = [];
+
+    /// <summary>Whether there are no rows.</summary>
+    public bool IsEmpty => _rows.Count == 0;
+
+    /// <summary>Adds a row with a cell for each heading. Null and empty cells are shown as `-`.</summary>
+    public void Add(params string?[] cells)
+    {
+        ArgumentOutOfRangeException.ThrowIfNotEqual(cells.Length, headings.Length);
+        _rows.Add(Array.ConvertAll(cells, cell =>
+            string.IsNullOrEmpty(cell) ? Nothing : ControlCharacters.EscapeLine(cell)));
+    }
+
+    /// <summary>Formats the table. Each line ends with a line break and has no blanks before it.</summary>
+    public override string ToString()
+    {
+        var widths = new int[headings.Length];
+        var isNumeric = new bool[headings.Length];
+        for (var column = 0; column < headings.Length; column++)
+        {
+            widths[column] = headings[column].Length;
+            foreach (var row in _rows)
+            {
+                widths[column] = Math.Max(widths[column], row[column].Length);
+            }
+
+            isNumeric[column] = _rows.TrueForAll(row => IsNumber(row[column])) && _rows.Exists(row => row[column] != Nothing);
+        }
+
+        var text = new StringBuilder();
+        Append(headings);
+        _rows.ForEach(Append);
+        return text.ToString();
+
+        void Append(string[] row)
+        {
+            var line = new StringBuilder();
+            for (var column = 0; column < row.Length; column++)
+            {
+                line.Append(isNumeric[column] ? row[column].PadLeft(widths[column]) : row[column].PadRight(widths[column])).Append(Gap);
+            }
+
+            text.Append(line.ToString().TrimEnd()).Append('\n');
+        }
+    }
+
+    private static bool IsNumber(string cell) => cell == Nothing || long.TryParse(cell, CultureInfo.InvariantCulture, out _);
+}
