@@ -1,3 +1,4 @@
+using Microsoft.FSharp.Core;
 using Tansu.Adapters.Memory;
 using Tansu.Adapters.Stores;
 using Tansu.Codec.Records;
@@ -8,6 +9,17 @@ using Tansu.Log;
 namespace Tansu.Engine.Compaction;
 
 using ShardReplica = Replica<ShardState, ShardCommand, ShardEvent, ShardReply>;
+
+/// <summary>The parts of a shard that all its passes use. The constructor of a compactor describes them.</summary>
+internal sealed record CompactedShard(
+    ShardReplica Replica,
+    RecordsReader Reader,
+    IEventLog Log,
+    IBlobStore Blobs,
+    Func<TopicId, FSharpValueOption<Cleanup>> CleanupOf,
+    CompactionClaim Claim,
+    SegmentNames Names,
+    MergeMemory Memory);
 
 /// <summary>
 /// Shared state of one compaction pass: the shard, its readers and writers, and counts. Jobs that run side by side may
@@ -22,54 +34,57 @@ internal sealed class CompactionScope : IDisposable
     private const long FirstPatienceMs = 1000;
 
     private readonly Lock _lock = new();
-    private readonly MergeMemory _memory;
-    private readonly CompactorOptions _options;
+    private readonly CompactedShard _shard;
+    private readonly Func<Task>? _giveWay;
     private long _namedAtMs = long.MaxValue;
     private long _movedBytes;
 
     public CompactionScope(
-        ShardReplica replica,
-        RecordsReader reader,
-        IEventLog log,
-        IBlobStore blobs,
-        SegmentNames names,
-        MergeMemory memory,
-        CompactorOptions options)
+        CompactedShard shard, CompactorOptions options, Func<Task>? giveWay, CancellationToken cancellationToken)
     {
-        _memory = memory;
-        Memory = memory.Enter();
-        _options = options;
-        Replica = replica;
-        Reader = reader;
-        Blobs = blobs;
-        Names = names;
-        Loader = new ChunkLoader(log, blobs, reader, Memory, options.ParallelReads, options.MemoryBytes);
-        Writer = new SegmentWriter(blobs, names, options.Limits);
+        (_shard, Options, _giveWay, Token) = (shard, options, giveWay, cancellationToken);
+        Memory = shard.Memory.Enter();
+        Guard = new StepGuard(this);
+        Loader = new ChunkLoader(Log, Blobs, Reader, Memory, options.ParallelReads, options.MemoryBytes);
+        Writer = new SegmentWriter(Blobs, Names, options.Limits);
     }
 
     /// <summary>Memory for records, which is reused during the pass.</summary>
     public NativeBlocks Memory { get; }
 
-    public ShardReplica Replica { get; }
+    public ShardReplica Replica => _shard.Replica;
 
-    public RecordsReader Reader { get; }
+    public RecordsReader Reader => _shard.Reader;
 
-    public IBlobStore Blobs { get; }
+    public IEventLog Log => _shard.Log;
 
-    public SegmentNames Names { get; }
+    public IBlobStore Blobs => _shard.Blobs;
 
-    public CompactionLimits Limits => _options.Limits;
+    public CompactionClaim Claim => _shard.Claim;
+
+    public SegmentNames Names => _shard.Names;
+
+    public CompactorOptions Options { get; }
+
+    /// <summary>Abandons the pass.</summary>
+    public CancellationToken Token { get; }
+
+    public StepGuard Guard { get; }
 
     public ChunkLoader Loader { get; }
 
     public SegmentWriter Writer { get; }
 
+    /// <summary>Whether the gathered batches should be uploaded, since they wait in the heap.</summary>
+    public bool IsSegmentFull => Writer.Length >= Options.MemoryBytes / 4;
+
     public ShardState State => Replica.Current.State;
 
-    public CompactionCounts Counts { get; private set; }
+    public DateTimeOffset Now => Options.TimeProvider.GetUtcNow();
 
-    /// <summary>The number of reads that have failed in this pass.</summary>
-    public int FailedReads { get; set; }
+    public long NowMs => Now.ToUnixTimeMilliseconds();
+
+    public CompactionCounts Counts { get; private set; }
 
     /// <summary>The time for which this pass may still rest between its jobs.</summary>
     public TimeSpan RestLeft { get; set; }
@@ -86,7 +101,29 @@ internal sealed class CompactionScope : IDisposable
     public Func<bool>? MayDrop { get; set; }
 
     /// <summary>Frees the memory.</summary>
-    public void Dispose() => _memory.Leave();
+    public void Dispose() => _shard.Memory.Leave();
+
+    public Partition PartitionOf(TopicPartition key) => Shard.partition(key, State);
+
+    /// <summary>The present settings of the topics, for a new plan.</summary>
+    public Cleanups Cleanups() => new(_shard.CleanupOf);
+
+    /// <summary>The state without the chunks that expire too soon to be worth rewriting.</summary>
+    public ShardState LastingState() => Options.NoGainWithin > TimeSpan.Zero
+        ? ExpiryPlan.withoutExpiring(Cleanups(), NowMs, (long)Options.NoGainWithin.TotalMilliseconds, State)
+        : State;
+
+    /// <summary>Lets more urgent compaction run, between the parts of a step that may take long.</summary>
+    public Task GiveWayAsync() => _giveWay?.Invoke() ?? Task.CompletedTask;
+
+    /// <summary>Reads a chunk into this memory, or for null into an array of its own.</summary>
+    /// <exception cref="RecordFormatException">The records are damaged.</exception>
+    public async ValueTask<ReadOnlyMemory<byte>> LoadAsync(Chunk chunk, ScratchMemory? memory)
+    {
+        var loaded = (await Loader.LoadAsync([chunk], memory, Token))[0];
+        ChunkLoader.Check(loaded);
+        return loaded.Bytes;
+    }
 
     /// <summary>Adds to the counts of the pass.</summary>
     public void Count(CompactionCounts more)
@@ -99,7 +136,7 @@ internal sealed class CompactionScope : IDisposable
     }
 
     /// <summary>Uploads the gathered batches as a segment. The next replacement of chunks refers to it.</summary>
-    public async ValueTask PutSegmentAsync(CancellationToken cancellationToken)
+    public async ValueTask PutSegmentAsync()
     {
         if (Writer.Length == 0)
         {
@@ -108,16 +145,16 @@ internal sealed class CompactionScope : IDisposable
 
         Count(new CompactionCounts { ObjectsWritten = 1, WrittenBytes = Writer.Length });
         _namedAtMs = Math.Min(_namedAtMs, Writer.NamedAtMs);
-        await Writer.PutAsync(cancellationToken);
+        await Writer.PutAsync(Token);
     }
 
     /// <summary>Uploads the segment of a job. Other jobs may go first, unless producers wait for merging.</summary>
-    public Task PutInTurnAsync(SegmentWriter writer, CancellationToken cancellationToken) => _options.IsUrgent()
-        ? writer.PutAsync(cancellationToken).AsTask()
-        : _memory.Uploads.RunAsync(writer.Length, _options.TimeProvider, () => writer.PutAsync(cancellationToken));
+    public Task PutInTurnAsync(SegmentWriter writer) => Options.IsUrgent()
+        ? writer.PutAsync(Token).AsTask()
+        : _shard.Memory.Uploads.RunAsync(writer.Length, Options.TimeProvider, () => writer.PutAsync(Token));
 
     /// <summary>Uploads index pages, end to end, as one object.</summary>
-    public async ValueTask PutPagesAsync(string name, long namedAtMs, List<byte[]> pages, CancellationToken cancellationToken)
+    public async ValueTask PutPagesAsync(string name, long namedAtMs, List<byte[]> pages)
     {
         var slices = new ReadOnlyMemory<byte>[pages.Count];
         long length = 0;
@@ -129,7 +166,7 @@ internal sealed class CompactionScope : IDisposable
 
         Count(new CompactionCounts { ObjectsWritten = 1, WrittenBytes = length });
         _namedAtMs = Math.Min(_namedAtMs, namedAtMs);
-        await Blobs.PutAsync(name, Sequences.Of(slices), cancellationToken);
+        await Blobs.PutAsync(name, Sequences.Of(slices), Token);
     }
 
     /// <summary>
@@ -155,7 +192,7 @@ internal sealed class CompactionScope : IDisposable
             }
         }
 
-        if (Interlocked.Add(ref _movedBytes, movedBytes) >= _options.SnapshotAfterBytes)
+        if (Interlocked.Add(ref _movedBytes, movedBytes) >= Options.SnapshotAfterBytes)
         {
             Interlocked.Exchange(ref _movedBytes, 0);
             Replica.WantSnapshot();
@@ -189,7 +226,7 @@ internal sealed class CompactionScope : IDisposable
     /// <summary>
     /// Reports damaged records of a partition. They stay as they are, so that somebody can repair the store.
     /// </summary>
-    public void TellDamaged(TopicPartition partition, RecordFormatException damaged) => _options.OnNotice?.Invoke(
+    public void TellDamaged(TopicPartition partition, RecordFormatException damaged) => Options.OnNotice?.Invoke(
         $"partition {partition.Partition} of topic {partition.TopicId.Value}: {damaged.Message}; it is not compacted");
 
     /// <summary>
@@ -205,7 +242,7 @@ internal sealed class CompactionScope : IDisposable
         for (var patienceMs = FirstPatienceMs; ; patienceMs = Math.Min(patienceMs * 4, long.MaxValue / 8))
         {
             var (epoch, untilMs) = (State.RetentionEpoch, Replica.NowMs + patienceMs);
-            await _options.CatchUpSettingsAsync();
+            await Options.CatchUpSettingsAsync();
             var reply = allowed() is { } command
                 ? await SubmitAsync(ShardCommand.NewDestroy(epoch, untilMs, command))
                 : null;
@@ -217,5 +254,6 @@ internal sealed class CompactionScope : IDisposable
     }
 
     /// <exception cref="TimeoutException">The store does not answer in time.</exception>
-    public Task<ShardReply> SubmitAsync(ShardCommand command) => Replica.SubmitAsync(command, Payload.None, _options.StoreTimeout);
+    public Task<ShardReply> SubmitAsync(ShardCommand command) =>
+        Replica.SubmitAsync(command, Payload.None, Options.StoreTimeout);
 }

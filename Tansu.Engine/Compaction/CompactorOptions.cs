@@ -101,4 +101,7 @@ public sealed record CompactorOptions
     /// Receives one line about each thing that an operator should look at, such as damaged records. Must not throw.
     /// </summary>
     public Action<string>? OnNotice { get; init; }
+
+    /// <summary>The most bytes of records in one job of merging.</summary>
+    internal long JobBytes => MemoryBytes / 2;
 }

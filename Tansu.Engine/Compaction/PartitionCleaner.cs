@@ -9,17 +9,15 @@ namespace Tansu.Engine.Compaction;
 /// fit into memory, the next call does the rest.
 /// </summary>
 /// <param name="scope">The pass.</param>
-/// <param name="options">The memory and the clock.</param>
-/// <param name="isAllowed">Says whether a topic's present settings allow all that the given ones do.</param>
-internal sealed class PartitionCleaner(
-    CompactionScope scope, CompactorOptions options, Func<TopicId, Cleanup, bool> isAllowed)
+/// <param name="planned">The settings by which the partitions were chosen.</param>
+internal sealed class PartitionCleaner(CompactionScope scope, Cleanups planned)
 {
     private readonly BatchCleaner _cleaner = new();
 
     /// <summary>Allocated only when a partition is compacted by key.</summary>
-    private readonly Lazy<KeyOffsets> _keys = new(() => new KeyOffsets(options.MemoryBytes / 2));
+    private readonly Lazy<KeyOffsets> _keys = new(() => new KeyOffsets(scope.Options.MemoryBytes / 2));
 
-    private readonly PageRewriter _pages = new(scope, options.MemoryBytes / 4);
+    private readonly PageRewriter _pages = new(scope);
 
     /// <summary>
     /// The earliest time at which a tombstone that the last pass has kept may go, in milliseconds since 1970.
@@ -28,12 +26,12 @@ internal sealed class PartitionCleaner(
 
     /// <summary>Runs one pass over a partition; false if it or its settings have changed meanwhile.</summary>
     /// <exception cref="RecordFormatException">The partition's records are damaged.</exception>
-    public async Task<bool> CleanAsync(Cleaning cleaning, Cleanup cleanup, CancellationToken cancellationToken)
+    public async Task<bool> CleanAsync(Cleaning cleaning)
     {
-        scope.MayDrop = () => isAllowed(cleaning.Partition.TopicId, cleanup);
+        scope.MayDrop = () => planned.StillAllow(cleaning.Partition.TopicId);
         try
         {
-            return await DropAsync(cleaning, cleanup, cancellationToken);
+            return await DropAsync(cleaning, planned.Invoke(cleaning.Partition.TopicId).Value);
         }
         finally
         {
@@ -41,11 +39,11 @@ internal sealed class PartitionCleaner(
         }
     }
 
-    private async Task<bool> DropAsync(Cleaning cleaning, Cleanup cleanup, CancellationToken cancellationToken)
+    private async Task<bool> DropAsync(Cleaning cleaning, Cleanup cleanup)
     {
         var rule = new CleaningRule
         {
-            NowMs = options.TimeProvider.GetUtcNow().ToUnixTimeMilliseconds(),
+            NowMs = scope.NowMs,
             DeleteRetentionMs = cleanup.DeleteRetentionMs,
             FirstDirtyOffset = cleaning.DirtyFromOffset,
             EndOffset = cleaning.EndOffset,
@@ -53,22 +51,22 @@ internal sealed class PartitionCleaner(
             IsAborted = new AbortedRanges(cleaning.Aborted).Contains,
         };
         NextHorizonMs = long.MaxValue;
-        var endOffset = await IndexAsync(cleaning, rule, cancellationToken);
+        var endOffset = await IndexAsync(cleaning, rule);
 
         // Markers of ended transactions can go as soon as the records that they abort are gone.
         rule = rule with { EndOffset = endOffset, DropsControlBatch = header => header.BaseOffset < endOffset };
-        Task<Chunk[]?> Rewrite(Chunk chunk) => RewriteAsync(chunk, rule, cancellationToken);
+        Task<Chunk[]?> Rewrite(Chunk chunk) => RewriteAsync(chunk, rule);
         var markersBelow = MarkersRemovedBelow(rule);
-        var pages = scope.Reader.WalkAsync(cleaning.Pages, page => page.BaseOffset < endOffset, cancellationToken);
+        var pages = scope.Reader.WalkAsync(cleaning.Pages, page => page.BaseOffset < endOffset, scope.Token);
         await foreach (var page in pages)
         {
-            if (!await _pages.RewriteAsync(cleaning.Partition, page, Rewrite, markersBelow, cancellationToken))
+            if (!await _pages.RewriteAsync(cleaning.Partition, page, Rewrite, markersBelow))
             {
                 return false;
             }
         }
 
-        if (!await CleanChunksAsync(cleaning, rule, cancellationToken))
+        if (!await CleanChunksAsync(cleaning, rule))
         {
             return false;
         }
@@ -80,25 +78,25 @@ internal sealed class PartitionCleaner(
     /// <summary>
     /// Indexes the keys of new records until memory is full. Returns the end (exclusive) of the indexed part.
     /// </summary>
-    private async Task<long> IndexAsync(Cleaning cleaning, CleaningRule rule, CancellationToken cancellationToken)
+    private async Task<long> IndexAsync(Cleaning cleaning, CleaningRule rule)
     {
         _keys.Value.Clear();
         bool IsDirty(IndexPage page) => page.LastOffset >= cleaning.DirtyFromOffset;
-        await foreach (var page in scope.Reader.WalkAsync(cleaning.Pages, IsDirty, cancellationToken))
+        await foreach (var page in scope.Reader.WalkAsync(cleaning.Pages, IsDirty, scope.Token))
         {
-            if (await IndexAsync(await scope.Reader.ListAsync(page, cancellationToken), rule, cancellationToken) is { } full)
+            if (await IndexAsync(await scope.Reader.ListAsync(page, scope.Token), rule) is { } full)
             {
                 return full;
             }
         }
 
-        return await IndexAsync(cleaning.Chunks, rule, cancellationToken) ?? cleaning.EndOffset;
+        return await IndexAsync(cleaning.Chunks, rule) ?? cleaning.EndOffset;
     }
 
     /// <summary>
     /// Indexes the keys of chunks. Returns the offset where the map was full; null if all keys fitted.
     /// </summary>
-    private async Task<long?> IndexAsync(IEnumerable<Chunk> chunks, CleaningRule rule, CancellationToken cancellationToken)
+    private async Task<long?> IndexAsync(IEnumerable<Chunk> chunks, CleaningRule rule)
     {
         foreach (var chunk in chunks)
         {
@@ -108,7 +106,7 @@ internal sealed class PartitionCleaner(
             }
 
             using var memory = new ScratchMemory(scope.Memory);
-            var bytes = await LoadAsync(chunk, memory, cancellationToken);
+            var bytes = await scope.LoadAsync(chunk, memory);
             foreach (var batch in new RecordBatches(bytes))
             {
                 if (!BatchCleaner.Index(bytes.Slice(batch.Position, batch.TotalLength), _keys.Value, rule, out var indexedTo))
@@ -121,7 +119,7 @@ internal sealed class PartitionCleaner(
         return null;
     }
 
-    private async Task<bool> CleanChunksAsync(Cleaning cleaning, CleaningRule rule, CancellationToken cancellationToken)
+    private async Task<bool> CleanChunksAsync(Cleaning cleaning, CleaningRule rule)
     {
         var old = new List<Chunk>();
         var made = new List<Chunk>();
@@ -132,7 +130,7 @@ internal sealed class PartitionCleaner(
                 break;
             }
 
-            if (await RewriteAsync(chunk, rule, cancellationToken) is { } chunks)
+            if (await RewriteAsync(chunk, rule) is { } chunks)
             {
                 old.Add(chunk);
                 made.AddRange(chunks);
@@ -140,14 +138,15 @@ internal sealed class PartitionCleaner(
 
             // Chunks that are replaced together must lie side by side.
             var isGap = old.Count > 0 && old[^1].BaseOffset != chunk.BaseOffset;
-            if ((isGap || scope.Writer.Length >= options.MemoryBytes / 4) && !await ReplaceAsync(cleaning.Partition, old, made, rule, cleanedTo: 0, cancellationToken))
+            if ((isGap || scope.IsSegmentFull)
+                && !await ReplaceAsync(cleaning.Partition, old, made, rule, cleanedTo: 0))
             {
                 return false;
             }
         }
 
         var cleanedTo = rule.EndOffset > cleaning.DirtyFromOffset ? rule.EndOffset : 0;
-        return await ReplaceAsync(cleaning.Partition, old, made, rule, cleanedTo, cancellationToken);
+        return await ReplaceAsync(cleaning.Partition, old, made, rule, cleanedTo);
     }
 
     private async Task<bool> ReplaceAsync(
@@ -155,15 +154,14 @@ internal sealed class PartitionCleaner(
         List<Chunk> old,
         List<Chunk> made,
         CleaningRule rule,
-        long cleanedTo,
-        CancellationToken cancellationToken)
+        long cleanedTo)
     {
         if (old.Count == 0 && cleanedTo == 0)
         {
             return true;
         }
 
-        await scope.PutSegmentAsync(cancellationToken);
+        await scope.PutSegmentAsync();
 
         // Even if no record goes, the end of the compacted part moves. Replace an empty range for that.
         var (first, last) = old.Count > 0 ? (old[0].BaseOffset, old[^1].LastOffset) : (cleanedTo, cleanedTo - 1);
@@ -182,10 +180,10 @@ internal sealed class PartitionCleaner(
     /// <summary>
     /// Writes the remaining records of a chunk; null if all of them stay, so that nothing is written.
     /// </summary>
-    private async Task<Chunk[]?> RewriteAsync(Chunk chunk, CleaningRule rule, CancellationToken cancellationToken)
+    private async Task<Chunk[]?> RewriteAsync(Chunk chunk, CleaningRule rule)
     {
         // Load into an array of its own, since the writer needs the remaining batches until the segment is uploaded.
-        var bytes = await LoadAsync(chunk, memory: null, cancellationToken);
+        var bytes = await scope.LoadAsync(chunk, memory: null);
         var kept = new List<(ReadOnlyMemory<byte> Batch, RecordBatchHeader Header)>();
         var isChanged = false;
         long length = 0;
@@ -224,12 +222,5 @@ internal sealed class PartitionCleaner(
         }
 
         return scope.Writer.End();
-    }
-
-    private async ValueTask<ReadOnlyMemory<byte>> LoadAsync(Chunk chunk, ScratchMemory? memory, CancellationToken cancellationToken)
-    {
-        var loaded = (await scope.Loader.LoadAsync([chunk], memory, cancellationToken))[0];
-        ChunkLoader.Check(loaded);
-        return loaded.Bytes;
     }
 }

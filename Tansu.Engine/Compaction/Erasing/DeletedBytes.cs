@@ -1,4 +1,3 @@
-using System.Runtime.CompilerServices;
 using Tansu.Domain;
 
 namespace Tansu.Engine.Compaction;
@@ -8,10 +7,7 @@ namespace Tansu.Engine.Compaction;
 /// counts, and at the parts of the ledger that have changed since an erasure found nothing in them.
 /// </summary>
 /// <param name="scope">The pass.</param>
-/// <param name="options">The limits.</param>
-/// <param name="tryAsync">Runs a step; false if the step could not read its data.</param>
-internal sealed class DeletedBytes(
-    CompactionScope scope, CompactorOptions options, Func<Func<Task>, Task<bool>> tryAsync)
+internal sealed class DeletedBytes(CompactionScope scope)
 {
     /// <summary>The memory for one object that is looked at, in bytes.</summary>
     private const int ObjectBytes = 256;
@@ -21,12 +17,8 @@ internal sealed class DeletedBytes(
 
     private string LogName => scope.Reader.LogName;
 
-    /// <summary>The times in the names of objects, in order.</summary>
-    public long[] TimesOf(IEnumerable<string> names) =>
-        [.. names.Select(name => ObjectListing.TimeOf(LogName, name)).Order()];
-
     /// <summary>Finds the objects, in portions that fit into memory, and marks the parts that have none.</summary>
-    public async IAsyncEnumerable<HashSet<string>> FindAsync([EnumeratorCancellation] CancellationToken cancellationToken)
+    public async IAsyncEnumerable<HashSet<string>> FindAsync()
     {
         // Objects of pages and of the ledger have no records.
         var state = scope.State;
@@ -49,20 +41,20 @@ internal sealed class DeletedBytes(
 
             if (index >= 0 && ledger.Parts[index] is { IsErased: false } part)
             {
-                IsComplete &= await tryAsync(async () =>
+                IsComplete &= await scope.Guard.TryAsync(async () =>
                 {
-                    var rows = await scope.Reader.ReadRowsAsync(part, cancellationToken);
+                    var rows = await scope.Reader.ReadRowsAsync(part, scope.Token);
                     names.UnionWith(rows.Where(static row => row.Count != 0).Select(row => row.Key.ToName(LogName)));
                     parts.Add((part, index == 0 ? 0 : part.FromMs, untilMs));
                 });
             }
 
-            await ListAsync(names, isAll: index < 0, lengths, cancellationToken);
+            await ListAsync(names, isAll: index < 0, lengths);
             fromMs = untilMs;
-            if (fromMs == long.MaxValue || lengths.Count >= options.MemoryBytes / 4 / ObjectBytes)
+            if (fromMs == long.MaxValue || lengths.Count >= scope.Options.MemoryBytes / 4 / ObjectBytes)
             {
-                var found = await CompareAsync(lengths, cancellationToken);
-                await MarkAsync(parts, TimesOf(found));
+                var found = await CompareAsync(lengths);
+                await MarkAsync(parts, ObjectListing.TimesOf(LogName, found));
                 lengths.Clear();
                 parts.Clear();
                 yield return found;
@@ -81,17 +73,16 @@ internal sealed class DeletedBytes(
         }
     }
 
-    private async Task ListAsync(
-        HashSet<string> names, bool isAll, Dictionary<string, long> lengths, CancellationToken cancellationToken)
+    private async Task ListAsync(HashSet<string> names, bool isAll, Dictionary<string, long> lengths)
     {
-        if (TimesOf(names) is not { Length: > 0 } times)
+        if (ObjectListing.TimesOf(LogName, names) is not { Length: > 0 } times)
         {
             return;
         }
 
         var (fromMs, untilMs) = isAll ? (0, long.MaxValue) : (times[0], times[^1] + 1);
         await foreach (var (name, length, _) in
-            ObjectListing.ListAsync(scope.Blobs, LogName, fromMs, untilMs, cancellationToken))
+            ObjectListing.ListAsync(scope.Blobs, LogName, fromMs, untilMs, scope.Token))
         {
             if (names.Contains(name))
             {
@@ -101,23 +92,23 @@ internal sealed class DeletedBytes(
     }
 
     /// <summary>Compares the lengths of objects with their needed chunks.</summary>
-    private async Task<HashSet<string>> CompareAsync(Dictionary<string, long> lengths, CancellationToken cancellationToken)
+    private async Task<HashSet<string>> CompareAsync(Dictionary<string, long> lengths)
     {
         // The chunks of an unreadable page count as not needed, so their objects stay in the result and the erasure is
         // not complete.
         var needed = new Dictionary<string, long>(StringComparer.Ordinal);
-        var times = TimesOf(lengths.Keys);
+        var times = ObjectListing.TimesOf(LogName, lengths.Keys);
         var keys = scope.State.Partitions.Select(static item => item.Key).Where(_ => times.Length > 0).ToArray();
 
         // A restored topic shares chunks with its source, in partitions of the same number. Each must count once.
         var (number, counted, cut) = (-1, new HashSet<(string, int)>(), new HashSet<string>(StringComparer.Ordinal));
-        foreach (var group in keys.OrderBy(static key => key.Partition).Chunk(options.ParallelReads))
+        foreach (var group in keys.OrderBy(static key => key.Partition).Chunk(scope.Options.ParallelReads))
         {
             var uses = Array.ConvertAll(group, static _ => new List<Use>());
-            var reads = group.Zip(uses, (key, own) => CountAsync(Shard.partition(key, scope.State), own)).ToArray();
+            var reads = group.Zip(uses, (key, own) => CountAsync(scope.PartitionOf(key), own)).ToArray();
             foreach (var (key, read, own) in group.Zip(reads, uses))
             {
-                await tryAsync(() => read);
+                await scope.Guard.TryAsync(() => read);
                 (number, counted) = (key.Partition, key.Partition == number ? counted : []);
                 cut.UnionWith(own.Where(static use => use.Bytes == 0).Select(static use => use.Name));
                 foreach (var (name, _, bytes) in own.Where(use => counted.Add((use.Name, use.Position))))
@@ -135,9 +126,9 @@ internal sealed class DeletedBytes(
         async Task CountAsync(Partition partition, List<Use> uses)
         {
             Count(partition.Chunks);
-            await foreach (var page in scope.Reader.WalkAsync(partition.Pages, Meet, cancellationToken))
+            await foreach (var page in scope.Reader.WalkAsync(partition.Pages, Meet, scope.Token))
             {
-                Count(await scope.Reader.ListAsync(page, cancellationToken));
+                Count(await scope.Reader.ListAsync(page, scope.Token));
             }
 
             bool Meet(IndexPage page)

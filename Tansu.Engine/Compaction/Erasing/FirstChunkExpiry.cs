@@ -1,4 +1,3 @@
-using Microsoft.FSharp.Core;
 using Tansu.Adapters.Stores;
 using Tansu.Codec.Records;
 using Tansu.Domain;
@@ -12,10 +11,7 @@ namespace Tansu.Engine.Compaction;
 /// new ones, and the state has only the newest timestamp of each chunk and page. So this reads a partition's first
 /// chunk, and remembers its oldest timestamp until that has expired. Not safe for several threads.
 /// </summary>
-/// <param name="reader">Reads chunks and index pages.</param>
-/// <param name="logName">The shard's log.</param>
-/// <param name="parallelReads">The most partitions that are read at a time.</param>
-internal sealed class FirstChunkExpiry(RecordsReader reader, string logName, int parallelReads)
+internal sealed class FirstChunkExpiry
 {
     /// <summary>The most by which the time of writing is rounded up, in milliseconds.</summary>
     private const long MostRoundingMs = 3_600_000;
@@ -32,11 +28,7 @@ internal sealed class FirstChunkExpiry(RecordsReader reader, string logName, int
     /// <summary>
     /// Notes that whole chunks have been deleted. Later records expire no sooner, so a busy partition is never read.
     /// </summary>
-    public void NoteDeleted(
-        RecordsToDelete[] deleted,
-        ShardState before,
-        FSharpFunc<TopicId, FSharpValueOption<Cleanup>> cleanup,
-        long nowMs)
+    public void NoteDeleted(RecordsToDelete[] deleted, ShardState before, Cleanups cleanup, long nowMs)
     {
         foreach (var records in deleted)
         {
@@ -46,21 +38,10 @@ internal sealed class FirstChunkExpiry(RecordsReader reader, string logName, int
         }
     }
 
-    /// <summary>Finds the new log start offsets.</summary>
-    /// <param name="state">The shard's state.</param>
-    /// <param name="cleanup">The settings of topics.</param>
-    /// <param name="nowMs">The time, in milliseconds since 1970.</param>
-    /// <param name="isExact">Whether to look at every partition, even if its records have only just expired.</param>
-    /// <param name="tryAsync">Runs a step; false if the step could not read its data.</param>
-    /// <param name="cancellationToken">Abandons the reads.</param>
-    public async Task<List<RecordsToDelete>> FindAsync(
-        ShardState state,
-        FSharpFunc<TopicId, FSharpValueOption<Cleanup>> cleanup,
-        long nowMs,
-        bool isExact,
-        Func<Func<Task>, Task<bool>> tryAsync,
-        CancellationToken cancellationToken)
+    /// <summary>Finds the new log start offsets. An exact search also reads records that have just expired.</summary>
+    public async Task<List<RecordsToDelete>> FindAsync(CompactionScope scope, Cleanups cleanup, bool isExact)
     {
+        var (state, nowMs) = (scope.State, scope.NowMs);
         _oldest.ForgetRemoved(state);
         _written.ForgetRemoved(state);
         var expired = new List<RecordsToDelete>();
@@ -74,7 +55,8 @@ internal sealed class FirstChunkExpiry(RecordsReader reader, string logName, int
 
             var limitMs = nowMs - rules.RetentionMs;
             var slackMs = CleanupModule.retentionSlackMs(rules);
-            var end = EndOfTimeless(key, partition, nowMs, limitMs, Math.Clamp(slackMs, 1, MostRoundingMs));
+            var roundingMs = Math.Clamp(slackMs, 1, MostRoundingMs);
+            var end = EndOfTimeless(scope.Log.Name, key, partition, nowMs, limitMs, roundingMs);
             var isKnown = _oldest.TryGetValue(key, out var oldest) && oldest.Offset == partition.LogStartOffset;
             if (end > partition.LogStartOffset)
             {
@@ -86,14 +68,13 @@ internal sealed class FirstChunkExpiry(RecordsReader reader, string logName, int
             }
         }
 
-        foreach (var group in due.Chunk(parallelReads))
+        foreach (var group in due.Chunk(scope.Options.ParallelReads))
         {
-            var looks = Array.ConvertAll(
-                group, one => LookAsync(one.Partition, one.LimitMs, one.OverdueMs, cancellationToken));
+            var looks = Array.ConvertAll(group, one => LookAsync(scope, one.Partition, one.LimitMs, one.OverdueMs));
             foreach (var ((key, partition, limitMs, _), look) in group.Zip(looks))
             {
                 // Try an unreadable chunk again only after the slack.
-                var isRead = await tryAsync(() => look);
+                var isRead = await scope.Guard.TryWithoutLimitAsync(() => look);
                 var (end, _) = _oldest[key] = isRead ? await look : (partition.LogStartOffset, limitMs);
                 if (end > partition.LogStartOffset)
                 {
@@ -111,7 +92,8 @@ internal sealed class FirstChunkExpiry(RecordsReader reader, string logName, int
                 static chunk => (chunk.LastOffset, chunk.MaxTimestampMs, chunk.Source.ObjectName)));
 
     /// <summary>Returns the end of the expired records without timestamps at a partition's start; 0 for none.</summary>
-    private long EndOfTimeless(TopicPartition key, Partition partition, long nowMs, long limitMs, long roundingMs)
+    private long EndOfTimeless(
+        string logName, TopicPartition key, Partition partition, long nowMs, long limitMs, long roundingMs)
     {
         var written = _written.GetValueOrDefault(key);
         foreach (var (lastOffset, _, name) in Pieces(partition).TakeWhile(static piece => piece.MaxTimestampMs < 0))
@@ -137,17 +119,17 @@ internal sealed class FirstChunkExpiry(RecordsReader reader, string logName, int
     /// Finds the first batch that has not expired, and returns its offset and timestamp. Batches without a timestamp go
     /// together with the next batch that has one.
     /// </summary>
+    /// <param name="scope">The pass.</param>
     /// <param name="partition">The partition.</param>
     /// <param name="limitMs">Timestamps before this one have expired.</param>
     /// <param name="overdueMs">A chunk is worth reading if its first timestamp is before this one.</param>
-    /// <param name="cancellationToken">Abandons the reads.</param>
-    private async Task<(long Offset, long TimestampMs)> LookAsync(
-        Partition partition, long limitMs, long overdueMs, CancellationToken cancellationToken)
+    private static async Task<(long Offset, long TimestampMs)> LookAsync(
+        CompactionScope scope, Partition partition, long limitMs, long overdueMs)
     {
-        var end = partition.LogStartOffset;
+        var (reader, end) = (scope.Reader, partition.LogStartOffset);
         var chunks = partition.Pages.IsEmpty
             ? partition.Chunks
-            : await reader.ListAsync(await reader.DescendAsync(partition.Pages[0], end, cancellationToken), cancellationToken);
+            : await reader.ListAsync(await reader.DescendAsync(partition.Pages[0], end, scope.Token), scope.Token);
         foreach (var chunk in chunks.Where(chunk => chunk.LastOffset >= end && chunk.MaxTimestampMs >= 0))
         {
             if (chunk.MaxTimestampMs < limitMs)
@@ -156,13 +138,15 @@ internal sealed class FirstChunkExpiry(RecordsReader reader, string logName, int
                 continue;
             }
 
-            if (chunk.BaseOffset >= end && await FirstTimestampAsync(chunk) is var firstMs && firstMs >= overdueMs)
+            if (chunk.BaseOffset >= end
+                && await FirstTimestampAsync(reader, chunk) is var firstMs
+                && firstMs >= overdueMs)
             {
                 return (end, firstMs);
             }
 
             using var lease = new RecordLease();
-            foreach (var (_, batch) in new RecordBatches(await reader.ReadChunkAsync(chunk, lease, cancellationToken)))
+            foreach (var (_, batch) in new RecordBatches(await reader.ReadChunkAsync(chunk, lease, scope.Token)))
             {
                 if (batch.LastOffset >= end && batch.MaxTimestamp >= limitMs)
                 {
@@ -179,7 +163,7 @@ internal sealed class FirstChunkExpiry(RecordsReader reader, string logName, int
     /// <summary>
     /// Reads only the header of a chunk's first batch. No CRC checks it, so it must not decide a deletion.
     /// </summary>
-    private async Task<long> FirstTimestampAsync(Chunk chunk)
+    private static async Task<long> FirstTimestampAsync(RecordsReader reader, Chunk chunk)
     {
         if (chunk.BaseOffset == chunk.LastOffset)
         {

@@ -25,9 +25,7 @@ internal enum StraySearch
 /// <param name="scope">The pass.</param>
 /// <param name="options">The grace period, the limits and the clock.</param>
 /// <param name="keeper">Changes the ledger.</param>
-/// <param name="tryAsync">Runs a step; false if the step could not read its data.</param>
-internal sealed class GarbageCollector(
-    CompactionScope scope, CompactorOptions options, LedgerKeeper keeper, Func<Func<Task>, Task<bool>> tryAsync)
+internal sealed class GarbageCollector(CompactionScope scope, CompactorOptions options, LedgerKeeper keeper)
 {
     /// <summary>Lengths of the listed objects that the state counts.</summary>
     public Dictionary<string, long> NeededBytes { get; } = new(StringComparer.Ordinal);
@@ -48,9 +46,7 @@ internal sealed class GarbageCollector(
     /// <summary>
     /// Deletes garbage that is older than the grace period and the history, and moves counts into the ledger.
     /// </summary>
-    /// <param name="search">Where to look for strays.</param>
-    /// <param name="cancellationToken">Stops between two steps.</param>
-    public async Task CollectAsync(StraySearch search, CancellationToken cancellationToken)
+    public async Task CollectAsync(StraySearch search)
     {
         var keptMs = KeptMs;
         var beforeMs = options.TimeProvider.GetUtcNow().ToUnixTimeMilliseconds() - keptMs;
@@ -60,17 +56,17 @@ internal sealed class GarbageCollector(
             .ToList();
 
         // Held garbage is a reason for one entry only. After that entry, no new hold takes it for its own.
-        keeper.Holds = garbage.Count > 0 ? await options.ListHoldsAsync(true, cancellationToken) : [];
+        keeper.Holds = garbage.Count > 0 ? await options.ListHoldsAsync(true, scope.Token) : [];
         var known = scope.State;
         garbage.RemoveAll(name => IsHeld(known, name)
             && known.Garbage.GetValueOrDefault(name) < known.ObjectsCollectedBeforeMs);
         var strays = new List<string>();
-        HasListed = search != StraySearch.None && await ListStraysAsync(search, beforeMs, strays, cancellationToken);
+        HasListed = search != StraySearch.None && await ListStraysAsync(search, beforeMs, strays);
         if (garbage.Count + strays.Count > 0
             || (!LedgerRests
                 && Array.Exists(known.Ledger.Parts, part => LedgerModule.hasGarbageBefore(beforeMs, part))))
         {
-            await (options.ProveLogAsync?.Invoke(cancellationToken) ?? Task.CompletedTask);
+            await (options.ProveLogAsync?.Invoke(scope.Token) ?? Task.CompletedTask);
             var collect = ShardCommand.NewCollectObjects(beforeMs);
             if (await scope.DestroyAsync(() => KeptMs > keptMs ? null : collect) is null)
             {
@@ -79,8 +75,8 @@ internal sealed class GarbageCollector(
             }
 
             // A copy writes its hold, and then looks for this entry. So one of the two sees the other.
-            keeper.Holds = await options.ListHoldsAsync(false, cancellationToken);
-            await DeleteAsync(garbage, strays, beforeMs, cancellationToken);
+            keeper.Holds = await options.ListHoldsAsync(false, scope.Token);
+            await DeleteAsync(garbage, strays, beforeMs);
             keeper.DeletesBeforeMs = LedgerRests ? 0 : beforeMs;
         }
 
@@ -89,13 +85,11 @@ internal sealed class GarbageCollector(
         var state = scope.State;
         var released = search == StraySearch.None ? [] : ShelvingPlan.released(state);
         await keeper.FileAsync(
-            [.. released, .. ShelvingPlan.toFile(options.Shelving, state), .. ShelvingPlan.garbageToFile(state)],
-            cancellationToken);
+            [.. released, .. ShelvingPlan.toFile(options.Shelving, state), .. ShelvingPlan.garbageToFile(state)]);
     }
 
     /// <summary>Deletes the objects that one state, after the collection, shows to be garbage or strays.</summary>
-    private async Task DeleteAsync(
-        List<string> garbage, List<string> strays, long beforeMs, CancellationToken cancellationToken)
+    private async Task DeleteAsync(List<string> garbage, List<string> strays, long beforeMs)
     {
         var state = scope.State;
         var lookup = new LedgerLookup(scope.Reader, state);
@@ -108,14 +102,14 @@ internal sealed class GarbageCollector(
         var names = due.Union(strays).Order(StringComparer.Ordinal);
         foreach (var ofPart in names.GroupBy(name => LedgerModule.indexOf(ObjectListing.TimeOf(LogName, name), state.Ledger)))
         {
-            await tryAsync(async () =>
+            await scope.Guard.TryReadAsync(async () =>
             {
                 foreach (var name in ofPart)
                 {
                     var isGarbage = due.Contains(name);
                     if (isGarbage
-                        ? !await lookup.IsNeededAsync(name, cancellationToken)
-                        : await lookup.IsStrayAsync(name, cancellationToken))
+                        ? !await lookup.IsNeededAsync(name, scope.Token)
+                        : await lookup.IsStrayAsync(name, scope.Token))
                     {
                         doomed.Add(name);
                     }
@@ -128,7 +122,7 @@ internal sealed class GarbageCollector(
             });
         }
 
-        await scope.Blobs.DeleteAsync(doomed, cancellationToken);
+        await scope.Blobs.DeleteAsync(doomed, scope.Token);
         scope.Count(new CompactionCounts { ObjectsDeleted = doomed.Count });
         if (forgotten.Count > 0)
         {
@@ -137,20 +131,19 @@ internal sealed class GarbageCollector(
     }
 
     /// <summary>Adds the old objects that seem to be strays; false if something could not be read.</summary>
-    private async Task<bool> ListStraysAsync(
-        StraySearch search, long beforeMs, List<string> strays, CancellationToken cancellationToken)
+    private async Task<bool> ListStraysAsync(StraySearch search, long beforeMs, List<string> strays)
     {
         var state = scope.State;
         var lookup = new LedgerLookup(scope.Reader, state);
         var isComplete = true;
         foreach (var (fromMs, untilMs) in Ranges(search, state.Ledger, beforeMs))
         {
-            isComplete &= await tryAsync(async () =>
+            isComplete &= await scope.Guard.TryReadAsync(async () =>
             {
                 await foreach (var (name, length, _) in
-                    ObjectListing.ListAsync(scope.Blobs, LogName, fromMs, untilMs, cancellationToken))
+                    ObjectListing.ListAsync(scope.Blobs, LogName, fromMs, untilMs, scope.Token))
                 {
-                    if (IsOld(name, beforeMs) && await lookup.IsStrayAsync(name, cancellationToken))
+                    if (IsOld(name, beforeMs) && await lookup.IsStrayAsync(name, scope.Token))
                     {
                         strays.Add(name);
                     }

@@ -10,9 +10,7 @@ namespace Tansu.Engine.Compaction;
 /// cannot be read stays as it is, and so do the objects of its range.
 /// </summary>
 /// <param name="scope">The pass.</param>
-/// <param name="limits">The size of parts.</param>
-/// <param name="tryAsync">Runs a step; false if the step could not read its data.</param>
-internal sealed class LedgerKeeper(CompactionScope scope, ShelvingLimits limits, Func<Func<Task>, Task<bool>> tryAsync)
+internal sealed class LedgerKeeper(CompactionScope scope)
 {
     /// <summary>The most parts that one commit replaces. Their rows wait in the heap.</summary>
     private const int PartsAtOnce = 4;
@@ -34,6 +32,8 @@ internal sealed class LedgerKeeper(CompactionScope scope, ShelvingLimits limits,
 
     private string LogName => scope.Reader.LogName;
 
+    private int PartRows => scope.Options.Shelving.PartRows;
+
     /// <summary>Whether a hold needs garbage of this shard.</summary>
     public bool IsHeld(long namedAtMs, long garbageSinceMs) =>
         Holds.Length > 0 && HistoryRules.isHeld(Holds, ClusterShard.IndexOf(LogName), namedAtMs, garbageSinceMs);
@@ -41,7 +41,7 @@ internal sealed class LedgerKeeper(CompactionScope scope, ShelvingLimits limits,
     /// <summary>
     /// Moves the state's counts of these objects, or its garbage, into the ledger, and deletes due garbage.
     /// </summary>
-    public async Task FileAsync(IEnumerable<string> names, CancellationToken cancellationToken)
+    public async Task FileAsync(IEnumerable<string> names)
     {
         // A key without a name only leads to a part with garbage.
         var work = scope.State.Ledger.Parts
@@ -61,7 +61,7 @@ internal sealed class LedgerKeeper(CompactionScope scope, ShelvingLimits limits,
         {
             var state = scope.State;
             var steps = new SortedDictionary<int, List<Change>>();
-            for (var end = Math.Min(work.Count, next + limits.PartRows); next < end; next++)
+            for (var end = Math.Min(work.Count, next + PartRows); next < end; next++)
             {
                 var (key, name) = work[next];
                 var index = LedgerModule.indexOf(key.TimeMs, state.Ledger);
@@ -81,32 +81,31 @@ internal sealed class LedgerKeeper(CompactionScope scope, ShelvingLimits limits,
                 }
             }
 
-            await CommitAsync(state, steps, cancellationToken);
+            await CommitAsync(state, steps);
         }
     }
 
     /// <summary>Replaces parts. The key of a step is the index of its part; -1 in an empty ledger.</summary>
-    private async Task CommitAsync(
-        ShardState state, SortedDictionary<int, List<Change>> steps, CancellationToken cancellationToken)
+    private async Task CommitAsync(ShardState state, SortedDictionary<int, List<Change>> steps)
     {
         var parts = state.Ledger.Parts;
         var reads = steps.Keys
             .Select(index => index < 0
                 ? Task.FromResult<LedgerRow[]>([])
-                : scope.Reader.ReadRowsAsync(parts[index], cancellationToken))
+                : scope.Reader.ReadRowsAsync(parts[index], scope.Token))
             .ToArray();
         var (old, filed) = (new List<LedgerPart>(), new List<(string, int)>());
         var made = new List<(LedgerPart Part, byte[] Bytes)>();
         var namedAtMs = long.MaxValue;
         foreach (var ((index, changes), read) in steps.Zip(reads))
         {
-            if (!await tryAsync(() => read))
+            if (!await scope.Guard.TryReadAsync(read))
             {
                 continue;
             }
 
             var stored = await read;
-            var kept = await DeleteGarbageAsync(state, stored, cancellationToken);
+            var kept = await DeleteGarbageAsync(state, stored);
             AddRevived(state, kept, changes);
             if (changes.Count == 0 && kept.Length == stored.Length)
             {
@@ -115,9 +114,9 @@ internal sealed class LedgerKeeper(CompactionScope scope, ShelvingLimits limits,
 
             var (rows, first) = (Apply(kept, changes), index);
             if (index > 0 && !steps.ContainsKey(index - 1) && rows.Count > 0
-                && parts[index - 1].NeededCount + parts[index - 1].GarbageCount + rows.Count <= limits.PartRows / 2
-                && await tryAsync(async () =>
-                    rows.InsertRange(0, await scope.Reader.ReadRowsAsync(parts[index - 1], cancellationToken))))
+                && parts[index - 1].NeededCount + parts[index - 1].GarbageCount + rows.Count <= PartRows / 2
+                && await scope.Guard.TryReadAsync(async () =>
+                    rows.InsertRange(0, await scope.Reader.ReadRowsAsync(parts[index - 1], scope.Token))))
             {
                 // Small neighbours become one part, so that the number of parts follows the number of objects.
                 first--;
@@ -140,14 +139,13 @@ internal sealed class LedgerKeeper(CompactionScope scope, ShelvingLimits limits,
 
         scope.Count(new CompactionCounts { ObjectsWritten = made.Count, WrittenBytes = made.Sum(one => one.Bytes.Length) });
         await Task.WhenAll(made.Select(one =>
-            scope.Blobs.PutAsync(one.Part.ObjectName, new ReadOnlySequence<byte>(one.Bytes), cancellationToken).AsTask()));
+            scope.Blobs.PutAsync(one.Part.ObjectName, new ReadOnlySequence<byte>(one.Bytes), scope.Token).AsTask()));
         var change = new LedgerChange([.. old], [.. made.Select(static one => one.Part)], [.. filed], ListedMs);
         await scope.SubmitAsync(ShardCommand.NewChangeLedger(change, namedAtMs));
     }
 
     /// <summary>Deletes the objects of rows that are due, and returns the other rows.</summary>
-    private async Task<LedgerRow[]> DeleteGarbageAsync(
-        ShardState state, LedgerRow[] rows, CancellationToken cancellationToken)
+    private async Task<LedgerRow[]> DeleteGarbageAsync(ShardState state, LedgerRow[] rows)
     {
         // The true count is the row's plus the state's. It stays 0 only if the name is too old for new entries.
         var beforeMs = Math.Min(DeletesBeforeMs, state.ObjectsCollectedBeforeMs);
@@ -162,7 +160,7 @@ internal sealed class LedgerKeeper(CompactionScope scope, ShelvingLimits limits,
             && !state.Garbage.ContainsKey(row.Key.ToName(LogName)));
         if (isDoomed[true].Select(row => row.Key.ToName(LogName)).ToArray() is { Length: > 0 } names)
         {
-            await scope.Blobs.DeleteAsync(names, cancellationToken);
+            await scope.Blobs.DeleteAsync(names, scope.Token);
             scope.Count(new CompactionCounts { ObjectsDeleted = names.Length });
         }
 
@@ -209,7 +207,7 @@ internal sealed class LedgerKeeper(CompactionScope scope, ShelvingLimits limits,
     /// <summary>Splits rows evenly into parts, but never between two objects of one millisecond.</summary>
     private IEnumerable<(long FromMs, LedgerRow[] Rows)> Split(long fromMs, List<LedgerRow> rows)
     {
-        var parts = (rows.Count + limits.PartRows - 1) / limits.PartRows;
+        var parts = (rows.Count + PartRows - 1) / PartRows;
         for (var start = 0; start < rows.Count;)
         {
             var end = Math.Min(rows.Count, start + ((rows.Count + parts - 1) / parts));

@@ -46,6 +46,10 @@ internal static class ObjectListing
     public static long TimeOf(string logName, string name) =>
         DataObjectName.TryGetTime(logName, name, out var timeMs) ? timeMs : 0;
 
+    /// <summary>The times in the names of objects, in order.</summary>
+    public static long[] TimesOf(string logName, IEnumerable<string> names) =>
+        [.. names.Select(name => TimeOf(logName, name)).Order()];
+
     /// <summary>At most ten beginnings of times that cover a range. A range from 0 needs none.</summary>
     private static IEnumerable<string> Prefixes(long fromMs, long untilMs)
     {

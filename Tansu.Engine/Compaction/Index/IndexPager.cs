@@ -8,9 +8,7 @@ namespace Tansu.Engine.Compaction;
 /// pages.
 /// </summary>
 /// <param name="scope">The pass.</param>
-/// <param name="parallelReads">The most pages that are read at a time.</param>
-/// <param name="tryAsync">Runs a step; false if the step could not read its data.</param>
-internal sealed class IndexPager(CompactionScope scope, int parallelReads, Func<Func<Task>, Task<bool>> tryAsync)
+internal sealed class IndexPager(CompactionScope scope)
 {
     /// <summary>The most dead pages that one commit frees.</summary>
     private const int FreedAtOnce = 64;
@@ -21,27 +19,27 @@ internal sealed class IndexPager(CompactionScope scope, int parallelReads, Func<
         || state.Partitions.Any(item => CompactionPlan.toPage(limits, item.Key, item.Value).IsSome);
 
     /// <summary>Moves surplus chunks of each partition into index pages, which share objects.</summary>
-    public async Task PageAsync(CompactionLimits limits, CancellationToken cancellationToken)
+    public async Task PageAsync(CompactionLimits limits)
     {
         var batch = new PageBatch(scope);
-        foreach (var group in Due(limits, scope.State).Chunk(parallelReads))
+        foreach (var group in Due(limits, scope.State).Chunk(scope.Options.ParallelReads))
         {
             var reads = Array.ConvertAll(group, one => one.Last is { } last
-                ? scope.Reader.ListAsync(last, cancellationToken).AsTask()
+                ? scope.Reader.ListAsync(last, scope.Token).AsTask()
                 : null);
             foreach (var ((key, settled, last), read) in group.Zip(reads))
             {
                 // If the last page cannot be read, begin another one after it.
-                var isRead = read is not null && await tryAsync(() => read);
+                var isRead = read is not null && await scope.Guard.TryReadAsync(read);
                 var listed = isRead ? await read! : ChunkList.Empty;
                 var writer = batch.Writer;
                 writer.Drop(listed);
                 IndexPage[] pages = [.. listed.Concat(settled).Chunk(limits.PageChunks).Select(writer.Add)];
-                await batch.AddAsync(writer.Request(key, isRead ? [last!] : [], settled, pages), cancellationToken);
+                await batch.AddAsync(writer.Request(key, isRead ? [last!] : [], settled, pages));
             }
         }
 
-        await batch.StoreAsync(cancellationToken);
+        await batch.StoreAsync();
     }
 
     /// <summary>
@@ -49,21 +47,20 @@ internal sealed class IndexPager(CompactionScope scope, int parallelReads, Func<
     /// become garbage.
     /// </summary>
     /// <param name="goesOnAsync">Runs after each commit; false ends the work.</param>
-    /// <param name="cancellationToken">Abandons the reads.</param>
     /// <returns>Whether all dead pages were freed.</returns>
-    public async Task<bool> FreeAsync(Func<Task<bool>> goesOnAsync, CancellationToken cancellationToken)
+    public async Task<bool> FreeAsync(Func<Task<bool>> goesOnAsync)
     {
         // A page that cannot be read keeps its references, so that its objects are not deleted.
         var unreadable = new HashSet<IndexPage>();
         while (ShelvingPlan.toFree(FreedAtOnce, unreadable, scope.State) is { Length: > 0 } pages)
         {
             var freed = new List<PageToFree>();
-            foreach (var group in pages.Chunk(parallelReads))
+            foreach (var group in pages.Chunk(scope.Options.ParallelReads))
             {
-                var reads = Array.ConvertAll(group, page => ReadAsync(page, cancellationToken));
+                var reads = Array.ConvertAll(group, page => ReadAsync(page));
                 foreach (var (page, read) in group.Zip(reads))
                 {
-                    if (await tryAsync(() => read))
+                    if (await scope.Guard.TryReadAsync(read))
                     {
                         freed.Add(await read);
                     }
@@ -105,7 +102,7 @@ internal sealed class IndexPager(CompactionScope scope, int parallelReads, Func<
         }
     }
 
-    private async Task<PageToFree> ReadAsync(IndexPage page, CancellationToken cancellationToken) => page.Depth > 0
-        ? new PageToFree(page, [], await scope.Reader.OpenAsync(page, cancellationToken))
-        : new PageToFree(page, References.Of(await scope.Reader.ListAsync(page, cancellationToken)).ToArray(), []);
+    private async Task<PageToFree> ReadAsync(IndexPage page) => page.Depth > 0
+        ? new PageToFree(page, [], await scope.Reader.OpenAsync(page, scope.Token))
+        : new PageToFree(page, References.Of(await scope.Reader.ListAsync(page, scope.Token)).ToArray(), []);
 }

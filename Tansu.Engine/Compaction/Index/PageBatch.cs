@@ -16,31 +16,31 @@ internal sealed class PageBatch(CompactionScope scope)
     public PageWriter Writer => _writer ??= new PageWriter(scope.Reader.LogName, scope.State.Level, scope.Names.Next());
 
     /// <summary>Adds a request of <see cref="Writer"/>.</summary>
-    public async Task AddAsync(ChunksToReplace request, CancellationToken cancellationToken)
+    public async Task AddAsync(ChunksToReplace request)
     {
         _requests.Add(request);
         if (Writer.Length >= ObjectBytes)
         {
-            await StoreAsync(cancellationToken);
+            await StoreAsync();
         }
     }
 
     /// <summary>Adds a last request, and stores all. Returns whether the shard has accepted all.</summary>
-    public Task<bool> StoreAsync(ChunksToReplace request, CancellationToken cancellationToken)
+    public Task<bool> StoreAsync(ChunksToReplace request)
     {
         _requests.Add(request);
-        return StoreAsync(cancellationToken);
+        return StoreAsync();
     }
 
     /// <summary>Stores the pages that wait, and commits them. Returns whether the shard has accepted all.</summary>
-    public async Task<bool> StoreAsync(CancellationToken cancellationToken)
+    public async Task<bool> StoreAsync()
     {
         var (writer, requests) = (_writer, _requests.ToList());
         _writer = null;
         _requests.Clear();
         if (writer is { Length: > 0 })
         {
-            await scope.PutPagesAsync(writer.Name, writer.NamedAtMs, writer.Contents, cancellationToken);
+            await scope.PutPagesAsync(writer.Name, writer.NamedAtMs, writer.Contents);
         }
 
         return requests.Count == 0 || !(await scope.ReplaceAsync(requests)).Contains(false);

@@ -8,38 +8,34 @@ namespace Tansu.Engine.Compaction;
 /// the root of a tree, and only the branches at the tree's two edges are written anew.
 /// </summary>
 /// <param name="scope">The pass.</param>
-/// <param name="options">The limits.</param>
-/// <param name="tryAsync">Runs a step; false if the step could not read its data.</param>
-internal sealed class PageGrouper(
-    CompactionScope scope, CompactorOptions options, Func<Func<Task>, Task<bool>> tryAsync)
+internal sealed class PageGrouper(CompactionScope scope)
 {
     /// <summary>Groups the pages of the partitions that are due.</summary>
     /// <returns>The records that retention has to delete, as the opened branches have shown.</returns>
-    public async Task<List<RecordsToDelete>> GroupAsync(
-        FSharpFunc<TopicId, FSharpValueOption<Cleanup>> cleanup, long nowMs, CancellationToken cancellationToken)
+    public async Task<List<RecordsToDelete>> GroupAsync(Cleanups cleanup, long nowMs)
     {
         var expired = new List<RecordsToDelete>();
         var batch = new PageBatch(scope);
-        foreach (var keys in ShelvingPlan.toRegroup(options.Shelving, cleanup, scope.State).Chunk(options.ParallelReads))
+        var due = ShelvingPlan.toRegroup(scope.Options.Shelving, cleanup, scope.State);
+        foreach (var keys in due.Chunk(scope.Options.ParallelReads))
         {
-            var openings = Array.ConvertAll(
-                keys, key => OpenAsync(key, cleanup.Invoke(key.TopicId), nowMs, cancellationToken));
+            var openings = Array.ConvertAll(keys, key => OpenAsync(key, cleanup.Invoke(key.TopicId), nowMs));
             foreach (var (key, opening) in keys.Zip(openings))
             {
-                if (!await tryAsync(() => opening) || await opening is not { Old.Length: > 0 } opened)
+                if (!await scope.Guard.TryReadAsync(opening) || await opening is not { Old.Length: > 0 } opened)
                 {
                     continue;
                 }
 
-                await batch.AddAsync(Request(key, opened, batch.Writer), cancellationToken);
-                if (opened.StartOffset > Shard.partition(key, scope.State).LogStartOffset)
+                await batch.AddAsync(Request(key, opened, batch.Writer));
+                if (opened.StartOffset > scope.PartitionOf(key).LogStartOffset)
                 {
                     expired.Add(new RecordsToDelete(key, opened.StartOffset));
                 }
             }
         }
 
-        await batch.StoreAsync(cancellationToken);
+        await batch.StoreAsync();
         return expired;
     }
 
@@ -50,15 +46,14 @@ internal sealed class PageGrouper(
         var pages = opened.Pages.ToArray();
         var first = pages.Count(page => page.LastOffset < opened.StartOffset);
         var rest = Math.Min(first + 1, pages.Length);
-        IndexPage[] Pack(IndexPage[] some) => ShelvingPlan.pack(options.Shelving, writer.Branch, some);
+        IndexPage[] Pack(IndexPage[] some) => ShelvingPlan.pack(scope.Options.Shelving, writer.Branch, some);
         return writer.Request(key, opened.Old, [], [.. Pack(pages[..first]), .. pages[first..rest], .. Pack(pages[rest..])]);
     }
 
     /// <summary>Replaces the branches at both edges by the pages that they list.</summary>
-    private async Task<Opened> OpenAsync(
-        TopicPartition key, FSharpValueOption<Cleanup> cleanup, long nowMs, CancellationToken cancellationToken)
+    private async Task<Opened> OpenAsync(TopicPartition key, FSharpValueOption<Cleanup> cleanup, long nowMs)
     {
-        var partition = Shard.partition(key, scope.State);
+        var partition = scope.PartitionOf(key);
         IndexPage[] old = [.. partition.Pages.Take(ShelvingPlan.branchable(cleanup, partition))];
         var (pages, listed) = (old.ToList(), new List<IndexPage>());
         long start;
@@ -91,7 +86,7 @@ internal sealed class PageGrouper(
                 return 0;
             }
 
-            var inner = await scope.Reader.OpenAsync(pages[index], cancellationToken);
+            var inner = await scope.Reader.OpenAsync(pages[index], scope.Token);
             pages.RemoveAt(index);
             pages.InsertRange(index, inner);
             listed.AddRange(inner);

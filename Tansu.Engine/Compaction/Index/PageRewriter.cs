@@ -4,23 +4,20 @@ namespace Tansu.Engine.Compaction;
 
 /// <summary>Writes some chunks of an index page anew, and replaces the page by one that lists the results.</summary>
 /// <param name="scope">The pass.</param>
-/// <param name="segmentBytes">A segment is uploaded once it has this many bytes, since they wait in the heap.</param>
-internal sealed class PageRewriter(CompactionScope scope, long segmentBytes)
+internal sealed class PageRewriter(CompactionScope scope)
 {
     /// <summary>Rewrites a page; false if another broker has changed the partition meanwhile.</summary>
     /// <param name="partition">The page's partition.</param>
     /// <param name="page">The page of chunks, which the state or a branch has.</param>
     /// <param name="rewrite">Gives a chunk's records to the pass's writer; returns null if the chunk stays.</param>
     /// <param name="markersRemovedBelow">The offset below which the new chunks have no transaction markers.</param>
-    /// <param name="cancellationToken">Abandons the work.</param>
     public async Task<bool> RewriteAsync(
         TopicPartition partition,
         IndexPage page,
         Func<Chunk, Task<Chunk[]?>> rewrite,
-        long markersRemovedBelow,
-        CancellationToken cancellationToken)
+        long markersRemovedBelow)
     {
-        var old = await scope.Reader.ListAsync(page, cancellationToken);
+        var old = await scope.Reader.ListAsync(page, scope.Token);
         var listed = new List<Chunk>();
         var isChanged = false;
         foreach (var chunk in old)
@@ -28,9 +25,9 @@ internal sealed class PageRewriter(CompactionScope scope, long segmentBytes)
             var made = await rewrite(chunk);
             isChanged |= made is not null;
             listed.AddRange(made ?? [chunk]);
-            if (scope.Writer.Length >= segmentBytes)
+            if (scope.IsSegmentFull)
             {
-                await scope.PutSegmentAsync(cancellationToken);
+                await scope.PutSegmentAsync();
             }
         }
 
@@ -39,12 +36,12 @@ internal sealed class PageRewriter(CompactionScope scope, long segmentBytes)
             return true;
         }
 
-        await scope.PutSegmentAsync(cancellationToken);
+        await scope.PutSegmentAsync();
         var batch = new PageBatch(scope);
         batch.Writer.Drop(old);
         IndexPage[] pages = listed.Count > 0 ? [batch.Writer.Add(listed)] : [];
         var request = await batch.Writer.RequestAsync(
-            scope.Reader, partition, scope.State, page, pages, markersRemovedBelow, cancellationToken);
-        return request is not null && await batch.StoreAsync(request, cancellationToken);
+            scope.Reader, partition, scope.State, page, pages, markersRemovedBelow, scope.Token);
+        return request is not null && await batch.StoreAsync(request);
     }
 }

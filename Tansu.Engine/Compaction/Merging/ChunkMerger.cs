@@ -13,14 +13,16 @@ namespace Tansu.Engine.Compaction;
 /// <param name="job">The job.</param>
 internal sealed class ChunkMerger(CompactionScope scope, ChunkLoader loader, MergeJob job)
 {
-    private readonly SegmentWriter _writer = new(scope.Blobs, scope.Names, scope.Limits) { NotBeforeMs = job.NotBeforeMs };
+    private readonly SegmentWriter _writer =
+        new(scope.Blobs, scope.Names, scope.Options.Limits) { NotBeforeMs = job.NotBeforeMs };
+
     private long _namedAtMs = long.MaxValue;
 
     /// <summary>Reads the chunks and uploads the segments. The shard does not know of them yet.</summary>
-    public async Task<MergedJob> WriteAsync(CancellationToken cancellationToken)
+    public async Task<MergedJob> WriteAsync()
     {
         using var memory = new ScratchMemory(scope.Memory);
-        var loaded = await LoadAsync(memory, cancellationToken);
+        var loaded = await LoadAsync(memory);
         var made = new Chunk[]?[job.Parts.Length];
         var large = LargeTopics();
         var first = 0;
@@ -32,7 +34,7 @@ internal sealed class ChunkMerger(CompactionScope scope, ChunkLoader loader, Mer
             var (topic, last) = (part.Partition.TopicId, job.Parts[Math.Max(0, index - 1)].Partition.TopicId);
             if (last.Value != topic.Value && (large.Contains(topic) || large.Contains(last)))
             {
-                await PutAsync(cancellationToken);
+                await PutAsync();
             }
 
             var chunks = new ArraySegment<LoadedChunk>(loaded, first, part.Chunks.Length);
@@ -40,15 +42,15 @@ internal sealed class ChunkMerger(CompactionScope scope, ChunkLoader loader, Mer
             made[index] = AreIntact(part.Partition, chunks) ? Write(part, chunks) : null;
         }
 
-        await PutAsync(cancellationToken);
+        await PutAsync();
         return new MergedJob(made, _namedAtMs);
     }
 
-    private async Task<LoadedChunk[]> LoadAsync(ScratchMemory memory, CancellationToken cancellationToken)
+    private async Task<LoadedChunk[]> LoadAsync(ScratchMemory memory)
     {
         try
         {
-            return await loader.LoadAsync([.. job.Parts.SelectMany(static part => part.Chunks)], memory, cancellationToken);
+            return await loader.LoadAsync([.. job.Parts.SelectMany(static part => part.Chunks)], memory, scope.Token);
         }
         finally
         {
@@ -56,20 +58,20 @@ internal sealed class ChunkMerger(CompactionScope scope, ChunkLoader loader, Mer
         }
     }
 
-    private async Task PutAsync(CancellationToken cancellationToken)
+    private async Task PutAsync()
     {
         if (_writer.Length > 0)
         {
             scope.Count(new CompactionCounts { ObjectsWritten = 1, WrittenBytes = _writer.Length });
             _namedAtMs = Math.Min(_namedAtMs, _writer.NamedAtMs);
-            await scope.PutInTurnAsync(_writer, cancellationToken);
+            await scope.PutInTurnAsync(_writer);
         }
     }
 
     private HashSet<TopicId> LargeTopics() =>
     [
         .. job.Parts.AggregateBy(static part => part.Partition.TopicId, 0L, static (bytes, part) => bytes + part.Bytes)
-            .Where(topic => topic.Value >= scope.Limits.LargeChunkBytes)
+            .Where(topic => topic.Value >= scope.Options.Limits.LargeChunkBytes)
             .Select(static topic => topic.Key),
     ];
 

@@ -1,0 +1,111 @@
+using Tansu.Adapters.Stores;
+using Tansu.Domain;
+
+namespace Tansu.Engine.Compaction;
+
+/// <summary>
+/// Frees space on the disk of a directory. Deletes what the history does not keep, without grace. Without a history it
+/// then moves live records out of files with dead ones, and deletes these files after each portion. So it needs little
+/// room.
+/// </summary>
+internal sealed class RoomMaker(
+    CommitTally tally, Retention retention, Merger merger, Shelves shelves, ObjectRewriter rewriter, LogTrimmer trimmer)
+{
+    /// <summary>The value of <see cref="CommitTally.Deletions"/> up to which all objects were rewritten.</summary>
+    private long _emptiedDeletions;
+
+    /// <summary>Makes room. An erasure ends the history, and goes on when there is ample room.</summary>
+    public async Task MakeAsync(CompactionScope scope, DiskRoom disk, bool isErasing)
+    {
+        var (options, below) = (scope.Options, 0L);
+
+        // The disk has reported its lack of room, and usual passes report damage. Only a first failure is reported.
+        scope.Guard.FailedReads = 1;
+        disk.IsMakingRoom = true;
+        try
+        {
+            await scope.Claim.SeizeAsync();
+            await StepAsync(() => retention.ExpireAsync(scope, scope.Cleanups()));
+            await StepAsync(() => shelves.FreeAsync(scope, TimeSpan.MaxValue));
+            await StepAsync(() => shelves.CollectNowAsync(scope, StraySearch.All, keepsHistory: !isErasing));
+            if (isErasing || options.History() == TimeSpan.Zero)
+            {
+                await StepAsync(async () =>
+                    below = await scope.Log.SealAsync(scope.Replica.Current.EntryNumber + 1, scope.Token));
+            }
+
+            await DeleteUnneededAsync();
+            await StepAsync(EmptyEntriesAsync);
+            await StepAsync(EmptyObjectsAsync);
+        }
+        finally
+        {
+            disk.IsMakingRoom = false;
+        }
+
+        bool GoesOn() => isErasing || (disk.Level > RoomLevel.Ample && options.History() == TimeSpan.Zero);
+
+        // A step that finds no room must not keep later ones from making it.
+        Task<bool> StepAsync(Func<Task> step) => scope.Guard.TryWithoutLimitAsync(step);
+
+        async Task DeleteUnneededAsync()
+        {
+            // Garbage goes once its millisecond is over.
+            await Task.Delay(TimeSpan.FromMilliseconds(2), options.TimeProvider, scope.Token);
+            await StepAsync(() => shelves.CollectNowAsync(scope, StraySearch.None, keepsHistory: !isErasing));
+            await disk.SettleAsync();
+            await trimmer.ReleaseAsync(Math.Min(below, Shard.oldestEntry(scope.State)));
+            await (isErasing ? scope.Replica.ForgetHistoryAsync(scope.Token) : Task.CompletedTask);
+            await StepAsync(() => scope.Replica.TrimAsync(scope.Token));
+            await disk.SettleAsync();
+        }
+
+        async Task EmptyEntriesAsync()
+        {
+            for (var replaced = -1L; GoesOn() && replaced < scope.Counts.ChunksReplaced;)
+            {
+                replaced = scope.Counts.ChunksReplaced;
+                var jobs = CompactionPlan.oldestJobs(options.JobBytes, disk.PortionBytes, below, scope.State);
+                if (jobs.Length > 0)
+                {
+                    await merger.RunAsync(scope, jobs);
+                    await DeleteUnneededAsync();
+                }
+            }
+        }
+
+        async Task EmptyObjectsAsync()
+        {
+            var (deletions, failures) = (tally.Deletions, scope.Guard.FailedReads);
+
+            // A held object stays, so rewriting it would only take room.
+            if (!GoesOn()
+                || deletions == _emptiedDeletions
+                || (await options.ListHoldsAsync(false, scope.Token)).Length > 0)
+            {
+                return;
+            }
+
+            await foreach (var found in new DeletedBytes(scope).FindAsync())
+            {
+                for (var left = new Queue<string>(found.Order(StringComparer.Ordinal)); left.Count > 0;)
+                {
+                    var objects = new HashSet<string>(StringComparer.Ordinal) { left.Dequeue() };
+                    while (objects.Count < disk.PortionBytes / options.JobBytes && left.TryDequeue(out var next))
+                    {
+                        objects.Add(next);
+                    }
+
+                    await rewriter.EmptyAsync(scope, objects);
+                    await DeleteUnneededAsync();
+                    if (!GoesOn())
+                    {
+                        return;
+                    }
+                }
+            }
+
+            _emptiedDeletions = scope.Guard.FailedReads == failures ? deletions : _emptiedDeletions;
+        }
+    }
+}
