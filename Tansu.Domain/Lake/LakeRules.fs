@@ -64,6 +64,9 @@ let configOf (configs: Map<string, string>) =
 let reportOf (state: CatalogState) (topic: Topic) =
     defaultArg (state.Lake.TableReports.TryFind topic.Id.Value) noReport
 
+/// The same report, with the reason why the last attempt has failed.
+let withProblem (problem: string) (report: TableReport) = { report with TableProblem = problem }
+
 /// The earlier topics from which a topic has records, the oldest first.
 let originsOf (state: CatalogState) (topicId: TopicId) =
     defaultArg (state.Lake.RecordOrigins.TryFind topicId.Value) [||]

@@ -8,22 +8,12 @@ using Tansu.Log;
 namespace Tansu.Engine.Lake;
 
 /// <summary>
-/// Says when a turn of one table is due, takes it, and reports to the catalog. Only one caller at a time may use it.
+/// Takes the turns of one table, and reports to the catalog. <see cref="TableScheduleModule"/> says when. Only one
+/// caller at a time may use it.
 /// </summary>
 internal sealed class TableJob
 {
     private const int MaxProblemLength = 500;
-    private const long FirstPauseMs = 500;
-    private const long LongestPauseMs = 60_000;
-
-    /// <summary>An open table knows without a request whether upkeep is due, so it is asked more often.</summary>
-    private const long OpenUpkeepMs = 60_000, ClosedUpkeepMs = 3_600_000;
-
-    /// <summary>A table gets upkeep for this long after its history has expired.</summary>
-    private const long SettlingMs = 600_000;
-
-    /// <summary>A second broker behind one address leaves the table to the first one for this long.</summary>
-    private const long StandbyMs = 30_000;
 
     private readonly Cluster _cluster;
     private readonly ClusterOptions _options;
@@ -34,23 +24,19 @@ internal sealed class TableJob
     private Topic _topic;
     private Table? _table;
     private TableSettings? _settings;
-    private long _fedMs;
-    private long _pauseMs;
+    private TableSchedule _schedule;
     private long _missedOffsets;
-
-    /// <summary>The report with which a turn was first due at a broker on standby, and the time.</summary>
-    private (TableReport? Report, long SinceMs) _waiting;
 
     public TableJob(Cluster cluster, ClusterOptions options, OwnThreads threads, Topic topic, long memoryBytes)
     {
         (_cluster, _options, _threads, _topic, _memoryBytes) = (cluster, options, threads, topic, memoryBytes);
         _origins = OriginsOf(LakeRules.originsOf(cluster.Catalog, topic.Id));
-        _fedMs = LakeRules.reportOf(cluster.Catalog, topic).TableCommitMs;
+        _schedule = TableScheduleModule.start(Report);
         _feed = new TableFeed(index => (StateOf(index), cluster.ShardOf(_topic, index).Reader), (int)(memoryBytes / 2));
     }
 
     /// <summary>The end of the last turn, in milliseconds since 1970.</summary>
-    public long EndedMs { get; private set; }
+    public long EndedMs => _schedule.TurnEndedMs;
 
     /// <summary>The turn under way, or the last one.</summary>
     public Task Turn { get; private set; } = Task.CompletedTask;
@@ -60,27 +46,25 @@ internal sealed class TableJob
 
     private long NowMs => _options.TimeProvider.GetUtcNow().ToUnixTimeMilliseconds();
 
+    private TableReport Report => LakeRules.reportOf(_cluster.Catalog, _topic);
+
+    private IEnumerable<long> Ends =>
+        Enumerable.Range(0, _topic.PartitionCount).Select(index => PartitionModule.lastStableOffset(StateOf(index)));
+
     /// <summary>Whether a turn is due. Judges by the known states, and makes no request.</summary>
     public bool IsDue(Topic topic, TableConfig config, bool isOnStandby)
     {
         _topic = topic;
-        var report = LakeRules.reportOf(_cluster.Catalog, topic);
-        var isDue = HasPassed(EndedMs, _pauseMs)
-            && (_pauseMs > 0
-                || IsCommitDue(report, config)
-                || (HasPassed(EndedMs, LongestPauseMs) && report.TableProblem.Length > 0)
-                || (HasPassed(EndedMs, IsOpen ? OpenUpkeepMs : ClosedUpkeepMs) && NeedsUpkeep(report, config)));
-        if (!isDue || !ReferenceEquals(report, _waiting.Report))
-        {
-            _waiting = (isDue ? report : null, NowMs);
-        }
-
-        return isDue && (!isOnStandby || HasPassed(_waiting.SinceMs, config.LakeCommitMs + StandbyMs));
+        (var isDue, _schedule) = TableScheduleModule.look(NowMs, config, Report, Ends, IsOpen, isOnStandby, _schedule);
+        return isDue;
     }
 
     /// <summary>Begins a turn, which never fails.</summary>
-    public void Start(TableConfig config, bool mayStayOpen, CancellationToken cancellationToken) =>
+    public void Start(TableConfig config, bool mayStayOpen, CancellationToken cancellationToken)
+    {
+        Invariant.Require(Turn.IsCompleted, "a table has one turn at a time");
         Turn = TakeTurnAsync(config, mayStayOpen, cancellationToken);
+    }
 
     /// <summary>
     /// Gives a restored topic its offsets in the table of its origins, with a commit that has no rows. Below format
@@ -102,7 +86,8 @@ internal sealed class TableJob
                 return;
             }
 
-            await Task.Delay(TimeSpan.FromMilliseconds(FirstPauseMs), options.TimeProvider, cancellationToken);
+            var pause = TimeSpan.FromMilliseconds(TableScheduleModule.FirstPauseMs);
+            await Task.Delay(pause, options.TimeProvider, cancellationToken);
         }
     }
 
@@ -131,59 +116,44 @@ internal sealed class TableJob
     private static long[] OffsetsOf(Table table, Topic topic) =>
         [.. Enumerable.Range(0, topic.PartitionCount).Select(index => table.NextOffsets.GetValueOrDefault(index))];
 
-    /// <summary>A clock that was set back must not stop the table.</summary>
-    private bool HasPassed(long sinceMs, long timeMs) => NowMs - sinceMs >= timeMs || NowMs < sinceMs;
-
     private Partition StateOf(int index) => _cluster.ShardOf(_topic, index).Partition(new TopicPartition(_topic.Id, index));
-
-    private bool IsCommitDue(TableReport report, TableConfig config) =>
-        HasPassed(_fedMs, config.LakeCommitMs)
-        && Enumerable.Range(0, _topic.PartitionCount).Any(
-            index => PartitionModule.lastStableOffset(StateOf(index)) > LakeRules.nextOffset(report, index));
-
-    private bool NeedsUpkeep(TableReport report, TableConfig config) =>
-        (config.LakeRetentionMs >= 0 && report.TableRows > 0)
-        || (report.TableUpkeepMs > 0 && (IsOpen || NowMs >= report.TableUpkeepMs));
 
     private async Task TakeTurnAsync(TableConfig config, bool mayStayOpen, CancellationToken cancellationToken)
     {
         await Task.Yield();
+        var end = TurnEnd.Failed;
         try
         {
-            await WorkAsync(config, cancellationToken);
-            _table = mayStayOpen && LakeRules.reportOf(_cluster.Catalog, _topic).TableUpkeepMs > 0 ? _table : null;
+            end = await WorkAsync(config, cancellationToken);
+            _table = end.IsDone && mayStayOpen && Report.TableUpkeepMs > 0 ? _table : null;
         }
 #pragma warning disable CA1031 // A table's failure must end neither the broker nor other tables.
         catch (Exception failure)
 #pragma warning restore CA1031
         {
             _table = null;
-            _pauseMs = Math.Clamp(_pauseMs * 2, FirstPauseMs, LongestPauseMs);
-
-            // A single failure is usual: merging may just have moved the records.
-            if (_pauseMs > FirstPauseMs && !cancellationToken.IsCancellationRequested)
+            if (TableScheduleModule.reportsFailure(_schedule) && !cancellationToken.IsCancellationRequested)
             {
                 await TellAsync(failure, config).WaitAsync(cancellationToken).Settled();
             }
         }
 
-        EndedMs = NowMs;
+        _schedule = TableScheduleModule.ended(NowMs, end, _schedule);
     }
 
-    private async Task WorkAsync(TableConfig config, CancellationToken cancellationToken)
+    private async Task<TurnEnd> WorkAsync(TableConfig config, CancellationToken cancellationToken)
     {
         var table = await OpenAsync(config, cancellationToken);
         table.AreSettingsCurrentAsync = token => IsCurrentAsync(config, token);
         var outcome = FeedOutcome.Complete;
-        if (IsCommitDue(LakeRules.reportOf(_cluster.Catalog, _topic), config))
+        if (TableScheduleModule.isCommitDue(NowMs, config, Report, Ends, _schedule))
         {
-            var begunMs = NowMs;
-            long[] ends = [.. Enumerable.Range(0, _topic.PartitionCount).Select(index => PartitionModule.lastStableOffset(StateOf(index)))];
+            var (begunMs, ends) = (NowMs, Ends.ToArray());
             var origins = LakeRules.originsOf(_cluster.Catalog, _topic.Id);
             var schemas = await ValueSchemas.ReadAsync(_cluster.Schemas, _topic, origins, config)
                 .WaitAsync(cancellationToken);
             outcome = await _threads.RunAsync(() => _feed.CommitAsync(table, ends, schemas, cancellationToken));
-            _fedMs = outcome == FeedOutcome.Complete ? begunMs : 0;
+            _schedule = TableScheduleModule.fed(begunMs, outcome == FeedOutcome.Complete, _schedule);
             _missedOffsets += _feed.MissedOffsets;
 
             // Report before the upkeep too, which may take long or fail. A lasting failure stays in the report.
@@ -193,12 +163,11 @@ internal sealed class TableJob
 
         if (outcome == FeedOutcome.Lost || !await _threads.RunAsync(() => table.MaintainAsync(cancellationToken)))
         {
-            (_table, _pauseMs) = (null, FirstPauseMs);
-            return;
+            return TurnEnd.Overtaken;
         }
 
         await ReportAsync(table, config, keepsProblem: false).WaitAsync(cancellationToken);
-        _pauseMs = 0;
+        return TurnEnd.Done;
     }
 
     private async Task<bool> IsCurrentAsync(TableConfig config, CancellationToken cancellationToken)
@@ -212,8 +181,7 @@ internal sealed class TableJob
     private async Task<Table> OpenAsync(TableConfig config, CancellationToken cancellationToken)
     {
         var settings = SettingsOf(_topic, config) with { Origins = _origins, MemoryBytes = _memoryBytes };
-        var report = LakeRules.reportOf(_cluster.Catalog, _topic);
-        if (_table is not null && settings == _settings && OffsetsOf(_table, _topic).SequenceEqual(report.TableOffsets))
+        if (_table is not null && settings == _settings && OffsetsOf(_table, _topic).SequenceEqual(Report.TableOffsets))
         {
             return _table;
         }
@@ -239,9 +207,9 @@ internal sealed class TableJob
 
     private async Task ReportAsync(Table table, TableConfig config, bool keepsProblem)
     {
-        var (known, status) = (LakeRules.reportOf(_cluster.Catalog, _topic), table.Status);
+        var (known, status) = (Report, table.Status);
         var commitMs = status.LastCommit?.ToUnixTimeMilliseconds() ?? 0;
-        var expiredMs = commitMs + (long)_settings!.History.TotalMilliseconds;
+        var historyMs = (long)_settings!.History.TotalMilliseconds;
         await SubmitAsync(config, new TableReport(
             commitMs > 0 ? _options.Lake!.Files.Url : known.TableLake,
             OffsetsOf(table, _topic),
@@ -251,7 +219,7 @@ internal sealed class TableJob
             status.DeadLetters,
             known.TableMissed + _missedOffsets,
             commitMs,
-            commitMs > 0 && (keepsProblem || NowMs < expiredMs + SettlingMs) ? expiredMs : 0,
+            TableScheduleModule.upkeepMs(NowMs, commitMs, historyMs, hadUpkeep: !keepsProblem),
             keepsProblem ? known.TableProblem : ""));
         if (_missedOffsets > 0)
         {
@@ -268,18 +236,7 @@ internal sealed class TableJob
         var problem = failure is LakeException
             ? failure.Message[..Math.Min(failure.Message.Length, MaxProblemLength)]
             : $"A request to the lake or to the store fails. The log of broker {_cluster.Self.Id} says why.";
-        var known = LakeRules.reportOf(_cluster.Catalog, _topic);
-        return SubmitAsync(config, new TableReport(
-            known.TableLake,
-            known.TableOffsets,
-            known.TableRows,
-            known.TableFiles,
-            known.TableBytes,
-            known.TableDeadLetters,
-            known.TableMissed,
-            known.TableCommitMs,
-            known.TableUpkeepMs,
-            problem));
+        return SubmitAsync(config, LakeRules.withProblem(problem, Report));
     }
 
     private Task SubmitAsync(TableConfig config, TableReport report) =>

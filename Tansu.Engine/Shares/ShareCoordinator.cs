@@ -1,6 +1,7 @@
 using System.Runtime.CompilerServices;
 using Tansu.Adapters.Threads;
 using Tansu.Domain;
+using Tansu.Log;
 
 namespace Tansu.Engine.Shares;
 
@@ -10,14 +11,11 @@ namespace Tansu.Engine.Shares;
 /// </summary>
 public sealed class ShareCoordinator
 {
-    /// <summary>
-    /// A holder that cannot be asked loses a partition if it writes no event for this long while records wait.
-    /// </summary>
-    private static readonly TimeSpan Patience = ShareLockTable.SignOfLifeEvery * 2.5;
-
     private readonly ShareOptions _options;
     private readonly ShareLockTable _table;
     private readonly ShareLinks? _links;
+    private readonly Func<Guid, int, bool> _isGone;
+    private readonly Func<ShareHolder, long> _awaitedMs;
 
     /// <summary>
     /// The timestamps at which members began to wait for holders. Each event makes a new holder object.
@@ -28,7 +26,7 @@ public sealed class ShareCoordinator
     public ShareCoordinator(ShareOptions options)
     {
         ArgumentNullException.ThrowIfNull(options);
-        _options = options;
+        (_options, _isGone, _awaitedMs) = (options, options.IsGone, AwaitedMs);
         _table = new ShareLockTable(options);
         _links = options.Peers is { } peers ? new ShareLinks(peers, _table) : null;
     }
@@ -55,16 +53,16 @@ public sealed class ShareCoordinator
             return ShareAnswer.Of(ShareOutcome.NotHolder);
         }
 
-        var holder = partition.Holder.IsSome ? partition.Holder.Value : null;
-        if (holder is not null && _links is not null
+        if (partition.Holder.TryGet(out var holder) && _links is not null
             && await _links.TryAskAsync(holder.HolderId, WithEnd(ask), _options.StoreTimeout) is { } answer)
         {
             return answer;
         }
 
-        if (holder?.HolderId != _options.HolderId && ask.Wish is not null && (holder is null || IsLost(holder)))
+        if (ask.Wish is not null && ShareHoldingModule
+            .takeover(_options.HolderId, _options.IsShared, _isGone, _awaitedMs, partition).TryGet(out var heardAt))
         {
-            await TakeAsync(ask.GroupId, ask.Partition, holder?.HeardAtEntry ?? 0, Absent.Offset);
+            await TakeAsync(ask.GroupId, ask.Partition, heardAt, Absent.Offset);
         }
 
         return await _table.AskAsync(WithEnd(ask));
@@ -91,12 +89,10 @@ public sealed class ShareCoordinator
 
     private ShareAsk WithEnd(ShareAsk ask) => ask with { EndEntry = _table.EndOf(ask.GroupId).Since(ask.AskedAt) };
 
-    private bool IsLost(ShareHolder holder)
+    private long AwaitedMs(ShareHolder holder)
     {
         var since = _awaitedSince.GetValue(holder, _ => new StrongBox<long>(_options.TimeProvider.GetTimestamp()));
-        return !_options.IsShared
-            || _options.IsGone(holder.HolderId, holder.HolderNodeId)
-            || _options.TimeProvider.GetElapsedTime(since.Value) >= Patience;
+        return (long)_options.TimeProvider.GetElapsedTime(since.Value).TotalMilliseconds;
     }
 
     private async Task TakeAsync(string groupId, TopicPartition partition, long heardAtEntry, long startOffset)

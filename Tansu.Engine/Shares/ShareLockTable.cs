@@ -1,5 +1,5 @@
 using Microsoft.FSharp.Collections;
-using Tansu.Adapters.Links;
+using Microsoft.FSharp.Core;
 using Tansu.Adapters.Stores;
 using Tansu.Adapters.Threads;
 using Tansu.Domain;
@@ -8,14 +8,11 @@ using Tansu.Log;
 namespace Tansu.Engine.Shares;
 
 /// <summary>
-/// The locks of the share partitions that this broker holds. <see cref="ShareLocks"/> has their rules. Everything else
-/// is in the log, so losing this table only has records delivered again. Safe to use from any thread.
+/// Keeps the share partitions that this broker holds, and stores their outcomes. <see cref="ShareHoldingModule"/> and
+/// <see cref="ShareLocks"/> have the rules. Safe to use from any thread.
 /// </summary>
 internal sealed class ShareLockTable(ShareOptions options)
 {
-    /// <summary>A holder with locks writes an event at least this often, so that no other broker takes over.</summary>
-    public static readonly TimeSpan SignOfLifeEvery = TimeSpan.FromSeconds(4);
-
     private static readonly TimeSpan Tick = TimeSpan.FromMilliseconds(500);
 
     /// <summary>The memory of a lock with its member's id, and of a partition without its group's id.</summary>
@@ -79,7 +76,7 @@ internal sealed class ShareLockTable(ShareOptions options)
     {
         var settings = options.SettingsOf(ask.GroupId);
         Hold? hold;
-        FSharpList<ShareRange> acquired, deleted = [];
+        FSharpList<ShareRange> acquired, deleted;
         lock (_lock)
         {
             if ((hold = HoldOf(ask.GroupId, ask.Partition, out var partition)) is null)
@@ -92,22 +89,12 @@ internal sealed class ShareLockTable(ShareOptions options)
                 return ShareAnswer.Of(ShareOutcome.TooManyLocks);
             }
 
-            (acquired, var locks) = ShareLocks.acquire(settings, NowMs, ask.MemberId, wish, partition!, hold.UnderWay, hold.Locks);
-            SetLocks(hold, locks);
-            if (ask.Sender is { } sender)
-            {
-                hold.Brokers[ask.MemberId] = sender;
-            }
-            else
-            {
-                hold.Brokers.Remove(ask.MemberId);
-            }
-
-            if (wish.WishedFrom > partition!.ShareStartOffset && !hold.UnderWay.Exists(static one => one.Head.First == 0))
-            {
-                // Records were deleted before the group had finished them.
-                hold.UnderWay.Add(deleted = [ShareRangeModule.finished(0, wish.WishedFrom - 1)]);
-            }
+            var broker = ask.Sender is { } sender
+                ? FSharpValueOption<(Guid, int)>.Some((sender.Id, sender.NodeId))
+                : default;
+            (var state, acquired, deleted) =
+                ShareHoldingModule.acquire(settings, NowMs, ask.MemberId, broker, wish, partition!, hold.State);
+            Set(hold, state);
         }
 
         if (!deleted.IsEmpty)
@@ -162,9 +149,11 @@ internal sealed class ShareLockTable(ShareOptions options)
 
             if (ask.ReleasesAll)
             {
-                ended = ShareLocks.releaseAll(settings, ask.MemberId, hold.Locks);
+                ended = ShareLocks.releaseAll(settings, ask.MemberId, hold.State.HeldLocks);
             }
-            else if (ShareLocks.acknowledge(settings, NowMs, ask.MemberId, ask.Acknowledgements, partition!, hold.Locks) is { IsSome: true } judged)
+            else if (ShareLocks.acknowledge(
+                settings, NowMs, ask.MemberId, ask.Acknowledgements, partition!, hold.State.HeldLocks)
+                is { IsSome: true } judged)
             {
                 ended = judged.Value;
             }
@@ -174,7 +163,7 @@ internal sealed class ShareLockTable(ShareOptions options)
             }
 
             outcomes = ShareRangeModule.overlay(ended.Outcomes, ask.Gaps);
-            Begin(hold, ended, outcomes);
+            Set(hold, ShareHoldingModule.endLocks(NowMs, ended.RemainingLocks, outcomes, hold.State));
         }
 
         if (!ask.Gaps.IsEmpty)
@@ -188,17 +177,6 @@ internal sealed class ShareLockTable(ShareOptions options)
 
         options.Wake(ask.Partition);
         return ShareOutcome.Done;
-    }
-
-    /// <summary>Ends locks. Their records are not handed out until <see cref="StoreAsync"/> has ended.</summary>
-    private void Begin(Hold hold, LocksEnded ended, FSharpList<ShareRange> outcomes)
-    {
-        SetLocks(hold, ended.RemainingLocks);
-        if (!outcomes.IsEmpty)
-        {
-            hold.UnderWay.Add(outcomes);
-            hold.ToldAtMs = NowMs;
-        }
     }
 
     /// <summary>Stores outcomes. If that fails, their records are delivered again.</summary>
@@ -219,7 +197,7 @@ internal sealed class ShareLockTable(ShareOptions options)
         {
             lock (_lock)
             {
-                hold.UnderWay.Remove(outcomes);
+                hold.State = ShareHoldingModule.stored(outcomes, hold.State);
             }
 
             options.Wake(hold.Partition);
@@ -228,9 +206,7 @@ internal sealed class ShareLockTable(ShareOptions options)
 
     /// <summary>The entry with which this broker took a partition; 0 if it is not the holder.</summary>
     private long HeldSince(SharePartition? partition) =>
-        partition is { Holder.IsSome: true } && partition.Holder.Value.HolderId == options.HolderId
-            ? partition.Holder.Value.HeldSinceEntry
-            : 0;
+        partition is null ? 0 : ShareHoldingModule.takenAt(options.HolderId, partition);
 
     /// <summary>
     /// The locks of a partition; null if this broker is not its holder. Drops the locks of an earlier hold.
@@ -246,7 +222,7 @@ internal sealed class ShareLockTable(ShareOptions options)
 
         if (hold is null && since > 0)
         {
-            _holds.Add((groupId, key), hold = new Hold(groupId, key, since) { ToldAtMs = NowMs });
+            _holds.Add((groupId, key), hold = new Hold(groupId, key, since, NowMs));
             _bytes += hold.Bytes;
             if (!_isTicking)
             {
@@ -258,17 +234,21 @@ internal sealed class ShareLockTable(ShareOptions options)
         return hold;
     }
 
-    private void SetLocks(Hold hold, FSharpList<ShareLock> locks)
+    private void Set(Hold hold, ShareHolding state)
     {
-        _bytes += (locks.Length - hold.Locks.Length) * ItemBytes;
-        hold.Locks = locks;
+        Invariant.Require(!Invariant.IsChecked || AreApart(state.HeldLocks), "a record has at most one lock");
+        _bytes += (state.HeldLocks.Length - hold.State.HeldLocks.Length) * ItemBytes;
+        hold.State = state;
     }
+
+    private static bool AreApart(FSharpList<ShareLock> locks) =>
+        locks.Zip(locks.Skip(1)).All(static pair => pair.First.Locked.Last < pair.Second.Locked.First);
 
     private void Drop(Hold hold)
     {
-        SetLocks(hold, []);
-        _bytes -= hold.Bytes;
+        _bytes -= hold.Bytes + (hold.State.HeldLocks.Length * ItemBytes);
         _holds.Remove((hold.GroupId, hold.Partition));
+        Invariant.Require(_holds.Count > 0 || _bytes == 0, "locks give back the memory that they have taken");
     }
 
     /// <summary>Runs as long as there are locks. They also run out at a broker that has stopped.</summary>
@@ -300,17 +280,18 @@ internal sealed class ShareLockTable(ShareOptions options)
         {
             foreach (var hold in _holds.Values.ToArray())
             {
-                if ((hold.Locks.IsEmpty && hold.UnderWay.Count == 0) || HeldSince(Find(hold.GroupId, hold.Partition)) != hold.SinceEntry)
+                if (ShareHoldingModule.isIdle(hold.State)
+                    || HeldSince(Find(hold.GroupId, hold.Partition)) != hold.SinceEntry)
                 {
                     Drop(hold);
                     continue;
                 }
 
-                var ended = ShareLocks.expire(options.SettingsOf(hold.GroupId), NowMs, TakeStranded(hold), hold.Locks);
-                if (!ended.Outcomes.IsEmpty || (options.IsShared && NowMs - hold.ToldAtMs >= SignOfLifeEvery.TotalMilliseconds))
+                var (state, toStore) = ShareHoldingModule.tick(
+                    options.SettingsOf(hold.GroupId), NowMs, options.IsShared, options.IsGone, hold.State);
+                Set(hold, state);
+                if (toStore.TryGet(out var ended))
                 {
-                    hold.ToldAtMs = NowMs;
-                    Begin(hold, ended, ended.Outcomes);
                     due.Add((hold, ended));
                 }
             }
@@ -319,27 +300,8 @@ internal sealed class ShareLockTable(ShareOptions options)
         await Task.WhenAll(due.Select(one => StoreAsync(one.Hold, one.Ended.Outcomes, one.Ended.DeadLetters))).Settled();
     }
 
-    /// <summary>The members whose share sessions have ended with their broker, which could not say so.</summary>
-    private string[] TakeStranded(Hold hold)
-    {
-        if (hold.Brokers.Count == 0)
-        {
-            return [];
-        }
-
-        var owners = hold.Locks.Select(static held => held.LockOwner).ToHashSet();
-        string[] ended =
-        [
-            .. from known in hold.Brokers
-               where !owners.Contains(known.Key) || options.IsGone(known.Value.Id, known.Value.NodeId)
-               select known.Key,
-        ];
-        Array.ForEach(ended, memberId => hold.Brokers.Remove(memberId));
-        return Array.FindAll(ended, owners.Contains);
-    }
-
     /// <summary>A partition while this broker holds it.</summary>
-    private sealed class Hold(string groupId, TopicPartition partition, long sinceEntry)
+    private sealed class Hold(string groupId, TopicPartition partition, long sinceEntry, long nowMs)
     {
         public string GroupId => groupId;
 
@@ -349,15 +311,7 @@ internal sealed class ShareLockTable(ShareOptions options)
 
         public long Bytes => ItemBytes + (2 * groupId.Length);
 
-        public FSharpList<ShareLock> Locks { get; set; } = [];
-
-        /// <summary>The brokers of the members that ask over a link, by member id.</summary>
-        public Dictionary<string, PeerCard> Brokers { get; } = [];
-
-        /// <summary>The outcomes that are being stored.</summary>
-        public List<FSharpList<ShareRange>> UnderWay { get; } = [];
-
-        /// <summary>The time of the last event that this broker has submitted for the partition.</summary>
-        public long ToldAtMs { get; set; }
+        /// <summary>Read and changed only under the table's lock.</summary>
+        public ShareHolding State { get; set; } = ShareHoldingModule.start(sinceEntry, nowMs);
     }
 }

@@ -22,6 +22,7 @@ let tests =
         Laws.tests
         Compacting.tests
         Lakes.tests
+        TableSchedules.tests
         GroupJoins.tests
         GroupStatics.tests
         GroupRebalances.tests
@@ -32,6 +33,7 @@ let tests =
         ConsumerHeartbeats.tests
         Migrations.tests
         ShareLaws.tests
+        ShareHoldings.tests
         TaskAssignments.tests
         StreamsHeartbeats.tests
         Transactions.tests
