@@ -9,7 +9,7 @@ namespace Tansu.Engine.Checking;
 internal static class LedgerRecount
 {
     /// <summary>
-    /// Counts the references to the objects of a part's range. Fails as <see cref="RecordsReader.OpenAsync"/> does, so
+    /// Counts the references to the objects of a part's range. Fails as <see cref="IndexReader.OpenAsync"/> does, so
     /// no row is ever made from some of the pages. The part's garbage gets no rows, and is later found as strays.
     /// </summary>
     /// <returns>Null if the state no longer has the part, or the part can be read again.</returns>
@@ -43,9 +43,9 @@ internal static class LedgerRecount
 
         async Task CountPagesAsync(IEnumerable<IndexPage> pages)
         {
-            await foreach (var page in reader.WalkAsync(pages, Meet, cancellationToken))
+            await foreach (var page in reader.Index.WalkAsync(pages, Meet, cancellationToken))
             {
-                CountChunks(await reader.ListAsync(page, cancellationToken));
+                CountChunks(await reader.Index.ListAsync(page, cancellationToken));
             }
         }
 
@@ -77,7 +77,7 @@ internal static class LedgerRecount
     {
         try
         {
-            await reader.ReadRowsAsync(part, cancellationToken);
+            await reader.Index.ReadRowsAsync(part, cancellationToken);
             return true;
         }
         catch (Exception failure) when (Salvage.IsLoss(failure))

@@ -321,7 +321,7 @@ public sealed class StoreChecker(Func<StoreOptions, Task<IStore>> openAsync, Sto
                 if (page.Depth == 0 && pages?.Contains(page) != false)
                 {
                     foreach (var chunk in await ReadAsync<Chunk>(
-                        key, page, async () => await reader.ListAsync(page, cancellationToken)))
+                        key, page, async () => await reader.Index.ListAsync(page, cancellationToken)))
                     {
                         yield return (page, chunk);
                     }
@@ -329,7 +329,7 @@ public sealed class StoreChecker(Func<StoreOptions, Task<IStore>> openAsync, Sto
                 else if (page.Depth > 0 && (key is null || suspects?.Exists(found => found.Key.Equals(key)) != false))
                 {
                     var listed = await ReadAsync<IndexPage>(
-                        key, page, async () => await reader.OpenAsync(page, cancellationToken));
+                        key, page, async () => await reader.Index.OpenAsync(page, cancellationToken));
 
                     // The pages in a dead branch become dead pages of the state, and are checked then.
                     await foreach (var inner in ListAsync(key, key is null ? [] : listed))
@@ -379,7 +379,7 @@ public sealed class StoreChecker(Func<StoreOptions, Task<IStore>> openAsync, Sto
         {
             try
             {
-                await patience.RunAsync(() => reader.ReadRowsAsync(part, cancellationToken), cancellationToken);
+                await patience.RunAsync(() => reader.Index.ReadRowsAsync(part, cancellationToken), cancellationToken);
             }
             catch (Exception failure) when (Salvage.IsLoss(failure))
             {

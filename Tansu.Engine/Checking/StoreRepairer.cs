@@ -170,8 +170,9 @@ public sealed class StoreRepairer(Func<StoreOptions, Task<IStore>> openAsync, St
                 ShardCommand.NewReplaceChunks([new ChunksToReplace(replaced, [], [chunk])], namedAtMs));
         }
 
-        var listing = await shard.Reader.DescendAsync(partition.Pages[index], chunk.BaseOffset, cancellationToken);
-        var listed = await shard.Reader.ListAsync(listing, cancellationToken);
+        var listing = await shard.Reader.Index.DescendAsync(
+            partition.Pages[index], chunk.BaseOffset, cancellationToken);
+        var listed = await shard.Reader.Index.ListAsync(listing, cancellationToken);
         return listed.Contains(chunk)
             && await ReplacePageAsync(listing, listed, [.. listed.Select(other => other.Equals(chunk) ? made : other)]);
     }
@@ -195,8 +196,8 @@ public sealed class StoreRepairer(Func<StoreOptions, Task<IStore>> openAsync, St
         try
         {
             await (page.Depth > 0
-                ? (Task)shard.Reader.OpenAsync(page, cancellationToken).AsTask()
-                : shard.Reader.ListAsync(page, cancellationToken).AsTask());
+                ? (Task)shard.Reader.Index.OpenAsync(page, cancellationToken).AsTask()
+                : shard.Reader.Index.ListAsync(page, cancellationToken).AsTask());
             return true;
         }
         catch (Exception failure) when (Salvage.IsLoss(failure))

@@ -6,30 +6,32 @@ using Tansu.Log;
 
 namespace Tansu.Engine.Reading;
 
-/// <content>Reads branches of index pages, and parts of the ledger.</content>
-public sealed partial class RecordsReader
+/// <summary>Reads and checks the parts of a shard's state that lie in the store: index pages and the ledger.</summary>
+/// <param name="shard">The shard's number.</param>
+/// <param name="blobs">The store's objects.</param>
+/// <param name="cache">Keeps the pages that were read.</param>
+public sealed class IndexReader(int shard, IBlobStore blobs, RecordCache cache)
 {
-    /// <summary>The name of the shard's log.</summary>
-    internal string LogName => log.Name;
+    private long _damagedReads;
+
+    /// <summary>The number of reads that found a page or a part damaged.</summary>
+    internal long DamagedReads => Interlocked.Read(ref _damagedReads);
+
+    /// <summary>The chunks that an index page lists, in order. The page must not be a branch.</summary>
+    /// <exception cref="BlobMissingException">The page is from an old state and has been deleted.</exception>
+    /// <exception cref="StoreRefusedException">The page is damaged.</exception>
+    public async ValueTask<ChunkList> ListAsync(IndexPage page, CancellationToken cancellationToken)
+    {
+        ArgumentOutOfRangeException.ThrowIfNotEqual(page.Depth, 0);
+        var chunks = await ReadAsync(page, CompactionCodec.DecodePage, ChunkCheck.Compare, cancellationToken);
+        return ChunkList.CreateRange(chunks);
+    }
 
     /// <summary>The pages that a branch lists, in order.</summary>
     /// <exception cref="BlobMissingException">The branch is from an old state and has been deleted.</exception>
     /// <exception cref="StoreRefusedException">The branch is damaged.</exception>
-    public async ValueTask<IndexPage[]> OpenAsync(IndexPage branch, CancellationToken cancellationToken)
-    {
-        var key = new CacheKey(shard, 0, branch.ObjectName, branch.Position);
-        using var lease = new RecordLease();
-        if (cache.TryGet(key, lease, out var bytes))
-        {
-            return CompactionCodec.DecodeBranch(bytes);
-        }
-
-        var read = new byte[branch.Length];
-        await blobs.ReadAsync(branch.ObjectName, branch.Position, read, cancellationToken);
-        var pages = Decode(branch, () => CompactionCodec.DecodeBranch(read), ChunkCheck.Compare);
-        cache.Add(key, read);
-        return pages;
-    }
+    public ValueTask<IndexPage[]> OpenAsync(IndexPage branch, CancellationToken cancellationToken) =>
+        ReadAsync(branch, CompactionCodec.DecodeBranch, ChunkCheck.Compare, cancellationToken);
 
     /// <summary>
     /// Finds the first page of chunks that ends at an offset or later, in a page that does so. Fails as
@@ -71,6 +73,13 @@ public sealed partial class RecordsReader
         }
     }
 
+    /// <summary>The list that has the next chunk from an offset on: that of an index page, or of the state.</summary>
+    internal async ValueTask<ChunkList> ChunksAtAsync(
+        Partition partition, long offset, CancellationToken cancellationToken) =>
+        PartitionModule.pagesBefore(offset, partition) is var page && page < partition.Pages.Count
+            ? await ListAsync(await DescendAsync(partition.Pages[page], offset, cancellationToken), cancellationToken)
+            : partition.Chunks;
+
     /// <summary>The rows in a part of the ledger, ordered by key.</summary>
     /// <exception cref="BlobMissingException">The part is from an old state and has been deleted.</exception>
     /// <exception cref="StoreRefusedException">The part is damaged.</exception>
@@ -89,15 +98,29 @@ public sealed partial class RecordsReader
         }
     }
 
-    private T[] Decode<T>(IndexPage page, Func<T[]> decode, Func<IndexPage, T[], string?> compare)
+    private async ValueTask<T[]> ReadAsync<T>(
+        IndexPage page,
+        Func<ReadOnlyMemory<byte>, T[]> decode,
+        Func<IndexPage, T[], string?> compare,
+        CancellationToken cancellationToken)
     {
+        var key = new CacheKey(shard, 0, page.ObjectName, page.Position);
+        using var lease = new RecordLease();
+        if (cache.TryGet(key, lease, out var bytes))
+        {
+            return decode(bytes);
+        }
+
+        var read = new byte[page.Length];
+        await blobs.ReadAsync(page.ObjectName, page.Position, read, cancellationToken);
         string? finding;
         try
         {
-            var listed = decode();
+            var listed = decode(read);
             finding = compare(page, listed);
             if (finding is null)
             {
+                cache.Add(key, read);
                 return listed;
             }
         }
@@ -108,5 +131,11 @@ public sealed partial class RecordsReader
 
         throw Damaged($"the index page of the offsets {page.BaseOffset} to {page.LastOffset} in object "
             + $"{page.ObjectName} is damaged: {finding}");
+    }
+
+    private StoreRefusedException Damaged(string message)
+    {
+        Interlocked.Increment(ref _damagedReads);
+        return new StoreRefusedException(message) { IsDamage = true };
     }
 }

@@ -17,7 +17,7 @@ namespace Tansu.Engine.Reading;
 /// <param name="blobs">The store's objects.</param>
 /// <param name="cache">Record batches that this broker has recently written or read.</param>
 /// <param name="readAheadBytes">The most bytes to read in advance for a partition, and with a request.</param>
-public sealed partial class RecordsReader(int shard, IEventLog log, IBlobStore blobs, RecordCache cache, int readAheadBytes)
+public sealed class RecordsReader(int shard, IEventLog log, IBlobStore blobs, RecordCache cache, int readAheadBytes)
 {
     /// <summary>The most chunks that one read requests from the store at a time.</summary>
     private const int MaxParallelLoads = 64;
@@ -28,13 +28,29 @@ public sealed partial class RecordsReader(int shard, IEventLog log, IBlobStore b
     private long _damagedReads;
 
     /// <summary>The number of reads that found records or an index page damaged or missing.</summary>
-    public long DamagedReads => Interlocked.Read(ref _damagedReads);
+    public long DamagedReads => Interlocked.Read(ref _damagedReads) + Index.DamagedReads;
+
+    /// <summary>Reads the shard's index pages and its ledger.</summary>
+    public IndexReader Index { get; } = new(shard, blobs, cache);
 
     /// <summary>Shares reads with the other brokers of the zone; null if this broker reads by itself.</summary>
     public ZoneReads? Zone { get; init; }
 
     /// <summary>The cluster's leader epoch, which all batches get.</summary>
     public int LeaderEpoch { get; init; }
+
+    /// <summary>The name of the shard's log.</summary>
+    internal string LogName => log.Name;
+
+    /// <summary>The most bytes to read in advance for a partition, and with a request; 0 for none.</summary>
+    public int ReadAheadBytes => readAheadBytes;
+
+    /// <summary>The buffer for the records of consumers that are behind.</summary>
+    internal ReadAheadBuffer Ahead => cache.Ahead;
+
+    /// <summary>Whether the record cache has a chunk. Counts neither a hit nor a miss.</summary>
+    internal bool IsCached(Chunk chunk) =>
+        cache.Has(Key(chunk, CacheKey.Whole)) || cache.Has(Key(chunk, chunk.Position));
 
     /// <summary>Tells the zone's reads of a committed entry.</summary>
     internal void Note(long entryNumber, IReadOnlyList<ShardEvent> events) => Zone?.Note(shard, entryNumber, events);
@@ -94,7 +110,7 @@ public sealed partial class RecordsReader(int shard, IEventLog log, IBlobStore b
     {
         // The next records are in the first page that ends at the offset or later. Read no further than that page: if
         // its records do not fit, later ones would leave a gap.
-        var chunks = await ChunksAtAsync(partition, offset, cancellationToken);
+        var chunks = await Index.ChunksAtAsync(partition, offset, cancellationToken);
         if (!ReferenceEquals(chunks, partition.Chunks)
             && chunks.IndexOf(offset) is > 0 and var index && chunks[index].BaseOffset > offset)
         {
@@ -104,26 +120,6 @@ public sealed partial class RecordsReader(int shard, IEventLog log, IBlobStore b
         }
 
         return await ReadAsync(chunks, offset, endOffset, limits, lease, cancellationToken);
-    }
-
-    /// <summary>The chunks that an index page lists, in order. The page must not be a branch.</summary>
-    /// <exception cref="BlobMissingException">The page is from an old state and has been deleted.</exception>
-    /// <exception cref="StoreRefusedException">The page is damaged.</exception>
-    public async ValueTask<ChunkList> ListAsync(IndexPage page, CancellationToken cancellationToken)
-    {
-        ArgumentOutOfRangeException.ThrowIfNotEqual(page.Depth, 0);
-        var key = new CacheKey(shard, 0, page.ObjectName, page.Position);
-        using var lease = new RecordLease();
-        if (cache.TryGet(key, lease, out var bytes))
-        {
-            return ChunkList.CreateRange(CompactionCodec.DecodePage(bytes));
-        }
-
-        var read = new byte[page.Length];
-        await blobs.ReadAsync(page.ObjectName, page.Position, read, cancellationToken);
-        var chunks = Decode(page, () => CompactionCodec.DecodePage(read), ChunkCheck.Compare);
-        cache.Add(key, read);
-        return ChunkList.CreateRange(chunks);
     }
 
     /// <summary>
@@ -396,6 +392,59 @@ public sealed partial class RecordsReader(int shard, IEventLog log, IBlobStore b
         var placed = bytes.ToArray();
         BatchOffsets.Place(placed, chunk.BaseOffset, LeaderEpoch);
         return placed;
+    }
+
+    /// <summary>Requests the chunks that a read needs.</summary>
+    /// <param name="chunks">All chunks.</param>
+    /// <param name="first">Index of the first needed chunk.</param>
+    /// <param name="endOffset">Chunks that begin at this offset or later are not needed.</param>
+    /// <param name="wantedBytes">The number of bytes that this read still needs.</param>
+    /// <param name="limits">The limits of the whole read.</param>
+    /// <param name="lease">The lease of this read.</param>
+    /// <returns>The loads, in order from the first chunk.</returns>
+    private Queue<Task<ReadOnlyMemory<byte>>> Load(
+        ChunkList chunks, int first, long endOffset, int wantedBytes, ReadLimits limits, RecordLease lease)
+    {
+        var loads = new Queue<Task<ReadOnlyMemory<byte>>>();
+        var end = Math.Min(chunks.Count, first + MaxParallelLoads);
+        for (var index = first;
+            index == first || (index < end && wantedBytes > 0 && chunks[index].BaseOffset < endOffset);
+            index++)
+        {
+            wantedBytes -= chunks[index].Length;
+            loads.Enqueue(Request(chunks[index], limits, lease));
+        }
+
+        return loads;
+    }
+
+    private Task<ReadOnlyMemory<byte>> Request(Chunk chunk, ReadLimits limits, RecordLease lease)
+    {
+        if (Cached(chunk, lease) is { IsEmpty: false } cached)
+        {
+            return Task.FromResult(cached);
+        }
+
+        if (Ahead.Find(Key(chunk, chunk.Position), chunk.Length, lease) is { } ahead)
+        {
+            return TakeAsync(ahead, chunk);
+        }
+
+        // Old records must not push new ones out of the cache. But a chunk that lasts for many fetches goes there.
+        return limits.IsBehind && readAheadBytes > 0 && chunk.Length <= 2L * limits.MaxBytes
+            ? ReadPastCacheAsync(chunk)
+            : LoadAsync(chunk, lease);
+    }
+
+    /// <summary>Waits for a chunk that is read ahead. If it is damaged or missing, another read says why.</summary>
+    private async Task<ReadOnlyMemory<byte>> TakeAsync(Task<ReadOnlyMemory<byte>> ahead, Chunk chunk) =>
+        await ahead is { IsEmpty: false } bytes ? Placed(bytes, chunk) : await ReadPastCacheAsync(chunk);
+
+    private async Task<ReadOnlyMemory<byte>> ReadPastCacheAsync(Chunk chunk)
+    {
+        var own = GC.AllocateUninitializedArray<byte>(chunk.Length);
+        await ReadFromStoreAsync(chunk, own);
+        return own;
     }
 
     private Task<ReadOnlyMemory<byte>> LoadAsync(Chunk chunk, RecordLease lease)

@@ -270,12 +270,12 @@ internal sealed class TopicRestore
             var key = new TopicPartition(Plan.Topic.Id, old.Partition);
             bounds.Add(new PartitionBounds(
                 key, partition.LogStartOffset, partition.HighWatermark, [.. partition.AbortedTransactions]));
-            var leaves = shard.Reader.WalkAsync(
+            var leaves = shard.Reader.Index.WalkAsync(
                 partition.Pages, page => page.LastOffset >= partition.LogStartOffset, cancellationToken);
             await foreach (var pages in leaves.Chunk(PagesAtOnce))
             {
                 var listed = await Task.WhenAll(
-                    pages.Select(page => shard.Reader.ListAsync(page, cancellationToken).AsTask()));
+                    pages.Select(page => shard.Reader.Index.ListAsync(page, cancellationToken).AsTask()));
                 var references = References.Of(listed.SelectMany(static chunks => chunks)).ToArray();
                 var (first, last) = (pages[0].BaseOffset, pages[^1].LastOffset);
                 contents.Add(new ChunksReplaced(key, first, last, pages, [], references, partition.CleanedToOffset, 0));

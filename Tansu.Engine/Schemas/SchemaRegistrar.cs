@@ -34,12 +34,15 @@ public sealed record SchemaRequest(string Format, string? Text, SchemaReference[
     public Guid? SchemaGuid { get; init; }
 }
 
-/// <content>
-/// The work that needs the texts of schemas. The broker that takes a request parses and compares them. The rules then
-/// accept the schema only if its subject has not changed meanwhile.
-/// </content>
+/// <summary>
+/// Registers, looks up and checks schemas. The broker that takes a request parses and compares their texts. The rules
+/// then accept a schema only if its subject has not changed meanwhile.
+/// </summary>
+/// <param name="registry">The stored schemas.</param>
+/// <param name="clock">The clock.</param>
+/// <param name="timeout">The longest time for the attempts of a registration, and for its comparisons.</param>
 /// <remarks>An invalid schema causes a <see cref="SchemaException"/>.</remarks>
-public sealed partial class SchemaRegistry
+public sealed class SchemaRegistrar(SchemaRegistry registry, TimeProvider clock, TimeSpan timeout)
 {
     private const int MaxProblems = 20;
 
@@ -50,11 +53,11 @@ public sealed partial class SchemaRegistry
         string subject, SchemaRequest request, Func<AuditedChange[], Task>? auditAsync = null)
     {
         ArgumentNullException.ThrowIfNull(request);
-        var begun = _options.TimeProvider.GetTimestamp();
+        var begun = clock.GetTimestamp();
         while (true)
         {
             RequireTime(begun);
-            var (state, entry, _) = await ReadEndAsync();
+            var (state, entry, _) = await registry.ReadEndAsync();
             var isImport = Registry.mode(subject, state) == RegistryMode.Import;
             var draft = await DraftAsync(state, subject, request, isImport);
             if (request.Id is null
@@ -75,9 +78,9 @@ public sealed partial class SchemaRegistry
 
             var registration = new Registration(
                 subject, draft.Content, draft.Hashes, Some(request.Id), Some(request.Version), Some(request.SchemaGuid), entry, draft.Config);
-            var reply = await SubmitAsync(RegistryCommand.NewRegisterSchema(registration), auditAsync);
+            var reply = await registry.SubmitAsync(RegistryCommand.NewRegisterSchema(registration), auditAsync);
             if (reply is RegistryReply.Registered { version: var added }
-                && _log!.Replica.Current.State is var after && after.Schemas.ContainsKey(added.SchemaGuid))
+                && registry.Log!.Replica.Current.State is var after && after.Schemas.ContainsKey(added.SchemaGuid))
             {
                 return (added, after);
             }
@@ -122,7 +125,7 @@ public sealed partial class SchemaRegistry
 
     private void RequireTime(long begun)
     {
-        if (_options.TimeProvider.GetElapsedTime(begun) > _options.StoreTimeout)
+        if (clock.GetElapsedTime(begun) > timeout)
         {
             throw new TimeoutException("The subject changes too often, or has too many versions to compare with.");
         }
@@ -136,15 +139,17 @@ public sealed partial class SchemaRegistry
     {
         var config = Registry.config(subject, state);
         var latest = !isAsSent && Registry.version(subject, Registry.Latest, false, state) is { IsOk: true } found
-            ? await ContentAsync(state, found.ResultValue.SchemaGuid)
+            ? await registry.ContentAsync(state, found.ResultValue.SchemaGuid)
             : null;
         var (format, text, references) = request.Text is not null ? (request.Format, request.Text, request.References)
             : latest is not null && (request.Metadata ?? request.RuleSet) is not null ? (latest.Format, latest.Text, latest.References)
             : throw new SchemaException("the schema is empty");
         references = Array.ConvertAll(references, one => new SchemaReference(
-            one.Name, one.Subject, Referenced(state, SubjectName.ofReference(subject, one), one.Version, isAsSent).Number));
+            one.Name,
+            one.Subject,
+            SchemaRegistry.Referenced(state, SubjectName.ofReference(subject, one), one.Version, isAsSent).Number));
         SchemaReference[] sorted = [.. references.OrderBy(static one => one.Name, StringComparer.Ordinal)];
-        var schema = await ParseAsync(state, subject, format, text, references);
+        var schema = await registry.ParseAsync(state, subject, format, text, references);
         var (normal, normalizes) = (schema.NormalText, request.Normalizes || (!isAsSent && config.GetValueOrDefault("normalize") == "true"));
         string Merged(string name, string? own, string? inherited) => isAsSent ? own ?? "" : DataContract.Merge(
             config.GetValueOrDefault($"default{name}"), own ?? inherited, config.GetValueOrDefault($"override{name}"));
@@ -178,7 +183,7 @@ public sealed partial class SchemaRegistry
         SubjectVersion? alike = null;
         foreach (var version in Enumerable.Reverse(versions).Where(one => state.Schemas[one.SchemaGuid].Hashes.Normal == draft.Hashes.Normal))
         {
-            var content = await ContentAsync(state, version.SchemaGuid);
+            var content = await registry.ContentAsync(state, version.SchemaGuid);
             if ((string.IsNullOrEmpty(request.Metadata) || content.Metadata == draft.Content.Metadata)
                 && (string.IsNullOrEmpty(request.RuleSet) || content.RuleSet == draft.Content.RuleSet))
             {
@@ -196,7 +201,7 @@ public sealed partial class SchemaRegistry
 
     private async Task<List<string>> ProblemsAsync(RegistryState state, string subject, Draft draft, SubjectVersion? only)
     {
-        var begun = _options.TimeProvider.GetTimestamp();
+        var begun = clock.GetTimestamp();
         var level = draft.Config["compatibilityLevel"].Trim('"');
         var group = draft.Config.GetValueOrDefault("compatibilityGroup");
         var problems = new List<string>();
@@ -204,12 +209,13 @@ public sealed partial class SchemaRegistry
         {
             RequireTime(begun);
             if (group is not null && DataContract.GroupOf(draft.Content.Metadata, group) is { } own
-                && own != DataContract.GroupOf((await ContentAsync(state, version.SchemaGuid)).Metadata, group))
+                && own != DataContract.GroupOf(
+                    (await registry.ContentAsync(state, version.SchemaGuid)).Metadata, group))
             {
                 continue;
             }
 
-            var old = (await ParsedAsync(state, subject, version)).Schema;
+            var old = (await registry.ParsedAsync(state, subject, version)).Schema;
             if (old.Format != draft.Schema.Format)
             {
                 problems.Add($"version {version.Number} is {old.Format}, and the new schema is {draft.Schema.Format}");
@@ -217,7 +223,8 @@ public sealed partial class SchemaRegistry
             }
 
             // A comparison may remember each pair of types: 80 bytes for each pair of kilobytes.
-            Workspace.Use(Math.Min(old.HeapBytes * draft.Schema.HeapBytes / 12_500, Work.StepBytes), "The comparison");
+            var pairBytes = old.HeapBytes * draft.Schema.HeapBytes / 12_500;
+            Workspace.Use(Math.Min(pairBytes, registry.Work.StepBytes), "The comparison");
             problems.AddRange(level.StartsWith("FORWARD", StringComparison.Ordinal) ? [] : draft.Schema.ProblemsReading(old)
                 .Select(problem => $"the new schema cannot read data of version {version.Number}: {problem}"));
             problems.AddRange(level.StartsWith("BACKWARD", StringComparison.Ordinal) ? [] : old.ProblemsReading(draft.Schema)

@@ -22,7 +22,7 @@ public sealed record RegisteredSchema(int Id, Guid SchemaGuid, Schema Schema);
 /// Every asynchronous call may throw <see cref="TimeoutException"/> or <see cref="StoreUnavailableException"/> while
 /// the store is away, and <see cref="StoreRefusedException"/> if the log is damaged.
 /// </remarks>
-public sealed partial class SchemaRegistry : IAsyncDisposable
+public sealed class SchemaRegistry : IAsyncDisposable
 {
     /// <summary>The most schemas that one schema refers to, directly or not.</summary>
     public const int MaxReferences = 256;
@@ -53,6 +53,9 @@ public sealed partial class SchemaRegistry : IAsyncDisposable
 
     /// <inheritdoc cref="Cluster.Work"/>
     public WorkBudget Work => _cluster.Work;
+
+    /// <summary>Adds schemas to this registry, and compares others with those that it has.</summary>
+    public SchemaRegistrar Registrar => field ??= new(this, _options.TimeProvider, _options.StoreTimeout);
 
     /// <summary>The log; null until this broker has opened it.</summary>
     internal SchemaLog? Log => _log;
@@ -201,7 +204,7 @@ public sealed partial class SchemaRegistry : IAsyncDisposable
         return (SubjectName.contextOf(subject), state.Subjects[subject].Versions.First(one => one.SchemaGuid == guid).Id, guid);
     }
 
-    private async ValueTask<Published<RegistryState>> ReadEndAsync()
+    internal async ValueTask<Published<RegistryState>> ReadEndAsync()
     {
         if (!_cluster.Catalog.HasSchemaLog)
         {
@@ -261,7 +264,7 @@ public sealed partial class SchemaRegistry : IAsyncDisposable
         return found;
     }
 
-    private async ValueTask<Schema> ParseAsync(
+    internal async ValueTask<Schema> ParseAsync(
         RegistryState state, string subject, string format, string text, SchemaReference[] references)
     {
         var (texts, seen, length) = (new List<(string Name, string Text)>(), new HashSet<(string, Guid)>(), 0);
@@ -310,7 +313,7 @@ public sealed partial class SchemaRegistry : IAsyncDisposable
         }
     }
 
-    private static SubjectVersion Referenced(RegistryState state, string subject, int version, bool withDeleted) =>
+    internal static SubjectVersion Referenced(RegistryState state, string subject, int version, bool withDeleted) =>
         Registry.version(subject, version, withDeleted, state) is { IsOk: true } found
             ? found.ResultValue
             : throw new SchemaException($"it refers to version {version} of subject {subject}: register that first");

@@ -52,7 +52,8 @@ internal static class ValidationBenchmark
         Console.WriteLine("|---|---|---|---|---|");
         foreach (var (format, text) in Orders)
         {
-            var (version, _) = await cluster.Schemas.RegisterAsync(format, new SchemaRequest(format, text, []));
+            var (version, _) = await cluster.Schemas.Registrar.RegisterAsync(
+                format, new SchemaRequest(format, text, []));
             var (batch, json) = BatchOf(Schema.Parse(format, text, []), version.Id);
             Func<Task>[] works =
             [

@@ -57,7 +57,7 @@ internal sealed class PartitionCleaner(CompactionScope scope, Cleanups planned)
         rule = rule with { EndOffset = endOffset, DropsControlBatch = header => header.BaseOffset < endOffset };
         Task<Chunk[]?> Rewrite(Chunk chunk) => RewriteAsync(chunk, rule);
         var markersBelow = MarkersRemovedBelow(rule);
-        var pages = scope.Reader.WalkAsync(cleaning.Pages, page => page.BaseOffset < endOffset, scope.Token);
+        var pages = scope.Reader.Index.WalkAsync(cleaning.Pages, page => page.BaseOffset < endOffset, scope.Token);
         await foreach (var page in pages)
         {
             if (!await _pages.RewriteAsync(cleaning.Partition, page, Rewrite, markersBelow))
@@ -82,9 +82,9 @@ internal sealed class PartitionCleaner(CompactionScope scope, Cleanups planned)
     {
         _keys.Value.Clear();
         bool IsDirty(IndexPage page) => page.LastOffset >= cleaning.DirtyFromOffset;
-        await foreach (var page in scope.Reader.WalkAsync(cleaning.Pages, IsDirty, scope.Token))
+        await foreach (var page in scope.Reader.Index.WalkAsync(cleaning.Pages, IsDirty, scope.Token))
         {
-            if (await IndexAsync(await scope.Reader.ListAsync(page, scope.Token), rule) is { } full)
+            if (await IndexAsync(await scope.Reader.Index.ListAsync(page, scope.Token), rule) is { } full)
             {
                 return full;
             }

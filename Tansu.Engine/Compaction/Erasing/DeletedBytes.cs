@@ -43,7 +43,7 @@ internal sealed class DeletedBytes(CompactionScope scope)
             {
                 IsComplete &= await scope.Guard.TryAsync(async () =>
                 {
-                    var rows = await scope.Reader.ReadRowsAsync(part, scope.Token);
+                    var rows = await scope.Reader.Index.ReadRowsAsync(part, scope.Token);
                     names.UnionWith(rows.Where(static row => row.Count != 0).Select(row => row.Key.ToName(LogName)));
                     parts.Add((part, index == 0 ? 0 : part.FromMs, untilMs));
                 });
@@ -126,9 +126,9 @@ internal sealed class DeletedBytes(CompactionScope scope)
         async Task CountAsync(Partition partition, List<Use> uses)
         {
             Count(partition.Chunks);
-            await foreach (var page in scope.Reader.WalkAsync(partition.Pages, Meet, scope.Token))
+            await foreach (var page in scope.Reader.Index.WalkAsync(partition.Pages, Meet, scope.Token))
             {
-                Count(await scope.Reader.ListAsync(page, scope.Token));
+                Count(await scope.Reader.Index.ListAsync(page, scope.Token));
             }
 
             bool Meet(IndexPage page)

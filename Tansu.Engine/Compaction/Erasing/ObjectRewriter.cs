@@ -91,7 +91,7 @@ internal sealed class ObjectRewriter(Merger merger, Shelves shelves, Pace pace)
         {
             var partition = scope.PartitionOf(key);
             Task<Chunk[]?> Copy(Chunk chunk) => CopyAsync(scope, objects, key, chunk);
-            var pages = scope.Reader.WalkAsync(partition.Pages, page => IsWanted(partition, page), scope.Token);
+            var pages = scope.Reader.Index.WalkAsync(partition.Pages, page => IsWanted(partition, page), scope.Token);
             await foreach (var page in pages)
             {
                 await scope.Guard.TryIntactAsync(key, () => rewriter.RewriteAsync(key, page, Copy, 0));

@@ -92,7 +92,7 @@ internal sealed class LedgerKeeper(CompactionScope scope)
         var reads = steps.Keys
             .Select(index => index < 0
                 ? Task.FromResult<LedgerRow[]>([])
-                : scope.Reader.ReadRowsAsync(parts[index], scope.Token))
+                : scope.Reader.Index.ReadRowsAsync(parts[index], scope.Token))
             .ToArray();
         var (old, filed) = (new List<LedgerPart>(), new List<(string, int)>());
         var made = new List<(LedgerPart Part, byte[] Bytes)>();
@@ -116,7 +116,7 @@ internal sealed class LedgerKeeper(CompactionScope scope)
             if (index > 0 && !steps.ContainsKey(index - 1) && rows.Count > 0
                 && parts[index - 1].NeededCount + parts[index - 1].GarbageCount + rows.Count <= PartRows / 2
                 && await scope.Guard.TryReadAsync(async () =>
-                    rows.InsertRange(0, await scope.Reader.ReadRowsAsync(parts[index - 1], scope.Token))))
+                    rows.InsertRange(0, await scope.Reader.Index.ReadRowsAsync(parts[index - 1], scope.Token))))
             {
                 // Small neighbours become one part, so that the number of parts follows the number of objects.
                 first--;

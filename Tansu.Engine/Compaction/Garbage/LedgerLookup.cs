@@ -7,7 +7,7 @@ namespace Tansu.Engine.Compaction;
 
 /// <summary>
 /// Says what one state and its ledger know of objects. Keeps one part in memory, so ask in the order of names. Each
-/// member fails as <see cref="RecordsReader.ReadRowsAsync"/> does, and never guesses.
+/// member fails as <see cref="IndexReader.ReadRowsAsync"/> does, and never guesses.
 /// </summary>
 /// <param name="reader">Reads the parts.</param>
 /// <param name="state">The state.</param>
@@ -41,7 +41,7 @@ internal sealed class LedgerLookup(RecordsReader reader, ShardState state)
         var index = LedgerModule.indexOf(key.TimeMs, state.Ledger);
         if (index != _read.Index)
         {
-            _read = (index, await reader.ReadRowsAsync(state.Ledger.Parts[index], cancellationToken));
+            _read = (index, await reader.Index.ReadRowsAsync(state.Ledger.Parts[index], cancellationToken));
         }
 
         var found = Array.BinarySearch(_read.Rows, new LedgerRow(key, 0, 0), ByKey);

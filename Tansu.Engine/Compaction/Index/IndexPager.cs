@@ -25,7 +25,7 @@ internal sealed class IndexPager(CompactionScope scope)
         foreach (var group in Due(limits, scope.State).Chunk(scope.Options.ParallelReads))
         {
             var reads = Array.ConvertAll(group, one => one.Last is { } last
-                ? scope.Reader.ListAsync(last, scope.Token).AsTask()
+                ? scope.Reader.Index.ListAsync(last, scope.Token).AsTask()
                 : null);
             foreach (var ((key, settled, last), read) in group.Zip(reads))
             {
@@ -103,6 +103,6 @@ internal sealed class IndexPager(CompactionScope scope)
     }
 
     private async Task<PageToFree> ReadAsync(IndexPage page) => page.Depth > 0
-        ? new PageToFree(page, [], await scope.Reader.OpenAsync(page, scope.Token))
-        : new PageToFree(page, References.Of(await scope.Reader.ListAsync(page, scope.Token)).ToArray(), []);
+        ? new PageToFree(page, [], await scope.Reader.Index.OpenAsync(page, scope.Token))
+        : new PageToFree(page, References.Of(await scope.Reader.Index.ListAsync(page, scope.Token)).ToArray(), []);
 }

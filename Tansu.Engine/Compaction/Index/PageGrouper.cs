@@ -86,7 +86,7 @@ internal sealed class PageGrouper(CompactionScope scope)
                 return 0;
             }
 
-            var inner = await scope.Reader.OpenAsync(pages[index], scope.Token);
+            var inner = await scope.Reader.Index.OpenAsync(pages[index], scope.Token);
             pages.RemoveAt(index);
             pages.InsertRange(index, inner);
             listed.AddRange(inner);

@@ -17,7 +17,7 @@ internal sealed class PageRewriter(CompactionScope scope)
         Func<Chunk, Task<Chunk[]?>> rewrite,
         long markersRemovedBelow)
     {
-        var old = await scope.Reader.ListAsync(page, scope.Token);
+        var old = await scope.Reader.Index.ListAsync(page, scope.Token);
         var listed = new List<Chunk>();
         var isChanged = false;
         foreach (var chunk in old)

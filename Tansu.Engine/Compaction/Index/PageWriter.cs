@@ -83,7 +83,7 @@ internal sealed class PageWriter(string logName, int level, (string Name, long N
 
     /// <summary>
     /// Makes the request that replaces one page, and writes the branches above it anew. Null if the partition no
-    /// longer has the page. Fails as <see cref="RecordsReader.OpenAsync"/> does.
+    /// longer has the page. Fails as <see cref="IndexReader.OpenAsync"/> does.
     /// </summary>
     /// <param name="reader">Reads branches.</param>
     /// <param name="key">The partition.</param>
@@ -116,7 +116,7 @@ internal sealed class PageWriter(string logName, int level, (string Name, long N
                 return page.Equals(old) ? made : null;
             }
 
-            var listed = await reader.OpenAsync(page, cancellationToken);
+            var listed = await reader.Index.OpenAsync(page, cancellationToken);
             var index = Array.FindIndex(listed, Reaches);
             if (await ReplaceAsync(listed[index]) is not { } inner)
             {

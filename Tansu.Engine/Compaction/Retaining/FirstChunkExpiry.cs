@@ -127,9 +127,10 @@ internal sealed class FirstChunkExpiry
         CompactionScope scope, Partition partition, long limitMs, long overdueMs)
     {
         var (reader, end) = (scope.Reader, partition.LogStartOffset);
-        var chunks = partition.Pages.IsEmpty
-            ? partition.Chunks
-            : await reader.ListAsync(await reader.DescendAsync(partition.Pages[0], end, scope.Token), scope.Token);
+        var page = partition.Pages.IsEmpty
+            ? null
+            : await reader.Index.DescendAsync(partition.Pages[0], end, scope.Token);
+        var chunks = page is null ? partition.Chunks : await reader.Index.ListAsync(page, scope.Token);
         foreach (var chunk in chunks.Where(chunk => chunk.LastOffset >= end && chunk.MaxTimestampMs >= 0))
         {
             if (chunk.MaxTimestampMs < limitMs)

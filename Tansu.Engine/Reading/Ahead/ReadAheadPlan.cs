@@ -136,7 +136,7 @@ public sealed class ReadAheadPlan
         {
             while (WantsMore())
             {
-                var chunks = await position.Reader.ChunksAtAsync(position.Partition, offset, cancellationToken);
+                var chunks = await position.Reader.Index.ChunksAtAsync(position.Partition, offset, cancellationToken);
                 var index = chunks.IndexOf(offset);
                 if (index == chunks.Count || position.Reader.IsCached(chunks[index]))
                 {

@@ -192,7 +192,7 @@ internal sealed class ObjectCopier(
         for (var index = parts.Length == 0 ? -1 : 0; index < parts.Length; index++)
         {
             var counts = new SortedDictionary<string, int>(counted[index].ToDictionary(), StringComparer.Ordinal);
-            foreach (var row in index < 0 ? [] : await reader.ReadRowsAsync(parts[index], cancellationToken))
+            foreach (var row in index < 0 ? [] : await reader.Index.ReadRowsAsync(parts[index], cancellationToken))
             {
                 var name = row.Key.ToName(logName);
                 counts[name] = counts.GetValueOrDefault(name) + row.Count;

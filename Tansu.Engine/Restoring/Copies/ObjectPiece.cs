@@ -33,9 +33,9 @@ internal readonly record struct ObjectPiece(int Position, int Length, object Ref
         await Parallel.ForEachAsync(state.Partitions.Values, parallel, async (partition, token) =>
         {
             AddChunks(partition.Chunks);
-            await foreach (var page in reader.WalkAsync(partition.Pages, Meet, token))
+            await foreach (var page in reader.Index.WalkAsync(partition.Pages, Meet, token))
             {
-                AddChunks(await reader.ListAsync(page, token));
+                AddChunks(await reader.Index.ListAsync(page, token));
             }
 
             void AddChunks(ChunkList chunks)

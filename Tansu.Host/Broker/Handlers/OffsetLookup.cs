@@ -52,9 +52,9 @@ internal static class OffsetLookup
         CancellationToken cancellationToken)
     {
         bool MayHave(IndexPage page) => page.MaxTimestampMs >= timestampMs && page.LastOffset >= fromOffset;
-        await foreach (var page in shard.Reader.WalkAsync(partition.Pages, MayHave, cancellationToken))
+        await foreach (var page in shard.Reader.Index.WalkAsync(partition.Pages, MayHave, cancellationToken))
         {
-            var chunks = await shard.Reader.ListAsync(page, cancellationToken);
+            var chunks = await shard.Reader.Index.ListAsync(page, cancellationToken);
             if (await FirstAtOrAfterAsync(shard, chunks, timestampMs, fromOffset, cancellationToken) is { Offset: >= 0 } found)
             {
                 return found;

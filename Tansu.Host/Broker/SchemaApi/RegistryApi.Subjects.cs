@@ -122,7 +122,7 @@ internal sealed partial class RegistryApi
         {
             try
             {
-                if (await _schemas.LookUpAsync(state, one, request, withDeleted) is { } found)
+                if (await _schemas.Registrar.LookUpAsync(state, one, request, withDeleted) is { } found)
                 {
                     return await AnswerAsync(state, one, found);
                 }
@@ -146,7 +146,7 @@ internal sealed partial class RegistryApi
             _access.Require(Operation.AlterConfigs, SubjectName.contextOf(subject));
         }
 
-        var (version, state) = await _schemas.RegisterAsync(subject, request, AuditAsync);
+        var (version, state) = await _schemas.Registrar.RegisterAsync(subject, request, AuditAsync);
         return await AnswerAsync(state, subject, version);
     }
 
@@ -170,7 +170,7 @@ internal sealed partial class RegistryApi
         var only = version is null || (isNew && RegistryCall.Version(version) == Registry.Latest)
             ? null
             : VersionOf(state, subject, version, withDeleted: false);
-        var problems = await _schemas.CheckAsync(state, subject, ReadSchema(subject), only);
+        var problems = await _schemas.Registrar.CheckAsync(state, subject, ReadSchema(subject), only);
         return RegistryAnswer.Object(json =>
         {
             json.WriteBoolean("is_compatible", problems.Count == 0);

@@ -166,14 +166,14 @@ let private damaged = [
             let schema =
                 SchemaRequest("AVRO", """{"type":"fixed","name":"Precious","size":1}""", [||])
 
-            wait (broker.Cluster.Schemas.RegisterAsync("a", schema)) |> ignore
+            wait (broker.Cluster.Schemas.Registrar.RegisterAsync("a", schema)) |> ignore
             produce broker [ 13..40 ]
 
             for size in 1..30 do
                 let later =
                     SchemaRequest("AVRO", $$"""{"type":"fixed","name":"F","size":{{size}}}""", [||])
 
-                wait (broker.Cluster.Schemas.RegisterAsync($"s{size}", later)) |> ignore)
+                wait (broker.Cluster.Schemas.Registrar.RegisterAsync($"s{size}", later)) |> ignore)
 
         for text in [ "Precious"; "order-13" ] do
             let whole = [ for file in filesOf world "source" -> file, File.ReadAllBytes file ]

@@ -89,7 +89,7 @@ let private ids = [
                         let request = SchemaRequest("AVRO", text, [||])
 
                         let struct (version, _) =
-                            wait (broker.Cluster.Schemas.RegisterAsync(subject, request))
+                            wait (broker.Cluster.Schemas.Registrar.RegisterAsync(subject, request))
 
                         subject, version.Id
                 ])

@@ -285,7 +285,7 @@ let private zeros count =
     Encoding.ASCII.GetBytes("{\"x\":[" + repeated "0" count + "]}")
 
 let private register (desk: Desk) format text =
-    desk.Broker.Cluster.Schemas.RegisterAsync("t-value", SchemaRequest(format, text, [||])) :> Task
+    desk.Broker.Cluster.Schemas.Registrar.RegisterAsync("t-value", SchemaRequest(format, text, [||])) :> Task
 
 let private unframed = "tansu.value.schema.subject", "t-value"
 

@@ -27,7 +27,7 @@ let private data = "tansu.schema.validation", "data"
 let private register (desk: Desk) subject format text =
     task {
         let! struct (version, _) =
-            desk.Broker.Cluster.Schemas.RegisterAsync(subject, SchemaRequest(format, text, [||]))
+            desk.Broker.Cluster.Schemas.Registrar.RegisterAsync(subject, SchemaRequest(format, text, [||]))
 
         return version
     }
