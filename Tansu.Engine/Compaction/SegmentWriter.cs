@@ -1,6 +1,7 @@
 using System.Buffers;
 using System.Runtime.InteropServices;
 using Tansu.Adapters.Stores;
+using Tansu.Adapters.Threads;
 using Tansu.Codec.Records;
 using Tansu.Domain;
 using Tansu.Log;
@@ -145,6 +146,7 @@ internal sealed class SegmentWriter(IBlobStore blobs, SegmentNames names, Compac
     /// <summary>Uploads the gathered batches, of which there must be some, and begins a new segment.</summary>
     public async ValueTask PutAsync(CancellationToken cancellationToken)
     {
+        Invariant.Require(_length > 0 && _chunkStart == _length, "a segment is uploaded with all batches in chunks");
         await blobs.PutAsync(_name, Sequences.Of(CollectionsMarshal.AsSpan(_slices)), cancellationToken);
         Forget();
     }

@@ -1,3 +1,4 @@
+using Tansu.Adapters.Threads;
 using Tansu.Codec;
 using Tansu.Codec.Records;
 using Tansu.Domain;
@@ -89,6 +90,7 @@ internal sealed class TableFeed(Func<int, (Partition State, RecordsReader Reader
                     }
                 }
 
+                Invariant.Require(after >= next, "the offsets of a table never go back");
                 (moved[index], next, bytes, _first) = (after, after, bytes + read.Length, index + 1);
                 await Task.Yield();
             }

@@ -1,3 +1,4 @@
+using Tansu.Adapters.Threads;
 using Tansu.Codec.Records;
 using Tansu.Domain;
 
@@ -52,6 +53,7 @@ internal sealed class PartitionCleaner(CompactionScope scope, Cleanups planned)
         };
         NextHorizonMs = long.MaxValue;
         var endOffset = await IndexAsync(cleaning, rule);
+        Invariant.Require(endOffset <= cleaning.EndOffset, "compaction stops before records that are not cleanable");
 
         // Markers of ended transactions can go as soon as the records that they abort are gone.
         rule = rule with { EndOffset = endOffset, DropsControlBatch = header => header.BaseOffset < endOffset };
@@ -214,6 +216,7 @@ internal sealed class PartitionCleaner(CompactionScope scope, Cleanups planned)
             return null;
         }
 
+        Invariant.Require(scope.MayDrop is not null, "records are dropped only under a check of the settings");
         scope.Count(new CompactionCounts { RecordsRemoved = removed });
         scope.Writer.Begin(length);
         foreach (var (batch, header) in kept)

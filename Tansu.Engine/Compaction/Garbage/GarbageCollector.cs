@@ -1,4 +1,5 @@
 using Tansu.Adapters.Stores;
+using Tansu.Adapters.Threads;
 using Tansu.Domain;
 using Tansu.Log;
 
@@ -92,6 +93,9 @@ internal sealed class GarbageCollector(CompactionScope scope, CompactorOptions o
     private async Task DeleteAsync(List<string> garbage, List<string> strays, long beforeMs)
     {
         var state = scope.State;
+        Invariant.Require(
+            state.ObjectsCollectedBeforeMs >= beforeMs,
+            "objects are deleted only after the log has forbidden new references");
         var lookup = new LedgerLookup(scope.Reader, state);
         var (doomed, forgotten) = (new List<string>(), new List<string>());
 

@@ -1,5 +1,6 @@
 using System.Buffers;
 using Tansu.Adapters.Stores;
+using Tansu.Adapters.Threads;
 using Tansu.Domain;
 using Tansu.Log;
 
@@ -122,6 +123,10 @@ internal sealed class LedgerKeeper(CompactionScope scope)
                 first--;
             }
 
+            Invariant.Require(
+                !Invariant.IsChecked
+                || rows.Zip(rows.Skip(1)).All(static two => two.First.Key.CompareTo(two.Second.Key) < 0),
+                "the ledger has one row for each object, in the order of their keys");
             old.AddRange(index < 0 ? [] : parts[first..(index + 1)]);
             filed.AddRange(changes.Select(static change => (change.Name, change.Count)));
             foreach (var (fromMs, some) in Split(first <= 0 ? 0 : parts[first].FromMs, rows))

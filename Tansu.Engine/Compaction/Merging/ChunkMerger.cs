@@ -1,3 +1,4 @@
+using Tansu.Adapters.Threads;
 using Tansu.Codec.Records;
 using Tansu.Domain;
 
@@ -104,6 +105,13 @@ internal sealed class ChunkMerger(CompactionScope scope, ChunkLoader loader, Mer
         }
 
         var made = _writer.End();
+        Invariant.Require(
+            !Invariant.IsChecked
+            || part.LogStartOffset > part.Chunks[0].BaseOffset
+            || (made.Sum(static chunk => (long)chunk.Length) == part.Bytes
+                && made[0].BaseOffset == part.Chunks[0].BaseOffset
+                && made[^1].LastOffset == part.Chunks[^1].LastOffset),
+            "merging keeps all bytes and offsets of live records");
         if (areCached)
         {
             // The old chunks were cached, so consumers are near. Cache the new ones too.

@@ -1,4 +1,5 @@
 using Tansu.Adapters.Memory;
+using Tansu.Adapters.Threads;
 
 namespace Tansu.Engine.Compaction;
 
@@ -35,6 +36,7 @@ public sealed class MergeMemory(long limitBytes)
     {
         lock (_lock)
         {
+            Invariant.Require(_users > 0, "a pass leaves the blocks once");
             if (--_users == 0)
             {
                 _blocks?.Dispose();
@@ -74,6 +76,7 @@ public sealed class MergeMemory(long limitBytes)
         lock (_lock)
         {
             _heldBytes -= bytes;
+            Invariant.Require(_heldBytes >= 0, "a job gives back only the memory that it has taken");
             (released, _released) = (_released, null);
         }
 

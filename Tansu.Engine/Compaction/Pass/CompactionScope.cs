@@ -1,6 +1,7 @@
 using Microsoft.FSharp.Core;
 using Tansu.Adapters.Memory;
 using Tansu.Adapters.Stores;
+using Tansu.Adapters.Threads;
 using Tansu.Codec.Records;
 using Tansu.Domain;
 using Tansu.Engine.Reading;
@@ -208,6 +209,7 @@ internal sealed class CompactionScope : IDisposable
             areMade.AddRange(((ShardReply.ReplacementsJudged?)reply)?.areMade ?? new bool[part.Length]);
         }
 
+        Invariant.Require(areMade.Count == requests.Count, "the shard judges each replacement");
         for (var index = 0; index < requests.Count; index++)
         {
             if (areMade[index])

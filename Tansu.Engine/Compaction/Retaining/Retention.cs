@@ -1,3 +1,4 @@
+using Tansu.Adapters.Threads;
 using Tansu.Domain;
 
 namespace Tansu.Engine.Compaction;
@@ -53,6 +54,9 @@ internal sealed class Retention
     {
         foreach (var expired in all.Chunk(CompactionScope.PartitionsAtOnce))
         {
+            Invariant.Require(
+                !Invariant.IsChecked || Array.TrueForAll(expired, one => TableHas(planned, one)),
+                "retention deletes no record that waits for its table");
             var reply = await scope.DestroyAsync(() =>
             {
                 var topics = expired.Select(static one => one.Partition.TopicId).ToHashSet();
