@@ -21,7 +21,7 @@ namespace Tansu.Client.Operations;
 [JsonDerivedType(typeof(RestoreTopic), "restore-topic")]
 internal abstract record ClusterOperation
 {
-    /// <summary>Whether the operation changes the cluster. A broker then finishes it also without its client.</summary>
+    /// <summary>Whether the operation changes the cluster. A change runs as a job, also without its client.</summary>
     internal virtual bool Changes => false;
 
     /// <summary>The type of the result.</summary>
