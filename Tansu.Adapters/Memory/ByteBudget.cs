@@ -1,3 +1,5 @@
+using Tansu.Adapters.Threads;
+
 namespace Tansu.Adapters.Memory;
 
 /// <summary>
@@ -109,6 +111,7 @@ public sealed class ByteBudget
         lock (_lock)
         {
             _heldBytes -= bytes;
+            Invariant.Require(_heldBytes >= 0, "no more bytes are released than were granted");
             LetThrough();
         }
     }

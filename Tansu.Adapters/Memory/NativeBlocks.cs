@@ -1,3 +1,5 @@
+using Tansu.Adapters.Threads;
+
 namespace Tansu.Adapters.Memory;
 
 /// <summary>
@@ -40,7 +42,9 @@ internal sealed class NativeBlocks : IDisposable
     {
         lock (_lock)
         {
+            Invariant.Require(!Invariant.IsChecked || !_free.Contains(block), "a block is returned once");
             _bytesInUse -= block.Length;
+            Invariant.Require(_bytesInUse >= 0, "no more blocks are returned than were rented");
             _freeBytes += block.Length;
             _free.Add(block);
             DropSurplus();

@@ -1,4 +1,5 @@
 using Npgsql;
+using Tansu.Adapters.Threads;
 
 namespace Tansu.Adapters.Stores;
 
@@ -49,7 +50,8 @@ internal sealed class LogListener(
     private async Task RunAsync()
     {
         await Task.Yield();
-        var pause = TimeSpan.Zero;
+        var fresh = new Backoff(ShortestPause, LongestPause, TimeProvider.System, Random.Shared);
+        var (backoff, isFailing) = (fresh, false);
         while (!_stopping.IsCancellationRequested)
         {
             if (connections.IsInDoubt)
@@ -64,7 +66,7 @@ internal sealed class LogListener(
                 // A connection to a replaced primary would never fail, and never bring a notification.
                 if (!connections.IsInDoubt)
                 {
-                    await ListenAsync(connections.Server, () => pause = TimeSpan.Zero, here.Token).ConfigureAwait(false);
+                    await ListenAsync(connections.Server, () => isFailing = false, here.Token).ConfigureAwait(false);
                 }
             }
 #pragma warning disable CA1031 // After any error try another connection, to keep listening.
@@ -75,31 +77,26 @@ internal sealed class LogListener(
                 {
                     // An idle broker learns only here that its server is gone.
                     var translated = connections.Translate("Listening for appends", error, _stopping.Token);
-                    if (pause == TimeSpan.Zero)
+                    if (!isFailing)
                     {
                         notice?.Invoke($"{translated.Message}; trying again");
                     }
                 }
             }
 
-            pause = pause == TimeSpan.Zero ? ShortestPause : TimeSpan.FromTicks(Math.Min(pause.Ticks * 2, LongestPause.Ticks));
-            await WaitAsync(pause, _stopping.Token).ConfigureAwait(false);
+            backoff = isFailing ? backoff : fresh;
+            isFailing = true;
+            await backoff.WaitAsync(_stopping.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
     }
-
-    private static Task WaitAsync(TimeSpan time, CancellationToken cancellationToken) =>
-        Task.Delay(time, cancellationToken).ContinueWith(
-            static _ => { },
-            CancellationToken.None,
-            TaskContinuationOptions.ExecuteSynchronously,
-            TaskScheduler.Default);
 
     /// <summary>Listens until the connection is lost or another server is in use.</summary>
     private async Task ListenAsync(PostgresServer server, Action onConnected, CancellationToken cancellationToken)
     {
         if (server.Found.SharesSessions)
         {
-            await WaitAsync(Timeout.InfiniteTimeSpan, cancellationToken).ConfigureAwait(false);
+            await Task.Delay(Timeout.InfiniteTimeSpan, cancellationToken)
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             return;
         }
 
