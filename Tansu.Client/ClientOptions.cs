@@ -47,4 +47,7 @@ internal sealed class ClientOptions
 
     /// <summary>The clock for timeouts and waits.</summary>
     public TimeProvider TimeProvider { get; init; } = TimeProvider.System;
+
+    /// <summary>The wait that follows another one between retries.</summary>
+    internal TimeSpan WaitAfter(TimeSpan wait) => wait * 2 < MaxBackoff ? wait * 2 : MaxBackoff;
 }

@@ -181,7 +181,7 @@ internal sealed class KafkaClient(ClientOptions options) : IAsyncDisposable
         using var deadline = new CancellationTokenSource(Options.Timeout, Options.TimeProvider);
         using var either = CancellationTokenSource.CreateLinkedTokenSource(deadline.Token, cancellationToken);
         KafkaClientException? last = null;
-        for (var wait = Options.Backoff; ; wait = wait * 2 < Options.MaxBackoff ? wait * 2 : Options.MaxBackoff)
+        for (var wait = Options.Backoff; ; wait = Options.WaitAfter(wait))
         {
             try
             {

@@ -71,7 +71,7 @@ internal sealed class RecordFetcher(KafkaClient client, FetcherOptions options, 
                     failure.IsRetriable && Stopwatch.GetElapsedTime(Interlocked.Read(ref _lastProgress)) < client.Options.Timeout)
                 {
                     await Task.Delay(wait, client.Options.TimeProvider, cancellationToken);
-                    wait = wait * 2 < client.Options.MaxBackoff ? wait * 2 : client.Options.MaxBackoff;
+                    wait = client.Options.WaitAfter(wait);
                 }
             }
 

@@ -203,7 +203,7 @@ internal sealed partial class RecordProducer : IAsyncDisposable
 
         using var deadline = new CancellationTokenSource(_client.Options.Timeout, _client.Options.TimeProvider);
         using var either = CancellationTokenSource.CreateLinkedTokenSource(deadline.Token, _stop.Token);
-        for (var wait = _client.Options.Backoff; left.Count > 0; wait = wait * 2 < _client.Options.MaxBackoff ? wait * 2 : _client.Options.MaxBackoff)
+        for (var wait = _client.Options.Backoff; left.Count > 0; wait = _client.Options.WaitAfter(wait))
         {
             if (_failure is not null || !MayPass(failure) || either.IsCancellationRequested)
             {
