@@ -13,33 +13,22 @@ namespace Tansu.Log;
 /// <remarks>
 /// <para>Any thread may use <see cref="SubmitAsync"/>, <see cref="CatchUpAsync(TimeSpan)"/>, <see cref="Follow"/> and
 /// <see cref="Current"/>. Commands of one thread are decided in the order in which it submitted them.</para>
-/// <para>The code here never names the thread pool, so that a simulation can run many replicas on its own scheduler.
-/// Hence there is no <c>ConfigureAwait(false)</c>.</para>
+/// <para>The code of a replica never names the thread pool, so that a simulation can run many replicas on its own
+/// scheduler. Hence there is no <c>ConfigureAwait(false)</c>.</para>
 /// <para>The loop ends when the replica is stopped, or for good with <see cref="StoreRefusedException"/>: see
 /// <see cref="Completion"/>.</para>
 /// </remarks>
-public sealed partial class Replica<TState, TCommand, TEvent, TReply> : IAsyncDisposable
+public sealed class Replica<TState, TCommand, TEvent, TReply> : IAsyncDisposable
     where TState : class
 {
     private readonly IEventLog _log;
-    private readonly IDecider<TState, TCommand, TEvent, TReply> _decider;
     private readonly ReplicaOptions _options;
-    private readonly EntryCodec<TState, TEvent> _codec;
     private readonly LogFold<TState, TCommand, TEvent, TReply> _fold;
-    private readonly DataObjectUploader _uploader;
-    private readonly CommandQueue<TCommand, TReply> _commands;
-    private readonly CatchUpRequests _catchUps;
-    private readonly WakeSignal _wakeSignal;
-    private readonly ICommitObserver<TEvent> _observer;
-    private readonly Followers _followers;
-    private readonly CancellationTokenSource _stopping;
-    private readonly Guid _writerNonce;
-    private long _commitNumber;
+    private readonly Waiting<TCommand, TReply> _waiting;
+    private readonly ReplicaLoop<TState, TCommand, TEvent, TReply> _loop;
     private readonly Turn _turn;
+    private readonly CancellationTokenSource _stopping;
     private bool _isDisposed;
-
-    /// <summary>The check of <see cref="OpenUnread"/>; null once the log is read.</summary>
-    private volatile Func<Func<Task>, CancellationToken, Task>? _checkAsync;
 
     private Replica(
         IEventLog log,
@@ -49,24 +38,30 @@ public sealed partial class Replica<TState, TCommand, TEvent, TReply> : IAsyncDi
         ICommitObserver<TEvent> observer,
         ReplicaOptions options)
     {
-        _log = log;
-        _decider = decider;
-        _observer = observer;
-        _options = options;
+        (_log, _options) = (log, options);
         _stopping = new CancellationTokenSource(Timeout.InfiniteTimeSpan, options.TimeProvider);
-        _codec = new EntryCodec<TState, TEvent>(codec, log.Name);
-        _fold = new LogFold<TState, TCommand, TEvent, TReply>(log, decider, observer, _codec, options);
+        var stopping = _stopping.Token;
         Span<byte> nonce = stackalloc byte[16];
         options.Random.NextBytes(nonce);
-        _writerNonce = options.Peers?.Self.Id ?? new Guid(nonce);
-        _uploader = new DataObjectUploader(blobs, log.Name, _writerNonce, EarliestObjectMs, options, _stopping.Token);
-        _wakeSignal = new WakeSignal(options.TimeProvider);
-        _commands = new CommandQueue<TCommand, TReply>(options, _uploader, _wakeSignal);
-        _catchUps = new CatchUpRequests(options.TimeProvider, _wakeSignal);
-        _stopping.Token.Register(_wakeSignal.Wake);
-        _followers = new Followers(options, _wakeSignal.Wake);
+        var self = options.Peers?.Self.Id ?? new Guid(nonce);
+        var entries = new EntryCodec<TState, TEvent>(codec, log.Name);
+        _fold = new(log, decider, observer, entries, self, options);
+        var uploader = new DataObjectUploader(blobs, log.Name, self, EarliestObjectMs, options, stopping);
+        _waiting = new(uploader, options);
         _turn = new Turn(options);
-        _links = OpenLinks(log.Name);
+        LogLinks<TState, TCommand, TEvent, TReply>? links = null;
+        if (options.Peers is { } peers)
+        {
+            var router = new CommandRouter<TState, TCommand, TEvent, TReply>(
+                _fold, _waiting.Commands, peers, Measures, options);
+            links = new(_fold, router, _waiting, peers, Measures, options, stopping);
+        }
+
+        var appender = new Appender<TState, TCommand, TEvent, TReply>(
+            log, entries, observer, _fold, _turn, Measures, options, stopping);
+        var committer = new Committer<TState, TCommand, TEvent, TReply>(
+            _fold, appender, links?.Router, _waiting, uploader, _turn, Measures, options, stopping);
+        _loop = new(_fold, committer, links, _waiting, _turn, options, stopping);
     }
 
     /// <summary>The newest state that this replica knows the store to hold.</summary>
@@ -82,10 +77,10 @@ public sealed partial class Replica<TState, TCommand, TEvent, TReply> : IAsyncDi
     /// The time for decisions, in milliseconds since 1970: this broker's clock, or the newest entry's time if that is
     /// later, since its writer's clock may be ahead.
     /// </summary>
-    public long NowMs => Math.Max(_options.TimeProvider.GetUtcNow().ToUnixTimeMilliseconds(), Current.TimeMs);
+    public long NowMs => _fold.NowMs;
 
     /// <summary>False until the first use of a replica from <see cref="OpenUnread"/> has read the log.</summary>
-    public bool IsRead => _checkAsync is null;
+    public bool IsRead => _loop.IsRead;
 
     /// <summary>Measurements of this replica's commits.</summary>
     public CommitMeasures Measures { get; } = new();
@@ -94,7 +89,7 @@ public sealed partial class Replica<TState, TCommand, TEvent, TReply> : IAsyncDi
     /// The time since <see cref="Current"/> was last known to include the whole log. It is too short after a suspension
     /// and after a pushed entry that came late. Where that matters, use <see cref="ProvenEnd"/>.
     /// </summary>
-    public TimeSpan Age => _options.TimeProvider.GetElapsedTime(_fold.EndSeenAt);
+    public TimeSpan Age => _fold.Age;
 
     /// <summary>The newest proof of where the log has ended.</summary>
     internal ProvenEnd ProvenEnd => _fold.ProvenEnd;
@@ -109,7 +104,10 @@ public sealed partial class Replica<TState, TCommand, TEvent, TReply> : IAsyncDi
     /// Whether this broker has probably missed entries, since others have appended to the log lately. A command would
     /// then probably be decided in vain at first.
     /// </summary>
-    public bool IsProbablyBehind => IsStale && HasCompany;
+    public bool IsProbablyBehind => IsStale && _loop.HasCompany;
+
+    /// <summary>Whether this broker wrote the newest entry that it knows.</summary>
+    public bool IsWriter => _fold.WriterId == _fold.Self;
 
     /// <summary>The progress of this broker in the log.</summary>
     public LogStatus Status => new(_log.Name, Current.EntryNumber, Age, Measures, IsWriter);
@@ -118,7 +116,7 @@ public sealed partial class Replica<TState, TCommand, TEvent, TReply> : IAsyncDi
     public StoredLog Stored => new(_log, StorePatience.None);
 
     /// <summary>Completes when no snapshot is being saved.</summary>
-    internal Task LastSave => _fold.LastSave;
+    internal Task LastSave => _fold.Snapshots.LastSave;
 
     /// <summary>Reads the newest snapshot and the entries after it, and starts the loop.</summary>
     /// <exception cref="StoreRefusedException">The log is damaged, or a newer version of Tansu wrote it.</exception>
@@ -134,8 +132,8 @@ public sealed partial class Replica<TState, TCommand, TEvent, TReply> : IAsyncDi
     {
         var replica = new Replica<TState, TCommand, TEvent, TReply>(log, blobs, decider, codec, observer, options);
         await replica._fold.OpenAsync(cancellationToken);
-        replica.StartLinks();
-        replica.Completion = replica.RunAsync();
+        replica._loop.NoteRead();
+        replica.Completion = replica._loop.RunAsync(checkAsync: null);
         return replica;
     }
 
@@ -156,11 +154,8 @@ public sealed partial class Replica<TState, TCommand, TEvent, TReply> : IAsyncDi
         ReplicaOptions options,
         Func<Func<Task>, CancellationToken, Task> checkAsync)
     {
-        var replica = new Replica<TState, TCommand, TEvent, TReply>(log, blobs, decider, codec, observer, options)
-        {
-            _checkAsync = checkAsync,
-        };
-        replica.Completion = replica.RunAsync();
+        var replica = new Replica<TState, TCommand, TEvent, TReply>(log, blobs, decider, codec, observer, options);
+        replica.Completion = replica._loop.RunAsync(checkAsync);
         return replica;
     }
 
@@ -184,13 +179,12 @@ public sealed partial class Replica<TState, TCommand, TEvent, TReply> : IAsyncDi
     /// <see cref="StoreUnavailableException"/> if the store or the memory for states is full. The command then has not
     /// taken effect and never will.
     /// </returns>
-    public Task<TReply> SubmitAsync(TCommand command, Payload payload, TimeSpan timeout, CommandChain? chain = null, bool isBrief = false)
+    public Task<TReply> SubmitAsync(
+        TCommand command, Payload payload, TimeSpan timeout, CommandChain? chain = null, bool isBrief = false)
     {
-        var pending = new PendingCommand<TCommand, TReply>(command, payload, chain, isBrief, _options.TimeProvider.GetTimestamp())
-        {
-            Timeout = timeout,
-        };
-        _commands.Add(pending);
+        var now = _options.TimeProvider.GetTimestamp();
+        var pending = new PendingCommand<TCommand, TReply>(command, payload, chain, isBrief, now) { Timeout = timeout };
+        _waiting.Commands.Add(pending);
         pending.SetDeadline(timeout, _options.TimeProvider);
         return pending.Task;
     }
@@ -217,7 +211,7 @@ public sealed partial class Replica<TState, TCommand, TEvent, TReply> : IAsyncDi
     /// </summary>
     /// <exception cref="TimeoutException">The store did not answer in time.</exception>
     internal Task RefreshAsync(TimeSpan maxAge, TimeSpan timeout) =>
-        _options.IsShared ? _catchUps.Add(timeout, maxAge) : Task.CompletedTask;
+        _options.IsShared ? _waiting.CatchUps.Add(timeout, maxAge) : Task.CompletedTask;
 
     /// <summary>
     /// Reads other brokers' entries if this replica is probably behind. The caller need not wait, since later commands
@@ -235,37 +229,38 @@ public sealed partial class Replica<TState, TCommand, TEvent, TReply> : IAsyncDi
     /// <summary>
     /// Has other brokers' entries read soon after they were appended, until the returned object is disposed.
     /// </summary>
-    public IDisposable Follow() => _followers.Add();
+    public IDisposable Follow() => _waiting.Followers.Add();
 
     /// <summary>
     /// Entries below this number are no longer needed, as far as this replica has found when it saved snapshots.
     /// </summary>
-    public long TrimBelow => _fold.TrimBelow;
+    public long TrimBelow => _fold.Snapshots.TrimBelow;
 
     /// <summary>Entries below this number are not needed for the history either.</summary>
-    internal long KeptFrom => _fold.KeptFrom;
+    internal long KeptFrom => _fold.Snapshots.KeptFrom;
 
     /// <summary>Saves a checkpoint if one is due.</summary>
-    internal Task KeepHistoryAsync(CancellationToken cancellationToken) => _fold.KeepHistoryAsync(cancellationToken);
+    internal Task KeepHistoryAsync(CancellationToken cancellationToken) =>
+        _fold.Snapshots.KeepHistoryAsync(cancellationToken);
 
     /// <summary>Gives up the past that needs entries below <see cref="TrimBelow"/>, for an erasure.</summary>
     internal Task ForgetHistoryAsync(CancellationToken cancellationToken) =>
-        _fold.ForgetHistoryAsync(cancellationToken);
+        _fold.Snapshots.ForgetHistoryAsync(cancellationToken);
 
     /// <summary>
     /// Saves a snapshot after this replica's next entry, so that entries whose records are no longer needed can be
     /// deleted.
     /// </summary>
-    public void WantSnapshot() => _fold.WantSnapshot();
+    public void WantSnapshot() => _fold.Snapshots.Want();
 
     /// <summary>
     /// Deletes entries that are no longer needed, where the store does so only some time after the first call
     /// (<see cref="IEventLog.TrimAsync"/>).
     /// </summary>
-    public Task TrimAsync(CancellationToken cancellationToken) => _fold.TrimAsync(cancellationToken);
+    public Task TrimAsync(CancellationToken cancellationToken) => _fold.Snapshots.TrimAsync(cancellationToken);
 
     /// <summary>Hints that another broker may have appended an entry. Followers then learn of it at once.</summary>
-    public void Poke() => _followers.Poke();
+    public void Poke() => _waiting.Followers.Poke();
 
     /// <summary>
     /// Takes no more commands, finishes the waiting ones and ends the loop, after <paramref name="grace"/> at the
@@ -273,18 +268,14 @@ public sealed partial class Replica<TState, TCommand, TEvent, TReply> : IAsyncDi
     /// </summary>
     public async Task StopAsync(TimeSpan grace)
     {
-        var refusal = new TimeoutException("The broker is stopping.");
-        _commands.Close(refusal);
-        _catchUps.Close(refusal);
-        _links?.Writing.Close();
-        _wakeSignal.Wake();
+        _loop.Close();
         if (!Completion.IsCompleted)
         {
             _stopping.CancelAfter(grace);
         }
 
         await Completion.Settled();
-        await _fold.LastSave;
+        await _fold.Snapshots.LastSave;
     }
 
     /// <inheritdoc/>
@@ -300,5 +291,5 @@ public sealed partial class Replica<TState, TCommand, TEvent, TReply> : IAsyncDi
         _stopping.Dispose();
     }
 
-    private long EarliestObjectMs() => Math.Max(Current.TimeMs, _decider.ObjectsSinceMs(Current.State));
+    private long EarliestObjectMs() => Math.Max(Current.TimeMs, _fold.Decider.ObjectsSinceMs(Current.State));
 }

@@ -1,11 +1,14 @@
 using Tansu.Adapters.Links;
 using Tansu.Adapters.Stores;
+using Tansu.Adapters.Threads;
+using Tansu.Codec;
+using Tansu.Domain.Writers;
 
 namespace Tansu.Log;
 
 /// <summary>
-/// The commands that a replica has handed to the log's writer, until they have an outcome or are taken back. Only the
-/// loop uses it.
+/// The commands that a replica has handed to the log's writer, until they have an outcome or are taken back, by the
+/// rules of <see cref="Sessions"/>. Only the loop uses it.
 /// </summary>
 /// <remarks>
 /// <para>A command is never sent twice unless it is certain that it has not taken effect and never will. The writer
@@ -19,10 +22,6 @@ namespace Tansu.Log;
 /// <param name="measures">Counts the commands.</param>
 internal sealed class Forwarder<TCommand, TReply>(string service, ReplicaOptions options, CommitMeasures measures)
 {
-    /// <summary>No further commands are sent while this many have no outcome, or this many bytes of messages.</summary>
-    private const int WindowCommands = 2048;
-    private const int WindowBytes = 1024 * 1024;
-
     private readonly CommandCodec<TCommand, TReply> _codec = CommandWire.Of<TCommand, TReply>();
 
     /// <summary>The commands of the session without an outcome, and returned ones, by their numbers.</summary>
@@ -32,11 +31,15 @@ internal sealed class Forwarder<TCommand, TReply>(string service, ReplicaOptions
     /// Commands that go before those of the queue: taken back, or of a round that has lost its entry.
     /// </summary>
     private List<PendingCommand<TCommand, TReply>> _first = [];
-    private Session? _session;
-    private long _lastSession;
+    private Session _session;
+
+    /// <summary>The link of the session; null if there is no session.</summary>
+    private Peer? _link;
+    private long _sessionNumber;
     private long _lastCommand;
-    private int _returned;
-    private long _messageBytes;
+
+    /// <summary>The timestamp of the last sign that the writer's loop works.</summary>
+    private long _progressAt;
 
     /// <summary>Whether commands are with the writer or wait here.</summary>
     public bool IsBusy => _sent.Count > 0 || _first.Count > 0;
@@ -47,21 +50,25 @@ internal sealed class Forwarder<TCommand, TReply>(string service, ReplicaOptions
     /// <summary>The bytes of record batches whose commands are with the writer.</summary>
     public long PayloadBytes { get; private set; }
 
-    /// <summary>Whether the writer must be fenced, since its link is lost or it reports no progress.</summary>
-    public bool NeedsFence => _session is { IsFenced: false } session && Unanswered > 0 && IsLost(session);
-
     /// <summary>The time until the writer counts as stuck; infinite if no command is with it.</summary>
-    public TimeSpan UntilStuck => _session is { } session && Unanswered > 0
-        ? options.WriterPatience + options.CommitInterval - options.TimeProvider.GetElapsedTime(session.ProgressAt)
+    public TimeSpan UntilStuck => _session.Unanswered > 0
+        ? options.WriterPatience + options.CommitInterval - options.TimeProvider.GetElapsedTime(_progressAt)
         : TimeSpan.MaxValue;
 
-    private int Unanswered => _sent.Count - _returned;
+    private bool IsLinked => _link is { IsClosed: false };
 
-    /// <summary>
-    /// Whether the next commands may go to this writer now, or with null into an entry of this broker.
-    /// </summary>
-    public bool MayGoOn(Peer? writer) => _sent.Count == 0
-        || (writer is not null && IsOpenFor(writer) && _sent.Count < WindowCommands && _messageBytes < WindowBytes);
+    /// <summary>The way of the next commands, given the link to the writer or null.</summary>
+    public Route RouteTo(Peer? writer) => Sessions.route(writer?.Card.Id, IsLinked, _session);
+
+    /// <summary>The next thing that the loop has to do about the session.</summary>
+    public SessionStep NextStep()
+    {
+        Invariant.Require(_sent.Count == _session.Unanswered + _session.Returned, "the session counts each command");
+        Invariant.Require(
+            _sent.Count > 0 || (_session.MessageBytes == 0 && PayloadBytes == 0), "bytes leave with their commands");
+        var oldestKnown = _session.IsFenced ? _sent.Values.FirstOrDefault(static sent => !sent.IsReturned).Known : 0;
+        return Sessions.next(!IsLinked || UntilStuck <= TimeSpan.Zero, oldestKnown, _session);
+    }
 
     /// <summary>Takes the commands that go before those of the queue.</summary>
     public List<PendingCommand<TCommand, TReply>> TakeFirst()
@@ -74,15 +81,21 @@ internal sealed class Forwarder<TCommand, TReply>(string service, ReplicaOptions
     public void Keep(List<PendingCommand<TCommand, TReply>> commands) => _first.AddRange(commands);
 
     /// <summary>Sends commands to the writer, in one message.</summary>
-    /// <param name="writer">A link for which <see cref="MayGoOn"/> is true.</param>
+    /// <param name="writer">A link to which <see cref="RouteTo"/> leads.</param>
     /// <param name="commands">The commands, whose data objects are in the store.</param>
     /// <param name="known">The newest entry that this broker knows, which that writer wrote.</param>
     public void Send(Peer writer, List<PendingCommand<TCommand, TReply>> commands, long known)
     {
-        var session = _session = IsOpenFor(writer) ? _session! : new Session(writer, ++_lastSession, known);
-        var now = options.TimeProvider.GetTimestamp();
-        session.ProgressAt = Unanswered == 0 ? now : session.ProgressAt;
-        using var message = LogMessage.Begin(LogMessageKind.Commands, session.Number, session.Start);
+        // Keep a session that has commands, even if its link has just closed: it knows which entries may have them.
+        if (_sent.Count == 0 && !Sessions.isOpenFor(writer.Card.Id, IsLinked, _session))
+        {
+            _link = writer;
+            _sessionNumber++;
+            _session = Sessions.start(writer.Card.Id, known);
+        }
+
+        _progressAt = _session.Unanswered == 0 ? options.TimeProvider.GetTimestamp() : _progressAt;
+        using var message = LogMessage.Begin(LogMessageKind.Commands, _sessionNumber, _session.Start);
         var empty = message.Length;
         foreach (var pending in commands)
         {
@@ -93,17 +106,18 @@ internal sealed class Forwarder<TCommand, TReply>(string service, ReplicaOptions
                 continue;
             }
 
+            Invariant.Require(!pending.IsForwarded, "a command is never passed on a second time");
             var before = message.Length;
             ForwardedCommand<TCommand, TReply>.Write(message, _codec, pending, ++_lastCommand, timeLeft);
             _sent[_lastCommand] = new Sent(pending, known, message.Length - before, pending.Payload.Length);
-            _messageBytes += message.Length - before;
+            _session = Sessions.onSent(message.Length - before, _session);
             PayloadBytes += pending.Payload.Length;
             measures.AddForwarded();
         }
 
         if (message.Length > empty)
         {
-            session.Peer.Send(service, message.ToArray());
+            _link!.Send(service, message.ToArray());
         }
     }
 
@@ -112,35 +126,26 @@ internal sealed class Forwarder<TCommand, TReply>(string service, ReplicaOptions
     /// <param name="writerId">The broker that wrote the entry; null for a snapshot.</param>
     public void OnEntry(long entryNumber, Guid? writerId)
     {
-        if (_session is not { IsFenced: false } session)
+        if (_link is not null)
         {
-            return;
-        }
-
-        if (writerId is { } id && id != session.Peer.Card.Id)
-        {
-            session.IsFenced = true;
-        }
-        else
-        {
-            session.LastOfWriter = entryNumber;
+            _session = Sessions.onEntry(entryNumber, writerId, _session);
         }
     }
 
     /// <summary>Takes the commands that a message of the writer's loop answers, and gives them their replies.</summary>
     /// <param name="message">A message of kind <see cref="LogMessageKind.Committed"/>.</param>
     /// <param name="replies">The part of the message with the replies.</param>
-    /// <exception cref="Codec.KafkaFormatException">The message is malformed.</exception>
+    /// <exception cref="KafkaFormatException">The message is malformed.</exception>
     public List<PendingCommand<TCommand, TReply>> TakeAnswered(LogMessage message, ReadOnlyMemory<byte> replies)
     {
         List<PendingCommand<TCommand, TReply>> answered = [];
-        if (_session is not { } session || session.Peer != message.From)
+        if (_link != message.From)
         {
             return answered;
         }
 
         var parsed = new List<(long Number, TReply Reply)>();
-        for (var reader = new Codec.KafkaReader(replies); reader.Remaining > 0;)
+        for (var reader = new KafkaReader(replies); reader.Remaining > 0;)
         {
             parsed.Add((reader.ReadVarlong(), _codec.ReadReply(ref reader)));
         }
@@ -155,23 +160,23 @@ internal sealed class Forwarder<TCommand, TReply>(string service, ReplicaOptions
         }
 
         // The writer sends one message for each session of an entry, so another session's says nothing of this one.
-        if (message.Number == 0 || message.Number == session.Number)
+        if (message.Number == 0 || message.Number == _sessionNumber)
         {
-            session.Reported = Math.Max(session.Reported, message.EntryNumber);
-            session.ProgressAt = options.TimeProvider.GetTimestamp();
+            _session = Sessions.onReport(message.EntryNumber, _session);
+            _progressAt = options.TimeProvider.GetTimestamp();
         }
 
         return answered;
     }
 
     /// <summary>Fails a command, or keeps it for the next writer, as a message says.</summary>
-    /// <exception cref="Codec.KafkaFormatException">The message is malformed.</exception>
+    /// <exception cref="KafkaFormatException">The message is malformed.</exception>
     public void OnFailed(LogMessage message)
     {
-        var reader = new Codec.KafkaReader(message.Rest);
+        var reader = new KafkaReader(message.Rest);
         var (number, kind) = (reader.ReadVarlong(), (ForwardFailure)reader.ReadInt8());
         var failure = LogMessage.ExceptionOf(kind, CommandWire.ReadText(ref reader) ?? "");
-        if (_session is not { } session || !_sent.TryGetValue(number, out var sent) || sent.IsReturned)
+        if (!_sent.TryGetValue(number, out var sent) || sent.IsReturned)
         {
             return;
         }
@@ -179,14 +184,14 @@ internal sealed class Forwarder<TCommand, TReply>(string service, ReplicaOptions
         if (kind == ForwardFailure.Returned)
         {
             _sent[number] = sent with { IsReturned = true };
-            _returned++;
+            _session = Sessions.onReturned(_session);
             return;
         }
 
         Remove(number);
         if (failure is StoreUnavailableException refusal)
         {
-            session.ProgressAt = options.TimeProvider.GetTimestamp();
+            _progressAt = options.TimeProvider.GetTimestamp();
             sent.Command.Refuse(refusal);
         }
         else
@@ -195,28 +200,19 @@ internal sealed class Forwarder<TCommand, TReply>(string service, ReplicaOptions
         }
     }
 
-    /// <summary>Ends the session if it is over and the fate of its commands is known as well as it can be.</summary>
-    /// <returns>The writer, if it has returned commands although no other broker has appended.</returns>
-    public Peer? Settle()
+    /// <summary>Ends the session, once the fate of its commands is known as well as it can be.</summary>
+    /// <returns>The id of the session's writer.</returns>
+    public Guid Settle()
     {
-        if (_session is not { } session || (!session.IsFenced && _returned == 0))
-        {
-            return null;
-        }
-
-        bool IsUntouched(Sent sent) =>
-            sent.IsReturned || session.LastOfWriter <= Math.Max(session.Reported, sent.Known);
-        if (Unanswered > 0 && !(session.IsFenced && (IsLost(session) || _sent.Values.All(IsUntouched))))
-        {
-            return null;
-        }
-
+        var session = _session;
+        Invariant.Require(session.IsFenced || session.Unanswered == 0, "only a fence takes commands from the writer");
+        bool IsUncommitted(Sent sent) => sent.IsReturned || Sessions.isUncommitted(sent.Known, session);
         var unknown = new TimeoutException("The writer of the log did not say whether it has stored the command.");
         List<Sent> all = [.. _sent.Values];
-        _first.InsertRange(0, all.Where(IsUntouched).Select(static sent => sent.Command));
+        _first.InsertRange(0, all.Where(IsUncommitted).Select(static sent => sent.Command));
         Clear();
-        all.FindAll(sent => !IsUntouched(sent)).ForEach(sent => sent.Command.GiveUp(unknown));
-        return session.IsFenced ? null : session.Peer;
+        all.FindAll(sent => !IsUncommitted(sent)).ForEach(sent => sent.Command.GiveUp(unknown));
+        return session.Writer;
     }
 
     /// <summary>Fails all commands, since the loop has ended.</summary>
@@ -227,15 +223,10 @@ internal sealed class Forwarder<TCommand, TReply>(string service, ReplicaOptions
         all.ForEach(pending => pending.GiveUp(reason));
     }
 
-    private bool IsOpenFor(Peer writer) => _returned == 0
-        && _session is { IsFenced: false, Peer: { IsClosed: false } link } && link.Card.Id == writer.Card.Id;
-
-    private bool IsLost(Session session) => session.Peer.IsClosed || UntilStuck <= TimeSpan.Zero;
-
     private void Clear()
     {
         _sent.Clear();
-        (_session, _returned, _messageBytes, PayloadBytes) = (null, 0, 0, 0);
+        (_session, _link, PayloadBytes) = (default, null, 0);
     }
 
     private PendingCommand<TCommand, TReply>? Remove(long number)
@@ -245,8 +236,7 @@ internal sealed class Forwarder<TCommand, TReply>(string service, ReplicaOptions
             return null;
         }
 
-        _returned -= sent.IsReturned ? 1 : 0;
-        _messageBytes -= sent.MessageBytes;
+        _session = Sessions.onOutcome(sent.MessageBytes, sent.IsReturned, _session);
         PayloadBytes -= sent.PayloadBytes;
         return sent.Command;
     }
@@ -262,26 +252,4 @@ internal sealed class Forwarder<TCommand, TReply>(string service, ReplicaOptions
         int MessageBytes,
         int PayloadBytes,
         bool IsReturned = false);
-
-    private sealed class Session(Peer peer, long number, long start)
-    {
-        public Peer Peer => peer;
-
-        public long Number => number;
-
-        /// <summary>The newest entry when the session began.</summary>
-        public long Start => start;
-
-        /// <summary>Whether another broker than the writer has appended since the start.</summary>
-        public bool IsFenced { get; set; }
-
-        /// <summary>The last entry before the fence that the writer wrote, or may have written.</summary>
-        public long LastOfWriter { get; set; }
-
-        /// <summary>The entry up to which the writer has sent all replies.</summary>
-        public long Reported { get; set; }
-
-        /// <summary>The timestamp of the last sign that the writer's loop works.</summary>
-        public long ProgressAt { get; set; }
-    }
 }

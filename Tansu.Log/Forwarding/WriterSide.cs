@@ -1,5 +1,7 @@
 using Tansu.Adapters.Links;
+using Tansu.Adapters.Threads;
 using Tansu.Codec;
+using Tansu.Domain.Writers;
 
 namespace Tansu.Log;
 
@@ -128,8 +130,8 @@ internal sealed class WriterSide<TCommand, TReply>(
             return false;
         }
 
-        Guid[] brokers = [.. peers.Linked.Select(static peer => peer.Card.Id).Append(peers.Self.Id).Order()];
-        var wanted = brokers[options.WriterPlace % brokers.Length];
+        Guid[] brokers = [.. peers.Linked.Select(static peer => peer.Card.Id).Append(peers.Self.Id)];
+        var wanted = Sessions.writerAt(options.WriterPlace, brokers);
         List<ForwardedCommand<TCommand, TReply>> returned;
         lock (_lock)
         {
@@ -194,6 +196,7 @@ internal sealed class WriterSide<TCommand, TReply>(
 
         foreach (var (session, replies) in answered)
         {
+            Invariant.Require(head.IsEmpty || !session.IsFenced, "no entry has commands of a fenced session");
             Send(session.Peer, session.Number, entryNumber, head, payload, replies);
         }
 

@@ -3,14 +3,15 @@ using Tansu.Adapters.Stores;
 namespace Tansu.Log;
 
 /// <summary>Record batches of one or more commands that are uploaded as one data object.</summary>
-/// <param name="layout">The batches and their places in the object.</param>
+/// <param name="slices">The batches, from the first byte to the last.</param>
+/// <param name="length">The sum of their lengths, in bytes.</param>
 /// <param name="isWanted">Returns false once every submitter has given up, so that nobody needs the object.</param>
-internal sealed class DataObject(PayloadLayout layout, Func<bool> isWanted)
+internal sealed class DataObject(ReadOnlyMemory<byte>[] slices, int length, Func<bool> isWanted)
 {
     /// <summary>The batches, from the first byte to the last; empty once nobody needs the object.</summary>
-    public ReadOnlyMemory<byte>[] Slices { get; set; } = layout.Slices;
+    public ReadOnlyMemory<byte>[] Slices { get; set; } = slices;
 
-    public int Length { get; } = layout.Length;
+    public int Length => length;
 
     public bool IsWanted => isWanted();
 
@@ -25,8 +26,8 @@ internal sealed class DataObject(PayloadLayout layout, Func<bool> isWanted)
     /// </summary>
     public Task Upload { get; set; } = Task.CompletedTask;
 
-    /// <summary>The session of the broker that has uploaded the object; null if this broker has.</summary>
-    public WriterSession? Session { get; init; }
+    /// <summary>Whether the object came with forwarded commands, so that only their broker has its bytes.</summary>
+    public bool IsOfAnotherBroker { get; init; }
 
     /// <summary>The error of a full store that does not take the object; otherwise null.</summary>
     public StoreUnavailableException? Refusal { get; set; }

@@ -69,6 +69,7 @@ internal sealed class CommandQueue<TCommand, TReply>
                 return;
             }
 
+            Invariant.Require(pending.Queue is null && !pending.IsForwarded, "the queue has own commands, each once");
             pending.Queue = this;
             _waiting.Enqueue(pending);
             _packer.OnAdded(pending);

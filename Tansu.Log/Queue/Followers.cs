@@ -1,3 +1,5 @@
+using Tansu.Adapters.Threads;
+
 namespace Tansu.Log;
 
 /// <summary>
@@ -79,7 +81,8 @@ internal sealed class Followers(ReplicaOptions options, Action wake)
     {
         if (options.IsShared)
         {
-            Interlocked.Decrement(ref _count);
+            var left = Interlocked.Decrement(ref _count);
+            Invariant.Require(left >= 0, "a follower leaves once");
         }
     }
 

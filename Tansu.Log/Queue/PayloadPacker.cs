@@ -65,6 +65,11 @@ internal sealed class PayloadPacker<TCommand, TReply>(
     /// </summary>
     public bool TryStartEntry()
     {
+        Invariant.Require(
+            !Invariant.IsChecked
+            || _looseBytes == waiting.Sum(static pending => pending.DataObject is null ? pending.Payload.Length : 0L),
+            "the loose bytes are those of the waiting commands without a data object");
+        Invariant.Require(_packed.Count <= waiting.Count, "each packed data object has a waiting command");
         var started = _packed.Count;
 
         // All payloads go into data objects if the entry cannot hold them: one request to the store for each, and one
@@ -143,6 +148,8 @@ internal sealed class PayloadPacker<TCommand, TReply>(
             dataObject.Slices = [];
         }
 
+        Invariant.Require(pending.Queue is not null, "a payload changes only while its command is in the queue");
+        Invariant.Require(_looseBytes >= 0, "a payload leaves the count of loose bytes once");
         pending.Payload = Payload.None;
     }
 
@@ -186,7 +193,10 @@ internal sealed class PayloadPacker<TCommand, TReply>(
     /// <summary>Starts to upload the commands' payloads as one data object.</summary>
     private void Upload(List<PendingCommand<TCommand, TReply>> commands)
     {
-        var dataObject = new DataObject(PayloadLayout.Of(commands), () => commands.Exists(static command => !command.IsAbandoned));
+        Invariant.Require(commands[0].DataObject is null, "a payload is packed once");
+        var layout = PayloadLayout.Of(commands);
+        var dataObject = new DataObject(
+            layout.Slices, layout.Length, () => commands.Exists(static command => !command.IsAbandoned));
         foreach (var command in commands)
         {
             command.DataObject = dataObject;

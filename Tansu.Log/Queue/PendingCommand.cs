@@ -25,6 +25,9 @@ internal class PendingCommand<TCommand, TReply>(TCommand command, Payload payloa
     /// <summary>The commands that this one must not overtake; null if there are none.</summary>
     public CommandChain? Chain => chain;
 
+    /// <summary>Whether another broker has submitted the command.</summary>
+    public virtual bool IsForwarded => false;
+
     /// <summary>Whether the command has record batches, here or in another broker's data object.</summary>
     public bool HasRecords => !Payload.Slices.IsEmpty || !Positions.IsEmpty;
 

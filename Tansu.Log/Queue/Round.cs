@@ -1,6 +1,7 @@
 using System.Buffers;
 using System.Diagnostics.CodeAnalysis;
 using Tansu.Adapters.Stores;
+using Tansu.Adapters.Threads;
 using Tansu.Domain;
 
 namespace Tansu.Log;
@@ -27,7 +28,7 @@ internal sealed class Round<TState, TCommand, TEvent, TReply>(
     public bool IsFence { get; init; }
 
     /// <summary>Whether other brokers have submitted some of the commands.</summary>
-    public bool HasForwarded { get; } = commands.Exists(static pending => pending is ForwardedCommand<TCommand, TReply>);
+    public bool HasForwarded { get; } = commands.Exists(static pending => pending.IsForwarded);
 
     /// <summary>The events of the last decision, in order.</summary>
     public List<TEvent> Events => _events;
@@ -73,6 +74,7 @@ internal sealed class Round<TState, TCommand, TEvent, TReply>(
                 continue;
             }
 
+            Invariant.Require(pending.Queue is null, "the loop reads only payloads that have left the queue");
             pending.IsVoid = false;
             _asked.Add(pending);
         }
@@ -116,7 +118,29 @@ internal sealed class Round<TState, TCommand, TEvent, TReply>(
         return isAnyRefused ? Outcome.SomeRefused : isTight ? Outcome.Decided : Outcome.LayoutHasGaps;
     }
 
-    public ReadOnlySequence<byte> PayloadSequence() => Sequences.Of(_layout.Slices);
+    public ReadOnlySequence<byte> PayloadSequence()
+    {
+        var payload = Sequences.Of(_layout.Slices);
+        Invariant.Require(payload.Length == _layout.Length, "a payload is as long as its layout");
+        return payload;
+    }
+
+    /// <summary>The first command whose payload is in one of <see cref="DataObjects"/>.</summary>
+    public PendingCommand<TCommand, TReply> FirstOf(DataObject content) =>
+        commands.First(pending => pending.DataObject == content);
+
+    /// <summary>Measures the time since this broker's own commands were submitted.</summary>
+    public void MeasureWaits(CommitMeasures measures, TimeProvider clock)
+    {
+        var now = clock.GetTimestamp();
+        foreach (var pending in commands)
+        {
+            if (!pending.IsForwarded)
+            {
+                measures.Wait.Record(clock.GetElapsedTime(pending.SubmittedAt, now));
+            }
+        }
+    }
 
     /// <summary>The record batches of the entry and of its data objects.</summary>
     public List<WrittenPayload> Written()

@@ -6,7 +6,7 @@ namespace Tansu.Log;
 
 /// <summary>
 /// The state of one log as this broker knows it. All entries that the loop reads or appends go through here into the
-/// published state. Other threads may use only <see cref="Current"/>, the writers and the times.
+/// published state. Other threads may use only <see cref="Current"/>, the snapshots, the writers and the times.
 /// </summary>
 internal sealed class LogFold<TState, TCommand, TEvent, TReply>
     where TState : class
@@ -21,10 +21,8 @@ internal sealed class LogFold<TState, TCommand, TEvent, TReply>
     private const int MaxSnapshotLooks = 10;
 
     private readonly IEventLog _log;
-    private readonly IDecider<TState, TCommand, TEvent, TReply> _decider;
     private readonly ICommitObserver<TEvent> _observer;
     private readonly EntryCodec<TState, TEvent> _codec;
-    private readonly SnapshotKeeper<TState, TEvent> _snapshots;
     private readonly ReplicaOptions _options;
     private volatile Published<TState> _current;
     private long _confirmedAt;
@@ -37,17 +35,28 @@ internal sealed class LogFold<TState, TCommand, TEvent, TReply>
         IDecider<TState, TCommand, TEvent, TReply> decider,
         ICommitObserver<TEvent> observer,
         EntryCodec<TState, TEvent> codec,
+        Guid self,
         ReplicaOptions options)
     {
         _log = log;
-        _decider = decider;
+        Decider = decider;
         _observer = observer;
         _codec = codec;
+        Self = self;
         _options = options;
-        _snapshots = new SnapshotKeeper<TState, TEvent>(log, codec, decider.OldestEntry, () => Current, options);
+        Snapshots = new SnapshotKeeper<TState, TEvent>(log, codec, decider.OldestEntry, () => Current, options);
         _current = new Published<TState>(decider.Initial, 0, 0);
         ProvenEnd = new ProvenEnd(options.TimeProvider);
     }
+
+    public string LogName => _log.Name;
+
+    public IDecider<TState, TCommand, TEvent, TReply> Decider { get; }
+
+    public SnapshotKeeper<TState, TEvent> Snapshots { get; }
+
+    /// <summary>The id under which this broker writes entries.</summary>
+    public Guid Self { get; }
 
     /// <summary>The newest state that the store is known to hold.</summary>
     public Published<TState> Current => _current;
@@ -57,8 +66,11 @@ internal sealed class LogFold<TState, TCommand, TEvent, TReply>
     /// </summary>
     public long ConfirmedAt => Interlocked.Read(ref _confirmedAt);
 
-    /// <summary>Like <see cref="ConfirmedAt"/>, but failed reads (<see cref="Postpone"/>) do not count.</summary>
-    public long EndSeenAt => Interlocked.Read(ref _endSeenAt);
+    /// <summary>The time since that moment. Failed reads (<see cref="Postpone"/>) do not count here.</summary>
+    public TimeSpan Age => _options.TimeProvider.GetElapsedTime(Interlocked.Read(ref _endSeenAt));
+
+    /// <summary>The time for decisions: this broker's clock, or the newest entry's time if that is later.</summary>
+    public long NowMs => Math.Max(_options.TimeProvider.GetUtcNow().ToUnixTimeMilliseconds(), _current.TimeMs);
 
     /// <summary>The newest proof of where the log has ended.</summary>
     public ProvenEnd ProvenEnd { get; }
@@ -78,31 +90,12 @@ internal sealed class LogFold<TState, TCommand, TEvent, TReply>
     /// </summary>
     public Action<long, Guid?>? OnEntryOfOther { get; set; }
 
-    /// <summary>Completes when no snapshot is being saved. Never fails.</summary>
-    public Task LastSave => _snapshots.LastSave;
+    /// <summary>Whether the log's end must be read for a request that accepts this age.</summary>
+    public bool IsOlderThan(TimeSpan maxAge) => maxAge == TimeSpan.Zero || Age > maxAge;
 
-    /// <summary>
-    /// Entries below this number are no longer needed, as far as this broker has found. May be called from any thread.
-    /// </summary>
-    public long TrimBelow => _snapshots.TrimBelow;
-
-    /// <inheritdoc cref="SnapshotKeeper{TState,TEvent}.KeptFrom"/>
-    public long KeptFrom => _snapshots.KeptFrom;
-
-    /// <inheritdoc cref="SnapshotKeeper{TState,TEvent}.KeepHistoryAsync"/>
-    public Task KeepHistoryAsync(CancellationToken cancellationToken) => _snapshots.KeepHistoryAsync(cancellationToken);
-
-    /// <inheritdoc cref="SnapshotKeeper{TState,TEvent}.ForgetHistoryAsync"/>
-    public Task ForgetHistoryAsync(CancellationToken cancellationToken) =>
-        _snapshots.ForgetHistoryAsync(cancellationToken);
-
-    /// <summary>Saves a snapshot after this broker's next entry. May be called from any thread.</summary>
-    public void WantSnapshot() => _snapshots.Want();
-
-    /// <summary>
-    /// Deletes the entries that snapshots have replaced, where that takes a second step. May be called from any thread.
-    /// </summary>
-    public Task TrimAsync(CancellationToken cancellationToken) => _snapshots.TrimAsync(cancellationToken);
+    /// <summary>Reports a failed read that will be tried again.</summary>
+    public void TellUnreadable(StoreUnavailableException failure) =>
+        _options.OnTrouble?.Invoke($"cannot read log {_log.Name}: {failure.Message}; trying again");
 
     /// <summary>Loads the newest usable snapshot, if there is one, and reads the entries after it.</summary>
     /// <exception cref="StoreUnavailableException">
@@ -111,7 +104,7 @@ internal sealed class LogFold<TState, TCommand, TEvent, TReply>
     public async Task OpenAsync(CancellationToken cancellationToken)
     {
         var patience = _options.Patience;
-        Restore(await patience.RunAsync(() => _snapshots.LoadAsync(cancellationToken), cancellationToken) ?? _current);
+        Restore(await patience.RunAsync(() => Snapshots.LoadAsync(cancellationToken), cancellationToken) ?? _current);
         bool isMore;
         do
         {
@@ -153,7 +146,7 @@ internal sealed class LogFold<TState, TCommand, TEvent, TReply>
             }
             catch (StoreUnavailableException unavailable)
             {
-                _options.OnTrouble?.Invoke($"cannot read log {_log.Name}: {unavailable.Message}; trying again");
+                TellUnreadable(unavailable);
                 await backoff.WaitAsync(cancellationToken);
             }
         }
@@ -220,14 +213,13 @@ internal sealed class LogFold<TState, TCommand, TEvent, TReply>
     /// <param name="published">The state.</param>
     /// <param name="events">The entry's events.</param>
     /// <param name="headLength">The bytes of the entry's head.</param>
-    /// <param name="self">The id of this broker.</param>
     /// <param name="hasForwarded">Whether some events come from commands of other brokers.</param>
-    public void PublishOwn(
-        Published<TState> published, IReadOnlyList<TEvent> events, int headLength, Guid self, bool hasForwarded)
+    public void PublishOwn(Published<TState> published, IReadOnlyList<TEvent> events, int headLength, bool hasForwarded)
     {
-        NoteWriter(self, null);
+        Invariant.Require(published.TimeMs >= _current.TimeMs, "an own entry is not older than the one before");
+        NoteWriter(Self, null);
         Publish(published, events, isPrepared: true, isOwn: !hasForwarded);
-        _snapshots.Consider(published, headLength, isOwn: true, isAskedFor: true);
+        Snapshots.Consider(published, headLength, isOwn: true, isAskedFor: true);
     }
 
     /// <summary>
@@ -243,7 +235,7 @@ internal sealed class LogFold<TState, TCommand, TEvent, TReply>
     public void ConfirmAtLeast(long timestamp)
     {
         Interlocked.Exchange(ref _confirmedAt, Math.Max(timestamp, ConfirmedAt));
-        Interlocked.Exchange(ref _endSeenAt, Math.Max(timestamp, EndSeenAt));
+        Interlocked.Exchange(ref _endSeenAt, Math.Max(timestamp, Interlocked.Read(ref _endSeenAt)));
     }
 
     /// <summary>Notes a failed read, so that the next poll comes no sooner than after a successful one.</summary>
@@ -257,17 +249,18 @@ internal sealed class LogFold<TState, TCommand, TEvent, TReply>
             return;
         }
 
-        var (state, growth) = _decider.Evolve(_current.State, entry.Events, new EntryContext(head.Number, entry.TimeMs));
+        var (state, growth) = Decider.Evolve(_current.State, entry.Events, new EntryContext(head.Number, entry.TimeMs));
         var published = new Published<TState>(state, head.Number, entry.TimeMs) { Size = _current.Size + growth };
         Interlocked.Exchange(ref _lastOfOthers, head.Number);
         NoteWriter(entry.CommitId.WriterNonce, entry.LinkAddress);
         Publish(published, entry.Events, isPrepared, isOwn: false);
-        _snapshots.Consider(published, head.Head.Length, isOwn: false, isAskedFor);
+        Snapshots.Consider(published, head.Head.Length, isOwn: false, isAskedFor);
         OnEntryOfOther?.Invoke(head.Number, entry.CommitId.WriterNonce);
     }
 
     private void Publish(Published<TState> published, IReadOnlyList<TEvent> events, bool isPrepared, bool isOwn)
     {
+        Invariant.Require(published.EntryNumber == _current.EntryNumber + 1, "entries are published without a gap");
         _observer.OnCommitted(published.EntryNumber, events, isPrepared);
         SetCurrent(published);
         _observer.OnPublished(events, isOwn);
@@ -281,10 +274,13 @@ internal sealed class LogFold<TState, TCommand, TEvent, TReply>
         }
     }
 
-    private void Restore(Published<TState> snapshot) => SetCurrent(snapshot with { Size = _decider.SizeOf(snapshot.State) });
+    private void Restore(Published<TState> snapshot) =>
+        SetCurrent(snapshot with { Size = Decider.SizeOf(snapshot.State) });
 
     private void SetCurrent(Published<TState> published)
     {
+        Invariant.Require(published.EntryNumber >= _current.EntryNumber, "the state never goes back");
+        Invariant.Require(LastOfOthers <= published.EntryNumber, "the state includes the last entry of others");
         var change = published.Size - _current.Size;
         _current = published;
         _options.StateBudget.Add(change);
@@ -315,7 +311,7 @@ internal sealed class LogFold<TState, TCommand, TEvent, TReply>
     /// <summary>Makes the newest snapshot the state; false if there is no newer one.</summary>
     private async Task<bool> TrySkipAsync(CancellationToken cancellationToken)
     {
-        if (await _snapshots.LoadAsync(cancellationToken) is not { } newer || newer.EntryNumber <= _current.EntryNumber)
+        if (await Snapshots.LoadAsync(cancellationToken) is not { } newer || newer.EntryNumber <= _current.EntryNumber)
         {
             return false;
         }

@@ -1,4 +1,5 @@
 using Tansu.Adapters.Stores;
+using Tansu.Adapters.Threads;
 using Tansu.Codec;
 
 namespace Tansu.Log;
@@ -77,6 +78,8 @@ internal sealed class SnapshotKeeper<TState, TEvent>(
         _eventBytes = 0;
         if (isOwn || isWanted)
         {
+            Invariant.Require(LastSave.IsCompleted, "one snapshot is saved at a time");
+            Invariant.Require(_savedEntryNumber < published.EntryNumber, "a snapshot is newer than the one before");
             _isWanted = false;
             LastSave = SaveAsync(published, _savedEntryNumber);
         }

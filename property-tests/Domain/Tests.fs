@@ -19,6 +19,7 @@ let tests =
         FormatLevels.tests
         Auditing.tests
         Rooms.tests
+        Writers.tests
         Laws.tests
         Compacting.tests
         Lakes.tests

@@ -96,6 +96,31 @@ let tests =
         travels catalog.WriteCommand catalog.ReadCommand
         travels catalog.WriteReply catalog.ReadReply
 
+        inFleet "a command that may be stored is not taken back, if the link closes just before the next one is sent"
+        <| fun fleet ->
+            task {
+                let! _ = fleet.Join()
+                let! _, links = fleet.Join()
+                let link = Seq.head links.Peers.Linked
+                let forwarder = Forwarder("log/another", options, CommitMeasures())
+
+                let send known =
+                    let pending =
+                        PendingCommand<ShardCommand, ShardReply>(ForgetExpired, Payload.None, null, false, 0L)
+
+                    forwarder.Send(link, ResizeArray [ pending ], known)
+                    pending
+
+                let inDoubt = send 1L
+                forwarder.OnEntry(2L, link.Card.Id)
+                link.Close()
+                let late = send 2L
+                forwarder.OnEntry(3L, links.Peers.Self.Id)
+                forwarder.Settle() |> ignore
+                Expect.sequenceEqual (forwarder.TakeFirst()) [ late ] "the commands that are sent again"
+                Expect.isTrue inDoubt.Task.IsFaulted "entry 2 was not reported"
+            }
+
         inFleet "only the writer uses the store, and all brokers have its entries"
         <| fun fleet ->
             task {

@@ -1,0 +1,173 @@
+using Tansu.Adapters.Threads;
+
+namespace Tansu.Log;
+
+/// <summary>Commits rounds: decides, appends, publishes, and releases the replies. Only the loop uses it.</summary>
+internal sealed class Committer<TState, TCommand, TEvent, TReply>(
+    LogFold<TState, TCommand, TEvent, TReply> fold,
+    Appender<TState, TCommand, TEvent, TReply> appender,
+    CommandRouter<TState, TCommand, TEvent, TReply>? router,
+    Waiting<TCommand, TReply> waiting,
+    DataObjectUploader uploader,
+    Turn turn,
+    CommitMeasures measures,
+    ReplicaOptions options,
+    CancellationToken stopping)
+    where TState : class
+{
+    private long _commitNumber;
+
+    /// <summary>
+    /// Decides the round on the newest state and appends its entry, again after each conflict, until the entry is in
+    /// the log or a linked writer takes the round.
+    /// </summary>
+    public async Task CommitAsync(Round<TState, TCommand, TEvent, TReply> round)
+    {
+        var backoff = options.Backoff(options.MaxConflictBackoff);
+        var isAtEnd = !options.IsShared;
+        foreach (var content in round.DataObjects)
+        {
+            // The upload is complete; awaiting it rethrows a refusal by the store.
+            Invariant.Require(content.Upload.IsCompleted, "a round waits for no upload");
+            await content.Upload;
+        }
+
+        while (true)
+        {
+            var known = fold.Current;
+            await RenewObjectsAsync(round, known);
+            round.RefuseWithoutRoom(options.Room.Disk);
+            if (!round.IsFence && router is not null && router.TryHandOver(round.Commands))
+            {
+                return;
+            }
+
+            var nowMs = fold.NowMs;
+            round.Decide(known.State, known.EntryNumber + 1, nowMs, options.StateBudget);
+            if (round.Events.Count == 0 && !round.IsFence)
+            {
+                // Read to the log's end before refusing a command: a refusal must be true of the newest state. Once is
+                // enough, however many entries others append meanwhile.
+                if (!isAtEnd)
+                {
+                    isAtEnd = true;
+                    if (await fold.CatchUpAsync(stopping))
+                    {
+                        continue;
+                    }
+                }
+
+                Release(round, head: default, payload: default);
+                return;
+            }
+
+            var commitId = new CommitId(fold.Self, ++_commitNumber);
+            if (appender.Encode(commitId, nowMs, round, out var head) is { } problem)
+            {
+                if (round.TryHalve(out var first, out var second))
+                {
+                    await CommitAsync(first);
+                    await CommitAsync(second);
+                }
+                else
+                {
+                    round.Fail(problem);
+                }
+
+                return;
+            }
+
+            var begun = options.TimeProvider.GetTimestamp();
+            var written = round.Written();
+            switch (await appender.AppendAsync(known.EntryNumber + 1, commitId, head, round, written))
+            {
+                case Attempt.Ours:
+                    Publish(round, known, nowMs, begun, head.Length);
+                    Release(round, head, written.Find(static payload => payload.DataObject is null));
+                    turn.Won();
+                    var bytes = head.Length + written.Sum(static payload => (long)payload.Length);
+                    Measure(round, options.TimeProvider.GetElapsedTime(begun), bytes);
+                    return;
+                case Attempt.Refused:
+                    await Task.Delay(options.RoomPause, options.TimeProvider, stopping);
+                    return;
+                case Attempt.Undecidable:
+                    measures.AddUndecidable();
+                    round.Fail(new TimeoutException(
+                        $"The outcome of entry {known.EntryNumber + 1} of log {fold.LogName} can no longer be known."));
+                    return;
+                default:
+                    turn.Lost();
+                    measures.AddConflict();
+                    if (round.IsFence)
+                    {
+                        return;
+                    }
+
+                    if (router is null || !await router.AwaitWriterAsync(stopping))
+                    {
+                        await backoff.WaitAsync(stopping);
+                    }
+
+                    break;
+            }
+        }
+    }
+
+    /// <summary>Makes the state after a round the current one, since its entry is in the store.</summary>
+    private void Publish(
+        Round<TState, TCommand, TEvent, TReply> round, Published<TState> known, long nowMs, long begun, int headLength)
+    {
+        var number = known.EntryNumber + 1;
+        var published = new Published<TState>(round.State, number, nowMs) { Size = known.Size + round.Growth };
+        fold.ProvenEnd.Note(begun, number);
+        fold.PublishOwn(published, round.Events, headLength, round.HasForwarded);
+        router?.Forwarder.OnEntry(number, fold.Self);
+        waiting.Followers.Polled(foundSomething: true);
+    }
+
+    /// <summary>Releases the replies of a round. Other brokers come first, since their way is longer.</summary>
+    private void Release(
+        Round<TState, TCommand, TEvent, TReply> round, ReadOnlyMemory<byte> head, WrittenPayload payload)
+    {
+        router?.Push(round, head, payload);
+        round.Release(isHere: waiting.Signal.IsOnLentThread);
+    }
+
+    private void Measure(Round<TState, TCommand, TEvent, TReply> round, TimeSpan elapsed, long bytes)
+    {
+        measures.AddCommit(elapsed, bytes, round.Commands.Count);
+        if (options.Room.Succeeded(bytes))
+        {
+            options.OnNotice?.Invoke("the store has room again");
+        }
+
+        round.MeasureWaits(measures, options.TimeProvider);
+    }
+
+    /// <summary>
+    /// Uploads data objects again that another broker may have deleted as garbage. This relies on no clock: a broker
+    /// commits the age of its garbage before it deletes any. An append that is based on an older state is therefore a
+    /// conflict.
+    /// </summary>
+    private async Task RenewObjectsAsync(Round<TState, TCommand, TEvent, TReply> round, Published<TState> known)
+    {
+        foreach (var content in round.DataObjects)
+        {
+            if (content.NamedAtMs >= fold.Decider.ObjectsSinceMs(known.State))
+            {
+                continue;
+            }
+
+            if (content.IsOfAnotherBroker)
+            {
+                // Only the broker that has the bytes can upload them again, so return its commands.
+                ((ForwardedCommand<TCommand, TReply>)round.FirstOf(content)).Session.End();
+                continue;
+            }
+
+            uploader.Start(content);
+            await content.Upload;
+        }
+    }
+}

@@ -1,0 +1,26 @@
+using Tansu.Adapters.Threads;
+
+namespace Tansu.Log;
+
+/// <summary>The work that waits for a replica's loop, and the signal by which new work wakes the loop.</summary>
+internal sealed class Waiting<TCommand, TReply>
+{
+    public Waiting(DataObjectUploader uploader, ReplicaOptions options)
+    {
+        Signal = new WakeSignal(options.TimeProvider);
+        Commands = new CommandQueue<TCommand, TReply>(options, uploader, Signal);
+        CatchUps = new CatchUpRequests(options.TimeProvider, Signal);
+        Followers = new Followers(options, Signal.Wake);
+    }
+
+    public WakeSignal Signal { get; }
+
+    public CommandQueue<TCommand, TReply> Commands { get; }
+
+    public CatchUpRequests CatchUps { get; }
+
+    public Followers Followers { get; }
+
+    /// <summary>Whether no command or request waits, and none is accepted any more.</summary>
+    public bool IsDrained => Commands.IsDrained && CatchUps.IsDrained;
+}

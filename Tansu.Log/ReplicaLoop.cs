@@ -1,0 +1,237 @@
+using Tansu.Adapters.Links;
+using Tansu.Adapters.Stores;
+
+namespace Tansu.Log;
+
+/// <summary>The loop of a replica, which reads other brokers' entries and commits the waiting commands.</summary>
+internal sealed class ReplicaLoop<TState, TCommand, TEvent, TReply>(
+    LogFold<TState, TCommand, TEvent, TReply> fold,
+    Committer<TState, TCommand, TEvent, TReply> committer,
+    LogLinks<TState, TCommand, TEvent, TReply>? links,
+    Waiting<TCommand, TReply> waiting,
+    Turn turn,
+    ReplicaOptions options,
+    CancellationToken stopping)
+    where TState : class
+{
+    private readonly Company _company = new(options.Peers, options.CompanyEntries);
+    private volatile bool _isRead;
+
+    /// <summary>False until the first use has read a log that was opened unread.</summary>
+    public bool IsRead => _isRead;
+
+    /// <summary>Whether a broker that is not linked has appended one of the last entries.</summary>
+    public bool HasCompany => _company.IsThere(fold.Current.EntryNumber);
+
+    /// <summary>Whether commands wait for the loop, whether they can go on yet or not.</summary>
+    private bool HasCommands => waiting.Commands.Count > 0 || links is { Router.HasCommands: true };
+
+    /// <summary>Begins to look out for other brokers, once the log is read.</summary>
+    public void NoteRead()
+    {
+        fold.OnEntryOfOther = (entryNumber, writerId) =>
+        {
+            links?.Router.Forwarder.OnEntry(entryNumber, writerId);
+            if (_company.TryNote(entryNumber, writerId))
+            {
+                links?.MeetWriter();
+            }
+        };
+        links?.Start(_company);
+        _isRead = true;
+    }
+
+    /// <summary>Takes no more commands and requests. The loop ends when it has finished the waiting ones.</summary>
+    public void Close()
+    {
+        var refusal = new TimeoutException("The broker is stopping.");
+        waiting.Commands.Close(refusal);
+        waiting.CatchUps.Close(refusal);
+        links?.Router.Writing.Close();
+        waiting.Signal.Wake();
+    }
+
+    /// <summary>Runs until the loop is closed and has no work left, is cancelled, or the store refuses.</summary>
+    /// <param name="checkAsync">The check of a log that is not read yet; otherwise null.</param>
+    public async Task RunAsync(Func<Func<Task>, CancellationToken, Task>? checkAsync)
+    {
+        stopping.Register(waiting.Signal.Wake);
+
+        // The caller goes on at once, and the loop runs on its scheduler.
+        await Task.Yield();
+        Round<TState, TCommand, TEvent, TReply>? round = null;
+        List<CatchUpRequest>? catchUps = null;
+        var clock = options.TimeProvider;
+        long? lastCommit = null;
+        try
+        {
+            if (checkAsync is not null && !await ReadAtFirstUseAsync(checkAsync))
+            {
+                return;
+            }
+
+            while (true)
+            {
+                // Reset before the checks, so that closing and cancelling, which give the signal, are not missed.
+                waiting.Signal.Reset();
+                if (links is not null && !stopping.IsCancellationRequested && await links.HearAsync())
+                {
+                    await committer.CommitAsync(new(fold.Decider, []) { IsFence = true });
+                    continue;
+                }
+
+                if (waiting.IsDrained && links is not { IsBusy: true })
+                {
+                    return;
+                }
+
+                stopping.ThrowIfCancellationRequested();
+                catchUps = waiting.CatchUps.Take();
+                if (catchUps is not null)
+                {
+                    await ReadEndAsync(catchUps);
+                    catchUps = null;
+                }
+
+                var writer = links?.Router.Writer;
+                if (writer is null
+                    && ((turn.IsOver(HasCompany) && HasCommands) || links?.Router.Writing.TryPassOn() == true))
+                {
+                    await turn.GiveWayAsync(stopping);
+                    continue;
+                }
+
+                var rest = writer is null && lastCommit is { } last
+                    ? options.CommitInterval - clock.GetElapsedTime(last)
+                    : TimeSpan.Zero;
+                if (rest <= TimeSpan.Zero && Take(writer) is { Count: > 0 } commands)
+                {
+                    lastCommit = writer is null ? clock.GetTimestamp() : lastCommit;
+                    turn.Begin();
+                    round = new Round<TState, TCommand, TEvent, TReply>(fold.Decider, commands);
+                    await committer.CommitAsync(round);
+                    round = null;
+                    if (HasCommands)
+                    {
+                        // A lent thread commits once and then returns to its clients.
+                        await waiting.Signal.ContinueElsewhereAsync();
+                    }
+
+                    continue;
+                }
+
+                // An append finds new entries as a poll does, so do not poll before a commit.
+                var hasCommands = HasCommands;
+                var poll = hasCommands || links is { IsBusy: true }
+                    ? Timeout.InfiniteTimeSpan
+                    : waiting.Followers.UntilPoll(fold.ConfirmedAt, isPushed: writer is not null);
+                if (poll == TimeSpan.Zero)
+                {
+                    await PollAsync(writer);
+                    continue;
+                }
+
+                var wait = hasCommands && rest > TimeSpan.Zero ? rest : poll;
+                await waiting.Signal.WaitAsync(links?.NotLate(wait) ?? wait);
+            }
+        }
+        catch (Exception failure)
+        {
+            // Fail everything that waits for the loop. The outcome of a commit under way is unknown, so no command gets
+            // a definite answer.
+            var stopped = failure is OperationCanceledException && stopping.IsCancellationRequested;
+            var reason = stopped
+                ? new TimeoutException($"The broker stopped before the outcome in log {fold.LogName} was known.")
+                : failure;
+            round?.Fail(reason);
+            catchUps?.ForEach(caughtUp => caughtUp.Fail(reason));
+            links?.Fail(reason);
+            waiting.Commands.Fail(reason);
+            waiting.CatchUps.Fail(reason);
+            if (!stopped)
+            {
+                throw;
+            }
+        }
+        finally
+        {
+            links?.End();
+        }
+    }
+
+    private List<PendingCommand<TCommand, TReply>> Take(Peer? writer) =>
+        links is null ? waiting.Commands.Take() : links.Router.Take(writer);
+
+    /// <summary>Waits until somebody needs the log, and reads it; false if the replica is stopped before.</summary>
+    private async Task<bool> ReadAtFirstUseAsync(Func<Func<Task>, CancellationToken, Task> checkAsync)
+    {
+        waiting.Signal.Reset();
+        while (!HasCommands && waiting.CatchUps.Count == 0 && !waiting.Followers.TakeWasFollowed())
+        {
+            if (waiting.IsDrained)
+            {
+                return false;
+            }
+
+            await waiting.Signal.WaitAsync(Timeout.InfiniteTimeSpan);
+            waiting.Signal.Reset();
+        }
+
+        await waiting.Signal.ContinueElsewhereAsync();
+        var backoff = options.Backoff(options.MaxBackoff);
+        while (!IsRead)
+        {
+            try
+            {
+                await fold.OpenLateAsync(stopping);
+                await checkAsync(() => fold.CatchUpAsync(stopping), stopping);
+                NoteRead();
+            }
+            catch (StoreUnavailableException unavailable)
+            {
+                fold.TellUnreadable(unavailable);
+                await backoff.WaitAsync(stopping);
+            }
+        }
+
+        return true;
+    }
+
+    private async ValueTask ReadEndAsync(List<CatchUpRequest> requests)
+    {
+        var maxAge = requests.Min(static request => request.MaxAge);
+        if (links?.Router.Writer is { } writer)
+        {
+            links.AskEnd(writer, maxAge, requests);
+            return;
+        }
+
+        // A commit may have shown the end while the requests waited.
+        if (fold.IsOlderThan(maxAge))
+        {
+            await fold.CatchUpAsync(stopping);
+        }
+
+        requests.ForEach(static request => request.Succeed(true));
+    }
+
+    private async Task PollAsync(Peer? writer)
+    {
+        if (writer is not null)
+        {
+            links!.Poll(writer);
+            return;
+        }
+
+        try
+        {
+            waiting.Followers.Polled((await fold.ReadOnceAsync(stopping)).Moved > 0);
+        }
+        catch (StoreUnavailableException unavailable)
+        {
+            fold.TellUnreadable(unavailable);
+            fold.Postpone(options.TimeProvider.GetTimestamp());
+            waiting.Followers.Polled(foundSomething: false);
+        }
+    }
+}
