@@ -3,7 +3,7 @@ using Tansu.Adapters.Threads;
 using Tansu.Domain;
 using Tansu.Log;
 
-namespace Tansu.Engine.Compaction;
+namespace Tansu.Engine.Housekeeping;
 
 /// <summary>The progress of an erasure that an operator has asked for. Any thread may read it.</summary>
 public sealed class Erasure

@@ -4,7 +4,7 @@ using Tansu.Adapters.Threads;
 using Tansu.Engine.Compaction;
 using Tansu.Log;
 
-namespace Tansu.Engine;
+namespace Tansu.Engine.Housekeeping;
 
 /// <summary>
 /// Keeps the first of two stores small. Moves its objects to the data store, and has producers refused while too many

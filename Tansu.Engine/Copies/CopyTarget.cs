@@ -9,7 +9,7 @@ using Tansu.Engine.Checking;
 using Tansu.Engine.Schemas;
 using Tansu.Log;
 
-namespace Tansu.Engine.Restoring;
+namespace Tansu.Engine.Copies;
 
 /// <summary>
 /// Writes the logs of a copy. Each gets its whole state with one entry, at the time of the moment. The catalog's entry

@@ -1,7 +1,7 @@
 using Tansu.Adapters.Stores;
 using Tansu.Log;
 
-namespace Tansu.Engine.Checking;
+namespace Tansu.Engine.Guards;
 
 /// <summary>
 /// Keeps a store that has lost its cluster object from being taken for a new one. A new cluster object could name

@@ -4,7 +4,7 @@ using Tansu.Engine.Compaction;
 using Tansu.Engine.Groups;
 using Tansu.Log;
 
-namespace Tansu.Engine.Reading;
+namespace Tansu.Engine;
 
 /// <summary>
 /// Follows the commits of a shard: caches written batches, wakes waiting requests, and informs the compactor.

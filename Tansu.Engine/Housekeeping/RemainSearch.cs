@@ -3,7 +3,7 @@ using Tansu.Adapters.Threads;
 using Tansu.Domain;
 using Tansu.Lake;
 
-namespace Tansu.Engine.Compaction;
+namespace Tansu.Engine.Housekeeping;
 
 /// <summary>Finds the places that may have deleted records, and that an erasure does not reach.</summary>
 internal sealed class RemainSearch(Cluster cluster, ClusterOptions options)

@@ -1,6 +1,6 @@
 using Tansu.Domain;
 
-namespace Tansu.Engine.Groups;
+namespace Tansu.Engine.Housekeeping;
 
 /// <summary>
 /// Lets the offsets of topics expire that a live group no longer reads. Members subscribe to names, which only the

@@ -6,7 +6,7 @@ using Tansu.Engine.Groups;
 using Tansu.Engine.Lake;
 using Tansu.Log;
 
-namespace Tansu.Engine.Compaction;
+namespace Tansu.Engine.Housekeeping;
 
 /// <summary>
 /// Does the work that no request asks for: finishes upgrades and topic deletions after a crash, forgets expired

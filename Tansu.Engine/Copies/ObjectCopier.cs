@@ -7,7 +7,7 @@ using Tansu.Engine.Compaction;
 using Tansu.Engine.Reading;
 using Tansu.Log;
 
-namespace Tansu.Engine.Restoring;
+namespace Tansu.Engine.Copies;
 
 /// <summary>
 /// Copies the objects that a shard's state needs, under their names, so that index pages stay valid. The target

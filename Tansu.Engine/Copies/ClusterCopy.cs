@@ -6,7 +6,7 @@ using Tansu.Engine.Compaction;
 using Tansu.Engine.Reading;
 using Tansu.Log;
 
-namespace Tansu.Engine.Restoring;
+namespace Tansu.Engine.Copies;
 
 /// <summary>
 /// Makes a new cluster from a moment of another one, beside its brokers: a restore with objects of its own, or a fork

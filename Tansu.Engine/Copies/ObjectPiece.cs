@@ -5,7 +5,7 @@ using Tansu.Domain;
 using Tansu.Engine.Reading;
 using Tansu.Log;
 
-namespace Tansu.Engine.Restoring;
+namespace Tansu.Engine.Copies;
 
 /// <summary>
 /// The bytes of an object that a chunk, an index page or a part of the ledger takes. An object has no checksum of its

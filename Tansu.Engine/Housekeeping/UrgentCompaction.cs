@@ -2,7 +2,7 @@ using Tansu.Adapters.Stores;
 using Tansu.Adapters.Threads;
 using Tansu.Log;
 
-namespace Tansu.Engine.Compaction;
+namespace Tansu.Engine.Housekeeping;
 
 /// <summary>
 /// Compacts as soon as the index takes too much of this broker's memory. It does so also in shards that other nodes

@@ -5,7 +5,7 @@ using Tansu.Engine.Checking;
 using Tansu.Engine.Schemas;
 using Tansu.Log;
 
-namespace Tansu.Engine.Restoring;
+namespace Tansu.Engine.Copies;
 
 /// <summary>The states of all logs of another cluster at one moment: a consistent <see cref="Cut"/>.</summary>
 internal sealed class ClusterMoment

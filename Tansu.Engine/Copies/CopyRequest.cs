@@ -2,7 +2,7 @@ using Tansu.Adapters.Stores;
 using Tansu.Domain;
 using Tansu.Engine.Checking;
 
-namespace Tansu.Engine.Restoring;
+namespace Tansu.Engine.Copies;
 
 /// <summary>Asks for a restore or a fork of a cluster.</summary>
 /// <param name="FromUrl">The store of the cluster.</param>

@@ -1,7 +1,7 @@
 using Tansu.Adapters.Stores;
 using Tansu.Log;
 
-namespace Tansu.Engine.Checking;
+namespace Tansu.Engine.Guards;
 
 /// <summary>
 /// Proves that a log has not lost its end, by comparing it with its mark, and moves the mark along. A log alone cannot
