@@ -16,14 +16,15 @@ internal static class ClusterIdentity
     /// <exception cref="StoreRefusedException">
     /// The cluster object is damaged, or from a newer version of Tansu.
     /// </exception>
-    public static async Task<ClusterObject> GetOrCreateAsync(IStore store, ClusterOptions options, CancellationToken cancellationToken)
+    public static async Task<ClusterObject> GetOrCreateAsync(
+        IStore store, string? clusterId, int shardCount, int level, CommonOptions options, CancellationToken cancellationToken)
     {
-        var proposed = Propose(options.ClusterId, options.ShardCount, options.NewClusterLevel, options.TimeProvider);
+        var proposed = Propose(clusterId, shardCount, level, options.TimeProvider);
         var stored = await options.Patience.RunAsync(() => store.GetOrCreateClusterAsync(Encode(proposed), cancellationToken).AsTask(), cancellationToken);
         var identity = Decode(stored, store.Description);
-        if (options.ClusterId is not null && options.ClusterId != identity.ClusterId)
+        if (clusterId is not null && clusterId != identity.ClusterId)
         {
-            options.OnNotice?.Invoke($"the store belongs to cluster {identity.ClusterId}: --cluster-id {options.ClusterId} is ignored");
+            options.OnNotice?.Invoke($"the store belongs to cluster {identity.ClusterId}: --cluster-id {clusterId} is ignored");
         }
 
         return identity;

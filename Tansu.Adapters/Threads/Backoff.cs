@@ -8,11 +8,13 @@ internal struct Backoff(TimeSpan first, TimeSpan longest, TimeProvider timeProvi
 {
     private int _attempt;
 
-    public Task WaitAsync(CancellationToken cancellationToken)
+    public Task WaitAsync(CancellationToken cancellationToken) => Task.Delay(Next(), timeProvider, cancellationToken);
+
+    /// <summary>Returns the next wait, for a caller that waits by itself.</summary>
+    public TimeSpan Next()
     {
         var bound = Math.Min(first.TotalMilliseconds * Math.Pow(2, Math.Min(_attempt, 30)), longest.TotalMilliseconds);
         _attempt++;
-        var wait = TimeSpan.FromMilliseconds(bound * (0.5 + (random.NextDouble() / 2)));
-        return Task.Delay(wait, timeProvider, cancellationToken);
+        return TimeSpan.FromMilliseconds(bound * (0.5 + (random.NextDouble() / 2)));
     }
 }

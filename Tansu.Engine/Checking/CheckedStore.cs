@@ -53,7 +53,7 @@ internal sealed class CheckedStore(IStore store, StorePatience patience) : IAsyn
         var identity = await ReadIdentityAsync(cancellationToken);
         var settings = new CatalogSettings(identity.ShardCount, int.MaxValue);
         var decider = new CatalogDecider(settings, identity.FormatLevel);
-        return await OpenAsync(Cluster.CatalogName, decider, new CatalogCodec(settings), cancellationToken);
+        return await OpenAsync(StoredLog.CatalogName, decider, new CatalogCodec(settings), cancellationToken);
     }
 
     /// <summary>Opens a shard, and reads it to its end. The reader has no cache.</summary>
@@ -63,7 +63,7 @@ internal sealed class CheckedStore(IStore store, StorePatience patience) : IAsyn
         // Settings affect only the decisions about producers, groups and transactions, and none are made here.
         var settings = new ShardSettings(long.MaxValue, GroupSettings.Default, TransactionSettings.Default);
         var identity = await ReadIdentityAsync(cancellationToken);
-        var decider = new ShardDecider(settings, ClusterIdentity.FirstLevel(identity, ClusterShard.IndexOf(name)));
+        var decider = new ShardDecider(settings, ClusterIdentity.FirstLevel(identity, ShardNames.IndexOf(name)));
         var replica = await OpenAsync(name, decider, new ShardCodec(), cancellationToken);
         var log = await OpenLogAsync(name, cancellationToken);
         return (replica, new RecordsReader(0, log, store.Blobs, new RecordCache(0), 0));

@@ -76,10 +76,14 @@ public sealed class DataStoreCheck(
         var first = await openFirstAsync(options);
         try
         {
-            return _attached is null
-                ? await ForkedStore.JoinAsync(
-                    first, _identity, StoreUrl.OpenAsync, TimeProvider.System, CancellationToken.None)
-                : new TwoStores(first, Connect(options));
+            if (_attached is not null)
+            {
+                return new TwoStores(first, Connect(options));
+            }
+
+            var parent = await ForkParent.OpenAsync(
+                first, _identity, StoreUrl.OpenAsync, TimeProvider.System, CancellationToken.None);
+            return parent?.Join(first) ?? first;
         }
         catch
         {

@@ -5,6 +5,8 @@ using System.Text;
 using Tansu.Adapters.Stores;
 using Tansu.Adapters.Threads;
 using Tansu.Domain;
+using Tansu.Engine.Background;
+using Tansu.Engine.Nodes;
 
 namespace Tansu.Engine.Checking;
 
@@ -16,7 +18,7 @@ namespace Tansu.Engine.Checking;
 /// The brokers talk through the names of objects under <c>regions/</c>, so one list shows everything.
 /// <c>docs/internals/store-s3.md</c> has the names.
 /// </remarks>
-public sealed class RegionCheck
+internal sealed class RegionCheck
 {
     private const string Folder = "regions/";
     private const string RackWord = "rack.";
@@ -33,51 +35,35 @@ public sealed class RegionCheck
     private static readonly TimeSpan Poll = TimeSpan.FromMilliseconds(200);
 
     private readonly IStore _store;
-    private readonly ClusterOptions _options;
+    private readonly CommonOptions _options;
     private readonly string _rack;
     private readonly string _self;
     private readonly TimeSpan _lease;
 
-    private RegionCheck(IStore store, ClusterOptions options, string rack)
+    public RegionCheck(IStore store, string rack, TimeSpan lease, CommonOptions options)
     {
-        (_store, _options, _rack) = (store, options, rack);
+        (_store, _rack, _lease, _options) = (store, rack, lease, options);
         _self = Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(rack)), 0, 8);
-        _lease = ClusterOpener.LeaseOf(options, store);
     }
 
-    /// <summary>
-    /// Completes when this broker may serve. Answers the invitations of later brokers until the cluster stops. Does
-    /// nothing without a rack, or on a store that is not an object store.
-    /// </summary>
-    /// <param name="store">The store.</param>
-    /// <param name="options">The options of the cluster, with this broker's rack.</param>
-    /// <param name="opening">The cluster, which is being opened.</param>
-    /// <param name="cancellationToken">Gives up the start.</param>
-    /// <exception cref="StoreRefusedException">Brokers of two racks have both created one object.</exception>
-    /// <exception cref="StoreUnavailableException">The store did not answer.</exception>
-    public static Task PassAsync(IStore store, ClusterOptions options, Task<Cluster> opening, CancellationToken cancellationToken) =>
-        options.Rack is { } rack && store is IScratchLogs && store.Marks is not null
-            ? new RegionCheck(store, options, rack).StartAsync(opening, cancellationToken)
-            : Task.CompletedTask;
-
-    private async Task StartAsync(Task<Cluster> opening, CancellationToken cancellationToken)
+    /// <summary>Names this rack in the store. Returns the racks that it has not met, and whether it is new.</summary>
+    public async Task<(string[] Strangers, bool IsNew)> AnnounceAsync(CancellationToken cancellationToken)
     {
         var names = await ListAsync(cancellationToken);
-        var isNewRack = !names.Contains(RackWord + _self);
-        if (isNewRack)
+        var isNew = !names.Contains(RackWord + _self);
+        if (isNew)
         {
             // List again: of two racks that begin at the same time, at least one then sees the other.
             await PutAsync(RackWord + _self, cancellationToken);
             names = await ListAsync(cancellationToken);
         }
 
-        string[] strangers = [.. Strangers(names)];
-        var cluster = await opening;
-        _ = AnswerAsync(cluster, isAlert: isNewRack || strangers.Length > 0);
-        await Task.WhenAll(strangers.Select(other => MeetAsync(cluster, other, cancellationToken)));
+        return ([.. Strangers(names)], isNew);
     }
 
-    private async Task MeetAsync(Cluster cluster, string other, CancellationToken cancellationToken)
+    /// <summary>Invites another rack, and races it.</summary>
+    /// <exception cref="StoreRefusedException">Brokers of the two racks have both created one object.</exception>
+    public async Task MeetAsync(CatalogLog catalog, Node node, string other, CancellationToken cancellationToken)
     {
         var rack = await ReadRackAsync(other, cancellationToken);
         _options.OnNotice?.Invoke($"racks {_rack} and {rack} meet for the first time: checking that the store is safe for both");
@@ -86,9 +72,9 @@ public sealed class RegionCheck
             var id = Convert.ToHexStringLower(RandomNumberGenerator.GetBytes(8));
             var race = new RegionRace((IScratchLogs)_store, id, _options.TimeProvider);
             await PutAsync($"invited.{other}.{id}", cancellationToken);
-            var hasBegun = await UntilAsync(cluster, $"begun.{id}", cancellationToken) is not null;
+            var hasBegun = await UntilAsync(catalog, node, $"begun.{id}", cancellationToken) is not null;
             var wins = hasBegun ? await race.RunAsync(Enumerable.Range(1, RegionRace.Slots).Reverse()) : 0;
-            var told = hasBegun ? await UntilAsync(cluster, $"won.{id}.", cancellationToken) : null;
+            var told = hasBegun ? await UntilAsync(catalog, node, $"won.{id}.", cancellationToken) : null;
             var otherWins = int.TryParse(told, CultureInfo.InvariantCulture, out var number) ? number : 0;
 
             // Forget a rack that does not answer, or every start would wait for it.
@@ -121,41 +107,44 @@ public sealed class RegionCheck
         _options.OnNotice?.Invoke($"the check between racks {_rack} and {rack} had no result: the next start repeats it");
     }
 
-    /// <summary>Looks for invitations for a short time whenever the catalog shows that a broker has come.</summary>
-    private async Task AnswerAsync(Cluster cluster, bool isAlert)
+    /// <summary>Makes the job that looks for invitations for a short time whenever a broker has come.</summary>
+    public Job Answering(ClusterNodes nodes, NodeLease? lease, bool isAlert)
     {
-        // A broker that starts behind this one's address only renews the lease, which a lone broker never does.
-        // This broker makes the lease endless again, often between two ticks. So its own renewals count too.
-        string Company() => cluster.Nodes.All is [var alone]
-            ? $"{alone.Id} {alone.LeaseUntilMs} {cluster.LeaseRenewals}"
-            : string.Join(',', cluster.Nodes.All.Select(static node => node.Id));
-        var tick = TimeSpan.FromSeconds(Math.Min(1, _lease.TotalSeconds / 10));
+        var tick = Pause.Of(TimeSpan.FromSeconds(Math.Min(1, _lease.TotalSeconds / 10)));
         var (known, ticksLeft) = (Company(), isAlert ? AlertTicks : 0);
         var changedAt = _options.TimeProvider.GetTimestamp();
-        while (!cluster.Completion.IsCompleted)
+        return new Job("racks", stopping => LookAsync().WaitAsync(stopping))
+        {
+            OnFailure = (_, _) =>
+            {
+                // The other broker gets no result, and says so.
+                ticksLeft--;
+                return tick;
+            },
+        };
+
+        // A broker that starts behind this one's address only renews the lease, which a lone broker never does.
+        // This broker makes the lease endless again, often between two ticks. So its own renewals count too.
+        string Company() => nodes.Live.All is [var alone]
+            ? $"{alone.Id} {alone.LeaseUntilMs} {lease?.Renewals}"
+            : string.Join(',', nodes.Live.All.Select(static node => node.Id));
+
+        async Task<Pause> LookAsync()
         {
             if (Company() is var company && company != known)
             {
                 (known, ticksLeft, changedAt) = (company, AlertTicks, _options.TimeProvider.GetTimestamp());
             }
 
-            try
+            if (ticksLeft > 0)
             {
-                if (ticksLeft > 0)
-                {
-                    var names = await ListAsync(CancellationToken.None);
-                    await AnswerInvitationsAsync(names);
-                    var expectsMore = Strangers(names).Any() && _options.TimeProvider.GetElapsedTime(changedAt) < StrangerTime;
-                    ticksLeft -= expectsMore ? 0 : 1;
-                }
-            }
-            catch (Exception failure) when (failure is StoreUnavailableException or StoreRefusedException or ObjectDisposedException)
-            {
-                // The other broker gets no result, and says so.
-                ticksLeft--;
+                var names = await ListAsync(CancellationToken.None);
+                await AnswerInvitationsAsync(names);
+                var expectsMore = Strangers(names).Any() && _options.TimeProvider.GetElapsedTime(changedAt) < StrangerTime;
+                ticksLeft -= expectsMore ? 0 : 1;
             }
 
-            await Task.Delay(tick, _options.TimeProvider);
+            return tick;
         }
     }
 
@@ -187,7 +176,7 @@ public sealed class RegionCheck
     /// Waits for a name with this beginning, and returns its rest. Returns null after more than a lease, in which every
     /// running broker has read the catalog.
     /// </summary>
-    private async Task<string?> UntilAsync(Cluster cluster, string beginning, CancellationToken cancellationToken)
+    private async Task<string?> UntilAsync(CatalogLog catalog, Node node, string beginning, CancellationToken cancellationToken)
     {
         var begun = _options.TimeProvider.GetTimestamp();
         for (var poll = 1; _options.TimeProvider.GetElapsedTime(begun) < _lease * 1.25; poll++)
@@ -200,8 +189,8 @@ public sealed class RegionCheck
             if (poll % PollsPerRenewal == 0)
             {
                 // An unsafe store may hide this node's registration behind an entry of the other broker.
-                var renewal = CatalogCommand.NewRegisterNode(_options.AdvertisedHost, _options.AdvertisedPort, (long)_lease.TotalMilliseconds);
-                await ((Task)cluster.SubmitAsync(renewal, _options.StoreTimeout)).Settled();
+                var renewal = CatalogCommand.NewRegisterNode(node.Host, node.Port, (long)_lease.TotalMilliseconds);
+                await ((Task)catalog.SubmitAsync(renewal, _options.StoreTimeout)).Settled();
             }
 
             await Task.Delay(Poll, _options.TimeProvider, cancellationToken);

@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using Tansu.Adapters.Stores;
 using Tansu.Domain;
+using Tansu.Engine.Guards;
 using Tansu.Engine.Reading;
 using Tansu.Engine.Restoring;
 using Tansu.Engine.Schemas;
@@ -73,7 +74,7 @@ public sealed class StoreChecker(Func<StoreOptions, Task<IStore>> openAsync, Sto
         }
 
         // Read the catalog last, so that it has every topic of which the shards have records.
-        findings.AddRange(await CheckLogAsync(Cluster.CatalogName, cancellationToken));
+        findings.AddRange(await CheckLogAsync(StoredLog.CatalogName, cancellationToken));
         findings.AddRange(_catalog is { HasSchemaLog: true } ? await CheckLogAsync(SchemaLog.Name, cancellationToken) : []);
         findings.AddRange(ofShards.Select(Named)
             .OrderBy(static finding => finding.Topic, StringComparer.Ordinal)
@@ -164,7 +165,7 @@ public sealed class StoreChecker(Func<StoreOptions, Task<IStore>> openAsync, Sto
             : null;
         try
         {
-            if (name == Cluster.CatalogName)
+            if (name == StoredLog.CatalogName)
             {
                 var known = (await opened.OpenCatalogAsync(cancellationToken)).Current;
                 _catalog = known.State;

@@ -2,11 +2,12 @@ using Tansu.Adapters.Lake;
 using Tansu.Adapters.Links;
 using Tansu.Adapters.Stores;
 using Tansu.Adapters.Threads;
-using Tansu.Codec.Storage;
 using Tansu.Domain;
+using Tansu.Engine.Background;
 using Tansu.Engine.Checking;
 using Tansu.Engine.Compaction;
 using Tansu.Engine.Groups;
+using Tansu.Engine.Housekeeping;
 using Tansu.Engine.Lake;
 using Tansu.Engine.Nodes;
 using Tansu.Engine.Reading;
@@ -19,106 +20,105 @@ using Tansu.Log;
 
 namespace Tansu.Engine;
 
-using CatalogReplica = Replica<CatalogState, CatalogCommand, CatalogEvent, CatalogReply>;
-
 /// <summary>
 /// The entry point of this project: the cluster in one store, as this broker sees it. Request handlers reach topics,
 /// records, groups and transactions through it. Safe to use from any thread.
 /// </summary>
 /// <remarks>
-/// <para>A store holds a cluster as logs: the catalog and the shards. For each log, <see cref="ClusterOpener"/> opens a
-/// replica, which keeps the log's state in memory and appends new entries. docs/ARCHITECTURE.md says which
-/// folder holds what.</para>
+/// A store holds a cluster as logs, which <see cref="ClusterOpener"/> opens. The constructor puts the parts of the engine
+/// together on them, and gives each only the few others that it needs. <see cref="Start"/> sets them going, and
+/// <see cref="StopAsync"/> ends them. No part knows this class.
 /// </remarks>
 public sealed class Cluster : IAsyncDisposable
 {
-    internal const string CatalogName = "catalog";
-
     private readonly ClusterOptions _options;
-    private readonly CatalogReplica _catalog;
+    private readonly CatalogLog _catalog;
     private readonly ShardSet _shards;
-    private readonly CatalogSettings _catalogSettings;
-    private readonly Housekeeping _housekeeping;
-    private readonly IDisposable? _signals;
-    private readonly NodeRegistry _registry;
+    private readonly ClusterNodes _nodes;
+    private readonly JobRunner _runner;
+    private readonly Housekeeper _housekeeper;
+    private readonly UrgentCompaction _urgent;
     private readonly NodeListeners _nodeListeners;
     private readonly NodeLease? _nodeLease;
-    private readonly RoomProbe _roomProbe;
     private readonly CatalogNews? _catalogNews;
+    private readonly RoomProbe _roomProbe;
     private readonly TableKeeper? _tables;
-    private readonly ForkedStore? _fork;
+    private readonly ForkParent? _parent;
+    private IDisposable? _signals;
 
-    internal Cluster(
-        ClusterObject identity,
-        ClusterOptions options,
-        CatalogReplica catalog,
-        CatalogSettings catalogSettings,
-        ShardSet shards,
-        PartitionWaiters waiters,
-        NodeRegistry registry,
-        IStore store,
-        RecordCache cache,
-        Node self,
-        ReplicaOptions replicaOptions)
+    private Cluster(OpenedLogs logs, ClusterOptions options)
     {
-        _options = options;
-        _catalog = catalog;
-        _catalogSettings = catalogSettings;
-        _shards = shards;
-        _fork = store as ForkedStore;
-        var ofOtherStore = (store as TwoStores)?.Data.Failure ?? _fork?.WatchAsync(options.TimeProvider);
-        Completion = Task.WhenAny(catalog.Completion, shards.Completion, ofOtherStore ?? catalog.Completion).Unwrap();
-        History = new ClusterHistory(this, identity, store, options);
-        shards.ForEach(shard => shard.Observer!.Holds = History.Holds);
-        (ClusterId, IsCopy) = (identity.ClusterId, identity.CopyOf.Length > 0);
-        InternalTopics = new InternalTopics(identity.ShardCount);
-        Waiters = waiters;
-        Cache = cache;
-        StateBudget = replicaOptions.StateBudget;
-        Self = self;
-        Peers = replicaOptions.Peers;
-        _registry = registry;
-        _nodeListeners = new NodeListeners(self.Id, options.FurtherListeners);
-        ProducerIds = new ProducerIdSource(catalog, options.ProducerIdBlockSize);
-        Work = new WorkBudget(options.WorkBytes, options.TimeProvider);
-        Schemas = new SchemaRegistry(this, store, options, replicaOptions);
-        DataStore = store is TwoStores two ? new DataStoreKeeper(this, two, options) : null;
-        _housekeeping = new Housekeeping(this, options);
-        Transactions = new TransactionCoordinator(
-            shards,
-            ProducerIds.NextAsync,
-            new TransactionCoordinatorOptions
-            {
-                IsShared = store.Limits.IsShared,
-                IsLeaderOf = shard => Nodes.HousekeeperOf(shard).Id == self.Id,
-                FirstShards = identity.ShardCount,
-                LearnShardsAsync = CatchUpCatalogAsync,
-                StoreTimeout = options.StoreTimeout,
-                TimeProvider = options.TimeProvider,
-                OnNotice = options.OnNotice,
-            });
-        Shares = ShareCoordinator.Of(this, options, store.Limits.IsShared);
-        MaxCatalogAge = store.Limits.MaxCatalogAge;
-        NodeLeaseTime = ClusterOpener.LeaseOf(options, store);
-        _catalogNews = store.Limits.IsShared
-            ? new CatalogNews(() => catalog.Age, RefreshCatalogAsync, options.StoreTimeout)
-            : null;
-        _nodeLease = store.Limits.IsShared ? new NodeLease(this, registry, options) : null;
-        if (Peers is not null && _nodeLease is not null)
+        var (identity, store, catalog, shards, nodes) = (logs.Identity, logs.Store, logs.Catalog, logs.Shards, logs.Nodes);
+        (_options, _catalog, _shards, _nodes, _parent) = (options, catalog, shards, nodes, logs.Parent);
+        (ClusterId, Self, InternalTopics) = (identity.ClusterId, nodes.Self, new InternalTopics(identity.ShardCount));
+        (Waiters, Cache) = (logs.ShardOpener.Waiters, logs.ShardOpener.Cache);
+        (StateBudget, Peers) = (logs.ReplicaOptions.StateBudget, logs.ReplicaOptions.Peers);
+        (MaxCatalogAge, NodeLeaseTime) = (store.Limits.MaxCatalogAge, options.LeaseIn(store));
+        _runner = new JobRunner(options);
+        _roomProbe = new RoomProbe(store.FirstBlobs, ClusterShard.LogName(0), logs.ReplicaOptions);
+        _nodeListeners = new NodeListeners(Self.Id, options.FurtherListeners);
+        if (store.Limits.IsShared)
         {
-            new NodeLinks(this, Peers, _nodeLease, options.StoreTimeout).Start();
+            _catalogNews = new CatalogNews(() => catalog.Replica.Age, catalog.RefreshAsync, options.StoreTimeout);
+            _nodeLease = new NodeLease(catalog, nodes, options, _runner.Stopping(Stage.Lease));
         }
 
-        _roomProbe = new RoomProbe(((store as TwoStores)?.First ?? store).Blobs, ClusterShard.LogName(0), replicaOptions);
-        _signals = (store as ILogSignal)?.Subscribe(OnAppended, () => Peers?.Linked.Count ?? 0);
-        _tables = options.Lake is null ? null : new TableKeeper(this, options);
+        Work = new WorkBudget(options.WorkBytes, options.TimeProvider);
+        ProducerIds = new ProducerIdSource(catalog.Replica, options.ProducerIdBlockSize);
+        Transactions = new TransactionCoordinator(shards, ProducerIds.NextAsync, new TransactionCoordinatorOptions
+        {
+            IsShared = store.Limits.IsShared,
+            IsLeaderOf = nodes.Keeps,
+            FirstShards = identity.ShardCount,
+            LearnShardsAsync = catalog.CatchUpAsync,
+            StoreTimeout = options.StoreTimeout,
+            TimeProvider = options.TimeProvider,
+            OnNotice = options.OnNotice,
+        });
+
+        ShareSettings SettingsOf(string groupId) =>
+            ShareSettingsModule.ofGroup(options.GroupDefaults, catalog.State.GroupConfigs, groupId);
+        Shares = new ShareCoordinator(options.Tuning.Shares(new ShareOptions
+        {
+            HolderId = Peers?.Self.Id ?? RandomGuid.Next(),
+            Peers = Peers,
+            NodeId = Self.Id,
+            ReplicaOf = groupId => shards.Of(groupId).Replica,
+            SettingsOf = SettingsOf,
+            IsShared = store.Limits.IsShared,
+            IsLive = nodeId => nodes.Live.Contains(nodeId),
+            Wake = Waiters.Wake,
+            BuryAsync = new DeadLetters(catalog, shards, SettingsOf, Work, options).BuryAsync,
+            LockBytes = options.StateBytes / 24,
+            TimeProvider = options.TimeProvider,
+        }));
+
+        var schemaBytes = Math.Min(32 * 1024 * 1024, options.StateBytes / 12);
+        Task<SchemaLog> OpenSchemasAsync(CancellationToken token) => SchemaLog.OpenAsync(
+            store, options, logs.ReplicaOptions, schemaBytes, isCopy: identity.CopyOf.Length > 0, token);
+        Schemas = new SchemaRegistry(catalog, OpenSchemasAsync, Work, schemaBytes, MaxCatalogAge, options);
+        _tables = Lake is null ? null : new TableKeeper(
+            catalog, shards, nodes, Peers, Schemas, new TableOptions(options, Lake, Self.Id, options.LakeMemoryBytes));
+
+        var history = new HistoryOptions(options, options.HistoryIn(store), StateBudget, Lake);
+        var holds = new HoldKeeper(new HoldStore(store.FirstBlobs), catalog, Self, history.Limits.Most, options);
+        History = new ClusterHistory(identity, store, catalog, shards, Schemas, holds, history);
+        logs.ShardOpener.Holds = holds;
+
+        var turn = new PassTurn(options.PassInterval, _runner.Stopping(Stage.Housekeeping));
+        DataStore = store.Data is null ? null : new DataStoreKeeper(
+            shards, store.FirstBlobs, store.Data, turn, (options.DataStoreBacklogBytes, options.CompactionMemoryBytes), options);
+        _urgent = new UrgentCompaction(catalog, shards, StateBudget, Disk, turn, options);
+        _housekeeper = new Housekeeper(catalog, shards, nodes, History, Schemas, DataStore, turn, options.Groups, options)
+        {
+            Ended = _runner.Completion,
+        };
+        var remains = new RemainSearch(catalog, shards, holds, Lake, options);
+        Erasures = new Erasures(catalog, shards, History, remains, turn, options);
     }
 
     /// <summary>The cluster's id, as clients see it.</summary>
     public string ClusterId { get; }
-
-    /// <summary>Whether a restore or a fork has made the cluster.</summary>
-    internal bool IsCopy { get; }
 
     /// <summary>Kafka's internal topics, which are not in the catalog.</summary>
     public InternalTopics InternalTopics { get; }
@@ -130,23 +130,13 @@ public sealed class Cluster : IAsyncDisposable
     public Peers? Peers { get; }
 
     /// <summary>The live nodes, this broker's among them, and the leaders that clients are told.</summary>
-    public LiveNodes Nodes
-    {
-        get
-        {
-            LearnNodes();
-            return _registry.Live();
-        }
-    }
+    public LiveNodes Nodes => _nodes.Live;
 
     /// <summary>
     /// The live nodes with the addresses of their listeners of this name. A node without such a listener keeps its
     /// first address.
     /// </summary>
     public LiveNodes NodesBehind(string listener) => _nodeListeners.AddressesOf(listener, Nodes, Catalog);
-
-    /// <inheritdoc cref="NodeLease.Renewals"/>
-    internal int LeaseRenewals => _nodeLease?.Renewals ?? 0;
 
     /// <summary>
     /// Time for which a node counts as live after its last sign of life (<see cref="ClusterOptions.NodeLease"/>).
@@ -184,7 +174,7 @@ public sealed class Cluster : IAsyncDisposable
     public ClusterHistory History { get; }
 
     /// <summary>Erases deleted records on an operator's request.</summary>
-    public Erasures Erasures => _housekeeping.Erasures;
+    public Erasures Erasures { get; }
 
     /// <summary>The newest committed state of the catalog whose shards this broker has opened.</summary>
     public CatalogState Catalog => _shards.Catalog!;
@@ -206,7 +196,7 @@ public sealed class Cluster : IAsyncDisposable
     /// </summary>
     public IEnumerable<LogStatus> Logs =>
     [
-        _catalog.Status,
+        _catalog.Replica.Status,
         .. Shards.Select(static shard => shard.Replica.Status),
         .. Schemas.Log is { } schemas ? [schemas.Replica.Status] : Array.Empty<LogStatus>(),
     ];
@@ -215,68 +205,100 @@ public sealed class Cluster : IAsyncDisposable
     public IReadOnlyList<ClusterShard> Shards => _shards.All;
 
     /// <summary>The shards that this node leads.</summary>
-    public IReadOnlyList<ClusterShard> LedShards
-    {
-        get
-        {
-            var nodes = Nodes;
-            return Array.FindAll(_shards.All, shard => nodes.HousekeeperOf(shard.Index).Id == Self.Id);
-        }
-    }
+    public IReadOnlyList<ClusterShard> LedShards => _nodes.KeptOf(_shards.All);
 
     /// <summary>Time after which an idle producer is forgotten, in milliseconds.</summary>
     public long ProducerIdExpirationMs => _options.ProducerIdExpirationMs;
 
-    /// <summary>Faults when a log has failed for good, so that the broker must end.</summary>
-    public Task Completion { get; }
+    /// <summary>Faults when a log or a job has failed for good, so that the broker must end.</summary>
+    public Task Completion => _runner.Completion;
 
-    /// <summary>The newest known state of the catalog's log, with its entry.</summary>
-    internal Published<CatalogState> CatalogLog => _catalog.Current;
+    /// <summary>The catalog, for tests that put a part together by themselves.</summary>
+    internal CatalogLog CatalogLog => _catalog;
 
-    /// <summary>Marks the catalog's log; null for a store without marks.</summary>
-    internal LogGuard? CatalogGuard { get; init; }
+    /// <summary>The shards, for tests that put a part together by themselves.</summary>
+    internal ShardSet ShardSet => _shards;
+
+    /// <summary>The nodes, for tests that pretend links.</summary>
+    internal ClusterNodes KnownNodes => _nodes;
 
     /// <summary>Opens all logs, and registers this broker's node. Creates the cluster if the store is empty.</summary>
     /// <exception cref="StoreRefusedException">
     /// The store cannot be used. The message says why, and what to do.
     /// </exception>
     /// <exception cref="StoreUnavailableException">
-    /// The store has not answered for as long as <see cref="ClusterOptions.Patience"/> allows.
+    /// The store has not answered for as long as <see cref="CommonOptions.Patience"/> allows.
     /// </exception>
-    public static Task<Cluster> OpenAsync(IStore store, ClusterOptions options, CancellationToken cancellationToken) =>
-        ClusterOpener.OpenAsync(store, options, cancellationToken);
+    public static async Task<Cluster> OpenAsync(IStore store, ClusterOptions options, CancellationToken cancellationToken)
+    {
+        var logs = await ClusterOpener.OpenAsync(store, options, cancellationToken);
+        var cluster = new Cluster(logs, options);
+        cluster.Start(logs.Store, logs.Cuts);
+        return cluster;
+    }
+
+    /// <summary>
+    /// Runs the <see cref="RegionCheck"/> of a starting broker, and completes when it may serve. The broker then answers
+    /// later ones. Does nothing without a rack, or on a store that is not an object store.
+    /// </summary>
+    /// <param name="store">The store.</param>
+    /// <param name="options">The options of the cluster, with this broker's rack.</param>
+    /// <param name="opening">The cluster, which is being opened.</param>
+    /// <param name="cancellationToken">Gives up the start.</param>
+    /// <exception cref="StoreRefusedException">Brokers of two racks have both created one object.</exception>
+    /// <exception cref="StoreUnavailableException">The store did not answer.</exception>
+    public static async Task CheckRegionsAsync(
+        IStore store, ClusterOptions options, Task<Cluster> opening, CancellationToken cancellationToken)
+    {
+        if (options.Rack is not { } rack || store is not IScratchLogs || store.Marks is null)
+        {
+            return;
+        }
+
+        var check = new RegionCheck(store, rack, options.LeaseIn(store), options);
+        var (strangers, isNew) = await check.AnnounceAsync(cancellationToken);
+        var opened = await opening;
+        var answering = check.Answering(opened._nodes, opened._nodeLease, isAlert: isNew || strangers.Length > 0);
+        opened._runner.Start(Stage.Coordination, answering);
+        await Task.WhenAll(strangers.Select(other => check.MeetAsync(opened._catalog, opened.Self, other, cancellationToken)));
+    }
 
     /// <summary>The shard of a partition.</summary>
-    public ClusterShard ShardOf(Topic topic, int partition) => _shards.All[Tansu.Domain.Catalog.shardOf(_catalogSettings, topic, partition)];
+    public ClusterShard ShardOf(Topic topic, int partition) => _shards.Of(topic, partition);
 
     /// <summary>The shard of a group or a transactional id: one of those that the cluster was created with.</summary>
-    public ClusterShard ShardOf(string key) => _shards.All[Placement.shardOfKey(_catalogSettings.ShardCount, key)];
+    public ClusterShard ShardOf(string key) => _shards.Of(key);
+
+    /// <summary>The shards of a topic's partitions, each once.</summary>
+    public IEnumerable<ClusterShard> ShardsOf(Topic topic) => _shards.Of(topic);
+
+    /// <summary>Looks at the table of a topic, without a request.</summary>
+    public TableHealth TableOf(Topic topic, long nowMs) => TableHealth.Of(Catalog, _shards, Nodes, topic, nowMs);
 
     /// <summary>
     /// Submits a command to the catalog, as <see cref="Replica{TState,TCommand,TEvent,TReply}.SubmitAsync"/> does.
     /// After a change that keeps more, all shards refuse earlier plans to destroy when this returns.
     /// </summary>
-    public async Task<CatalogReply> SubmitAsync(CatalogCommand command, TimeSpan timeout)
-    {
-        var reply = await _catalog.SubmitAsync(command, Payload.None, timeout);
-        await _shards.KeepUpAsync(timeout);
-        await (Protection.awaitsShards(command) ? this.SpreadEpochAsync(Shards, timeout) : Task.CompletedTask);
-        return reply;
-    }
+    public Task<CatalogReply> SubmitAsync(CatalogCommand command, TimeSpan timeout) =>
+        _catalog.SubmitAsync(command, timeout);
+
+    /// <summary>Raises the level of each shard that is below the catalog's. Writes nothing if none is.</summary>
+    /// <exception cref="TimeoutException">The store did not answer in time.</exception>
+    public Task FinishUpgradeAsync(TimeSpan timeout) => _catalog.FinishUpgradeAsync(timeout);
 
     /// <summary>
     /// Reads other brokers' entries in the catalog. Call it once before telling a client that a topic does not exist.
     /// </summary>
-    public Task CatchUpCatalogAsync(TimeSpan timeout) => RefreshCatalogAsync(TimeSpan.Zero, timeout);
+    public Task CatchUpCatalogAsync(TimeSpan timeout) => _catalog.CatchUpAsync(timeout);
 
     /// <summary>Catches up with a log, and returns it as it is stored; null if no log has this name.</summary>
     /// <exception cref="TimeoutException">The store did not answer in time.</exception>
     public async Task<StoredLog?> FindLogAsync(string name, TimeSpan timeout)
     {
-        if (name == CatalogName)
+        if (name == StoredLog.CatalogName)
         {
-            await _catalog.CatchUpAsync(timeout);
-            return _catalog.Stored;
+            await _catalog.Replica.CatchUpAsync(timeout);
+            return _catalog.Replica.Stored;
         }
 
         if (name == SchemaLog.Name)
@@ -302,11 +324,7 @@ public sealed class Cluster : IAsyncDisposable
 
     /// <summary>Reads other brokers' entries in every log.</summary>
     /// <exception cref="TimeoutException">The store did not answer in time.</exception>
-    public async Task CatchUpAsync(TimeSpan timeout)
-    {
-        await CatchUpCatalogAsync(timeout);
-        await Task.WhenAll(_shards.Select(shard => shard.CatchUpAsync(timeout)));
-    }
+    public Task CatchUpAsync(TimeSpan timeout) => _catalog.CatchUpWithShardsAsync(timeout);
 
     /// <summary>
     /// Finds out why the store takes no writes; null if it does. If the last write has failed, this writes an object
@@ -329,8 +347,7 @@ public sealed class Cluster : IAsyncDisposable
         var reply = (CatalogReply.TopicsJudged)await (submit ?? SubmitAsync)(CatalogCommand.NewDeleteTopics(topics), timeout);
 
         Topic[] removed = [.. reply.replies.OfType<TopicReply.TopicChanged>().Select(static changed => changed.topic)];
-        var shards = TopicRemoval.ShardsOf(_catalogSettings, removed).Select(index => _shards[index]);
-        await TopicRemoval.FinishAsync(_catalog, shards, removed, timeout);
+        await _catalog.RemoveAsync(removed, timeout);
         return reply.replies;
     }
 
@@ -338,8 +355,11 @@ public sealed class Cluster : IAsyncDisposable
     /// Tells other nodes that this one leaves, also those that start later, so that they send no clients here. The
     /// broker still serves requests. <see cref="StopAsync"/> does this too, but later, and only if others are live.
     /// </summary>
-    public Task LeaveAsync(TimeSpan timeout) =>
-        _nodeLease?.LeaveAsync(timeout, evenIfAlone: true) ?? Task.CompletedTask;
+    public async Task LeaveAsync(TimeSpan timeout)
+    {
+        await _runner.StopAsync(Stage.Lease);
+        await (_nodeLease?.LeaveAsync(timeout, evenIfAlone: true) ?? Task.CompletedTask);
+    }
 
     /// <summary>Tells other nodes that this one leaves, finishes running commands, and stops.</summary>
     /// <param name="grace">
@@ -349,11 +369,16 @@ public sealed class Cluster : IAsyncDisposable
     public async Task StopAsync(TimeSpan grace)
     {
         _signals?.Dispose();
-        await (_tables?.StopAsync() ?? Task.CompletedTask);
+
+        // A pass may be waiting for added shards to open.
+        var housekeeping = _runner.StopAsync(Stage.Housekeeping);
         await _shards.StopAsync();
-        await (DataStore?.DisposeAsync() ?? default);
-        await _housekeeping.StopAsync();
-        Transactions.Stop();
+        await housekeeping;
+        await (_tables?.WaitAsync() ?? Task.CompletedTask);
+        await Erasures.WaitAsync();
+
+        // The last runs of these jobs end with the logs, and disposing waits for them.
+        _ = _runner.StopAsync(Stage.Coordination);
         foreach (var shard in Shards)
         {
             shard.Groups.Stop();
@@ -366,7 +391,7 @@ public sealed class Cluster : IAsyncDisposable
         if (grace > TimeSpan.Zero)
         {
             // A store behind a network may not answer, and must not delay the stop for long.
-            await MarkLogsAsync().WaitAsync(
+            await _housekeeper.MarkLogsAsync().WaitAsync(
                 _nodeLease is null ? Timeout.InfiniteTimeSpan : grace / 2, _options.TimeProvider).Settled();
         }
     }
@@ -376,48 +401,31 @@ public sealed class Cluster : IAsyncDisposable
     {
         await StopAsync(TimeSpan.Zero);
         await (_tables?.DisposeAsync() ?? default);
-        await _housekeeping.DisposeAsync();
-        if (_nodeLease is not null)
-        {
-            await _nodeLease.DisposeAsync();
-        }
-
-        CatalogGuard?.Dispose();
+        _catalog.Guard?.Dispose();
         foreach (var shard in Shards)
         {
             shard.Guard?.Dispose();
             await shard.Replica.DisposeAsync();
-            await shard.Groups.DisposeAsync();
         }
 
-        await Transactions.DisposeAsync();
+        await _runner.DisposeAsync();
         await Schemas.DisposeAsync();
-        await _catalog.DisposeAsync();
+        await _catalog.Replica.DisposeAsync();
         _shards.Dispose();
-        await (_fork?.CloseParentAsync() ?? default);
+        await (_parent?.DisposeAsync() ?? default);
     }
 
-    /// <inheritdoc cref="ShardSet.ForEach"/>
-    internal void ForEachShard(Action<ClusterShard> onOpened) => _shards.ForEach(onOpened);
-
-    /// <summary>Moves the marks of all logs to their ends, as far as the store allows now.</summary>
-    internal Task MarkLogsAsync() =>
-        Task.WhenAll(Shards.Select(static shard => shard.Guard).Append(CatalogGuard).Append(Schemas.Log?.Guard).Select(
-            static guard => guard?.MarkAsync() ?? Task.CompletedTask));
-
-    /// <summary>Saves checkpoints for quiet logs that were trimmed before the cluster had a history.</summary>
-    internal async Task KeepHistoryAsync(CancellationToken cancellationToken)
-    {
-        await _catalog.KeepHistoryAsync(cancellationToken);
-        await (Schemas.Log?.Replica.KeepHistoryAsync(cancellationToken) ?? Task.CompletedTask);
-        foreach (var shard in LedShards)
-        {
-            await shard.Replica.KeepHistoryAsync(cancellationToken);
-        }
-    }
+    /// <inheritdoc cref="Housekeeper.MarkLogsAsync"/>
+    internal Task MarkLogsAsync() => _housekeeper.MarkLogsAsync();
 
     /// <summary>Runs one pass of the housekeeping, which otherwise runs in the background.</summary>
-    internal Task HousekeepAsync() => _housekeeping.DoAsync();
+    internal Task HousekeepAsync() => _housekeeper.PassAsync();
+
+    /// <summary>
+    /// Reads the catalog for other nodes, and renews this node's lease if that is due. Otherwise this happens at
+    /// intervals.
+    /// </summary>
+    internal Task LookAtNodesAsync() => _nodeLease?.LookAsync() ?? Task.CompletedTask;
 
     /// <summary>
     /// Does what is due after a test has moved the clock's date by this time. Sessions and transactions have to be
@@ -431,31 +439,46 @@ public sealed class Cluster : IAsyncDisposable
         await HousekeepAsync();
     }
 
-    /// <summary>Updates the nodes from the newest known catalog.</summary>
-    internal void LearnNodes()
+    /// <summary>Connects the events that wake jobs, starts the jobs, and opens the links.</summary>
+    private void Start(IStore store, LeaseCuts cuts)
     {
-        var known = _catalog.Current;
-        _registry.Learn(known.State.Nodes, known.TimeMs);
+        _runner.Watch(_catalog.Replica.Completion);
+        _runner.Watch(_shards.Completion);
+        _runner.Watch(store.Data?.Failure);
+        StateBudget.OnIndexLarge = _urgent.Job.Wake;
+        Disk?.OnShort = _urgent.Job.Wake;
+        _shards.ForEach(shard =>
+        {
+            shard.Compactor.BetweenPartitions = _urgent.ShortenAsync;
+            shard.Compactor.OnBacklog = _housekeeper.Job.Wake;
+            shard.Compactor.Helpers = () =>
+                Peers is null ? [] : MergeLinks.HelpersOf(Peers, shard.Index, _options.StoreTimeout);
+            _runner.Start(Stage.Coordination, shard.Groups.Job);
+        });
+        _runner.Start(Stage.Housekeeping, _housekeeper.Job, _urgent.Job, DataStore?.Job, _tables?.Job);
+        _runner.Start(Stage.Coordination, Transactions.Job, _parent?.Job);
+        _runner.Start(Stage.Lease, _nodeLease?.Job);
+        cuts.OnCut = () => _nodeLease?.Job.Wake();
+        _signals = (store as ILogSignal)?.Subscribe(OnAppended, () => Peers?.Linked.Count ?? 0);
+        if (Peers is not null)
+        {
+            var stopping = _runner.Stopping(Stage.Housekeeping);
+            MergeLinks.Serve(Peers, index => Shards.ElementAtOrDefault(index)?.Compactor, stopping);
+            if (_nodeLease is not null)
+            {
+                new NodeLinks(Peers, _catalog, _nodes, _nodeLease, _options.StoreTimeout).Start();
+            }
+
+            Peers.Start(Self.Id, _options.Rack);
+        }
     }
-
-    /// <summary>
-    /// Reads the catalog for other nodes, and renews this node's lease if that is due. Otherwise this happens at
-    /// intervals.
-    /// </summary>
-    internal Task LookAtNodesAsync() => _nodeLease?.LookAsync() ?? Task.CompletedTask;
-
-    /// <summary>Reads the catalog soon, and renews this node's lease if it was cut.</summary>
-    internal void WakeNodeLease() => _nodeLease?.Wake();
-
-    /// <summary>Takes over the brokers that this one is linked with now.</summary>
-    internal void LearnLinks(IEnumerable<(int NodeId, string? Rack)> brokers) => _registry.LearnLinks(brokers);
 
     /// <summary>Reads a log's new entry soon, because the store signals an append.</summary>
     private void OnAppended(string logName)
     {
-        if (logName == CatalogName)
+        if (logName == StoredLog.CatalogName)
         {
-            _nodeLease?.Wake();
+            _nodeLease?.Job.Wake();
         }
 
         foreach (var shard in Shards)
@@ -467,26 +490,15 @@ public sealed class Cluster : IAsyncDisposable
         }
     }
 
-    /// <summary>Drops the topics that are still being removed from all shards: their spreads are not known.</summary>
-    internal Task FinishRemovalsAsync(TimeSpan timeout) =>
-        TopicRemoval.FinishAsync(_catalog, _shards, Catalog.TopicsBeingRemoved.Values, timeout);
-
-    private async Task RefreshCatalogAsync(TimeSpan maxAge, TimeSpan timeout)
-    {
-        await _catalog.RefreshAsync(maxAge, timeout);
-        await _shards.KeepUpAsync(timeout);
-    }
-
     private async Task StopCatalogAsync(TimeSpan grace)
     {
-        if (_nodeLease is not null)
+        await _runner.StopAsync(Stage.Lease);
+        if (_nodeLease is not null && grace > TimeSpan.Zero)
         {
             // Half of the time is for leaving, the other half for running commands.
-            await (grace > TimeSpan.Zero
-                ? _nodeLease.LeaveAsync(grace / 2, evenIfAlone: false)
-                : _nodeLease.StopAsync());
+            await _nodeLease.LeaveAsync(grace / 2, evenIfAlone: false);
         }
 
-        await _catalog.StopAsync(grace / 2);
+        await _catalog.Replica.StopAsync(grace / 2);
     }
 }

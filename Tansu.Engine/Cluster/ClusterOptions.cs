@@ -3,13 +3,14 @@ using Tansu.Adapters.Lake;
 using Tansu.Adapters.Links;
 using Tansu.Adapters.Stores;
 using Tansu.Domain;
+using Tansu.Engine.Nodes;
 using Tansu.Engine.Restoring;
 using Tansu.Log;
 
 namespace Tansu.Engine;
 
 /// <summary>Settings of this broker for the cluster that it opens.</summary>
-public sealed record ClusterOptions
+public sealed record ClusterOptions : CommonOptions
 {
     /// <summary>
     /// Id of a new cluster (<c>--cluster-id</c>); null for a random one. An existing cluster keeps its id.
@@ -124,12 +125,6 @@ public sealed record ClusterOptions
     /// <summary>Opens the stores of a fork's parent.</summary>
     public StoreOpener OpenParent { get; init; } = StoreUrl.OpenAsync;
 
-    /// <summary>The length of the history unless one is set.</summary>
-    internal TimeSpan UsualHistory => DefaultHistory ?? GarbageGrace;
-
-    /// <summary>The longest time for which the history or a fork keeps deleted records.</summary>
-    internal TimeSpan MostHistory => EraseLimitsHistory ? ErasurePlan.mostHistory(ErasePeriod) : TimeSpan.MaxValue;
-
     /// <summary>
     /// Producers are refused while more bytes of records wait for the data store (<c>--data-store-backlog</c>).
     /// </summary>
@@ -140,15 +135,6 @@ public sealed record ClusterOptions
 
     /// <summary>Time between two passes: <see cref="CompactionInterval"/>, or less if erasures need that.</summary>
     internal TimeSpan PassInterval => ErasurePlan.passInterval(ErasePeriod, CompactionInterval);
-
-    /// <summary>Time that background work waits for the store to answer.</summary>
-    public TimeSpan StoreTimeout { get; init; } = TimeSpan.FromSeconds(30);
-
-    /// <summary>
-    /// Time for which opening the cluster retries while the store fails. With <see cref="StorePatience.None"/> the
-    /// first failure ends it, and registering the node may take as long as <see cref="StoreTimeout"/>.
-    /// </summary>
-    public StorePatience Patience { get; init; } = StorePatience.None;
 
     /// <summary>The room on the disk of a directory; null for other stores.</summary>
     public DiskRoom? Disk { get; init; }
@@ -165,21 +151,6 @@ public sealed record ClusterOptions
     /// <summary>The most memory for writing tables, in bytes.</summary>
     public long LakeMemoryBytes { get; init; } = 32 * 1024 * 1024;
 
-    /// <summary>The clock.</summary>
-    public TimeProvider TimeProvider { get; init; } = TimeProvider.System;
-
-    /// <summary>Receives one line about each pass that compacted something. Must not throw.</summary>
-    public Action<string>? OnCompacted { get; init; }
-
-    /// <summary>Receives one line about each thing that an operator may want to know. Must not throw.</summary>
-    public Action<string>? OnNotice { get; init; }
-
-    /// <summary>
-    /// Receives one line about each failed request to the store that is retried
-    /// (<see cref="ReplicaOptions.OnTrouble"/>). Must not throw.
-    /// </summary>
-    public Action<string>? OnTrouble { get; init; }
-
     /// <summary>
     /// Called before a snapshot is decoded, so that the caller can free memory for it. The argument is the snapshot's
     /// length in bytes times the number of shards, since all shards may decode theirs at once. Must not throw.
@@ -188,4 +159,13 @@ public sealed record ClusterOptions
 
     /// <inheritdoc cref="Engine.Tuning"/>
     internal Tuning Tuning { get; init; } = new();
+
+    /// <summary>Time for which a node is live after a sign of life.</summary>
+    internal TimeSpan LeaseIn(IStore store) => NodeLease ?? store.Limits.DefaultNodeLease;
+
+    internal HistoryLimits HistoryIn(IStore store) => new(
+        DefaultHistory ?? GarbageGrace,
+        EraseLimitsHistory ? ErasurePlan.mostHistory(ErasePeriod) : TimeSpan.MaxValue,
+        store.Limits.Forgets,
+        Disk);
 }

@@ -4,6 +4,7 @@ using Tansu.Codec.Storage;
 using Tansu.Domain;
 using Tansu.Engine.Compaction;
 using Tansu.Engine.Reading;
+using Tansu.Engine.Restoring;
 using Tansu.Log;
 
 namespace Tansu.Engine.Copies;

@@ -1,7 +1,8 @@
 using Tansu.Adapters.Stores;
 using Tansu.Domain;
 using Tansu.Domain.Schemas;
-using Tansu.Engine.Checking;
+using Tansu.Engine.Guards;
+using Tansu.Engine.Restoring;
 using Tansu.Engine.Schemas;
 using Tansu.Log;
 
@@ -84,16 +85,16 @@ internal sealed class ClusterMoment
     {
         var end = LogEnds.GetValueOrDefault(name);
         return entry >= end.Entry ? (entry, timeMs) == end
-            : name == Cluster.CatalogName ? await HasAsync(await Past.CatalogAsync(cancellationToken))
+            : name == StoredLog.CatalogName ? await HasAsync(await Past.CatalogAsync(cancellationToken))
             : name == SchemaLog.Name ? await HasAsync(await Past.SchemasAsync(cancellationToken))
-            : await HasAsync(await Past.ShardAsync(ClusterShard.IndexOf(name), cancellationToken));
+            : await HasAsync(await Past.ShardAsync(ShardNames.IndexOf(name), cancellationToken));
 
         async Task<bool> HasAsync<TState, TEvent>(PastLog<TState, TEvent> log)
             where TState : class => ((await log.FindEntryAsync(entry, cancellationToken))?.TimeMs ?? timeMs) == timeMs;
     }
 
     private Task<Published<CatalogState>> ReadLatestCatalogAsync(CancellationToken cancellationToken) =>
-        ReadLatestAsync(Cluster.CatalogName, () => Past.CatalogAsync(cancellationToken), cancellationToken);
+        ReadLatestAsync(StoredLog.CatalogName, () => Past.CatalogAsync(cancellationToken), cancellationToken);
 
     private async Task ReadAsync(CopyRequest request, CancellationToken cancellationToken)
     {
@@ -115,7 +116,7 @@ internal sealed class ClusterMoment
             ? await ReadLatestAsync(SchemaLog.Name, () => Past.SchemasAsync(cancellationToken), cancellationToken)
             : null;
         LatestShards = Array.ConvertAll(latest, static one => one.State);
-        LogEnds[Cluster.CatalogName] = (catalog.EntryNumber, catalog.TimeMs);
+        LogEnds[StoredLog.CatalogName] = (catalog.EntryNumber, catalog.TimeMs);
         LogEnds[SchemaLog.Name] = (schemas?.EntryNumber ?? 0, schemas?.TimeMs ?? 0);
         foreach (var (index, shard) in latest.Index())
         {

@@ -1,6 +1,7 @@
 using Tansu.Adapters.Stores;
 using Tansu.Domain;
 using Tansu.Engine.Checking;
+using Tansu.Engine.Restoring;
 
 namespace Tansu.Engine.Copies;
 

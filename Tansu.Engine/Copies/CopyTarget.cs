@@ -5,7 +5,8 @@ using Tansu.Adapters.Threads;
 using Tansu.Codec.Storage;
 using Tansu.Domain;
 using Tansu.Domain.Schemas;
-using Tansu.Engine.Checking;
+using Tansu.Engine.Guards;
+using Tansu.Engine.Restoring;
 using Tansu.Engine.Schemas;
 using Tansu.Log;
 
@@ -140,7 +141,7 @@ internal sealed class CopyTarget : IAsyncDisposable
 
         // A broker registers in the catalog before it writes to a shard.
         var catalogLog = await _past.CatalogAsync(cancellationToken);
-        if ((await catalogLog.ReadHeadsAsync(_ends[Cluster.CatalogName], 1, cancellationToken)).Count > 0)
+        if ((await catalogLog.ReadHeadsAsync(_ends[StoredLog.CatalogName], 1, cancellationToken)).Count > 0)
         {
             throw Changed();
         }
@@ -159,7 +160,7 @@ internal sealed class CopyTarget : IAsyncDisposable
             finishing.Add(await ReplaceAsync(SchemaLog.Name, new RegistryCodec(), registry, texts));
         }
 
-        finishing.Add(await ReplaceAsync(Cluster.CatalogName, new CatalogCodec(_past.Settings), catalog));
+        finishing.Add(await ReplaceAsync(StoredLog.CatalogName, new CatalogCodec(_past.Settings), catalog));
         if (!_request.IsFork && Store.Marks is { } noted)
         {
             finishing.AddRange(_moment.LogEnds.Where(static end => end.Value.Entry > 0).Select(end => (Func<Task>)(() =>
@@ -261,7 +262,7 @@ internal sealed class CopyTarget : IAsyncDisposable
         }
 
         MomentMs = catalog.TimeMs;
-        var lacking = Restoration.topicAheadOfSource(_moment.LogEnds[Cluster.CatalogName].TimeMs, catalog.State);
+        var lacking = Restoration.topicAheadOfSource(_moment.LogEnds[StoredLog.CatalogName].TimeMs, catalog.State);
         for (var index = 0; index < Domain.Catalog.shardCount(_past.Settings, catalog.State); index++)
         {
             var shard = await ReadEndAsync(await _past.ShardAsync(index, cancellationToken), cancellationToken);

@@ -5,7 +5,7 @@ using Tansu.Adapters.Stores;
 using Tansu.Domain;
 using Tansu.Engine.Compaction;
 using Tansu.Engine.Reading;
-using Tansu.Log;
+using Tansu.Engine.Restoring;
 
 namespace Tansu.Engine.Copies;
 

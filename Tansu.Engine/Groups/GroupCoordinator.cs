@@ -1,6 +1,6 @@
 using Tansu.Adapters.Stores;
-using Tansu.Adapters.Threads;
 using Tansu.Domain;
+using Tansu.Engine.Background;
 using Tansu.Engine.Reading;
 using Tansu.Log;
 
@@ -17,7 +17,7 @@ using ShardReplica = Replica<ShardState, ShardCommand, ShardEvent, ShardReply>;
 /// Never asks for the thread pool by name, so that a simulation can run coordinators on a scheduler of its own, as in
 /// <see cref="Replica{TState,TCommand,TEvent,TReply}"/>.
 /// </remarks>
-public sealed class GroupCoordinator : IAsyncDisposable
+public sealed class GroupCoordinator
 {
     private static readonly TimeSpan PauseWhenFull = TimeSpan.FromSeconds(1);
 
@@ -25,17 +25,19 @@ public sealed class GroupCoordinator : IAsyncDisposable
     private readonly GroupCoordinatorOptions _options;
     private readonly GroupTimer _timer;
     private readonly ChangeWaiters<string> _waiters = new();
-    private readonly WakeSignal _wakeSignal;
 
     /// <summary>
     /// Identifies this broker process in commits of offsets. A member's commit is refused if one through another broker
     /// has overtaken it.
     /// </summary>
     private readonly long _nonce;
-    private readonly Task _loop;
     private volatile bool _isStopping;
+    private bool _hasLearned;
 
-    /// <summary>Starts to coordinate the groups of a shard.</summary>
+    /// <summary>The start and the planned length of the job's pause; null if it has no planned end.</summary>
+    private (long BegunAt, TimeSpan Length)? _sleep;
+
+    /// <summary>Makes the coordinator of a shard. Time limits pass unnoticed until its job runs.</summary>
     /// <param name="replica">The replica of the shard's log.</param>
     /// <param name="options">Clock and time limits.</param>
     public GroupCoordinator(ShardReplica replica, GroupCoordinatorOptions options)
@@ -44,10 +46,16 @@ public sealed class GroupCoordinator : IAsyncDisposable
         _replica = replica;
         _options = options;
         _timer = new GroupTimer(options);
-        _wakeSignal = new WakeSignal(options.TimeProvider);
         _nonce = options.Random.NextInt64();
-        _loop = RunAsync();
+        Job = new Job("groups", _ => RunAsync())
+        {
+            IsFatal = static failure => failure is not (TimeoutException or StoreUnavailableException),
+            OnFailure = OnFailure,
+        };
     }
+
+    /// <summary>Submits the commands that are due when a time limit has passed.</summary>
+    internal Job Job { get; }
 
     /// <summary>The group in the newest committed state; null if it does not exist.</summary>
     public Group? Find(string groupId) =>
@@ -203,26 +211,11 @@ public sealed class GroupCoordinator : IAsyncDisposable
     /// <exception cref="TimeoutException">The store did not answer in time.</exception>
     public async Task CatchUpAsync(TimeSpan timeout) => await _replica.CatchUpAsync(timeout);
 
-    /// <summary>
-    /// Completes when the coordinator has stopped. Faults when the store refuses for good, or on a bug.
-    /// </summary>
-    public Task Completion => _loop;
-
-    /// <summary>Begins to stop, and cancels requests that wait.</summary>
+    /// <summary>Cancels the requests that wait, now and later.</summary>
     public void Stop()
     {
         _isStopping = true;
         _waiters.WakeAll();
-        _wakeSignal.Wake();
-    }
-
-    /// <summary>
-    /// Waits until the coordinator has stopped. Stop the replica first: the coordinator may be waiting for a commit.
-    /// </summary>
-    public async ValueTask DisposeAsync()
-    {
-        Stop();
-        await _loop.Settled();
     }
 
     /// <summary>Updates groups and wakes waiting requests after the state has taken in an entry's events.</summary>
@@ -255,7 +248,7 @@ public sealed class GroupCoordinator : IAsyncDisposable
 
         if (isNews)
         {
-            _wakeSignal.Wake();
+            Job.Wake();
         }
     }
 
@@ -264,7 +257,7 @@ public sealed class GroupCoordinator : IAsyncDisposable
     {
         _timer.LearnAll(() => _replica.Current.State.Groups);
         _waiters.WakeAll();
-        _wakeSignal.Wake();
+        Job.Wake();
     }
 
     /// <summary>Ends the sessions and phases that would have ended during this time without any request.</summary>
@@ -272,14 +265,14 @@ public sealed class GroupCoordinator : IAsyncDisposable
     {
         _timer.Skip(time);
         await ActAsync();
-        _wakeSignal.Wake();
+        Job.Wake();
     }
 
     private void Hear(string groupId, string memberId, bool isInLog = false, int holds = 0)
     {
         if (_timer.Hear(groupId, memberId, isInLog, holds))
         {
-            _wakeSignal.Wake();
+            Job.Wake();
         }
     }
 
@@ -335,46 +328,39 @@ public sealed class GroupCoordinator : IAsyncDisposable
         }
     }
 
-    private async Task RunAsync()
+    private async Task<Pause> RunAsync()
     {
-        // Return to the caller, who opens the shard, before the first plan.
-        await Task.Yield();
-        _timer.LearnAll(() => _replica.Current.State.Groups);
         var clock = _options.TimeProvider;
-        string? told = null;
-        while (!_isStopping)
+        if (!_hasLearned)
         {
-            _wakeSignal.Reset();
-            try
-            {
-                var nextIn = await ActAsync();
-                told = null;
-                var planned = clock.GetTimestamp();
-                await _wakeSignal.WaitAsync(nextIn);
-                if (nextIn != Timeout.InfiniteTimeSpan && clock.GetElapsedTime(planned) > nextIn + _options.Oversleep)
-                {
-                    // A suspended broker receives no heartbeats.
-                    _timer.GiveTime(TimeSpan.MaxValue, isOnce: false);
-                }
-            }
-            catch (Exception failure) when (failure is TimeoutException or StoreUnavailableException)
-            {
-                if (failure.Message != told)
-                {
-                    // Report each failure once, however long it lasts.
-                    told = failure.Message;
-                    _options.OnNotice?.Invoke($"consumer groups: {failure.Message} Members who are silent get some more time.");
-                }
-
-                // Other brokers commit the signs of life that they received as soon as the store is back.
-                _timer.GiveTime(_options.ForeignDelay, isOnce: false);
-                if (failure is StoreUnavailableException)
-                {
-                    // A full store refuses at once, and the same actions stay due. Pause, or the loop would spin.
-                    await _wakeSignal.WaitAsync(PauseWhenFull);
-                }
-            }
+            _hasLearned = true;
+            _timer.LearnAll(() => _replica.Current.State.Groups);
         }
+
+        if (_sleep is var (begunAt, length) && clock.GetElapsedTime(begunAt) > length + _options.Oversleep)
+        {
+            // A suspended broker receives no heartbeats.
+            _timer.GiveTime(TimeSpan.MaxValue, isOnce: false);
+        }
+
+        _sleep = null;
+        var nextIn = await ActAsync();
+        _sleep = nextIn == Timeout.InfiniteTimeSpan ? null : (clock.GetTimestamp(), nextIn);
+        return Pause.AtMost(nextIn);
+    }
+
+    private Pause OnFailure(Exception failure, bool isRepeated)
+    {
+        if (!isRepeated)
+        {
+            _options.OnNotice?.Invoke($"consumer groups: {failure.Message} Members who are silent get some more time.");
+        }
+
+        // Other brokers commit the signs of life that they received as soon as the store is back.
+        _timer.GiveTime(_options.ForeignDelay, isOnce: false);
+
+        // A full store refuses at once, and the same actions stay due. Pause, or the job would spin.
+        return failure is StoreUnavailableException ? Pause.AtMost(PauseWhenFull) : Pause.None;
     }
 
     /// <summary>Submits the commands that are due. Returns the time until the next one.</summary>

@@ -22,7 +22,7 @@ internal static class ClusterGuard
 
         var (isUsed, copy) = await new StoreMarks(store.Marks, onNotice).FindClusterAsync(cancellationToken);
         isUsed = isUsed || await HasEntriesAsync(
-            await store.OpenLogAsync(Cluster.CatalogName, cancellationToken), cancellationToken);
+            await store.OpenLogAsync(StoredLog.CatalogName, cancellationToken), cancellationToken);
 
         // Look again: another broker may have created the cluster meanwhile.
         if (!isUsed || await store.FindClusterAsync(cancellationToken) is not null)

@@ -11,7 +11,7 @@ internal sealed class LogGuard : IDisposable
 {
     private readonly string _name;
     private readonly StoreMarks _marks;
-    private readonly ClusterOptions _options;
+    private readonly CommonOptions _options;
     private readonly Task<long?> _markAtStart;
     private readonly Lock _gate = new();
     private readonly CancellationTokenSource _stopping = new();
@@ -22,7 +22,7 @@ internal sealed class LogGuard : IDisposable
     private long _marked = -1;
     private bool _hasSeenCommit;
 
-    private LogGuard(string name, StoreMarks marks, ClusterOptions options, CancellationToken cancellationToken)
+    private LogGuard(string name, StoreMarks marks, CommonOptions options, CancellationToken cancellationToken)
     {
         (_name, _marks, _options) = (name, marks, options);
         _markAtStart = options.Patience.RunAsync(() => marks.ReadEndAsync(name, cancellationToken), cancellationToken);
@@ -33,7 +33,7 @@ internal sealed class LogGuard : IDisposable
     /// marks. Call <see cref="ProveAtStartAsync"/> next.
     /// </summary>
     public static LogGuard? Begin(
-        IStore store, string name, ClusterOptions options, CancellationToken cancellationToken) =>
+        IStore store, string name, CommonOptions options, CancellationToken cancellationToken) =>
         store.Marks is null
             ? null
             : new LogGuard(name, new StoreMarks(store.Marks, options.OnNotice), options, cancellationToken);

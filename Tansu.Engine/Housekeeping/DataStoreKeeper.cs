@@ -1,7 +1,7 @@
 using System.Collections.Concurrent;
 using Tansu.Adapters.Stores;
 using Tansu.Adapters.Threads;
-using Tansu.Engine.Compaction;
+using Tansu.Engine.Background;
 using Tansu.Log;
 
 namespace Tansu.Engine.Housekeeping;
@@ -10,34 +10,46 @@ namespace Tansu.Engine.Housekeeping;
 /// Keeps the first of two stores small. Moves its objects to the data store, and has producers refused while too many
 /// records wait there (<c>--data-store-backlog</c>). Each shard has an equal share of that limit.
 /// </summary>
-public sealed class DataStoreKeeper : IAsyncDisposable
+public sealed class DataStoreKeeper
 {
     private static readonly TimeSpan LongestLookInterval = TimeSpan.FromSeconds(2);
 
-    private readonly Cluster _cluster;
-    private readonly TwoStores _stores;
-    private readonly ClusterOptions _options;
+    private readonly ShardSet _shards;
+    private readonly IBlobStore _first;
+    private readonly DataStoreConnection _data;
+    private readonly PassTurn _turn;
+    private readonly (long BacklogBytes, long MemoryBytes) _limits;
+    private readonly CommonOptions _options;
     private readonly ConcurrentDictionary<int, Backlog> _backlogs = new();
-    private readonly CancellationTokenSource _stopping = new();
     private readonly TroubleNotice _refusals;
     private readonly DateTimeOffset _startedAt;
-    private readonly Task _loop;
 
-    internal DataStoreKeeper(Cluster cluster, TwoStores stores, ClusterOptions options)
+    internal DataStoreKeeper(
+        ShardSet shards,
+        IBlobStore first,
+        DataStoreConnection data,
+        PassTurn turn,
+        (long BacklogBytes, long MemoryBytes) limits,
+        CommonOptions options)
     {
-        (_cluster, _stores, _options) = (cluster, stores, options);
+        (_shards, _first, _data, _turn, _limits, _options) = (shards, first, data, turn, limits, options);
         _refusals = new TroubleNotice(options.OnNotice ?? delegate { }, options.TimeProvider) { Counted = "refusals" };
         _startedAt = options.TimeProvider.GetUtcNow();
-        _loop = RunAsync();
+        Job = new Job("data store", _ => RunAsync()) { FirstPause = Pause.Of(LookInterval) };
     }
 
     /// <summary>The requests to the data store.</summary>
-    public StoreMeasures Measures => _stores.Data.Measures;
+    public StoreMeasures Measures => _data.Measures;
 
     /// <summary>The bytes of records that wait for the data store, in the shards that this broker uses.</summary>
     public long BacklogBytes => _backlogs.Values.Sum(static backlog => backlog.Bytes);
 
-    private long ShareBytes => _options.DataStoreBacklogBytes / _cluster.Shards.Count;
+    /// <summary>Measures the backlogs.</summary>
+    internal Job Job { get; }
+
+    private long ShareBytes => _limits.BacklogBytes / _shards.Count;
+
+    private TimeSpan LookInterval => LongestLookInterval < _turn.Interval ? LongestLookInterval : _turn.Interval;
 
     /// <summary>Returns the refusal of new records for a shard, and reports it; null if the shard takes them.</summary>
     public StateFullException? Judge(ClusterShard shard)
@@ -54,17 +66,6 @@ public sealed class DataStoreKeeper : IAsyncDisposable
         return new StateFullException($"{reason}.");
     }
 
-    /// <inheritdoc/>
-    public async ValueTask DisposeAsync()
-    {
-        if (!_stopping.IsCancellationRequested)
-        {
-            await _stopping.CancelAsync();
-            await _loop;
-            _stopping.Dispose();
-        }
-    }
-
     /// <summary>
     /// Moves a shard's objects out of the first store, for as long as the least pause between two passes. The caller
     /// has the turn, since the objects take the memory of compaction.
@@ -72,15 +73,16 @@ public sealed class DataStoreKeeper : IAsyncDisposable
     internal async Task MoveAsync(ClusterShard shard, CancellationToken cancellationToken)
     {
         var (clock, name) = (_options.TimeProvider, ClusterShard.LogName(shard.Index));
-        var pause = Housekeeping.LeastPause(_options);
+        var (pause, both) = (_turn.LeastPause, new TwoStoreBlobs(_first, _data));
+        Invariant.Require(_turn.IsTaken, "objects move only in the turn of a pass");
 
         // Leave the newest objects: consumers at other brokers read them soon, and the first store is faster.
         var before = clock.GetUtcNow() - pause;
         var (begun, objects, bytes, isLeft) = (clock.GetTimestamp(), 0, 0L, true);
         while (isLeft && clock.GetElapsedTime(begun) < pause)
         {
-            var moved = await _stores.Objects.MoveAsync(
-                DataObjectName.Prefix(name), before, _options.CompactionMemoryBytes, cancellationToken);
+            var moved = await both.MoveAsync(
+                DataObjectName.Prefix(name), before, _limits.MemoryBytes, cancellationToken);
             (objects, bytes, isLeft) = (objects + moved.Objects, bytes + moved.Bytes, moved.Objects > 0);
         }
 
@@ -96,10 +98,10 @@ public sealed class DataStoreKeeper : IAsyncDisposable
         }
     }
 
-    /// <summary>Measures the shards that have changed, or that refuse producers. Otherwise a timer does.</summary>
+    /// <summary>Measures the shards that have changed, or that refuse producers. Otherwise the job does.</summary>
     internal async Task MeasureAsync()
     {
-        foreach (var shard in _cluster.Shards)
+        foreach (var shard in _shards.All)
         {
             var known = _backlogs.GetValueOrDefault(shard.Index);
             var isFull = known?.Bytes > ShareBytes;
@@ -107,7 +109,7 @@ public sealed class DataStoreKeeper : IAsyncDisposable
             {
                 // No producer makes this broker read the log now, or asks for a pass.
                 shard.Compactor.OnBacklog?.Invoke();
-                await shard.Replica.CatchUpAsync(_options.StoreTimeout).WaitAsync(_stopping.Token);
+                await shard.Replica.CatchUpAsync(_options.StoreTimeout).WaitAsync(_turn.Stopping);
             }
 
             var current = shard.Replica.Current;
@@ -125,7 +127,7 @@ public sealed class DataStoreKeeper : IAsyncDisposable
     private async Task<long> NewObjectBytesAsync(ClusterShard shard)
     {
         var (bytes, prefix) = (0L, DataObjectName.Prefix(ClusterShard.LogName(shard.Index)));
-        await foreach (var found in _stores.First.Blobs.ListAsync(prefix, _stopping.Token))
+        await foreach (var found in _first.ListAsync(prefix, _turn.Stopping))
         {
             bytes += found.LastModified >= _startedAt ? found.Length : 0;
         }
@@ -133,24 +135,15 @@ public sealed class DataStoreKeeper : IAsyncDisposable
         return bytes;
     }
 
-    private async Task RunAsync()
+    private async Task<Pause> RunAsync()
     {
-        var (clock, took) = (_options.TimeProvider, TimeSpan.Zero);
-        var interval = LongestLookInterval < _options.PassInterval ? LongestLookInterval : _options.PassInterval;
-        while (true)
-        {
-            // Look less often while a large state or a long listing takes time.
-            await Task.Delay(interval + (took * 20), clock, _stopping.Token).Settled();
-            if (_stopping.IsCancellationRequested)
-            {
-                return;
-            }
+        // A failure is one of the first store, which the replicas report.
+        var begun = _options.TimeProvider.GetTimestamp();
+        await MeasureAsync().Settled();
 
-            // A failure is one of the first store, which the replicas report.
-            var begun = clock.GetTimestamp();
-            await MeasureAsync().Settled();
-            took = TimeSpan.FromTicks(Math.Min(clock.GetElapsedTime(begun).Ticks, interval.Ticks));
-        }
+        // Look less often while a large state or a long listing takes time.
+        var took = _options.TimeProvider.GetElapsedTime(begun);
+        return Pause.Of(LookInterval + ((took < LookInterval ? took : LookInterval) * 20));
     }
 
     private sealed record Backlog(long EntryNumber, long Bytes);

@@ -1,7 +1,8 @@
 using Tansu.Adapters.Stores;
 using Tansu.Adapters.Threads;
 using Tansu.Domain;
-using Tansu.Log;
+using Tansu.Engine.Compaction;
+using Tansu.Engine.Restoring;
 
 namespace Tansu.Engine.Housekeeping;
 
@@ -39,20 +40,25 @@ public sealed class Erasures
     /// <summary>The longest wait for the store to delete. S3 takes two minutes.</summary>
     private static readonly TimeSpan MostWait = TimeSpan.FromMinutes(10);
 
+    private static readonly TimeSpan FirstPause = TimeSpan.FromMilliseconds(10);
     private static readonly TimeSpan LongestPause = TimeSpan.FromSeconds(5);
 
     private readonly List<Task> _running = [];
-    private readonly Cluster _cluster;
-    private readonly ClusterOptions _options;
-    private readonly SemaphoreSlim _turn;
-    private readonly CancellationToken _stopping;
+    private readonly CatalogLog _catalog;
+    private readonly ShardSet _shards;
+    private readonly ClusterHistory _history;
+    private readonly RemainSearch _remains;
+    private readonly PassTurn _turn;
+    private readonly CommonOptions _options;
 
-    /// <param name="cluster">The cluster.</param>
-    /// <param name="options">The clock, and the receiver of notices.</param>
-    /// <param name="turn">Keeps passes apart.</param>
-    /// <param name="stopping">Ends the work.</param>
-    internal Erasures(Cluster cluster, ClusterOptions options, SemaphoreSlim turn, CancellationToken stopping) =>
-        (_cluster, _options, _turn, _stopping) = (cluster, options, turn, stopping);
+    internal Erasures(
+        CatalogLog catalog,
+        ShardSet shards,
+        ClusterHistory history,
+        RemainSearch remains,
+        PassTurn turn,
+        CommonOptions options) =>
+        (_catalog, _shards, _history, _remains, _turn, _options) = (catalog, shards, history, remains, turn, options);
 
     /// <summary>Starts an erasure.</summary>
     public Erasure Start()
@@ -68,7 +74,7 @@ public sealed class Erasures
     }
 
     /// <summary>Finds the places that an erasure does not reach. Changes nothing.</summary>
-    public Task<Remain[]> FindRemainsAsync() => new RemainSearch(_cluster, _options).FindAsync(_stopping);
+    public Task<Remain[]> FindRemainsAsync() => _remains.FindAsync(_turn.Stopping);
 
     /// <summary>Completes when the erasures under way have ended.</summary>
     internal Task WaitAsync()
@@ -108,21 +114,21 @@ public sealed class Erasures
         for (var tries = 0; tries < MostTries; tries++)
         {
             // A restore keeps the records that it has got so far, whether its broker lives or not.
-            await _cluster.CatchUpAsync(_options.StoreTimeout);
-            var pending = _cluster.Catalog.History.PendingRestores;
-            await _cluster.History.AbandonAsync(pending.Keys.Select(TopicId.NewTopicId));
+            await _catalog.CatchUpWithShardsAsync(_options.StoreTimeout);
+            var pending = _catalog.State.History.PendingRestores;
+            await _history.AbandonAsync(pending.Keys.Select(TopicId.NewTopicId));
             erasure.EndedRestores =
                 [.. erasure.EndedRestores, .. pending.Values.Select(static one => one.RestoreSource)];
-            var (before, beforeMs) = (_cluster.Catalog, _options.TimeProvider.GetUtcNow().ToUnixTimeMilliseconds());
-            await _cluster.FinishRemovalsAsync(_options.StoreTimeout);
+            var (before, beforeMs) = (_catalog.State, _options.TimeProvider.GetUtcNow().ToUnixTimeMilliseconds());
+            await _catalog.FinishRemovalsAsync(_options.StoreTimeout);
             var removed = RemovedTopics();
             if (await EraseShardsAsync(erasure) is { } problem)
             {
                 return problem;
             }
 
-            await _cluster.CatchUpAsync(_options.StoreTimeout);
-            if (!Remains.isRestoredSince(before, beforeMs, RemovedTopics().Except(removed), _cluster.Catalog))
+            await _catalog.CatchUpWithShardsAsync(_options.StoreTimeout);
+            if (!Remains.isRestoredSince(before, beforeMs, RemovedTopics().Except(removed), _catalog.State))
             {
                 erasure.Step = "looking for copies of deleted records";
                 erasure.Remains = await FindRemainsAsync();
@@ -133,7 +139,7 @@ public sealed class Erasures
         return "topics were restored meanwhile, again and again; run tansu erase when no restore runs";
 
         HashSet<TopicId> RemovedTopics() =>
-            [.. _cluster.Shards.SelectMany(static shard => shard.Replica.Current.State.RemovedTopics.Keys)];
+            [.. _shards.All.SelectMany(static shard => shard.Replica.Current.State.RemovedTopics.Keys)];
     }
 
     /// <summary>Erases all shards once. Returns the reason why deleted records remain; null if none do.</summary>
@@ -143,16 +149,16 @@ public sealed class Erasures
 
         // End the holds first: on a full disk, each portion has to free the room for the next.
         await EndHoldsAsync(erasure);
-        var shards = _cluster.Shards;
-        var ends = new long?[shards.Count];
+        var shards = _shards.All;
+        var ends = new long?[shards.Length];
         foreach (var shard in shards)
         {
             for (var tries = 0; tries < MostTries && ends[shard.Index] is null; tries++)
             {
-                ends[shard.Index] = await InTurnAsync(() =>
+                ends[shard.Index] = await _turn.TakeAsync(() =>
                 {
-                    erasure.Step = $"rewriting shard {shard.Index + 1} of {shards.Count}";
-                    return shard.Compactor.BeginErasureAsync(Count, _stopping);
+                    erasure.Step = $"rewriting shard {shard.Index + 1} of {shards.Length}";
+                    return shard.Compactor.BeginErasureAsync(Count, _turn.Stopping);
                 });
             }
         }
@@ -161,16 +167,15 @@ public sealed class Erasures
         erasure.Step = "deleting old objects and log entries, which takes about two minutes on S3 and Azure";
         var left = shards.Where(shard => ends[shard.Index] is not null).ToList();
         var begun = _options.TimeProvider.GetTimestamp();
-        var pause = TimeSpan.FromMilliseconds(10);
+        var backoff = new Backoff(FirstPause, LongestPause, _options.TimeProvider, Random.Shared);
         while (left.Count > 0 && _options.TimeProvider.GetElapsedTime(begun) < MostWait)
         {
-            await Task.Delay(pause, _options.TimeProvider, _stopping);
-            pause = pause < LongestPause ? pause * 2 : pause;
+            await backoff.WaitAsync(_turn.Stopping);
             await EndHoldsAsync(erasure);
             foreach (var shard in left.ToArray())
             {
                 var endMs = ends[shard.Index]!.Value;
-                if (await InTurnAsync(() => shard.Compactor.FinishErasureAsync(endMs, Count, _stopping)))
+                if (await _turn.TakeAsync(() => shard.Compactor.FinishErasureAsync(endMs, Count, _turn.Stopping)))
                 {
                     left.Remove(shard);
                 }
@@ -184,20 +189,7 @@ public sealed class Erasures
 
     private async Task EndHoldsAsync(Erasure erasure)
     {
-        var ended = await _cluster.History.Holds.EndAllAsync(_stopping);
+        var ended = await _history.Holds.EndAllAsync(_turn.Stopping);
         erasure.EndedHolds = [.. erasure.EndedHolds, .. ended];
-    }
-
-    private async Task<TResult> InTurnAsync<TResult>(Func<Task<TResult>> work)
-    {
-        await _turn.WaitAsync(_stopping);
-        try
-        {
-            return await work();
-        }
-        finally
-        {
-            _turn.Release();
-        }
     }
 }

@@ -1,12 +1,15 @@
 using System.Collections.Concurrent;
+using Tansu.Adapters.Lake;
 using Tansu.Adapters.Threads;
 using Tansu.Domain;
+using Tansu.Engine.Restoring;
 using Tansu.Lake;
 
 namespace Tansu.Engine.Housekeeping;
 
 /// <summary>Finds the places that may have deleted records, and that an erasure does not reach.</summary>
-internal sealed class RemainSearch(Cluster cluster, ClusterOptions options)
+internal sealed class RemainSearch(
+    CatalogLog catalogLog, ShardSet shards, HoldKeeper holds, LakeConnection? lake, CommonOptions options)
 {
     private const int ParallelListings = 16;
 
@@ -16,13 +19,13 @@ internal sealed class RemainSearch(Cluster cluster, ClusterOptions options)
     public async Task<Remain[]> FindAsync(CancellationToken cancellationToken)
     {
         // The audit trail learns of a backup or a fork when a broker first lists its hold.
-        await cluster.History.Holds.ListAsync(cancellationToken);
-        await cluster.CatchUpAsync(options.StoreTimeout);
-        var catalog = cluster.Catalog;
-        var names = Remains.formerTables(catalog, PartitionOf);
+        await holds.ListAsync(cancellationToken);
+        await catalogLog.CatchUpWithShardsAsync(options.StoreTimeout);
+        var catalog = catalogLog.State;
+        var names = Remains.formerTables(catalog, shards.PartitionOf);
         var unseen = names.Length == 0 ? [] : catalog.Lake.NodeLakes.Values.ToHashSet();
         var tables = new ConcurrentBag<string>();
-        if (options.Lake is { Files: var files })
+        if (lake is { Files: var files })
         {
             using var limit = new CancellationTokenSource(MostWait, options.TimeProvider);
             using var ending = CancellationTokenSource.CreateLinkedTokenSource(limit.Token, cancellationToken);
@@ -35,7 +38,7 @@ internal sealed class RemainSearch(Cluster cluster, ClusterOptions options)
         [
             .. tables.Order(StringComparer.Ordinal).Select(Remains.table)
                 .Concat(unseen.Order(StringComparer.Ordinal).Select(Remains.lake))
-                .Union(Remains.known(catalog, options.TimeProvider.GetUtcNow().ToUnixTimeMilliseconds(), PartitionOf)),
+                .Union(Remains.known(catalog, options.TimeProvider.GetUtcNow().ToUnixTimeMilliseconds(), shards.PartitionOf)),
         ];
     }
 
@@ -51,7 +54,4 @@ internal sealed class RemainSearch(Cluster cluster, ClusterOptions options)
                     found.Add($"{files.Url}/{folder}");
                 }
             });
-
-    private Partition PartitionOf(Topic topic, int index) =>
-        cluster.ShardOf(topic, index).Partition(new TopicPartition(topic.Id, index));
 }

@@ -10,7 +10,7 @@ internal static class UnreadOffsets
 {
     /// <summary>Submits a command for each group that has such offsets, and none otherwise.</summary>
     /// <exception cref="TimeoutException">The store did not answer in time.</exception>
-    public static Task ExpireAsync(ClusterShard shard, CatalogState catalog, ClusterOptions options)
+    public static Task ExpireAsync(ClusterShard shard, CatalogState catalog, GroupSettings groups, CommonOptions options)
     {
         var nowMs = options.TimeProvider.GetUtcNow().ToUnixTimeMilliseconds();
         var commands = new List<Task>();
@@ -19,7 +19,7 @@ internal static class UnreadOffsets
             var named = group.Offsets.Keys
                 .Where(partition => catalog.TopicsById.ContainsKey(partition.TopicId))
                 .Select(partition => (partition, catalog.TopicsById[partition.TopicId].Name));
-            if (GroupOffsets.expiredUnread(options.Groups, nowMs, named, group) is [_, ..] expired)
+            if (GroupOffsets.expiredUnread(groups, nowMs, named, group) is [_, ..] expired)
             {
                 var command = GroupCommand.NewExpireOffsets(expired);
                 commands.Add(shard.Groups.AskAsync(groupId, command, options.StoreTimeout));

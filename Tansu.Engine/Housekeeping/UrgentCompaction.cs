@@ -1,5 +1,6 @@
 using Tansu.Adapters.Stores;
 using Tansu.Adapters.Threads;
+using Tansu.Engine.Background;
 using Tansu.Log;
 
 namespace Tansu.Engine.Housekeeping;
@@ -8,10 +9,8 @@ namespace Tansu.Engine.Housekeeping;
 /// Compacts as soon as the index takes too much of this broker's memory. It does so also in shards that other nodes
 /// lead, since those may have more memory. Also makes room as soon as that is short on the disk of a directory.
 /// </summary>
-/// <param name="cluster">The cluster.</param>
-/// <param name="options">The clock, and the receiver of notices.</param>
-/// <param name="stopping">Ends the work.</param>
-internal sealed class UrgentCompaction(Cluster cluster, ClusterOptions options, CancellationToken stopping)
+internal sealed class UrgentCompaction(
+    CatalogLog catalog, ShardSet shards, StateBudget budget, DiskRoom? room, PassTurn turn, CommonOptions options)
 {
     /// <summary>The pause after passes that freed nothing, because they failed or another broker compacts.</summary>
     private static readonly TimeSpan PauseInVain = TimeSpan.FromMilliseconds(500);
@@ -21,37 +20,10 @@ internal sealed class UrgentCompaction(Cluster cluster, ClusterOptions options, 
     /// <summary>The last attempt to make room, unless there has been ample room since.</summary>
     private (long EndedAt, TimeSpan Took, long CatalogEntry, long ShardEntries)? _lastAttempt;
 
-    private long ShardEntries => cluster.Shards.Sum(static shard => shard.Replica.Current.EntryNumber);
+    /// <summary>Wake the job when the index has become large, or the room short.</summary>
+    public Job Job => field ??= new Job("urgent compaction", _ => RunAsync());
 
-    /// <summary>Shortens a large index, and makes room on a disk that is short of it, until the broker stops.</summary>
-    /// <param name="turn">Keeps passes apart, so that only one at a time needs memory.</param>
-    public async Task RunAsync(SemaphoreSlim turn)
-    {
-        var signal = new WakeSignal(options.TimeProvider);
-        using var registration = stopping.Register(signal.Wake);
-        cluster.StateBudget.OnIndexLarge = signal.Wake;
-        options.Disk?.OnShort = signal.Wake;
-        for (; !stopping.IsCancellationRequested; signal.Reset())
-        {
-            if (!cluster.StateBudget.IsIndexLarge && options.Disk is not { Level: > RoomLevel.Ample })
-            {
-                _lastAttempt = null;
-                await signal.WaitAsync(Timeout.InfiniteTimeSpan);
-                continue;
-            }
-
-            // A broker that starts with a large index serves clients meanwhile.
-            await Task.Yield();
-            await turn.WaitAsync(CancellationToken.None);
-            var hasFreed = await ShortenAsync();
-            hasFreed |= options.Disk is { } disk && await MakeRoomAsync(disk);
-            turn.Release();
-            if (!hasFreed)
-            {
-                await Task.Delay(PauseInVain, options.TimeProvider, stopping).Settled();
-            }
-        }
-    }
+    private long ShardEntries => shards.Sum(static shard => shard.Current.EntryNumber);
 
     /// <summary>
     /// Shortens the indexes of shards, the largest first, while the whole index is large. The caller has the turn.
@@ -60,15 +32,15 @@ internal sealed class UrgentCompaction(Cluster cluster, ClusterOptions options, 
     public async Task<bool> ShortenAsync()
     {
         var hasFreed = false;
-        var read = cluster.Shards.Where(static shard => shard.Replica.IsRead);
+        var read = shards.All.Where(static shard => shard.Replica.IsRead);
         foreach (var shard in read.OrderByDescending(static shard => shard.Replica.Current.Size.IndexBytes))
         {
-            if (!cluster.StateBudget.IsIndexLarge || stopping.IsCancellationRequested)
+            if (!budget.IsIndexLarge || turn.Stopping.IsCancellationRequested)
             {
                 break;
             }
 
-            var pass = shard.Compactor.ShortenIndexAsync(stopping);
+            var pass = shard.Compactor.ShortenIndexAsync(turn.Stopping);
             await pass.Settled();
             if (pass.IsCompletedSuccessfully)
             {
@@ -84,6 +56,19 @@ internal sealed class UrgentCompaction(Cluster cluster, ClusterOptions options, 
         return hasFreed;
     }
 
+    private async Task<Pause> RunAsync()
+    {
+        if (!budget.IsIndexLarge && room is not { Level: > RoomLevel.Ample })
+        {
+            _lastAttempt = null;
+            return Pause.UntilWoken;
+        }
+
+        var hasFreed = await turn.TakeAsync(
+            async () => await ShortenAsync() | (room is not null && await MakeRoomAsync(room)));
+        return hasFreed ? Pause.None : Pause.Of(PauseInVain);
+    }
+
     /// <summary>Makes room if that is due. Returns whether it has made ample room. Never fails.</summary>
     private async Task<bool> MakeRoomAsync(DiskRoom disk)
     {
@@ -93,11 +78,11 @@ internal sealed class UrgentCompaction(Cluster cluster, ClusterOptions options, 
         }
 
         var clock = options.TimeProvider;
-        var (begun, catalogEntry) = (clock.GetTimestamp(), cluster.CatalogLog.EntryNumber);
-        await TryAsync(cluster.FinishRemovalsAsync(options.StoreTimeout));
-        foreach (var shard in cluster.Shards.TakeWhile(_ => !stopping.IsCancellationRequested))
+        var (begun, catalogEntry) = (clock.GetTimestamp(), catalog.EntryNumber);
+        await TryAsync(catalog.FinishRemovalsAsync(options.StoreTimeout));
+        foreach (var shard in shards.All.TakeWhile(_ => !turn.Stopping.IsCancellationRequested))
         {
-            await TryAsync(shard.Compactor.MakeRoomAsync(disk, stopping));
+            await TryAsync(shard.Compactor.MakeRoomAsync(disk, turn.Stopping));
         }
 
         disk.NoteMade();
@@ -107,7 +92,7 @@ internal sealed class UrgentCompaction(Cluster cluster, ClusterOptions options, 
         async Task TryAsync(Task work)
         {
             await work.Settled();
-            if (work.Exception?.InnerException is { } failure && !stopping.IsCancellationRequested)
+            if (work.Exception?.InnerException is { } failure && !turn.Stopping.IsCancellationRequested)
             {
                 _trouble.Tell($"compaction cannot make room on the disk: {Failures.Describe(failure)}");
             }
@@ -125,10 +110,10 @@ internal sealed class UrgentCompaction(Cluster cluster, ClusterOptions options, 
             return true;
         }
 
-        var pause = cluster.CatalogLog.EntryNumber != catalogEntry ? TimeSpan.Zero
-            : ShardEntries == shardEntries ? options.PassInterval
+        var pause = catalog.EntryNumber != catalogEntry ? TimeSpan.Zero
+            : ShardEntries == shardEntries ? turn.Interval
             : disk.Level >= RoomLevel.Full ? took * 3
-            : Housekeeping.LeastPause(options);
+            : turn.LeastPause;
         return options.TimeProvider.GetElapsedTime(endedAt) >= pause;
     }
 }

@@ -1,4 +1,5 @@
 using Tansu.Domain;
+using Tansu.Engine.Nodes;
 using Tansu.Log;
 
 namespace Tansu.Engine.Lake;
@@ -28,21 +29,15 @@ public sealed record TableHealth(
     /// <summary>The topics that have tables.</summary>
     public static IEnumerable<Topic> TopicsOf(CatalogState catalog) => catalog.TopicsById.Values.Where(LakeRules.hasTable);
 
-    /// <summary>The shards of a topic's partitions.</summary>
-    public static IEnumerable<ClusterShard> ShardsOf(Cluster cluster, Topic topic) => Enumerable.Range(0, topic.PartitionCount)
-        .Select(index => cluster.ShardOf(topic, index))
-        .DistinctBy(static shard => shard.Index);
-
     /// <summary>Looks at the table of a topic, without a request.</summary>
-    public static TableHealth Of(Cluster cluster, Topic topic, long nowMs)
+    internal static TableHealth Of(CatalogState catalog, ShardSet shards, LiveNodes nodes, Topic topic, long nowMs)
     {
-        var catalog = cluster.Catalog;
         var (configs, report) = (Catalog.configsOf(catalog, topic), LakeRules.reportOf(catalog, topic));
         var cleanup = LakeRules.cleanupOf(catalog, nowMs, topic, configs);
         var (lag, expired) = (0L, 0L);
         for (var index = 0; index < topic.PartitionCount; index++)
         {
-            var partition = cluster.ShardOf(topic, index).Partition(new TopicPartition(topic.Id, index));
+            var partition = shards.PartitionOf(topic, index);
             lag += LakeRules.lag(report, index, partition);
             expired += LakeRules.expiredLag(cleanup, nowMs, report, index, partition);
         }
@@ -51,7 +46,7 @@ public sealed record TableHealth(
             topic,
             LakeRules.configOf(configs),
             report,
-            LakeRules.writerOf(catalog, cluster.Nodes.Candidates, topic).TryGet(out var writer) ? writer : null,
+            LakeRules.writerOf(catalog, nodes.Candidates, topic).TryGet(out var writer) ? writer : null,
             lag,
             expired,
             LakeRules.behindMs(catalog, nowMs, topic),
@@ -62,18 +57,19 @@ public sealed record TableHealth(
     /// Notes the records that tables lack in the shards of this node, and warns of tables that retention waits for.
     /// Each pass does so, also at a broker without a lake.
     /// </summary>
-    internal static Task NoteBacklogsAsync(Cluster cluster, ClusterOptions options)
+    internal static Task NoteBacklogsAsync(CatalogLog catalog, ShardSet shards, ClusterNodes nodes, CommonOptions options)
     {
         var nowMs = options.TimeProvider.GetUtcNow().ToUnixTimeMilliseconds();
         var backlogs = new List<Tuple<TopicId, TableBacklog>>();
-        foreach (var topic in TopicsOf(cluster.Catalog))
+        foreach (var topic in TopicsOf(catalog.State))
         {
-            var (health, nodes) = (Of(cluster, topic, nowMs), cluster.Nodes);
+            var live = nodes.Live;
+            var health = Of(catalog.State, shards, live, topic, nowMs);
             var behind =
                 from index in Enumerable.Range(0, topic.PartitionCount)
-                let shard = cluster.ShardOf(topic, index)
+                let shard = shards.Of(topic, index)
                 let end = PartitionModule.lastStableOffset(shard.Partition(new TopicPartition(topic.Id, index)))
-                where end > LakeRules.nextOffset(health.Report, index) && nodes.HousekeeperOf(shard.Index).Id == cluster.Self.Id
+                where end > LakeRules.nextOffset(health.Report, index) && live.HousekeeperOf(shard.Index).Id == nodes.Self.Id
                 select new TableBacklog(index, end, nowMs);
             if (behind.FirstOrDefault() is { } backlog)
             {
@@ -82,7 +78,7 @@ public sealed record TableHealth(
             }
         }
 
-        return TableKeeper.SubmitIfNewAsync(cluster, LakeCommand.NewNoteBacklogs([.. backlogs]), options.StoreTimeout);
+        return catalog.SubmitIfNewAsync(LakeCommand.NewNoteBacklogs([.. backlogs]), options.StoreTimeout);
     }
 
     private void Warn(Action<string>? onNotice)

@@ -1,9 +1,10 @@
+using Tansu.Adapters.Lake;
 using Tansu.Adapters.Stores;
 using Tansu.Adapters.Threads;
 using Tansu.Domain;
+using Tansu.Engine.Schemas;
 using Tansu.Engine.Work;
 using Tansu.Lake;
-using Tansu.Log;
 
 namespace Tansu.Engine.Lake;
 
@@ -15,11 +16,12 @@ internal sealed class TableJob
 {
     private const int MaxProblemLength = 500;
 
-    private readonly Cluster _cluster;
-    private readonly ClusterOptions _options;
+    private readonly CatalogLog _catalog;
+    private readonly ShardSet _shards;
+    private readonly SchemaRegistry _schemas;
+    private readonly TableOptions _options;
     private readonly OwnThreads _threads;
     private readonly TableFeed _feed;
-    private readonly long _memoryBytes;
     private readonly TableOrigin[] _origins;
     private Topic _topic;
     private Table? _table;
@@ -27,12 +29,13 @@ internal sealed class TableJob
     private TableSchedule _schedule;
     private long _missedOffsets;
 
-    public TableJob(Cluster cluster, ClusterOptions options, OwnThreads threads, Topic topic, long memoryBytes)
+    public TableJob(
+        CatalogLog catalog, ShardSet shards, SchemaRegistry schemas, TableOptions options, OwnThreads threads, Topic topic)
     {
-        (_cluster, _options, _threads, _topic, _memoryBytes) = (cluster, options, threads, topic, memoryBytes);
-        _origins = OriginsOf(LakeRules.originsOf(cluster.Catalog, topic.Id));
+        (_catalog, _shards, _schemas, _options, _threads, _topic) = (catalog, shards, schemas, options, threads, topic);
+        _origins = OriginsOf(LakeRules.originsOf(catalog.State, topic.Id));
         _schedule = TableScheduleModule.start(Report);
-        _feed = new TableFeed(index => (StateOf(index), cluster.ShardOf(_topic, index).Reader), (int)(memoryBytes / 2));
+        _feed = new TableFeed(index => (StateOf(index), shards.Of(_topic, index).Reader), (int)(options.TurnBytes / 2));
     }
 
     /// <summary>The end of the last turn, in milliseconds since 1970.</summary>
@@ -46,7 +49,7 @@ internal sealed class TableJob
 
     private long NowMs => _options.TimeProvider.GetUtcNow().ToUnixTimeMilliseconds();
 
-    private TableReport Report => LakeRules.reportOf(_cluster.Catalog, _topic);
+    private TableReport Report => LakeRules.reportOf(_catalog.State, _topic);
 
     private IEnumerable<long> Ends =>
         Enumerable.Range(0, _topic.PartitionCount).Select(index => PartitionModule.lastStableOffset(StateOf(index)));
@@ -72,14 +75,12 @@ internal sealed class TableJob
     /// </summary>
     /// <exception cref="LakeException">The table cannot be written.</exception>
     public static async Task HandOverAsync(
-        ClusterOptions options, Topic topic, RecordOrigin[] origins, CancellationToken cancellationToken)
+        LakeConnection lake, TimeProvider clock, Topic topic, RecordOrigin[] origins, CancellationToken cancellationToken)
     {
         var settings = SettingsOf(topic, LakeRules.configOf(topic.Configs)) with { Origins = OriginsOf(origins) };
-        var lake = options.Lake!;
         while (true)
         {
-            var table = await Table.OpenAsync(
-                lake.Files, settings, options.TimeProvider, lake.Catalog, cancellationToken);
+            var table = await Table.OpenAsync(lake.Files, settings, clock, lake.Catalog, cancellationToken);
             using var writer = table.StartCommit();
             if (table.NextOffsets.Count == 0 || await writer.CommitAsync(table.NextOffsets, cancellationToken))
             {
@@ -87,7 +88,7 @@ internal sealed class TableJob
             }
 
             var pause = TimeSpan.FromMilliseconds(TableScheduleModule.FirstPauseMs);
-            await Task.Delay(pause, options.TimeProvider, cancellationToken);
+            await Task.Delay(pause, clock, cancellationToken);
         }
     }
 
@@ -116,7 +117,7 @@ internal sealed class TableJob
     private static long[] OffsetsOf(Table table, Topic topic) =>
         [.. Enumerable.Range(0, topic.PartitionCount).Select(index => table.NextOffsets.GetValueOrDefault(index))];
 
-    private Partition StateOf(int index) => _cluster.ShardOf(_topic, index).Partition(new TopicPartition(_topic.Id, index));
+    private Partition StateOf(int index) => _shards.PartitionOf(_topic, index);
 
     private async Task TakeTurnAsync(TableConfig config, bool mayStayOpen, CancellationToken cancellationToken)
     {
@@ -149,8 +150,8 @@ internal sealed class TableJob
         if (TableScheduleModule.isCommitDue(NowMs, config, Report, Ends, _schedule))
         {
             var (begunMs, ends) = (NowMs, Ends.ToArray());
-            var origins = LakeRules.originsOf(_cluster.Catalog, _topic.Id);
-            var schemas = await ValueSchemas.ReadAsync(_cluster.Schemas, _topic, origins, config)
+            var origins = LakeRules.originsOf(_catalog.State, _topic.Id);
+            var schemas = await ValueSchemas.ReadAsync(_schemas, _topic, origins, config)
                 .WaitAsync(cancellationToken);
             outcome = await _threads.RunAsync(() => _feed.CommitAsync(table, ends, schemas, cancellationToken));
             _schedule = TableScheduleModule.fed(begunMs, outcome == FeedOutcome.Complete, _schedule);
@@ -172,24 +173,24 @@ internal sealed class TableJob
 
     private async Task<bool> IsCurrentAsync(TableConfig config, CancellationToken cancellationToken)
     {
-        await _cluster.CatchUpCatalogAsync(_options.StoreTimeout).WaitAsync(cancellationToken);
-        var catalog = _cluster.Catalog;
+        await _catalog.CatchUpAsync(_options.StoreTimeout).WaitAsync(cancellationToken);
+        var catalog = _catalog.State;
         return catalog.TopicsById.TryGetValue(_topic.Id, out var topic)
             && config.Equals(LakeRules.configOf(Catalog.configsOf(catalog, topic)));
     }
 
     private async Task<Table> OpenAsync(TableConfig config, CancellationToken cancellationToken)
     {
-        var settings = SettingsOf(_topic, config) with { Origins = _origins, MemoryBytes = _memoryBytes };
+        var settings = SettingsOf(_topic, config) with { Origins = _origins, MemoryBytes = _options.TurnBytes };
         if (_table is not null && settings == _settings && OffsetsOf(_table, _topic).SequenceEqual(Report.TableOffsets))
         {
             return _table;
         }
 
-        var lake = _options.Lake!;
+        var lake = _options.Lake;
         var table = await _threads.RunAsync(
             () => Table.OpenAsync(lake.Files, settings, _options.TimeProvider, lake.Catalog, cancellationToken));
-        await Task.WhenAll(TableHealth.ShardsOf(_cluster, _topic).Select(
+        await Task.WhenAll(_shards.Of(_topic).Select(
             shard => shard.Replica.CatchUpAsync(_options.StoreTimeout))).WaitAsync(cancellationToken);
         foreach (var (index, next) in table.NextOffsets)
         {
@@ -211,7 +212,7 @@ internal sealed class TableJob
         var commitMs = status.LastCommit?.ToUnixTimeMilliseconds() ?? 0;
         var historyMs = (long)_settings!.History.TotalMilliseconds;
         await SubmitAsync(config, new TableReport(
-            commitMs > 0 ? _options.Lake!.Files.Url : known.TableLake,
+            commitMs > 0 ? _options.Lake.Files.Url : known.TableLake,
             OffsetsOf(table, _topic),
             status.Rows,
             status.Files,
@@ -235,10 +236,10 @@ internal sealed class TableJob
         // A store's own words may name its user or access key, so only the log gets them.
         var problem = failure is LakeException
             ? failure.Message[..Math.Min(failure.Message.Length, MaxProblemLength)]
-            : $"A request to the lake or to the store fails. The log of broker {_cluster.Self.Id} says why.";
+            : $"A request to the lake or to the store fails. The log of broker {_options.NodeId} says why.";
         return SubmitAsync(config, LakeRules.withProblem(problem, Report));
     }
 
     private Task SubmitAsync(TableConfig config, TableReport report) =>
-        TableKeeper.SubmitIfNewAsync(_cluster, LakeCommand.NewReportTable(_topic.Id, config.LakeFormat, report), _options.StoreTimeout);
+        _catalog.SubmitIfNewAsync(LakeCommand.NewReportTable(_topic.Id, config.LakeFormat, report), _options.StoreTimeout);
 }

@@ -1,7 +1,7 @@
 using Tansu.Adapters.Stores;
 using Tansu.Adapters.Threads;
 using Tansu.Domain;
-using Tansu.Log;
+using Tansu.Engine.Background;
 
 namespace Tansu.Engine.Nodes;
 
@@ -10,27 +10,37 @@ namespace Tansu.Engine.Nodes;
 /// of a lease while other nodes are live or where reads are free, otherwise once per lease. A broker without others
 /// writes nothing.
 /// </summary>
-internal sealed class NodeLease : IAsyncDisposable
+internal sealed class NodeLease
 {
-    private readonly Cluster _cluster;
-    private readonly NodeRegistry _registry;
-    private readonly ClusterOptions _options;
-    private readonly CancellationTokenSource _stopping = new();
-    private readonly Task _loop;
-    private readonly WakeSignal _wakeSignal;
+    private readonly CatalogLog _catalog;
+    private readonly ClusterNodes _nodes;
+    private readonly CommonOptions _options;
+    private readonly CancellationToken _stopping;
+    private long _lookedAt;
+    private bool _isLookDue;
     private int _renewals;
-    private bool _hasNews;
     private bool _hasLeft;
 
-    public NodeLease(Cluster cluster, NodeRegistry registry, ClusterOptions options)
+    public NodeLease(CatalogLog catalog, ClusterNodes nodes, CommonOptions options, CancellationToken stopping)
     {
-        _cluster = cluster;
-        _registry = registry;
-        _options = options;
-        _wakeSignal = new WakeSignal(options.TimeProvider);
-        _stopping.Token.Register(_wakeSignal.Wake);
-        _loop = RunAsync();
+        (_catalog, _nodes, _options, _stopping) = (catalog, nodes, options, stopping);
+        _lookedAt = options.TimeProvider.GetTimestamp();
+        Job = new Job("lease", RunAsync)
+        {
+            FirstPause = UntilLook(),
+
+            // The catalog's replica has stopped for the same reason.
+            IsFatal = static failure => failure is StoreRefusedException,
+            OnFailure = (failure, _) =>
+            {
+                options.OnNotice?.Invoke($"the nodes of the cluster are looked at later: {Failures.Describe(failure)}");
+                return UntilLook();
+            },
+        };
     }
+
+    /// <summary>Wake the job when the store signals an append, or when a lease was cut.</summary>
+    public Job Job { get; }
 
     /// <summary>How often this broker has begun to renew its lease.</summary>
     public int Renewals => Volatile.Read(ref _renewals);
@@ -38,29 +48,20 @@ internal sealed class NodeLease : IAsyncDisposable
     /// <summary>Reads the catalog, and registers this node again if that is due.</summary>
     public async Task LookAsync()
     {
-        await _cluster.CatchUpCatalogAsync(_options.StoreTimeout);
-        _cluster.LearnNodes();
-        if (_registry.IsRegistrationDue)
+        await ReadAsync(_options.StoreTimeout);
+        await (_nodes.Registry.IsRegistrationDue ? RenewAsync() : Task.CompletedTask);
+    }
+
+    /// <summary>Renews this node's lease, unless the broker stops.</summary>
+    public async Task RenewAsync()
+    {
+        if (!_stopping.IsCancellationRequested)
         {
-            await RenewAsync();
+            Interlocked.Increment(ref _renewals);
+            _nodes.Learn();
+            await _catalog.SubmitAsync(_nodes.Registry.Registration, _options.StoreTimeout);
+            _nodes.Learn();
         }
-    }
-
-    /// <summary>Reads the catalog soon, because the store signals an append, or because a lease was cut.</summary>
-    public void Wake()
-    {
-        Volatile.Write(ref _hasNews, true);
-        _wakeSignal.Wake();
-    }
-
-    /// <summary>Registers this broker's address, or renews its lease.</summary>
-    public static async Task<Node> RegisterAsync(
-        Func<CatalogCommand, TimeSpan, Task<CatalogReply>> submit,
-        NodeRegistry registry,
-        ClusterOptions options)
-    {
-        var command = CatalogCommand.NewRegisterNode(options.AdvertisedHost, options.AdvertisedPort, registry.LeaseMs);
-        return ((CatalogReply.NodeIs)await submit(command, options.StoreTimeout)).node;
     }
 
     /// <summary>
@@ -70,7 +71,7 @@ internal sealed class NodeLease : IAsyncDisposable
     /// </summary>
     public async Task LeaveAsync(TimeSpan timeout, bool evenIfAlone)
     {
-        await StopAsync();
+        Invariant.Require(_stopping.IsCancellationRequested, "a node that leaves renews its lease no more");
         if (_hasLeft)
         {
             return;
@@ -80,13 +81,12 @@ internal sealed class NodeLease : IAsyncDisposable
         try
         {
             // The last read can be a lease ago, and another node may have come since.
-            await _cluster.CatchUpCatalogAsync(timeout / 2);
-            _cluster.LearnNodes();
-            if (evenIfAlone || _registry.HasLiveOthers)
+            await ReadAsync(timeout / 2);
+            if (evenIfAlone || _nodes.Registry.HasLiveOthers)
             {
                 // The next broker would take the cut lease of a node that never answered for a sign of life.
-                await Task.WhenAll(_registry.Unconfirmed.Append(_cluster.Self.Id).Select(
-                    id => _cluster.SubmitAsync(CatalogCommand.NewDeregisterNode(id), timeout / 2)));
+                await Task.WhenAll(_nodes.Registry.Unconfirmed.Append(_nodes.Self.Id).Select(
+                    id => _catalog.SubmitAsync(CatalogCommand.NewDeregisterNode(id), timeout / 2)));
             }
         }
         catch (Exception failure) when (failure is TimeoutException or StoreUnavailableException or StoreRefusedException)
@@ -95,28 +95,19 @@ internal sealed class NodeLease : IAsyncDisposable
         }
     }
 
-    public async Task StopAsync()
+    private async Task<Pause> RunAsync(CancellationToken stopping)
     {
-        _stopping.Cancel();
-        await _loop;
-    }
-
-    public async ValueTask DisposeAsync()
-    {
-        await StopAsync();
-        _stopping.Dispose();
-    }
-
-    /// <summary>Renews this node's lease, unless the broker stops.</summary>
-    public async Task RenewAsync()
-    {
-        if (!_stopping.IsCancellationRequested)
+        if (Job.WasWoken && !_isLookDue)
         {
-            Interlocked.Increment(ref _renewals);
-            _cluster.LearnNodes();
-            await RegisterAsync(_cluster.SubmitAsync, _registry, _options);
-            _cluster.LearnNodes();
+            await ReadNewsAsync().WaitAsync(stopping);
         }
+        else
+        {
+            _lookedAt = _options.TimeProvider.GetTimestamp();
+            await LookAsync().WaitAsync(stopping);
+        }
+
+        return UntilLook();
     }
 
     /// <summary>
@@ -125,60 +116,20 @@ internal sealed class NodeLease : IAsyncDisposable
     /// </summary>
     private async Task ReadNewsAsync()
     {
-        await _cluster.CatchUpCatalogAsync(_options.StoreTimeout);
-        _cluster.LearnNodes();
-        if (_registry.IsAnswerDue)
-        {
-            await RenewAsync();
-        }
+        await ReadAsync(_options.StoreTimeout);
+        await (_nodes.Registry.IsAnswerDue ? RenewAsync() : Task.CompletedTask);
     }
 
-    /// <summary>Waits for a signal of the store; false if the time was up first.</summary>
-    private async Task<bool> WaitForNewsAsync(TimeSpan timeout)
+    private async Task ReadAsync(TimeSpan timeout)
     {
-        _wakeSignal.Reset();
-        if (timeout > TimeSpan.Zero && !Volatile.Read(ref _hasNews) && !_stopping.IsCancellationRequested)
-        {
-            await _wakeSignal.WaitAsync(timeout);
-        }
-
-        _stopping.Token.ThrowIfCancellationRequested();
-        return Interlocked.Exchange(ref _hasNews, false);
+        await _catalog.CatchUpAsync(timeout);
+        _nodes.Learn();
     }
 
-    private async Task RunAsync()
+    private Pause UntilLook()
     {
-        await Task.Yield();
-        var lookedAt = _options.TimeProvider.GetTimestamp();
-        while (true)
-        {
-            try
-            {
-                var left = _registry.LookInterval - _options.TimeProvider.GetElapsedTime(lookedAt);
-                if (await WaitForNewsAsync(left) && left > TimeSpan.Zero)
-                {
-                    await ReadNewsAsync().WaitAsync(_stopping.Token);
-                    continue;
-                }
-
-                lookedAt = _options.TimeProvider.GetTimestamp();
-                await LookAsync().WaitAsync(_stopping.Token);
-            }
-            catch (OperationCanceledException) when (_stopping.IsCancellationRequested)
-            {
-                return;
-            }
-            catch (StoreRefusedException)
-            {
-                // The catalog's replica has stopped for the same reason, and ends the broker.
-                return;
-            }
-#pragma warning disable CA1031 // Try again after any failure, or the lease would end.
-            catch (Exception failure)
-#pragma warning restore CA1031
-            {
-                _options.OnNotice?.Invoke($"the nodes of the cluster are looked at later: {Failures.Describe(failure)}");
-            }
-        }
+        var left = _nodes.Registry.LookInterval - _options.TimeProvider.GetElapsedTime(_lookedAt);
+        _isLookDue = left <= TimeSpan.Zero;
+        return _isLookDue ? Pause.None : Pause.AtMost(left);
     }
 }

@@ -11,7 +11,8 @@ namespace Tansu.Engine.Nodes;
 /// <remarks>
 /// A mistake heals itself: a broker that still runs behind the node's address reads the cut, and registers again.
 /// </remarks>
-internal sealed class NodeLinks(Cluster cluster, Peers peers, NodeLease lease, TimeSpan storeTimeout)
+internal sealed class NodeLinks(
+    Peers peers, CatalogLog catalog, ClusterNodes nodes, NodeLease lease, TimeSpan storeTimeout)
 {
     private readonly Lock _lock = new();
 
@@ -24,10 +25,10 @@ internal sealed class NodeLinks(Cluster cluster, Peers peers, NodeLease lease, T
         if (change == PeerChange.Linked)
         {
             // The broker has registered before it was linked, and an idle broker has not read that yet.
-            lease.Wake();
+            lease.Job.Wake();
         }
         else if (change == PeerChange.Gone
-            && broker.NodeId != cluster.Self.Id
+            && broker.NodeId != nodes.Self.Id
             && peers.Linked.All(other => other.Card.NodeId != broker.NodeId))
         {
             _ = DeregisterAsync(broker.NodeId);
@@ -39,7 +40,7 @@ internal sealed class NodeLinks(Cluster cluster, Peers peers, NodeLease lease, T
         // Changes come on several threads, and an older list must not replace a newer one.
         lock (_lock)
         {
-            cluster.LearnLinks(peers.Linked.Select(static peer => (peer.Card.NodeId, peer.Card.Rack)));
+            nodes.Registry.LearnLinks(peers.Linked.Select(static peer => (peer.Card.NodeId, peer.Card.Rack)));
         }
     }
 
@@ -47,7 +48,7 @@ internal sealed class NodeLinks(Cluster cluster, Peers peers, NodeLease lease, T
     private async Task DeregisterAsync(int nodeId)
     {
         await Task.Yield();
-        await cluster.SubmitAsync(CatalogCommand.NewDeregisterNode(nodeId), storeTimeout).Settled();
+        await catalog.SubmitAsync(CatalogCommand.NewDeregisterNode(nodeId), storeTimeout).Settled();
 
         // A broker that starts dials the writer of the last entry, which may be the broker that has just left.
         await lease.RenewAsync().Settled();

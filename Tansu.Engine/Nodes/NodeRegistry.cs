@@ -110,6 +110,9 @@ public sealed class NodeRegistry(
     /// <summary>The lease to register with, in milliseconds; without end if no other node is live.</summary>
     public long LeaseMs => HasLiveOthers ? (long)lease.TotalMilliseconds : Lease.WithoutEnd;
 
+    /// <summary>The command that registers this broker's address, or renews its lease.</summary>
+    public CatalogCommand Registration => CatalogCommand.NewRegisterNode(host, port, LeaseMs);
+
     /// <summary>
     /// Whether this broker has to write to the catalog. While other nodes are live, it renews its node's lease, unless
     /// another broker at the same address has just done so. The renewal also registers the node again if such a broker

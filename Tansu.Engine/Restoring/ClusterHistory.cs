@@ -1,7 +1,7 @@
 using Tansu.Adapters.Stores;
 using Tansu.Codec.Storage;
 using Tansu.Domain;
-using Tansu.Log;
+using Tansu.Engine.Schemas;
 
 namespace Tansu.Engine.Restoring;
 
@@ -28,55 +28,57 @@ public sealed record PastOffset(string Topic, int Partition, long Offset, bool I
 /// </summary>
 public sealed class ClusterHistory
 {
-    private readonly Cluster _cluster;
+    private readonly CatalogLog _catalog;
+    private readonly ShardSet _shards;
+    private readonly SchemaRegistry _schemas;
     private readonly IStore _store;
-    private readonly ClusterOptions _options;
+    private readonly HistoryOptions _options;
     private readonly PastCluster _past;
     private readonly long _createdAtMs;
     private int _readers;
 
-    internal ClusterHistory(Cluster cluster, ClusterObject identity, IStore store, ClusterOptions options)
+    internal ClusterHistory(
+        ClusterObject identity,
+        IStore store,
+        CatalogLog catalog,
+        ShardSet shards,
+        SchemaRegistry schemas,
+        HoldKeeper holds,
+        HistoryOptions options)
     {
-        (_cluster, _store, _options, _createdAtMs) = (cluster, store, options, identity.CreatedAtMs);
-        Holds = new HoldKeeper(cluster, new HoldStore(ObjectsOf(store)), options);
+        (_store, _catalog, _shards, _schemas, Holds, _options) = (store, catalog, shards, schemas, holds, options);
+        _createdAtMs = identity.CreatedAtMs;
         _past = new PastCluster(
-            identity, (name, token) => store.OpenLogAsync(name, token).AsTask(), ObjectsOf(store), StorePatience.None);
+            identity, (name, token) => store.OpenLogAsync(name, token).AsTask(), store.FirstBlobs, StorePatience.None);
     }
 
     /// <summary>The holds of forks and running restores.</summary>
     public HoldKeeper Holds { get; }
 
     /// <summary>The time for which the cluster keeps its past, by the known catalog.</summary>
-    public TimeSpan Length => LengthOf(_cluster.Catalog, _store, _options);
+    public TimeSpan Length => _options.Limits.LengthOf(_catalog.State);
 
     /// <summary>The length of the history unless one is set.</summary>
-    public TimeSpan DefaultLength => _options.UsualHistory;
+    public TimeSpan DefaultLength => _options.Limits.Usual;
 
     /// <summary>The longest history that <c>--erase-within</c> allows.</summary>
-    public TimeSpan MostLength => _options.MostHistory;
-
-    /// <summary>The time for which a cluster keeps its past.</summary>
-    internal static TimeSpan LengthOf(CatalogState catalog, IStore store, ClusterOptions options) =>
-        TimeSpan.FromTicks(Math.Min(WantedOf(catalog, store, options).Ticks, options.MostHistory.Ticks));
-
-    /// <summary>The place of checkpoints and holds. Brokers need them while a data store is away.</summary>
-    internal static IBlobStore ObjectsOf(IStore store) => ((store as TwoStores)?.First ?? store).Blobs;
+    public TimeSpan MostLength => _options.Limits.Most;
 
     /// <summary>Describes the history. This costs some dozen requests for each shard.</summary>
     public async Task<HistoryStatus> DescribeAsync(CancellationToken cancellationToken)
     {
         var oldestMs = await FindOldestMsAsync(cancellationToken);
         var bytes = 0L;
-        foreach (var shard in _cluster.Shards)
+        foreach (var shard in _shards.All)
         {
             var log = await _past.ShardAsync(shard.Index, cancellationToken);
             bytes += await HistoryCost.EstimateAsync(log, shard.Replica.Current, _store.Blobs, cancellationToken);
         }
 
-        var catalog = _cluster.Catalog;
+        var catalog = _catalog.State;
         return new HistoryStatus(
-            LengthOf(catalog, _store, _options),
-            WantedOf(catalog, _store, _options),
+            _options.Limits.LengthOf(catalog),
+            _options.Limits.WantedOf(catalog),
             catalog.History.KeptMs.IsNone,
             oldestMs,
             bytes,
@@ -87,15 +89,15 @@ public sealed class ClusterHistory
     public async Task<DeletedTopic[]> DeletedTopicsAsync(CancellationToken cancellationToken)
     {
         var oldestMs = await FindOldestMsAsync(cancellationToken);
-        return [.. _cluster.Catalog.History.DeletedTopics.Where(one => one.DeletedAtMs > oldestMs).Reverse()];
+        return [.. _catalog.State.History.DeletedTopics.Where(one => one.DeletedAtMs > oldestMs).Reverse()];
     }
 
     /// <summary>The offsets that a group had committed at a moment, by topic and partition.</summary>
     public Task<PastOffset[]> OffsetsAsync(string groupId, long momentMs, CancellationToken cancellationToken) =>
         ReadAsync(momentMs, async () =>
         {
-            var shard = _cluster.ShardOf(groupId);
-            var catalog = await _past.ReadCatalogAsync(momentMs, _cluster.CatalogLog, [], cancellationToken);
+            var shard = _shards.Of(groupId);
+            var catalog = await _past.ReadCatalogAsync(momentMs, _catalog.Replica.Current, [], cancellationToken);
             var topics = catalog.State.TopicsById;
             var log = await _past.ShardAsync(shard.Index, cancellationToken);
             var state = (await log.ReadAsync(momentMs, shard.Replica.Current, 0, cancellationToken)).State;
@@ -105,7 +107,7 @@ public sealed class ClusterHistory
                     topics[item.Key.TopicId].Name,
                     item.Key.Partition,
                     item.Value.Offset,
-                    _cluster.Catalog.TopicsById.ContainsKey(item.Key.TopicId)))
+                    _catalog.State.TopicsById.ContainsKey(item.Key.TopicId)))
                 .OrderBy(static one => one.Topic, StringComparer.Ordinal)
                 .ThenBy(static one => one.Partition)
                 .ToArray();
@@ -129,22 +131,23 @@ public sealed class ClusterHistory
         CancellationToken cancellationToken)
     {
         ArgumentNullException.ThrowIfNull(onStep);
-        await _cluster.CatchUpCatalogAsync(_options.StoreTimeout);
-        if (FormatLevel.require(HistoryRules.Level, "Restoring a topic", _cluster.Catalog.Level)
+        await _catalog.CatchUpAsync(_options.StoreTimeout);
+        if (FormatLevel.require(HistoryRules.Level, "Restoring a topic", _catalog.State.Level)
             is { IsSome: true, Value: Refusal.FormatLevelTooLow low })
         {
             throw new RestoreException(low.reason);
         }
 
-        var deleted = _cluster.Catalog.History.DeletedTopics.FindLast(one => one.DeletedName == source);
+        var deleted = _catalog.State.History.DeletedTopics.FindLast(one => one.DeletedName == source);
         var atMs = momentMs ?? deleted?.DeletedAtMs ?? throw new RestoreException(
             $"no deleted topic has the name {source}. `tansu topic list --deleted` shows those that can come back.");
         return await ReadAsync(atMs, async () =>
         {
             onStep("reading the history");
-            var restore = momentMs is null
-                ? await TopicRestore.OfDeletedAsync(_cluster, _past, _options, deleted!, name, cancellationToken)
-                : await TopicRestore.OfMomentAsync(_cluster, _past, _options, (source, name, atMs), cancellationToken);
+            var topic = momentMs is null
+                ? await PastTopic.ReadDeletedAsync(_past, deleted!, _shards.Count, cancellationToken)
+                : await PastTopic.ReadAsync(_past, _catalog.Replica.Current, _shards, (source, atMs), cancellationToken);
+            var restore = new TopicRestore(topic, name, await _schemas.ReadAsync(), _catalog, _shards, _past, _options);
             await restore.ValidateAsync();
             if (submit is not null)
             {
@@ -158,32 +161,26 @@ public sealed class ClusterHistory
     /// <summary>Gives up restores whose brokers are gone.</summary>
     internal Task AbandonOverdueAsync() => AbandonAsync(HistoryRules.overdue(
         _options.TimeProvider.GetUtcNow().ToUnixTimeMilliseconds(),
-        (long)_options.MostHistory.TotalMilliseconds,
-        _cluster.Catalog.History));
+        (long)_options.Limits.Most.TotalMilliseconds,
+        _catalog.State.History));
 
     /// <summary>Gives up restores. The shards keep their partitions until the removals are finished.</summary>
     internal Task AbandonAsync(IEnumerable<TopicId> ids) => Task.WhenAll(
-        ids.Select(id => _cluster.SubmitAsync(CatalogCommand.NewAbandonRestore(id), _options.StoreTimeout)));
-
-    private static TimeSpan WantedOf(CatalogState catalog, IStore store, ClusterOptions options) =>
-        catalog.Level < HistoryRules.Level || store.Limits.Forgets ? TimeSpan.Zero
-        : catalog.History.KeptMs.TryGet(out var keptMs) ? TimeSpan.FromMilliseconds(keptMs)
-        : options.Disk is { Level: > RoomLevel.Ample } ? TimeSpan.Zero
-        : options.UsualHistory;
+        ids.Select(id => _catalog.SubmitAsync(CatalogCommand.NewAbandonRestore(id), _options.StoreTimeout)));
 
     /// <summary>
     /// Runs work that holds a past state. Each takes as much memory as a present one, so one runs at a time.
     /// </summary>
     private async Task<T> ReadAsync<T>(long momentMs, Func<Task<T>> work)
     {
-        await _cluster.CatchUpAsync(_options.StoreTimeout);
-        if (momentMs > _cluster.Shards.Max(static shard => shard.Replica.NowMs) + Cut.MostSkewMs)
+        await _catalog.CatchUpWithShardsAsync(_options.StoreTimeout);
+        if (momentMs > _shards.All.Max(static shard => shard.Replica.NowMs) + Cut.MostSkewMs)
         {
             throw new RestoreException($"{HistoryRules.momentText(momentMs)} lies in the future.");
         }
 
-        var budget = _cluster.StateBudget;
-        var needed = budget.Size + _cluster.Shards.Select(static shard => shard.Replica.Current.Size).MaxBy(BytesOf);
+        var budget = _options.StateBudget;
+        var needed = budget.Size + _shards.All.Select(static shard => shard.Replica.Current.Size).MaxBy(BytesOf);
         if (BytesOf(needed) > budget.CapacityBytes)
         {
             throw new RestoreException(
@@ -207,11 +204,11 @@ public sealed class ClusterHistory
 
     private async Task<long> FindOldestMsAsync(CancellationToken cancellationToken)
     {
-        await _cluster.CatchUpAsync(_options.StoreTimeout);
+        await _catalog.CatchUpWithShardsAsync(_options.StoreTimeout);
         var catalog = await _past.CatalogAsync(cancellationToken);
         var oldestMs = Math.Max(
-            _createdAtMs, (await catalog.FindOldestAsync(_cluster.CatalogLog, cancellationToken)).TimeMs);
-        foreach (var shard in _cluster.Shards)
+            _createdAtMs, (await catalog.FindOldestAsync(_catalog.Replica.Current, cancellationToken)).TimeMs);
+        foreach (var shard in _shards.All)
         {
             var (log, latest) = (await _past.ShardAsync(shard.Index, cancellationToken), shard.Replica.Current);
             var (_, timeMs) = await log.FindOldestAsync(latest, cancellationToken);

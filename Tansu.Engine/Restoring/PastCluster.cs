@@ -32,7 +32,7 @@ internal sealed class PastCluster(
         new(identity, (name, token) => store.OpenLogAsync(name, token).AsTask(), store.Blobs, patience);
 
     public Task<PastLog<CatalogState, CatalogEvent>> CatalogAsync(CancellationToken cancellationToken) => OpenAsync(
-        Cluster.CatalogName,
+        StoredLog.CatalogName,
         new CatalogDecider(Settings, identity.FormatLevel),
         new CatalogCodec(Settings),
         cancellationToken);

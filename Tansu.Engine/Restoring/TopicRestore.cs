@@ -36,9 +36,10 @@ internal sealed class TopicRestore
     /// <summary>A command has about this many index pages, or 64 times as many chunks and aborted ranges.</summary>
     private const int PagesAtOnce = 64;
 
-    private readonly Cluster _cluster;
+    private readonly CatalogLog _catalog;
+    private readonly ShardSet _present;
     private readonly PastCluster _past;
-    private readonly ClusterOptions _options;
+    private readonly HistoryOptions _options;
     private readonly Topic _source;
     private readonly Published<ShardState>[] _shards;
     private readonly TransactionEnds _ends;
@@ -50,18 +51,19 @@ internal sealed class TopicRestore
     /// <summary>Whether this broker has to commit to the table, because the format level stores no origins.</summary>
     private readonly bool _handsTableOver;
 
-    private TopicRestore(
-        Cluster cluster,
+    public TopicRestore(
+        PastTopic source,
+        string name,
+        RegistryState registry,
+        CatalogLog catalog,
+        ShardSet present,
         PastCluster past,
-        ClusterOptions options,
-        (Topic Topic, CatalogState Catalog, Published<ShardState>[] Shards, bool IsUndelete) source,
-        (string Name, long MomentMs) wanted,
-        RegistryState registry)
+        HistoryOptions options)
     {
-        (_cluster, _past, _options) = (cluster, past, options);
-        (_source, _, _shards, _isUndelete) = source;
+        (_catalog, _present, _past, _options) = (catalog, present, past, options);
+        (_source, _shards, _isUndelete) = (source.Topic, source.Shards, source.IsDeletion);
         _ends = Cut.ends(_shards.Select(static one => one.State));
-        var topic = Restoration.renamed(TopicId.NewTopicId(RandomGuid.Next()), wanted.Name, _source);
+        var topic = Restoration.renamed(TopicId.NewTopicId(RandomGuid.Next()), name, _source);
         var partitions = _shards.SelectMany(static one => one.State.Partitions)
             .ToDictionary(static item => item.Key.Partition, static item => item.Value);
         var ended = Array.ConvertAll(
@@ -73,14 +75,14 @@ internal sealed class TopicRestore
             [.. Enumerable.Range(0, topic.PartitionCount)
                 .Select(n => partitions.GetValueOrDefault(n)?.HighWatermark ?? 0)],
             Restoration.positions(topic, ended),
-            id => cluster.ShardOf(id).Replica.Current.State.Groups.GetValueOrDefault(id) ?? GroupModule.initial,
+            id => present.Of(id).Replica.Current.State.Groups.GetValueOrDefault(id) ?? GroupModule.initial,
             source.Catalog,
-            cluster.Catalog,
+            catalog.State,
             registry));
-        _handsTableOver = cluster.Catalog.Level < LakeRules.OriginsLevel && TableLake is not null;
+        _handsTableOver = catalog.State.Level < LakeRules.OriginsLevel && TableLake is not null;
         Plan = new TopicRestorePlan(
             TopicParts.topicAfter(_steps, topic),
-            wanted.MomentMs,
+            source.MomentMs,
             partitions.Values.Sum(static one => one.HighWatermark - one.LogStartOffset),
             partitions.Values.Sum(PartitionModule.sizeBytes),
             _shards.Sum(static one => PastRecords.BytesInEntries(one.State)),
@@ -98,66 +100,10 @@ internal sealed class TopicRestore
     /// <summary>The lake of the source's table, or empty; null unless the new topic goes on with that table.</summary>
     private string? TableLake => _steps.OfType<ReturnStep.ContinueTable>().SingleOrDefault()?.lakeUrl;
 
-    /// <summary>Reads the topic that had a name at a moment.</summary>
-    public static async Task<TopicRestore> OfMomentAsync(
-        Cluster cluster,
-        PastCluster past,
-        ClusterOptions options,
-        (string Source, string Name, long MomentMs) wanted,
-        CancellationToken cancellationToken)
-    {
-        var catalog = await past.ReadCatalogAsync(wanted.MomentMs, cluster.CatalogLog, [], cancellationToken);
-        var source = catalog.State.TopicsByName.GetValueOrDefault(wanted.Source) ?? throw new RestoreException(
-            $"there was no topic {wanted.Source} at {HistoryRules.momentText(wanted.MomentMs)}.");
-        var shards = await past.ReadShardsAsync(
-            wanted.MomentMs,
-            [.. cluster.Shards.Select(static shard => shard.Replica.Current)],
-            state => Restoration.only(source.Id, state),
-            cancellationToken);
-
-        // A quiet shard's state lasts from its last entry up to the moment.
-        var lasting = Array.ConvertAll(shards, one => one with { TimeMs = Math.Max(one.TimeMs, wanted.MomentMs) });
-        var registry = await cluster.Schemas.ReadAsync();
-        return new TopicRestore(
-            cluster, past, options, (source, catalog.State, lasting, false), (wanted.Name, wanted.MomentMs), registry);
-    }
-
-    /// <summary>Reads a deleted topic as each log had it last, so with every record that was acknowledged.</summary>
-    public static async Task<TopicRestore> OfDeletedAsync(
-        Cluster cluster,
-        PastCluster past,
-        ClusterOptions options,
-        DeletedTopic deleted,
-        string name,
-        CancellationToken cancellationToken)
-    {
-        var (id, atMs) = (deleted.DeletedId, deleted.DeletedAtMs);
-        var catalog = await (await past.CatalogAsync(cancellationToken)).ReadBeforeAsync(
-            atMs,
-            state => !state.History.DeletedTopics.Contains(deleted),
-            happened => happened is CatalogEvent.TopicDeleted { topicId: var one } && one.Equals(id),
-            cancellationToken);
-        var source = catalog.State.TopicsById.GetValueOrDefault(id) ?? throw PastCluster.Unreachable(atMs);
-        var shards = new Published<ShardState>[cluster.Shards.Count];
-        Array.Fill(shards, new Published<ShardState>(Shard.initial, 0, long.MaxValue));
-        foreach (var index in TopicRemoval.ShardsOf(past.Settings, [source]))
-        {
-            var read = await (await past.ShardAsync(index, cancellationToken)).ReadBeforeAsync(
-                atMs,
-                state => !state.RemovedTopics.ContainsKey(id),
-                happened => happened is ShardEvent.TopicRemoved { topicId: var one } && one.Equals(id),
-                cancellationToken);
-            shards[index] = read with { State = Restoration.only(id, read.State) };
-        }
-
-        var registry = await cluster.Schemas.ReadAsync();
-        return new TopicRestore(cluster, past, options, (source, catalog.State, shards, true), (name, atMs), registry);
-    }
-
     /// <summary>Checks that the objects still exist, and that the catalog takes the topic. Changes nothing.</summary>
     public async Task ValidateAsync()
     {
-        if (_cluster.Shards.Zip(_shards).Any(static pair => pair.Second.State.Partitions.Count > 0
+        if (_present.All.Zip(_shards).Any(static pair => pair.Second.State.Partitions.Count > 0
             && pair.First.Replica.Current.State.ObjectsCollectedBeforeMs > pair.Second.TimeMs))
         {
             throw PastCluster.Unreachable(Plan.MomentMs);
@@ -185,7 +131,7 @@ internal sealed class TopicRestore
         await BeginAsync(validateOnly: false);
         try
         {
-            foreach (var shard in _cluster.Shards.Take(_shards.Length))
+            foreach (var shard in _present.All.Take(_shards.Length))
             {
                 onStep($"restoring shard {shard.Index + 1} of {_shards.Length}");
                 await RestoreAsync(shard, blobs, cancellationToken);
@@ -194,7 +140,7 @@ internal sealed class TopicRestore
             onStep("restoring the offsets of groups");
             foreach (var some in Positions.Chunk(PagesAtOnce))
             {
-                await Task.WhenAll(some.Select(positions => _cluster.ShardOf(positions.PositionsOf).Replica.SubmitAsync(
+                await Task.WhenAll(some.Select(positions => _present.Of(positions.PositionsOf).Replica.SubmitAsync(
                     ShardCommand.NewRestorePositions(positions), Payload.None, _options.StoreTimeout)));
             }
 
@@ -211,7 +157,7 @@ internal sealed class TopicRestore
         catch
         {
             // Housekeeping drops the partitions. It also gives the restore up if this write fails.
-            await _cluster.SubmitAsync(
+            await _catalog.SubmitAsync(
                 CatalogCommand.NewAbandonRestore(Plan.Topic.Id), _options.StoreTimeout).Settled();
             throw;
         }
@@ -242,7 +188,7 @@ internal sealed class TopicRestore
     {
         try
         {
-            await TableJob.HandOverAsync(_options, Plan.Topic, Origins, cancellationToken);
+            await TableJob.HandOverAsync(_options.Lake!, _options.TimeProvider, Plan.Topic, Origins, cancellationToken);
         }
         catch (LakeException failure)
         {
@@ -254,7 +200,7 @@ internal sealed class TopicRestore
     {
         var source = $"from {_source.Name} as of {HistoryRules.momentText(Plan.MomentMs)}";
         var command = CatalogCommand.NewBeginRestore(Plan.Topic, source, validateOnly);
-        Require(await _cluster.SubmitAsync(command, _options.StoreTimeout));
+        Require(await _catalog.SubmitAsync(command, _options.StoreTimeout));
     }
 
     /// <summary>Gives a shard its partitions.</summary>

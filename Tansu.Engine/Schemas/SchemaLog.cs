@@ -1,6 +1,6 @@
 using Tansu.Adapters.Stores;
 using Tansu.Domain.Schemas;
-using Tansu.Engine.Checking;
+using Tansu.Engine.Guards;
 using Tansu.Engine.Nodes;
 using Tansu.Log;
 
@@ -35,7 +35,7 @@ internal sealed class SchemaLog : ICommitObserver<RegistryEvent>, IAsyncDisposab
     /// <exception cref="StoreUnavailableException">The store cannot be reached now.</exception>
     public static async Task<SchemaLog> OpenAsync(
         IStore store,
-        ClusterOptions options,
+        CommonOptions options,
         ReplicaOptions replicaOptions,
         long cacheBytes,
         bool isCopy,

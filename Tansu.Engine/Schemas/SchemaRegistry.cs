@@ -32,8 +32,9 @@ public sealed class SchemaRegistry : IAsyncDisposable
 
     private static readonly Published<RegistryState> Empty = new(Registry.initial, 0, 0);
 
-    private readonly Cluster _cluster;
-    private readonly ClusterOptions _options;
+    private readonly CatalogLog _catalog;
+    private readonly TimeSpan _maxAge;
+    private readonly CommonOptions _options;
     private readonly Func<CancellationToken, Task<SchemaLog>> _openAsync;
     private readonly SchemaCache<(Guid Guid, long Entry, string Context, int Id), RegisteredSchema> _parsed;
     private readonly CancellationTokenSource _stopping = new();
@@ -44,15 +45,18 @@ public sealed class SchemaRegistry : IAsyncDisposable
     private Task<SchemaLog>? _opening;
     private volatile SchemaLog? _log;
 
-    internal SchemaRegistry(Cluster cluster, IStore store, ClusterOptions options, ReplicaOptions replicaOptions)
-    {
-        var cacheBytes = Math.Min(32 * 1024 * 1024, options.StateBytes / 12);
-        (_cluster, _options, _parsed) = (cluster, options, new(cacheBytes));
-        _openAsync = token => SchemaLog.OpenAsync(store, options, replicaOptions, cacheBytes, cluster.IsCopy, token);
-    }
+    internal SchemaRegistry(
+        CatalogLog catalog,
+        Func<CancellationToken, Task<SchemaLog>> openAsync,
+        WorkBudget work,
+        long cacheBytes,
+        TimeSpan maxAge,
+        CommonOptions options) =>
+        (_catalog, _openAsync, Work, _parsed, _maxAge, _options) =
+            (catalog, openAsync, work, new(cacheBytes), maxAge, options);
 
-    /// <inheritdoc cref="Cluster.Work"/>
-    public WorkBudget Work => _cluster.Work;
+    /// <summary>The memory for parsing schemas and records.</summary>
+    public WorkBudget Work { get; }
 
     /// <summary>Adds schemas to this registry, and compares others with those that it has.</summary>
     public SchemaRegistrar Registrar => field ??= new(this, _options.TimeProvider, _options.StoreTimeout);
@@ -64,8 +68,8 @@ public sealed class SchemaRegistry : IAsyncDisposable
     public async ValueTask<RegistryState> ReadAsync() => (await ReadEndAsync()).State;
 
     /// <summary>
-    /// Gets a state that is at most <see cref="Cluster.MaxCatalogAge"/> old, or the known one while the store is away.
-    /// Mostly completes at once.
+    /// Gets a state that is at most <see cref="StoreLimits.MaxCatalogAge"/> old, or the known one while the store is
+    /// away. Mostly completes at once.
     /// </summary>
     public async ValueTask<RegistryState> RecentAsync()
     {
@@ -74,7 +78,7 @@ public sealed class SchemaRegistry : IAsyncDisposable
             return await ReadAsync();
         }
 
-        await log.NotOlderThanAsync(_cluster.MaxCatalogAge);
+        await log.NotOlderThanAsync(_maxAge);
         return log.Replica.Current.State;
     }
 
@@ -140,17 +144,17 @@ public sealed class SchemaRegistry : IAsyncDisposable
     public async Task<RegistryReply> SubmitAsync(RegistryCommand command, Func<AuditedChange[], Task>? auditAsync = null)
     {
         Workspace.BeginChange();
-        if (!_cluster.Catalog.HasSchemaLog)
+        if (!_catalog.State.HasSchemaLog)
         {
-            await _cluster.CatchUpCatalogAsync(_options.StoreTimeout);
-            if (Catalog.addSchemaLog(_cluster.Catalog) is { IsError: true, ErrorValue: Refusal.FormatLevelTooLow low })
+            await _catalog.CatchUpAsync(_options.StoreTimeout);
+            if (Catalog.addSchemaLog(_catalog.State) is { IsError: true, ErrorValue: Refusal.FormatLevelTooLow low })
             {
                 throw new RegistryException(RegistryError.NotPermitted, low.reason);
             }
 
             // Create the log first: a check that only reads must find each log that the catalog names.
             await OpenAsync();
-            await _cluster.SubmitAsync(CatalogCommand.AddSchemaLog, _options.StoreTimeout);
+            await _catalog.SubmitAsync(CatalogCommand.AddSchemaLog, _options.StoreTimeout);
         }
 
         var reply = await (await OpenAsync()).Replica.SubmitAsync(command, Payload.None, _options.StoreTimeout);
@@ -206,10 +210,10 @@ public sealed class SchemaRegistry : IAsyncDisposable
 
     internal async ValueTask<Published<RegistryState>> ReadEndAsync()
     {
-        if (!_cluster.Catalog.HasSchemaLog)
+        if (!_catalog.State.HasSchemaLog)
         {
-            await _cluster.CatchUpCatalogAsync(_options.StoreTimeout);
-            if (!_cluster.Catalog.HasSchemaLog)
+            await _catalog.CatchUpAsync(_options.StoreTimeout);
+            if (!_catalog.State.HasSchemaLog)
             {
                 return Empty;
             }

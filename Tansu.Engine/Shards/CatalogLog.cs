@@ -1,36 +1,89 @@
 using Tansu.Adapters.Stores;
 using Tansu.Domain;
+using Tansu.Engine.Guards;
 using Tansu.Log;
 
 namespace Tansu.Engine;
 
+using CatalogReplica = Replica<CatalogState, CatalogCommand, CatalogEvent, CatalogReply>;
+
 /// <summary>
-/// Brings the shards to the catalog's format level and retention epoch. The catalog's event is the decision, so any
-/// broker can do the rest after a crash. The event in each shard keeps older brokers, or older plans, out of its log.
+/// The catalog as this broker sees it. Brings the shards in line with it: with its level, its retention epoch and its
+/// deleted topics. The catalog's event is the decision, so any broker can do the rest after a crash. Safe to use from
+/// any thread. Each asynchronous call throws <see cref="TimeoutException"/> if the store does not answer in time.
 /// </summary>
-public static class ClusterUpgrade
+internal sealed class CatalogLog(CatalogReplica replica, LogGuard? guard, ShardSet shards)
 {
-    /// <summary>Raises the level of each shard that is below the catalog's. Writes nothing if none is.</summary>
-    /// <exception cref="TimeoutException">The store did not answer in time.</exception>
-    public static Task FinishUpgradeAsync(this Cluster cluster, TimeSpan timeout)
+    public CatalogReplica Replica => replica;
+
+    /// <summary>Marks the log; null for a store without marks.</summary>
+    public LogGuard? Guard => guard;
+
+    /// <summary>The newest committed state whose shards this broker has opened.</summary>
+    public CatalogState State => shards.Catalog!;
+
+    /// <summary>The newest entry that this broker knows.</summary>
+    public long EntryNumber => replica.Current.EntryNumber;
+
+    /// <summary>
+    /// Submits a command. After a change that keeps more, all shards refuse earlier plans to destroy when this returns.
+    /// </summary>
+    public async Task<CatalogReply> SubmitAsync(CatalogCommand command, TimeSpan timeout)
     {
-        ArgumentNullException.ThrowIfNull(cluster);
-        var level = cluster.Catalog.Level;
-        return Task.WhenAll(cluster.Shards
-            .Where(shard => shard.Replica.Current.State.Level < level)
-            .Select(async shard => await shard.Replica.SubmitAsync(ShardCommand.NewRaiseShardLevel(level), Payload.None, timeout)));
+        var reply = await replica.SubmitAsync(command, Payload.None, timeout);
+        await shards.KeepUpAsync(timeout);
+        await (Protection.awaitsShards(command) ? SpreadEpochAsync(shards.All, timeout) : Task.CompletedTask);
+        return reply;
     }
 
-    /// <summary>Raises the retention epoch of those of the shards that are below the catalog's.</summary>
-    /// <exception cref="TimeoutException">The store did not answer in time, or has no room.</exception>
-    internal static async Task SpreadEpochAsync(
-        this Cluster cluster, IEnumerable<ClusterShard> shards, TimeSpan timeout)
+    /// <summary>Submits a command about tables, unless the known state says that it changes nothing.</summary>
+    public Task SubmitIfNewAsync(LakeCommand command, TimeSpan timeout) => LakeRules.decide(State, command).Length > 0
+        ? SubmitAsync(CatalogCommand.NewAlterLake(command), timeout)
+        : Task.CompletedTask;
+
+    /// <summary>Reads other brokers' entries.</summary>
+    public Task CatchUpAsync(TimeSpan timeout) => RefreshAsync(TimeSpan.Zero, timeout);
+
+    /// <summary>Reads other brokers' entries in the catalog, and then in every shard.</summary>
+    public async Task CatchUpWithShardsAsync(TimeSpan timeout)
     {
-        var epoch = cluster.Catalog.RetentionEpoch;
+        await CatchUpAsync(timeout);
+        await Task.WhenAll(shards.Select(shard => shard.CatchUpAsync(timeout)));
+    }
+
+    /// <summary>Learns an end of the log that is at most this old.</summary>
+    public async Task RefreshAsync(TimeSpan maxAge, TimeSpan timeout)
+    {
+        await replica.RefreshAsync(maxAge, timeout);
+        await shards.KeepUpAsync(timeout);
+    }
+
+    /// <summary>Drops topics that have just been deleted from their shards.</summary>
+    public Task RemoveAsync(Topic[] topics, TimeSpan timeout) => TopicRemoval.FinishAsync(
+        replica, TopicRemoval.ShardsOf(shards.Settings, topics).Select(index => shards[index]), topics, timeout);
+
+    /// <summary>Drops the topics that are still being removed from all shards: their spreads are not known.</summary>
+    public Task FinishRemovalsAsync(TimeSpan timeout) =>
+        TopicRemoval.FinishAsync(replica, shards, State.TopicsBeingRemoved.Values, timeout);
+
+    /// <summary>Raises the level of each shard that is below the catalog's, which keeps older brokers out.</summary>
+    public Task FinishUpgradeAsync(TimeSpan timeout)
+    {
+        var level = State.Level;
+        var command = ShardCommand.NewRaiseShardLevel(level);
+        return Task.WhenAll(shards
+            .Where(shard => shard.Current.State.Level < level)
+            .Select(async shard => await shard.SubmitAsync(command, Payload.None, timeout)));
+    }
+
+    /// <summary>Raises the retention epoch of those shards that are behind, which keeps older plans out.</summary>
+    public async Task SpreadEpochAsync(IEnumerable<ClusterShard> among, TimeSpan timeout)
+    {
+        var epoch = State.RetentionEpoch;
         var command = ShardCommand.NewRaiseShardEpoch(epoch);
         try
         {
-            await Task.WhenAll(shards
+            await Task.WhenAll(among
                 .Where(shard => shard.Replica.Current.State.RetentionEpoch < epoch)
                 .Select(async shard => await shard.Replica.SubmitAsync(command, Payload.None, timeout)));
         }

@@ -1,8 +1,7 @@
-using System.Globalization;
 using Tansu.Domain;
-using Tansu.Engine.Checking;
 using Tansu.Engine.Compaction;
 using Tansu.Engine.Groups;
+using Tansu.Engine.Guards;
 using Tansu.Engine.Reading;
 using Tansu.Log;
 
@@ -25,11 +24,7 @@ public sealed record ClusterShard(
 {
     /// <summary>The name of a shard's log.</summary>
     /// <param name="index">The shard's number.</param>
-    public static string LogName(int index) => $"shard-{index}";
-
-    /// <summary>The number of the shard whose log has this name.</summary>
-    /// <param name="logName">A result of <see cref="LogName"/>.</param>
-    internal static int IndexOf(string logName) => int.Parse(logName.AsSpan("shard-".Length), CultureInfo.InvariantCulture);
+    public static string LogName(int index) => $"{ShardNames.Prefix}{index}";
 
     /// <summary>The records of <c>__consumer_offsets</c> about the shard's groups.</summary>
     public required GroupRecords GroupRecords { get; init; }

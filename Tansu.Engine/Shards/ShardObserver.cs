@@ -1,7 +1,8 @@
 using Tansu.Domain;
-using Tansu.Engine.Checking;
 using Tansu.Engine.Compaction;
 using Tansu.Engine.Groups;
+using Tansu.Engine.Guards;
+using Tansu.Engine.Reading;
 using Tansu.Log;
 
 namespace Tansu.Engine;
@@ -25,9 +26,6 @@ internal sealed class ShardObserver(RecordsReader reader, PartitionWaiters waite
 
     /// <summary>Marks the shard's log; null until the shard is open, and for a store without marks.</summary>
     public LogGuard? Guard { get; set; }
-
-    /// <summary>Knows the objects that forks and restores need; null until the cluster is open.</summary>
-    public Restoring.HoldKeeper? Holds { get; set; }
 
     public void OnAppending(long entryNumber, IReadOnlyList<ShardEvent> events, IReadOnlyList<WrittenPayload> written)
     {

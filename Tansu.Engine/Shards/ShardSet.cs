@@ -17,7 +17,7 @@ using ShardReplica = Replica<ShardState, ShardCommand, ShardEvent, ShardReply>;
 /// <param name="options">The clock, and the receivers of notices.</param>
 /// <param name="openAsync">Opens the shard of a number, in a cluster with the given number of shards.</param>
 internal sealed class ShardSet(
-    CatalogSettings settings, ClusterOptions options, Func<int, int, CancellationToken, Task<ClusterShard>> openAsync)
+    CatalogSettings settings, CommonOptions options, Func<int, int, CancellationToken, Task<ClusterShard>> openAsync)
     : ICommitObserver<CatalogEvent>, IReadOnlyList<ShardReplica>, IDisposable
 {
     private static readonly TimeSpan PauseAfterFailure = TimeSpan.FromSeconds(1);
@@ -43,9 +43,24 @@ internal sealed class ShardSet(
     /// <summary>Whether this broker has a data store. Without one it must end when the catalog names one.</summary>
     public required bool HasDataStore { get; init; }
 
+    public CatalogSettings Settings => settings;
+
     public int Count => _shards.Length;
 
     public ShardReplica this[int index] => _shards[index].Replica;
+
+    /// <summary>The shard of a partition.</summary>
+    public ClusterShard Of(Topic topic, int partition) => _shards[Domain.Catalog.shardOf(settings, topic, partition)];
+
+    /// <summary>The shard of a group or a transactional id: one of those that the cluster was created with.</summary>
+    public ClusterShard Of(string key) => _shards[Placement.shardOfKey(settings.ShardCount, key)];
+
+    /// <summary>The shards of a topic's partitions, each once.</summary>
+    public IEnumerable<ClusterShard> Of(Topic topic) =>
+        Enumerable.Range(0, topic.PartitionCount).Select(index => Of(topic, index)).DistinctBy(static one => one.Index);
+
+    /// <summary>A partition in the newest committed state of its shard.</summary>
+    public Partition PartitionOf(Topic topic, int index) => Of(topic, index).Partition(new(topic.Id, index));
 
     /// <summary>Opens the first shards while the catalog is opened, and then the added ones.</summary>
     public async Task StartAsync(Task<CatalogReplica> opening, CancellationToken cancellationToken)
@@ -205,5 +220,5 @@ internal sealed class ShardSet(
     }
 
     private async Task WatchAsync(ClusterShard shard) =>
-        _completion.TrySetFromTask(await Task.WhenAny(shard.Replica.Completion, shard.Groups.Completion));
+        _completion.TrySetFromTask(await Task.WhenAny(shard.Replica.Completion));
 }

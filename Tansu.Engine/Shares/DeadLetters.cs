@@ -10,7 +10,8 @@ using Tansu.Log;
 namespace Tansu.Engine.Shares;
 
 /// <summary>Writes a record to a share group's dead-letter topic for each record that it gives up (KIP-1191).</summary>
-internal sealed class DeadLetters(Cluster cluster, ClusterOptions options)
+internal sealed class DeadLetters(
+    CatalogLog catalog, ShardSet shards, Func<string, ShareSettings> settingsOf, WorkBudget work, CommonOptions options)
 {
     /// <summary>
     /// The beginning of the name of every dead-letter topic (<c>errors.deadletterqueue.topic.name.prefix</c>).
@@ -40,15 +41,15 @@ internal sealed class DeadLetters(Cluster cluster, ClusterOptions options)
     /// <exception cref="StoreUnavailableException">The store cannot be used now.</exception>
     public async Task BuryAsync(string groupId, TopicPartition key, IEnumerable<DeadLetter> letters)
     {
-        var settings = cluster.Shares.SettingsOf(groupId);
-        if (settings.DeadLetterTopic.Length == 0 || !cluster.Catalog.TopicsById.TryGetValue(key.TopicId, out var source))
+        var settings = settingsOf(groupId);
+        if (settings.DeadLetterTopic.Length == 0 || !catalog.State.TopicsById.TryGetValue(key.TopicId, out var source))
         {
             return;
         }
 
         if (FindTarget(settings.DeadLetterTopic) is null)
         {
-            await cluster.CatchUpCatalogAsync(options.StoreTimeout);
+            await catalog.CatchUpAsync(options.StoreTimeout);
         }
 
         if (FindTarget(settings.DeadLetterTopic) is not { } target)
@@ -67,7 +68,7 @@ internal sealed class DeadLetters(Cluster cluster, ClusterOptions options)
         while (left.Count > 0)
         {
             // The work may run twice, so it takes no letter from the queue.
-            (var ended, next) = await cluster.Work.RunAsync(WriteBatchAsync, CancellationToken.None);
+            (var ended, next) = await work.RunAsync(WriteBatchAsync, CancellationToken.None);
             for (; ended > 0; ended--)
             {
                 left.Dequeue();
@@ -78,8 +79,7 @@ internal sealed class DeadLetters(Cluster cluster, ClusterOptions options)
         async ValueTask<(int Ended, long Next)> WriteBatchAsync()
         {
             var batch = new RecordBatchBuilder { LogAppendTimeMs = appendTimeMs };
-            using var originals = new Originals(
-                cluster.ShardOf(source, key.Partition), key, options.StoreTimeout, cluster.Work);
+            using var originals = new Originals(shards.Of(source, key.Partition), key, options.StoreTimeout, work);
             var ended = 0;
             foreach (var letter in left)
             {
@@ -128,12 +128,12 @@ internal sealed class DeadLetters(Cluster cluster, ClusterOptions options)
     /// </summary>
     private Topic? FindTarget(string name) =>
         name.StartsWith(Prefix, StringComparison.Ordinal)
-        && cluster.Catalog.TopicsByName.TryGetValue(name, out var topic)
+        && catalog.State.TopicsByName.TryGetValue(name, out var topic)
         && Config(topic, "errors.deadletterqueue.group.enable") == "true"
             ? topic
             : null;
 
-    private string Config(Topic topic, string name) => TopicConfig.effective(name, Catalog.configsOf(cluster.Catalog, topic));
+    private string Config(Topic topic, string name) => TopicConfig.effective(name, Catalog.configsOf(catalog.State, topic));
 
     private async Task AppendAsync(Topic target, int sourcePartition, RecordBatchBuilder batch, long nowMs)
     {
@@ -141,7 +141,7 @@ internal sealed class DeadLetters(Cluster cluster, ClusterOptions options)
         var appended = new BatchToAppend(
             new TopicPartition(target.Id, index), bytes.Length, batch.RecordCount - 1, nowMs,
             Absent.ProducerId, Absent.ProducerEpoch, Absent.Sequence, transaction: 0, bumpsEpoch: false);
-        await cluster.ShardOf(target, index).Replica.SubmitAsync(
+        await shards.Of(target, index).Replica.SubmitAsync(
             ShardCommand.NewAppendBatches([appended]), new Payload([bytes]), options.StoreTimeout);
     }
 

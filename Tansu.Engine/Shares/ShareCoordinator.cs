@@ -1,5 +1,4 @@
 using System.Runtime.CompilerServices;
-using Tansu.Adapters.Threads;
 using Tansu.Domain;
 using Tansu.Log;
 
@@ -67,22 +66,6 @@ public sealed class ShareCoordinator
 
         return await _table.AskAsync(WithEnd(ask));
     }
-
-    /// <summary>Makes the coordinator of a cluster that is being opened.</summary>
-    internal static ShareCoordinator Of(Cluster cluster, ClusterOptions options, bool isShared) => new(options.Tuning.Shares(new ShareOptions
-    {
-        HolderId = cluster.Peers?.Self.Id ?? RandomGuid.Next(),
-        Peers = cluster.Peers,
-        NodeId = cluster.Self.Id,
-        ReplicaOf = groupId => cluster.ShardOf(groupId).Replica,
-        SettingsOf = groupId => ShareSettingsModule.ofGroup(options.GroupDefaults, cluster.Catalog.GroupConfigs, groupId),
-        IsShared = isShared,
-        IsLive = nodeId => cluster.Nodes.Contains(nodeId),
-        Wake = cluster.Waiters.Wake,
-        BuryAsync = new DeadLetters(cluster, options).BuryAsync,
-        LockBytes = options.StateBytes / 24,
-        TimeProvider = options.TimeProvider,
-    }));
 
     /// <summary>Does what is due after a test has moved the clock's date by this time.</summary>
     internal Task SkipTimeAsync(TimeSpan time) => _table.SkipTimeAsync(time);

@@ -1,5 +1,6 @@
 using Tansu.Adapters.Stores;
 using Tansu.Domain;
+using Tansu.Engine.Background;
 using Tansu.Log;
 
 namespace Tansu.Engine.Transactions;
@@ -14,7 +15,7 @@ using ShardReplica = Replica<ShardState, ShardCommand, ShardEvent, ShardReply>;
 /// Never asks for the thread pool by name, so that a simulation can run coordinators on a scheduler of its own, as in
 /// <see cref="Replica{TState,TCommand,TEvent,TReply}"/>.
 /// </remarks>
-public sealed class TransactionCoordinator : IAsyncDisposable
+public sealed class TransactionCoordinator
 {
     /// <summary>
     /// A request gives up after this many attempts, if other requests keep changing the same transactional id.
@@ -26,7 +27,7 @@ public sealed class TransactionCoordinator : IAsyncDisposable
     private readonly TransactionCoordinatorOptions _options;
     private readonly TransactionWatch _watch;
 
-    /// <summary>Starts to coordinate transactions.</summary>
+    /// <summary>Makes a coordinator. No transaction times out until its job runs.</summary>
     /// <param name="shards">The replicas of all shards, by number. The list grows when shards are added.</param>
     /// <param name="nextProducerId">Returns an unused producer id.</param>
     /// <param name="options">Clock and time limits.</param>
@@ -42,6 +43,9 @@ public sealed class TransactionCoordinator : IAsyncDisposable
         _options = options;
         _watch = new TransactionWatch(this, shards, options);
     }
+
+    /// <inheritdoc cref="TransactionWatch"/>
+    internal Job Job => _watch.Job;
 
     /// <summary>Number of the shard that has a transactional id or a group.</summary>
     public int ShardOf(string key) => Placement.shardOfKey(_options.FirstShards ?? _shards.Count, key);
@@ -243,12 +247,6 @@ public sealed class TransactionCoordinator : IAsyncDisposable
         await AskAsync(transactionalId, TransactionCommand.NewCompleteTransaction(transaction.Number), timeout);
     }
 
-    /// <summary>Stops coordinating transactions.</summary>
-    public void Stop() => _watch.Stop();
-
-    /// <inheritdoc/>
-    public ValueTask DisposeAsync() => _watch.DisposeAsync();
-
     /// <summary>
     /// Aborts this transaction, and no other, because it was open for too long. Reports that to the operator.
     /// </summary>
@@ -269,7 +267,7 @@ public sealed class TransactionCoordinator : IAsyncDisposable
     /// Runs one search for transactions to end. Otherwise one runs every
     /// <see cref="TransactionCoordinatorOptions.LookInterval"/>.
     /// </summary>
-    internal Task LookAsync() => _watch.LookAsync();
+    internal Task LookAsync() => _watch.LookAsync(CancellationToken.None);
 
     /// <inheritdoc cref="TransactionWatch.SkipTimeAsync"/>
     internal Task SkipTimeAsync(TimeSpan time) => _watch.SkipTimeAsync(time);

@@ -1,8 +1,8 @@
 using System.Collections.Immutable;
 using System.Runtime.ExceptionServices;
 using Tansu.Adapters.Stores;
-using Tansu.Adapters.Threads;
 using Tansu.Domain;
+using Tansu.Engine.Background;
 using Tansu.Log;
 
 namespace Tansu.Engine.Transactions;
@@ -11,15 +11,13 @@ namespace Tansu.Engine.Transactions;
 /// Aborts transactions that were open for too long, and finishes decided ones that another broker has left. Searches in
 /// memory, and uses the store only if there is something to do.
 /// </summary>
-internal sealed class TransactionWatch : IAsyncDisposable
+internal sealed class TransactionWatch
 {
     private readonly TransactionCoordinator _coordinator;
     private readonly IReadOnlyList<Replica<ShardState, ShardCommand, ShardEvent, ShardReply>> _shards;
     private readonly TransactionCoordinatorOptions _options;
-    private readonly CancellationTokenSource _stopping = new();
-    private readonly Task _loop;
 
-    /// <summary>Keeps the loop's search apart from that of <see cref="SkipTimeAsync"/>.</summary>
+    /// <summary>Keeps the job's search apart from that of <see cref="SkipTimeAsync"/>.</summary>
     private readonly Lock _searching = new();
 
     /// <summary>For each shard, its transactions as last searched; null if one of them has to end.</summary>
@@ -53,21 +51,33 @@ internal sealed class TransactionWatch : IAsyncDisposable
         _coordinator = coordinator;
         _shards = shards;
         _options = options;
-        _loop = RunAsync();
+        var pause = Pause.Of(options.LookInterval);
+        Job = new Job("transactions", async stopping =>
+        {
+            await LookAsync(stopping);
+            return pause;
+        })
+        {
+            FirstPause = pause,
+
+            // A replica has stopped for the same reason.
+            IsFatal = static failure => failure is StoreRefusedException,
+            OnFailure = (failure, isRepeated) =>
+            {
+                if (!isRepeated)
+                {
+                    options.OnNotice?.Invoke($"ending transactions goes on later: {Failures.Describe(failure)}");
+                }
+
+                return pause;
+            },
+        };
     }
 
-    /// <summary>Begins nothing more. Running commands end when the replicas stop.</summary>
-    public void Stop() => _stopping.Cancel();
-
-    public async ValueTask DisposeAsync()
-    {
-        Stop();
-        await _loop;
-        _stopping.Dispose();
-    }
+    public Job Job { get; }
 
     /// <summary>Searches all shards once, and ends what has to end.</summary>
-    public async Task LookAsync()
+    public async Task LookAsync(CancellationToken stopping)
     {
         if (_options.IsShared)
         {
@@ -85,7 +95,7 @@ internal sealed class TransactionWatch : IAsyncDisposable
             .OrderByDescending(static item => item.Overdue)
             .ThenBy(static item => item.Key, StringComparer.Ordinal))
         {
-            if (_stopping.IsCancellationRequested)
+            if (stopping.IsCancellationRequested)
             {
                 return;
             }
@@ -115,7 +125,7 @@ internal sealed class TransactionWatch : IAsyncDisposable
             _skippedTicks += (long)(time.TotalSeconds * _options.TimeProvider.TimestampFrequency);
         }
 
-        return LookAsync();
+        return LookAsync(CancellationToken.None);
     }
 
     private (long Now, Dictionary<string, Seen> Seen) Search()
@@ -131,37 +141,6 @@ internal sealed class TransactionWatch : IAsyncDisposable
 
             _seen = seen;
             return (now, seen);
-        }
-    }
-
-    private async Task RunAsync()
-    {
-        string? told = null;
-        while (!_stopping.IsCancellationRequested)
-        {
-            await Task.Delay(_options.LookInterval, _options.TimeProvider, _stopping.Token).Settled();
-            try
-            {
-                await LookAsync();
-                told = null;
-            }
-            catch (StoreRefusedException)
-            {
-                // The replica's loop has ended for the same reason, and ends the broker.
-                return;
-            }
-#pragma warning disable CA1031 // Try again after any failure, or transactions would stay open.
-            catch (Exception failure)
-#pragma warning restore CA1031
-            {
-                var text = $"ending transactions goes on later: {Failures.Describe(failure)}";
-                if (text != told)
-                {
-                    // Report each failure once, not every second.
-                    told = text;
-                    _options.OnNotice?.Invoke(text);
-                }
-            }
         }
     }
 

@@ -7,9 +7,7 @@ using Tansu.Adapters.Stores;
 using Tansu.CommandLine;
 using Tansu.Domain;
 using Tansu.Engine;
-using Tansu.Engine.Checking;
 using Tansu.Engine.Groups;
-using Tansu.Engine.Reading;
 using Tansu.Host.Access;
 using Tansu.Host.Configs;
 using Tansu.Host.Fetching;
@@ -238,7 +236,7 @@ internal sealed class Broker(Cluster cluster, BrokerSettings settings, ILogger l
             using var givingUp = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
             var opening = Cluster.OpenAsync(stores, clusterOptions with { Links = links }, givingUp.Token);
             var verifying = store.Limits.NeedsVerification ? StoreVerifier.CheckAsync(store, patience, givingUp.Token) : Task.CompletedTask;
-            var meeting = RegionCheck.PassAsync(store, clusterOptions, opening, givingUp.Token);
+            var meeting = Cluster.CheckRegionsAsync(store, clusterOptions, opening, givingUp.Token);
             try
             {
                 // The first failure ends the start: the other task may go on for minutes if the store is unwell.

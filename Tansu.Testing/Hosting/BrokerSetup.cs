@@ -2,6 +2,7 @@ using Serilog;
 using Serilog.Events;
 using Tansu.Adapters.Stores;
 using Tansu.CommandLine;
+using Tansu.Engine.Copies;
 using Tansu.Engine.Restoring;
 using Tansu.Host;
 

@@ -3,6 +3,7 @@ using System.Text.Json;
 using Tansu.Adapters.Stores;
 using Tansu.CommandLine;
 using Tansu.Engine.Checking;
+using Tansu.Engine.Copies;
 using Tansu.Engine.Restoring;
 using Tansu.Tool.Terminal;
 using static Tansu.Tool.Terminal.HistoryText;

@@ -7,7 +7,7 @@ using Tansu.Adapters.Stores;
 using Tansu.Codec.Records;
 using Tansu.Domain;
 using Tansu.Engine;
-using Tansu.Engine.Restoring;
+using Tansu.Engine.Copies;
 using Tansu.Log;
 
 namespace Tansu.Benchmarks;

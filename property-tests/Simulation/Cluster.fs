@@ -5,6 +5,7 @@ open System
 open System.Collections.Generic
 open System.Threading
 open System.Threading.Tasks
+open Tansu.Engine.Background
 open Tansu.Engine.Compaction
 open Tansu.Engine.Groups
 open Tansu.Adapters.Links
@@ -201,10 +202,10 @@ type Broker(number: int, cluster: World) =
         }
 
     /// Reports a violation if the group coordinator ends, which it must never do.
-    member private this.WatchGroups(groups: GroupCoordinator) =
+    member private this.WatchGroups(runner: JobRunner) =
         task {
             try
-                do! groups.Completion
+                do! runner.Completion
             with failure ->
                 cluster.Judge.Violation $"groups of {this.Name} ended: {failure.GetType().Name}: {failure.Message}"
         }
@@ -323,7 +324,7 @@ type Broker(number: int, cluster: World) =
             let cache = RecordCache(2000L, Ahead = ReadAheadBuffer(3000L, itsProcess.Time))
             RecordsReader(index, log, blobs, cache, settings.ReadAheadBytes)
 
-        let shardObserver = ShardObserver(reader, PartitionWaiters())
+        let shardObserver = Tansu.Engine.ShardObserver(reader, PartitionWaiters())
         let inner = shardObserver :> ICommitObserver<ShardEvent>
         let opened: BrokerShard ref = ref null
 
@@ -394,6 +395,8 @@ type Broker(number: int, cluster: World) =
                     )
 
                 shardObserver.Groups <- groups
+                let runner = new JobRunner(Tansu.Engine.CommonOptions(TimeProvider = itsProcess.Time))
+                runner.Start(Stage.Coordination, ReadOnlySpan [| groups.Job |])
 
                 // Controls are there to show that the checks notice a fault, which needs no erasures.
                 let erasePeriod =
@@ -446,7 +449,7 @@ type Broker(number: int, cluster: World) =
 
                 shardObserver.Compactor <- compactor
                 opened.Value <- BrokerShard(replica, reader, groups, compactor, Blobs = blobs)
-                this.WatchGroups groups |> ignore
+                this.WatchGroups runner |> ignore
 
                 if settings.Follows then
                     replica.Follow() |> ignore
@@ -531,7 +534,7 @@ type Broker(number: int, cluster: World) =
                 let leaders = Placement.leaders settings.Shards [| 1 .. settings.Brokers |]
 
                 let coordinator =
-                    new TransactionCoordinator(
+                    TransactionCoordinator(
                         shards,
                         (fun timeout -> this.NextProducerId timeout |> ValueTask<int64>),
                         TransactionCoordinatorOptions(
@@ -543,6 +546,8 @@ type Broker(number: int, cluster: World) =
                             OnNotice = (fun text -> cluster.Judge.Note $"{this.Name}: {text}")
                         )
                     )
+
+                (new JobRunner(options)).Start(Stage.Coordination, ReadOnlySpan [| coordinator.Job |])
 
                 if obj.ReferenceEquals(itsProcess, this.Process) then
                     this.Catalog <- catalog
@@ -577,8 +582,6 @@ type Broker(number: int, cluster: World) =
     member this.StopInOrder(grace: TimeSpan, onEnded: unit -> unit) =
         let stop () =
             task {
-                this.Transactions.Stop()
-
                 for shard in this.Shards do
                     shard.Groups.Stop()
 

@@ -23,6 +23,12 @@ public interface IStore : IAsyncDisposable
     /// </summary>
     IBlobStore PayloadBlobs => Blobs;
 
+    /// <summary>The objects that lie beside the logs. Brokers can use them while a data store is away.</summary>
+    IBlobStore FirstBlobs => Blobs;
+
+    /// <summary>The data store, which has the objects that are not among <see cref="FirstBlobs"/>; null if none.</summary>
+    DataStoreConnection? Data => null;
+
     /// <summary>
     /// Holds the objects named <c>marks/…</c>, by which brokers notice that a log is missing. Null for a store that
     /// ends with its process.

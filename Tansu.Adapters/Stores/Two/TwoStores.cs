@@ -22,14 +22,14 @@ public sealed class TwoStores : IStore, ILogSignal
         ArgumentNullException.ThrowIfNull(data);
         (First, Data) = (first, data);
         PayloadBlobs = new LargePayloadBlobs(first.Blobs, data, data.Clock, largePayloadBytes);
-        Objects = new TwoStoreBlobs(first.Blobs, data);
+        Blobs = new TwoStoreBlobs(first.Blobs, data);
         Limits = first.Limits with { ReadAheadBytes = Math.Max(first.Limits.ReadAheadBytes, ReadAheadBytes) };
     }
 
     /// <summary>The store of the logs.</summary>
     public IStore First { get; }
 
-    /// <summary>The data store.</summary>
+    /// <inheritdoc/>
     public DataStoreConnection Data { get; }
 
     /// <inheritdoc/>
@@ -39,15 +39,16 @@ public sealed class TwoStores : IStore, ILogSignal
     public StoreLimits Limits { get; }
 
     /// <inheritdoc/>
-    public IBlobStore Blobs => Objects;
+    public IBlobStore Blobs { get; }
+
+    /// <inheritdoc/>
+    public IBlobStore FirstBlobs => First.Blobs;
 
     /// <inheritdoc/>
     public IBlobStore PayloadBlobs { get; }
 
     /// <inheritdoc/>
     public IBlobStore? Marks => First.Marks;
-
-    internal TwoStoreBlobs Objects { get; }
 
     /// <inheritdoc/>
     public ValueTask<byte[]?> FindClusterAsync(CancellationToken cancellationToken) =>

@@ -37,7 +37,7 @@ internal sealed class LedgerKeeper(CompactionScope scope)
 
     /// <summary>Whether a hold needs garbage of this shard.</summary>
     public bool IsHeld(long namedAtMs, long garbageSinceMs) =>
-        Holds.Length > 0 && HistoryRules.isHeld(Holds, ClusterShard.IndexOf(LogName), namedAtMs, garbageSinceMs);
+        Holds.Length > 0 && HistoryRules.isHeld(Holds, ShardNames.IndexOf(LogName), namedAtMs, garbageSinceMs);
 
     /// <summary>
     /// Moves the state's counts of these objects, or its garbage, into the ledger, and deletes due garbage.

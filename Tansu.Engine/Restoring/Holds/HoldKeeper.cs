@@ -9,15 +9,17 @@ namespace Tansu.Engine.Restoring;
 /// </summary>
 public sealed class HoldKeeper
 {
-    private readonly Cluster _cluster;
+    private readonly CatalogLog _catalog;
+    private readonly Node _self;
+    private readonly TimeSpan _mostAge;
     private readonly HoldStore _holds;
-    private readonly ClusterOptions _options;
+    private readonly CommonOptions _options;
     private readonly Lock _gate = new();
     private Task _looking = Task.CompletedTask;
     private volatile bool _hasAny;
 
-    internal HoldKeeper(Cluster cluster, HoldStore holds, ClusterOptions options) =>
-        (_cluster, _holds, _options) = (cluster, holds, options);
+    internal HoldKeeper(HoldStore holds, CatalogLog catalog, Node self, TimeSpan mostAge, CommonOptions options) =>
+        (_holds, _catalog, _self, _mostAge, _options) = (holds, catalog, self, mostAge, options);
 
     /// <summary>Lists the live holds, the oldest moment first.</summary>
     public Task<Hold[]> ListAsync(CancellationToken cancellationToken)
@@ -58,7 +60,7 @@ public sealed class HoldKeeper
             }
 
             // Read an expired hold again: its restore may have renewed it since the listing.
-            if (now.ToUnixTimeMilliseconds() - hold.HeldMomentMs < _options.MostHistory.TotalMilliseconds
+            if (now.ToUnixTimeMilliseconds() - hold.HeldMomentMs < _mostAge.TotalMilliseconds
                 && (stored.IsLiveAt(now)
                     || (!stored.IsEnded && await _holds.IsLiveAsync(hold.HoldId, now, cancellationToken))))
             {
@@ -78,9 +80,9 @@ public sealed class HoldKeeper
     private async Task RecordAsync(Hold hold, bool hasEnded)
     {
         // The store does not say who has ended a hold, so the broker signs for that.
-        var actor = hasEnded ? new Actor($"Broker:{_cluster.Self.Id}", _cluster.Self.Host) : hold.HeldBy;
+        var actor = hasEnded ? new Actor($"Broker:{_self.Id}", _self.Host) : hold.HeldBy;
         var change = HistoryRules.describeHold(hasEnded, hold);
-        await _cluster.SubmitAsync(
+        await _catalog.SubmitAsync(
             CatalogCommand.NewRecordChanges(actor, [change], long.MaxValue), _options.StoreTimeout);
         _options.OnCompacted?.Invoke(
             $"Audit: {actor.ActingPrincipal} from {actor.ActingAddress}: "

@@ -1,6 +1,7 @@
 using Tansu.Codec;
 using Tansu.Domain;
 using Tansu.Engine;
+using Tansu.Engine.Housekeeping;
 using Tansu.Engine.Lake;
 using Tansu.Host.Configs;
 using Tansu.Host.Requests;
@@ -55,8 +56,8 @@ internal class TopicAccess(Broker broker) : CatalogAccess(broker)
         Topic[] topics = [.. TableHealth.TopicsOf(Broker.Cluster.Catalog)
             .Where(topic => Allows(context, operation, ResourceType.Topic, topic.Name))
             .OrderBy(static topic => topic.Name, StringComparer.Ordinal)];
-        await Broker.CatchUpAsync(TimeSpan.Zero, topics.SelectMany(topic => TableHealth.ShardsOf(Broker.Cluster, topic)));
-        return Array.ConvertAll(topics, topic => TableHealth.Of(Broker.Cluster, topic, NowMs));
+        await Broker.CatchUpAsync(TimeSpan.Zero, topics.SelectMany(Broker.Cluster.ShardsOf));
+        return Array.ConvertAll(topics, topic => Broker.Cluster.TableOf(topic, NowMs));
     }
 
     /// <summary>

@@ -5,6 +5,7 @@ using Tansu.Codec;
 using Tansu.Domain;
 using Tansu.Engine;
 using Tansu.Engine.Compaction;
+using Tansu.Engine.Housekeeping;
 using Tansu.Engine.Reading;
 using Tansu.Host.Login;
 using Tansu.Host.Network;

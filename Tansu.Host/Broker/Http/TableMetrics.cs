@@ -19,7 +19,7 @@ internal static class TableMetrics
             from topic in TableHealth.TopicsOf(cluster.Catalog)
             let writer = LakeRules.writerOf(cluster.Catalog, nodes.Candidates, topic)
             where (writer.IsSome ? writer.Value : nodes.Controller.Id) == cluster.Self.Id
-            let table = TableHealth.Of(cluster, topic, broker.NowMs)
+            let table = cluster.TableOf(topic, broker.NowMs)
             orderby table.Problem is null, table.Lag descending
             select table).Take(MaxTables).ToArray();
 

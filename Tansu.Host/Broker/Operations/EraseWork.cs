@@ -1,6 +1,6 @@
 using Tansu.Client.Operations;
 using Tansu.Domain;
-using Tansu.Engine.Compaction;
+using Tansu.Engine.Housekeeping;
 using Tansu.Tool.Connecting;
 
 namespace Tansu.Host.Operations;

@@ -53,7 +53,7 @@ let tests =
                 let compactor = Compacting.compactor { Compacting.kept with Compacts = true } one
 
                 let coordinator =
-                    new TransactionCoordinator(
+                    TransactionCoordinator(
                         [| one.replica |],
                         (fun _ -> ValueTask<int64> 7L),
                         TransactionCoordinatorOptions()
@@ -97,6 +97,5 @@ let tests =
                     (Shard.partition (partition 0) one.replica.Current.State).AbortedTransactions
                     "no reader has to leave anything out"
 
-                do! coordinator.DisposeAsync()
             })
     ]

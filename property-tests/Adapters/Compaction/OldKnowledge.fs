@@ -419,16 +419,16 @@ let private turn (pair: Pair) (lake: MemoryLake.Lake) =
     pair.Clock.Pass(2L * minute)
     lake.Clock.Now <- pair.Clock.GetUtcNow()
 
+    let connection = LakeConnection(lake.Files ignore, null, pair.Clock)
+
     let options =
-        ClusterOptions(
-            AdvertisedHost = "store",
-            AdvertisedPort = 9092,
-            TimeProvider = pair.Clock,
-            Lake = LakeConnection(lake.Files ignore, null, pair.Clock)
-        )
+        TableOptions(CommonOptions(TimeProvider = pair.Clock), connection, cluster.Self.Id, 1L <<< 20)
 
     let threads = Tansu.Engine.Work.OwnThreads("tables", 1)
-    let job = TableJob(cluster, options, threads, topic, 1L <<< 20)
+
+    let job =
+        TableJob(cluster.CatalogLog, cluster.ShardSet, cluster.Schemas, options, threads, topic)
+
     job.Start(LakeRules.configOf topic.Configs, false, none)
     finish job.Turn
     finish (threads.DisposeAsync().AsTask())

@@ -68,7 +68,7 @@ type private Scene(?level: int) =
             blobs,
             ShardDecider(settings, defaultArg level FormatLevel.Highest),
             ShardCodec(),
-            Tansu.Engine.Reading.ShardObserver(reader, Tansu.Engine.Reading.PartitionWaiters()),
+            Tansu.Engine.ShardObserver(reader, Tansu.Engine.Reading.PartitionWaiters()),
             ReplicaOptions(TimeProvider = time),
             none
         )

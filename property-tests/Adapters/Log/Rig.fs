@@ -57,7 +57,7 @@ let openOn (store: IStore) (wrap: IBlobStore -> IBlobStore) (options: ReplicaOpt
                 blobs,
                 ShardDecider settings,
                 ShardCodec(),
-                ShardObserver(reader, waiters),
+                Tansu.Engine.ShardObserver(reader, waiters),
                 options,
                 CancellationToken.None
             )

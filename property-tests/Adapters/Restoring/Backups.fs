@@ -5,6 +5,7 @@ open System
 open System.Buffers
 open System.IO
 open Expecto
+open Tansu.Engine.Copies
 open Tansu.Engine.Checking
 open Tansu.Engine.Restoring
 open Tansu.Engine.Schemas

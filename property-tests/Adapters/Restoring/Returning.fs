@@ -6,6 +6,7 @@ open System.IO
 open System.Threading.Tasks
 open Expecto
 open Microsoft.FSharp.Reflection
+open Tansu.Engine.Copies
 open Tansu.Engine.Restoring
 open Tansu.Adapters.Stores
 open Tansu.Domain

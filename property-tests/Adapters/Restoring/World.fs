@@ -7,6 +7,7 @@ open System.IO
 open System.Threading
 open System.Threading.Tasks
 open Expecto
+open Tansu.Engine.Copies
 open Tansu.Engine
 open Tansu.Engine.Compaction
 open Tansu.Log
@@ -172,7 +173,7 @@ type Broker(world: World, name: string, ?eraseWithin: TimeSpan, ?level: int, ?wr
                 Limits = Shelving.chunkLimits,
                 Shelving = Shelving.shelving,
                 Grace = TimeSpan.Zero,
-                History = (fun () -> ClusterHistory.LengthOf(cluster.Catalog, store, options)),
+                History = (fun () -> cluster.History.Length),
                 ListHoldsAsync = (fun mayBeKnown token -> cluster.History.Holds.ListAsync(mayBeKnown, token)),
                 ClaimLease = TimeSpan.Zero,
                 MostRest = TimeSpan.Zero,
@@ -190,7 +191,9 @@ type Broker(world: World, name: string, ?eraseWithin: TimeSpan, ?level: int, ?wr
                         ClusterIdentity.Decode(ReadOnlyMemory(wait (store.FindClusterAsync(none).AsTask())), name)
 
                     let joined =
-                        wait (ForkedStore.JoinAsync(store, identity, world.Open, world.Clock, none))
+                        match wait (ForkParent.OpenAsync(store, identity, world.Open, world.Clock, none)) with
+                        | null -> store
+                        | parent -> parent.Join store
 
                     Compactor(shard.Replica, shard.Reader, log, joined.Blobs, cleanup, small), joined
             ]
@@ -305,7 +308,7 @@ type Broker(world: World, name: string, ?eraseWithin: TimeSpan, ?level: int, ?wr
     /// Runs retention, merging, compaction, trimming and the collection of garbage on all shards.
     member _.Pass() =
         finish (cluster.History.AbandonOverdueAsync())
-        finish (cluster.FinishRemovalsAsync patience)
+        finish (cluster.CatalogLog.FinishRemovalsAsync patience)
 
         for compactor, _ in compactors.Value do
             compactor.OnSkipped()

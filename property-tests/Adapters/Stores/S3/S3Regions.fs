@@ -5,7 +5,6 @@ open System
 open System.Threading.Tasks
 open Expecto
 open Tansu.Engine
-open Tansu.Engine.Checking
 open Tansu.Adapters.Stores
 open Tansu.PropertyTests.Stores.Helpers
 open Tansu.PropertyTests.Stores.S3Mock
@@ -50,7 +49,7 @@ type private Scene(isSafe: bool) =
                 )
 
             let opening = Cluster.OpenAsync(store, options, none)
-            let passing = RegionCheck.PassAsync(store, options, opening, none)
+            let passing = Cluster.CheckRegionsAsync(store, options, opening, none)
             let! cluster = opening
             opened.Add((cluster, store))
             do! passing

@@ -73,8 +73,8 @@ let private zonesWith (flags: BrokerOptions) name (body: ManualTime -> Desk list
             for desk in desks do
                 let cluster = desk.Broker.Cluster
                 cluster.CatchUpAsync(patience).Wait()
-                cluster.LearnNodes()
-                cluster.LearnLinks [ for node in 1..5 -> struct (node, rackOf node) ]
+                cluster.KnownNodes.Learn()
+                cluster.KnownNodes.Registry.LearnLinks [ for node in 1..5 -> struct (node, rackOf node) ]
 
             body time desks
         finally

@@ -1,0 +1,69 @@
+using Tansu.Adapters.Threads;
+
+namespace Tansu.Engine.Background;
+
+/// <summary>
+/// Work that no request asks for. A part of the engine describes it here, and the <see cref="JobRunner"/> runs it again
+/// and again. Two runs of a job never overlap.
+/// </summary>
+/// <param name="name">Names the job in notices and metrics.</param>
+/// <param name="runAsync">Does the work once, and returns the pause until the next run.</param>
+internal sealed class Job(string name, Func<CancellationToken, Task<Pause>> runAsync)
+{
+    private volatile WakeSignal? _signal;
+    private bool _isWoken;
+
+    public string Name => name;
+
+    /// <summary>The pause before the first run.</summary>
+    public Pause FirstPause { get; init; }
+
+    /// <summary>The pause after a failed run doubles between these times, unless there is a handler.</summary>
+    public (TimeSpan First, TimeSpan Longest) Backoff { get; init; } =
+        (TimeSpan.FromSeconds(1), TimeSpan.FromMinutes(1));
+
+    /// <summary>
+    /// Replaces the notice and the backoff after a failed run. Gets the failure, and whether the run before had the
+    /// same one. Returns the pause.
+    /// </summary>
+    public Func<Exception, bool, Pause>? OnFailure { get; init; }
+
+    /// <summary>Whether a failure ends the broker.</summary>
+    public Predicate<Exception> IsFatal { get; init; } = static _ => false;
+
+    /// <summary>Whether <see cref="Wake"/> was called between the start of the last run and that of this one.</summary>
+    public bool WasWoken { get; private set; }
+
+    /// <summary>Asks for a run soon. A run under way does not count. Any thread may call this at any time.</summary>
+    public void Wake()
+    {
+        Interlocked.Exchange(ref _isWoken, true);
+        _signal?.Wake();
+    }
+
+    /// <summary>Lets a pause pass. Never continues on the caller's stack, which may hold a lock.</summary>
+    internal async Task WaitAsync(Pause pause, TimeProvider clock, CancellationToken stopping)
+    {
+        var signal = _signal ??= new WakeSignal(clock);
+        if (pause.Rest > TimeSpan.Zero)
+        {
+            await Task.Delay(pause.Rest, clock, stopping).Settled();
+        }
+
+        signal.Reset();
+        if (pause.Idle is { } idle && !Volatile.Read(ref _isWoken) && !stopping.IsCancellationRequested)
+        {
+            await signal.WaitAsync(idle);
+        }
+        else if (pause.Rest <= TimeSpan.Zero)
+        {
+            await Task.Yield();
+        }
+    }
+
+    internal Task<Pause> RunAsync(CancellationToken stopping)
+    {
+        WasWoken = Interlocked.Exchange(ref _isWoken, false);
+        return runAsync(stopping);
+    }
+}

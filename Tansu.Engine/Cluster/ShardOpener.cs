@@ -1,0 +1,184 @@
+using Microsoft.FSharp.Core;
+using Tansu.Adapters.Stores;
+using Tansu.Codec.Storage;
+using Tansu.Domain;
+using Tansu.Engine.Compaction;
+using Tansu.Engine.Groups;
+using Tansu.Engine.Guards;
+using Tansu.Engine.Housekeeping;
+using Tansu.Engine.Reading;
+using Tansu.Engine.Restoring;
+using Tansu.Log;
+
+namespace Tansu.Engine;
+
+using ShardReplica = Replica<ShardState, ShardCommand, ShardEvent, ShardReply>;
+
+/// <summary>Opens the log of a shard, and puts its reader, its group coordinator and its compactor together.</summary>
+/// <param name="store">The store.</param>
+/// <param name="identity">The cluster object.</param>
+/// <param name="options">The settings of the broker.</param>
+/// <param name="replicaOptions">The settings that all logs share.</param>
+/// <param name="catalog">Returns the catalog's newest state; null while the broker starts.</param>
+internal sealed class ShardOpener(
+    IStore store, ClusterObject identity, ClusterOptions options, ReplicaOptions replicaOptions, Func<CatalogState?> catalog)
+{
+    /// <summary>
+    /// Settings for a store that forgets its records: keep nothing, or the state would grow with records that nobody
+    /// can read.
+    /// </summary>
+    private static readonly FSharpValueOption<Cleanup> KeepsNothing = FSharpValueOption<Cleanup>.NewValueSome(new Cleanup(
+        deletes: true,
+        compacts: false,
+        retentionMs: -1,
+        retentionBytes: 0,
+        segmentMs: 0,
+        deleteRetentionMs: 0,
+        minCompactionLagMs: 0,
+        maxCompactionLagMs: long.MaxValue,
+        minCleanableDirtyRatio: 1,
+        keptFrom: default));
+
+    private readonly MergeMemory _mergeMemory = new(options.CompactionMemoryBytes * 2);
+
+    public PartitionWaiters Waiters { get; } = new();
+
+    public required RecordCache Cache { get; init; }
+
+    /// <summary>Shares reads with the brokers of this zone; null if there is nothing to save.</summary>
+    public required ZoneReads? Zone { get; init; }
+
+    /// <summary>The leader epoch of all partitions. Set it before a shard of a copy is opened.</summary>
+    public int LeaderEpoch { get; set; }
+
+    /// <summary>Knows the objects that forks and restores need. Set it before the first pass.</summary>
+    public HoldKeeper? Holds { get; set; }
+
+    /// <summary>Opens the shard of a number, in a cluster with the given number of shards.</summary>
+    public async Task<ClusterShard> OpenAsync(int index, int shardCount, CancellationToken cancellationToken)
+    {
+        var log = await options.Patience.RunAsync(
+            () => store.OpenLogAsync(ClusterShard.LogName(index), cancellationToken).AsTask(), cancellationToken);
+        var readAheadBytes = Math.Min(store.Limits.ReadAheadBytes, options.MaxEntryBytes);
+        var reader = new RecordsReader(index, log, store.Blobs, Cache, readAheadBytes)
+        {
+            Zone = Zone,
+            LeaderEpoch = LeaderEpoch,
+        };
+        Zone?.AddLog(index, log);
+        var observer = new ShardObserver(reader, Waiters);
+        var replica = await OpenReplicaAsync(log, index, observer, cancellationToken);
+        observer.Groups = new GroupCoordinator(replica, new GroupCoordinatorOptions
+        {
+            InitialRebalanceDelay = options.GroupInitialRebalanceDelay,
+            IsCopy = identity.CopyOf.Length > 0,
+            IsShared = store.Limits.IsShared,
+            StoreTimeout = options.StoreTimeout,
+            TimeProvider = options.TimeProvider,
+            OnNotice = options.OnNotice,
+        });
+        observer.Compactor = new Compactor(replica, reader, log, store.Blobs, CleanupOf, options.Tuning.Compactor(new CompactorOptions
+        {
+            MemoryBytes = options.CompactionMemoryBytes,
+            MergeMemory = _mergeMemory,
+            Disk = options.Disk,
+
+            // Records that stayed in the first of two stores would count against its backlog.
+            NoGainWithin = store.Data is null ? options.PassInterval : TimeSpan.Zero,
+            BusyAfter = PassTurn.BusyAfter / shardCount,
+            Grace = options.GarbageGrace,
+            History = () => replicaOptions.History?.Length() ?? TimeSpan.Zero,
+            CatchUpSettingsAsync = replicaOptions.CatchUpSettingsAsync,
+            ListHoldsAsync = (mayBeKnown, token) => Holds!.ListAsync(mayBeKnown, token),
+            ProveLogAsync = token => observer.Guard?.ProveAsync(token) ?? Task.CompletedTask,
+            ErasePeriod = options.ErasePeriod,
+            ClaimLease = ClaimLease(options.PassInterval),
+            UrgentClaimLease = store.Limits.IsShared ? ClaimLease(TimeSpan.Zero) : TimeSpan.Zero,
+            IsUrgent = () => replicaOptions.StateBudget.IsIndexLarge,
+            MostRest = PassTurn.LeastPauseOf(options.PassInterval) / shardCount,
+            StoreTimeout = options.StoreTimeout,
+            TimeProvider = options.TimeProvider,
+            OnNotice = options.OnNotice,
+        }));
+        var deletionBytes = Math.Min(16 * 1024 * 1024, options.StateBytes / 16) / identity.ShardCount;
+        observer.Deletions = new GroupDeletions(() => replica.Current, NameOf, deletionBytes);
+        return new ClusterShard(index, replica, reader, observer.Groups, observer.Compactor)
+        {
+            GroupRecords = new GroupRecords(observer.Deletions, index, identity.ShardCount),
+            Observer = observer,
+        };
+    }
+
+    /// <summary>
+    /// Opens a shard's replica, and compares the log with its mark. An added shard has no groups or transactional ids,
+    /// so a broker of a shared store reads it only at its first use.
+    /// </summary>
+    private async Task<ShardReplica> OpenReplicaAsync(
+        IEventLog log, int index, ShardObserver observer, CancellationToken cancellationToken)
+    {
+        var ofShard = replicaOptions with { WriterPlace = index };
+        var settings = new ShardSettings(options.ProducerIdExpirationMs, options.Groups, options.Transactions);
+        var decider = options.Tuning.Rules(new ShardDecider(settings, ClusterIdentity.FirstLevel(identity, index)));
+        var watcher = options.Tuning.Observer(index, observer);
+        ShardReplica replica = null!;
+        if (store.Limits.IsShared && index >= identity.ShardCount)
+        {
+            return replica = ShardReplica.OpenUnread(
+                log, store.PayloadBlobs, decider, new ShardCodec(), watcher, ofShard, CheckLateAsync);
+        }
+
+        var guard = LogGuard.Begin(store, log.Name, options, cancellationToken);
+        replica = await ShardReplica.OpenAsync(
+            log, store.PayloadBlobs, decider, new ShardCodec(), watcher, ofShard, cancellationToken);
+        try
+        {
+            await ProveAsync(guard, catchUpAsync: null, cancellationToken);
+            await (guard?.MarkIfNewAsync() ?? Task.CompletedTask).WaitAsync(cancellationToken);
+            return replica;
+        }
+        catch
+        {
+            // A running broker tries again to open an added shard.
+            await replica.DisposeAsync();
+            throw;
+        }
+
+        async Task CheckLateAsync(Func<Task> catchUpAsync, CancellationToken token)
+        {
+            await ProveAsync(LogGuard.Begin(store, log.Name, options, token), catchUpAsync, token);
+            observer.Compactor!.OnLogRead();
+
+            // Marking may need the replica's loop, in which this check runs.
+            _ = observer.Guard?.MarkIfNewAsync();
+        }
+
+        async Task ProveAsync(LogGuard? begun, Func<Task>? catchUpAsync, CancellationToken token)
+        {
+            await (begun?.ProveAtStartAsync(
+                replica, () => LogGuard.FindObjectAsync(store.Blobs, log.Name, token), catchUpAsync, token)
+                ?? Task.CompletedTask);
+            observer.Guard = begun;
+        }
+    }
+
+    /// <summary>
+    /// Time for which another broker's claim to compact a shard counts. Frequent passes need a short one, or they would
+    /// wait long after that broker has died.
+    /// </summary>
+    private static TimeSpan ClaimLease(TimeSpan compactionInterval)
+    {
+        var (least, most) = (TimeSpan.FromSeconds(5), TimeSpan.FromMinutes(2));
+        return compactionInterval < least ? least : compactionInterval > most ? most : compactionInterval;
+    }
+
+    private string? NameOf(TopicId topicId) => catalog() is { } known
+        ? (known.TopicsById.GetValueOrDefault(topicId) ?? known.TopicsBeingRemoved.GetValueOrDefault(topicId))?.Name
+        : null;
+
+    /// <summary>Retention and compaction settings of a topic; none for one that the catalog does not have.</summary>
+    private FSharpValueOption<Cleanup> CleanupOf(TopicId topicId) =>
+        store.Limits.Forgets ? KeepsNothing
+        : catalog() is { } known && known.TopicsById.TryGetValue(topicId, out var topic) ? LakeRules.cleanupOf(
+            known, options.TimeProvider.GetUtcNow().ToUnixTimeMilliseconds(), topic, Catalog.configsOf(known, topic))
+        : FSharpValueOption<Cleanup>.ValueNone;
+}

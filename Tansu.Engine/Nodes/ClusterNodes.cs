@@ -1,0 +1,37 @@
+using Tansu.Domain;
+
+namespace Tansu.Engine.Nodes;
+
+/// <summary>This broker's node, and the live nodes by the newest known catalog. Safe to use from any thread.</summary>
+internal sealed class ClusterNodes(Node self, NodeRegistry registry, CatalogLog catalog)
+{
+    public Node Self => self;
+
+    public NodeRegistry Registry => registry;
+
+    public LiveNodes Live
+    {
+        get
+        {
+            Learn();
+            return registry.Live();
+        }
+    }
+
+    /// <summary>Whether this node runs a shard's passes and timeouts.</summary>
+    public bool Keeps(int shard) => Live.HousekeeperOf(shard).Id == self.Id;
+
+    /// <summary>Those of the shards that this node <see cref="Keeps"/>.</summary>
+    public ClusterShard[] KeptOf(ClusterShard[] shards)
+    {
+        var live = Live;
+        return Array.FindAll(shards, shard => live.HousekeeperOf(shard.Index).Id == self.Id);
+    }
+
+    /// <summary>Takes over the nodes of the newest known catalog. The leases of changed nodes count from now.</summary>
+    public void Learn()
+    {
+        var known = catalog.Replica.Current;
+        registry.Learn(known.State.Nodes, known.TimeMs);
+    }
+}

@@ -1,0 +1,19 @@
+using Tansu.Adapters.Lake;
+using Tansu.Log;
+
+namespace Tansu.Engine.Restoring;
+
+/// <summary>The settings with which a broker reads its history and restores topics.</summary>
+internal sealed record HistoryOptions : CommonOptions
+{
+    public HistoryOptions(CommonOptions common, HistoryLimits limits, StateBudget stateBudget, LakeConnection? lake)
+        : base(common) => (Limits, StateBudget, Lake) = (limits, stateBudget, lake);
+
+    public HistoryLimits Limits { get; }
+
+    /// <summary>The memory of the present states, beside which a past one has to fit.</summary>
+    public StateBudget StateBudget { get; }
+
+    /// <summary>The lake of this broker; null for none.</summary>
+    public LakeConnection? Lake { get; }
+}
