@@ -1,5 +1,6 @@
 using Tansu.Adapters.Stores;
 using Tansu.Lake;
+using Tansu.Lake.Catalogs;
 
 namespace Tansu.Adapters.Lake;
 

@@ -4,6 +4,7 @@ using Tansu.Adapters.Threads;
 using Tansu.Domain;
 using Tansu.Engine.Restoring;
 using Tansu.Lake;
+using Tansu.Lake.Writing;
 
 namespace Tansu.Engine.Housekeeping;
 

@@ -6,6 +6,7 @@ using Tansu.Engine.Compaction;
 using Tansu.Engine.Reading;
 using Tansu.Lake;
 using Tansu.Lake.Columns;
+using Tansu.Lake.Writing;
 
 namespace Tansu.Engine.Lake;
 

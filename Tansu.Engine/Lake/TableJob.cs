@@ -5,6 +5,7 @@ using Tansu.Domain;
 using Tansu.Engine.Schemas;
 using Tansu.Engine.Work;
 using Tansu.Lake;
+using Tansu.Lake.Writing;
 
 namespace Tansu.Engine.Lake;
 

@@ -4,6 +4,7 @@ using Tansu.Engine.Schemas;
 using Tansu.Engine.Work;
 using Tansu.Lake.Columns;
 using Tansu.Schemas;
+using Tansu.Schemas.Formats;
 
 namespace Tansu.Engine.Lake;
 

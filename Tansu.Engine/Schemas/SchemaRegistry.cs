@@ -5,6 +5,7 @@ using Tansu.Domain.Schemas;
 using Tansu.Engine.Work;
 using Tansu.Log;
 using Tansu.Schemas;
+using Tansu.Schemas.Formats;
 
 namespace Tansu.Engine.Schemas;
 

@@ -3,6 +3,7 @@ using Tansu.Domain.Schemas;
 using Tansu.Engine.Schemas;
 using Tansu.Engine.Work;
 using Tansu.Schemas;
+using Tansu.Schemas.Formats;
 
 namespace Tansu.Host.Producing;
 

@@ -10,7 +10,9 @@ using Tansu.Host.Http;
 using Tansu.Host.Network;
 using Tansu.Host.Requests;
 using Tansu.Lake;
+using Tansu.Lake.Catalogs;
 using Tansu.Schemas;
+using Tansu.Schemas.Formats;
 using Tansu.Tool.Terminal;
 
 namespace Tansu.Host.Tables;

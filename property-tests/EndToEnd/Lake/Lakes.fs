@@ -14,6 +14,7 @@ open Expecto
 open Tansu.Adapters.Lake
 open Tansu.Adapters.Stores
 open Tansu.Lake
+open Tansu.Lake.Writing
 open Tansu.PropertyTests
 open Tansu.PropertyTests.CommandLine
 open Tansu.PropertyTests.EndToEnd.FlagRig

@@ -7,6 +7,8 @@ open System.Text
 open System.Threading.Tasks
 open Expecto
 open Tansu.Lake
+open Tansu.Lake.Catalogs
+open Tansu.Lake.Writing
 open Tansu.PropertyTests.Lake.MemoryLake
 open Tansu.PropertyTests.Lake.TableRig
 

@@ -11,6 +11,7 @@ open System.Net.Http
 open System.Text.Json.Nodes
 open System.Threading.Tasks
 open Tansu.Lake
+open Tansu.Lake.Catalogs
 open Tansu.PropertyTests.Clocks
 
 let private reply (status: int) (body: string) =

@@ -14,6 +14,7 @@ open Tansu.Lake
 open Tansu.Lake.Columns
 open Tansu.Lake.Parquet
 open Tansu.Lake.Tables
+open Tansu.Lake.Writing
 open Tansu.PropertyTests.Lake.MemoryLake
 
 let none = CancellationToken.None

@@ -14,6 +14,7 @@ open Tansu.Engine.Reading
 open Tansu.Adapters.Stores
 open Tansu.Domain
 open Tansu.Lake
+open Tansu.Lake.Writing
 open Tansu.PropertyTests
 
 /// Safeguard that the writers of the table lack.

@@ -6,6 +6,7 @@ using Tansu.Engine.Schemas;
 using Tansu.Engine.Work;
 using Tansu.Host.Producing;
 using Tansu.Schemas;
+using Tansu.Schemas.Formats;
 
 namespace Tansu.Host.WebConsole;
 

@@ -1,7 +1,7 @@
 using System.Buffers.Text;
 using Tansu.Schemas.Protobuf;
 
-namespace Tansu.Schemas;
+namespace Tansu.Schemas.Formats;
 
 /// <summary>Estimates the memory of parsing, in bytes, without parsing. Two bytes can become an object.</summary>
 public static class MemoryCost

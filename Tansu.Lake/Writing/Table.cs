@@ -1,9 +1,10 @@
 using System.Text.Json;
+using Tansu.Lake.Catalogs;
 using Tansu.Lake.Delta;
 using Tansu.Lake.Iceberg;
 using Tansu.Lake.Tables;
 
-namespace Tansu.Lake;
+namespace Tansu.Lake.Writing;
 
 /// <summary>A topic's table at one version. It holds neither rows nor a list of files.</summary>
 /// <remarks>

@@ -1,7 +1,6 @@
 using System.Buffers;
-using Tansu.Codec.Messages;
 
-namespace Tansu.Codec;
+namespace Tansu.Codec.Messages;
 
 /// <summary>Writes a Metadata response in two steps, so that many replies can share the bytes of its topics.</summary>
 public static class MetadataWriter

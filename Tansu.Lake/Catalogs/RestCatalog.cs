@@ -1,10 +1,9 @@
 using System.Net.Http.Headers;
 using System.Text.Json;
 using System.Text.Json.Nodes;
-using Tansu.Lake.Catalogs;
 using Tansu.Lake.Tables;
 
-namespace Tansu.Lake;
+namespace Tansu.Lake.Catalogs;
 
 /// <summary>The client of an external Iceberg REST catalog. Any thread may use it.</summary>
 /// <param name="http">The client for all requests. It must not follow redirects.</param>

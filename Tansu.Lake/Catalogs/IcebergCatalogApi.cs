@@ -2,7 +2,7 @@ using System.Text.Json.Nodes;
 using Tansu.Lake.Iceberg;
 using Tansu.Lake.Tables;
 
-namespace Tansu.Lake;
+namespace Tansu.Lake.Catalogs;
 
 /// <summary>The answers of the broker's read-only Iceberg REST catalog. They never carry credentials.</summary>
 public static class IcebergCatalogApi

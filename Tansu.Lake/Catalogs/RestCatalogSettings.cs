@@ -1,4 +1,4 @@
-namespace Tansu.Lake;
+namespace Tansu.Lake.Catalogs;
 
 /// <summary>The address of an external Iceberg REST catalog, and one way to authenticate.</summary>
 /// <param name="Url">The catalog's URL. It ends in <c>/v1/PREFIX</c> if the catalog does not tell its prefix.</param>

@@ -1,6 +1,6 @@
 using System.Buffers;
 
-namespace Tansu.Codec.Records;
+namespace Tansu.Codec;
 
 /// <summary>The zigzag varints of records: 7 bits in each byte, the least significant first.</summary>
 internal static class Varint

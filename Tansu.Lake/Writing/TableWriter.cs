@@ -2,7 +2,7 @@ using System.Runtime.InteropServices;
 using Tansu.Lake.Columns;
 using Tansu.Lake.Tables;
 
-namespace Tansu.Lake;
+namespace Tansu.Lake.Writing;
 
 /// <summary>Collects the records of one commit. Full files are uploaded early, unseen by readers.</summary>
 public sealed class TableWriter : IDisposable
