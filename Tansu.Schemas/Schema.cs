@@ -30,29 +30,6 @@ public abstract class Schema
     /// <summary>An upper estimate of the memory that this object holds, in bytes.</summary>
     public abstract long HeapBytes { get; }
 
-    /// <summary>Parses a schema. Nothing is ever fetched.</summary>
-    /// <param name="format">AVRO, JSON or PROTOBUF.</param>
-    /// <param name="text">The schema.</param>
-    /// <param name="references">
-    /// The schemas that it refers to, directly or not, with the names that it uses. Each stands after its own
-    /// references.
-    /// </param>
-    /// <exception cref="SchemaException">The schema is invalid or beyond a limit.</exception>
-    public static Schema Parse(string format, string text, IReadOnlyList<(string Name, string Text)> references)
-    {
-        ArgumentNullException.ThrowIfNull(text);
-        ArgumentNullException.ThrowIfNull(references);
-        return format switch
-        {
-            _ when text.Length > MaxLength =>
-                throw new SchemaException($"the schema has more than {MaxLength} characters: split it with references"),
-            "AVRO" => new Avro.AvroSchema(text, references),
-            "JSON" => new Json.JsonSchema(text, references),
-            "PROTOBUF" => new Protobuf.ProtobufSchema(text, references),
-            _ => throw new SchemaException("the format is unknown: use AVRO, JSON or PROTOBUF"),
-        };
-    }
-
     /// <summary>The reasons why this schema cannot read data of the writer's; none if it can.</summary>
     public abstract IReadOnlyList<string> ProblemsReading(Schema writer);
 
@@ -77,4 +54,8 @@ public abstract class Schema
     /// <summary>Makes a datum of a JSON value.</summary>
     /// <exception cref="SchemaException">The value does not fit.</exception>
     public abstract byte[] Encode(JsonElement value, bool isFramed);
+
+    /// <summary>Puts the path of a field before the reason why its value is wrong.</summary>
+    internal static string Problem(string? path, string reason) =>
+        path is null ? reason : $"field {(path.Length > 200 ? $"...{path[^200..]}" : path.TrimStart('.'))}: {reason}";
 }

@@ -308,7 +308,7 @@ public sealed class SchemaRegistry : IAsyncDisposable
         await _parsers.WaitAsync();
         try
         {
-            var schema = Schema.Parse(format, text, texts);
+            var schema = SchemaFormats.Parse(format, text, texts);
             Workspace.Keep(Math.Min(schema.HeapBytes, Work.StepBytes), "The schema");
             return schema;
         }

@@ -18,6 +18,9 @@ internal sealed class CatalogTable(RestCatalog catalog, TableFolder folder) : II
 
     private string Subject => $"the table {_name.Namespace}.{_name.Name}";
 
+    public static IIcebergHome HomeOf(TableFolder folder, RestCatalog? catalog) =>
+        catalog is null ? new IcebergFiles(folder) : new CatalogTable(catalog, folder);
+
     public async Task<JsonObject?> LoadAsync(CancellationToken token)
     {
         var answer = await catalog.SendAsync(HttpMethod.Get, TablePath, null, token);

@@ -1,5 +1,4 @@
 using System.Text.Json.Nodes;
-using Tansu.Lake.Iceberg;
 using Tansu.Lake.Tables;
 
 namespace Tansu.Lake.Catalogs;
@@ -88,7 +87,8 @@ public static class IcebergCatalogApi
 
         async Task<(int Status, JsonObject? Body)> LoadAsync(string space, string topic)
         {
-            var home = IcebergLog.HomeOf(new(files, space == Namespace ? topic : Table.DeadLettersOf(topic)), catalog);
+            var name = space == Namespace ? topic : topic + RestCatalog.DeadLettersSuffix;
+            var home = CatalogTable.HomeOf(new(files, name), catalog);
             try
             {
                 return topics.Contains(topic) && await home.LoadAsync(cancellationToken) is { } metadata
@@ -96,7 +96,7 @@ public static class IcebergCatalogApi
                     : Error(
                         404, "NoSuchTableException", "a table needs tansu.lake=iceberg, a record, and a READ ACL");
             }
-            catch (Exception error) when (error is LakeException || Table.IsDamage(error))
+            catch (Exception error) when (error is LakeException || LakeException.IsDamage(error))
             {
                 return Error(503, "ServiceUnavailableException", "the table cannot be read now: see tansu lake status");
             }

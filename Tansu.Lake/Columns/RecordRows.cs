@@ -1,6 +1,7 @@
 using System.Text;
 using System.Text.Unicode;
 using Tansu.Schemas;
+using Tansu.Schemas.Formats;
 using Tansu.Schemas.Values;
 
 namespace Tansu.Lake.Columns;
@@ -190,7 +191,7 @@ public sealed class RecordRows(TableColumns columns, Dialect dialect, bool value
         var key = record switch
         {
             { Value: null } => Tombstone,
-            { Schema: { } schema } => DatumWalker.KeyOf(schema, record.Datum, record.IsFramed),
+            { Schema: { } schema } => SchemaFormats.KeyOf(schema, record.Datum, record.IsFramed),
             { Value: { } value } => valuesAreBytes || !Utf8.IsValid(value.Span) ? RawBytes : RawText,
         };
         return _last = _last?.Key == key ? _last : _plans.GetValueOrDefault(key) ?? NewPlan(key, record.Schema);
@@ -198,7 +199,7 @@ public sealed class RecordRows(TableColumns columns, Dialect dialect, bool value
 
     private Plan NewPlan(object key, Schema? schema)
     {
-        var walker = key is DataType ? null : DatumWalker.Of(schema!, key);
+        var walker = key is DataType ? null : SchemaFormats.WalkerOf(schema!, key);
         var type = walker?.Type ?? (DataType)key;
         var evolution = new Evolution(Rows.Columns, dialect, type.Kind == DataKind.Struct ? type.Parts : [type]);
         if (evolution.Columns != Rows.Columns)

@@ -2,7 +2,6 @@ using System.Buffers;
 using System.Globalization;
 using System.Runtime.CompilerServices;
 using System.Text.Json.Nodes;
-using Tansu.Lake.Catalogs;
 using Tansu.Lake.Columns;
 using Tansu.Lake.Tables;
 using Tansu.Schemas.Values;
@@ -28,12 +27,8 @@ internal sealed class IcebergLog(TableFolder folder, IIcebergHome home) : TableL
 
     public override Dialect Dialect => Dialect.Iceberg;
 
-    public static IIcebergHome HomeOf(TableFolder folder, RestCatalog? catalog) =>
-        catalog is null ? new IcebergFiles(folder) : new CatalogTable(catalog, folder);
-
-    public static async Task<TableLog> OpenAsync(TableFolder folder, RestCatalog? catalog, CancellationToken token)
+    public static async Task<TableLog> OpenAsync(TableFolder folder, IIcebergHome home, CancellationToken token)
     {
-        var home = HomeOf(folder, catalog);
         var log = new IcebergLog(folder, home);
         log.Take(await home.LoadAsync(token));
         return log;

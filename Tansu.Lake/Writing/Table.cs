@@ -1,4 +1,3 @@
-using System.Text.Json;
 using Tansu.Lake.Catalogs;
 using Tansu.Lake.Delta;
 using Tansu.Lake.Iceberg;
@@ -113,10 +112,6 @@ public sealed class Table
         Upkeep UpkeepOf(TableLog log, TableSettings settings) => new(log, settings, _clock, AreSettingsCurrentAsync);
     }
 
-    /// <summary>Whether an exception comes from metadata or a file that is not as its format demands.</summary>
-    internal static bool IsDamage(Exception error) =>
-        error is InvalidDataException or JsonException or InvalidCastException or FileNotFoundException;
-
     /// <summary>Commits a writer's change, which is made only when the commit before it is complete.</summary>
     internal Task<bool> CommitAsync(
         long epoch, IReadOnlyDictionary<int, long> nextOffsets, Func<Task<TableChange>> finish,
@@ -153,7 +148,8 @@ public sealed class Table
             {
                 var log = format switch
                 {
-                    TableFormat.Iceberg => await IcebergLog.OpenAsync(folder, catalog, token),
+                    TableFormat.Iceberg =>
+                        await IcebergLog.OpenAsync(folder, CatalogTable.HomeOf(folder, catalog), token),
                     TableFormat.Delta => await new DeltaLog(folder).OpenAsync(token),
                     _ => await new PlainLog(folder).OpenAsync(token),
                 };
@@ -176,7 +172,7 @@ public sealed class Table
             catch (FileNotFoundException) when (attempt < 3)
             {
             }
-            catch (Exception error) when (IsDamage(error))
+            catch (Exception error) when (LakeException.IsDamage(error))
             {
                 throw Damaged(folder, error);
             }
@@ -225,7 +221,7 @@ public sealed class Table
             _isOutOfDate = !_isSettled || !await change();
             return !_isOutOfDate;
         }
-        catch (Exception error) when (IsDamage(error))
+        catch (Exception error) when (LakeException.IsDamage(error))
         {
             // The upkeep of a newer version deletes files that this version needs.
             return error is FileNotFoundException && !await _log.IsCurrentAsync(token)

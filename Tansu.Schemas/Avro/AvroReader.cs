@@ -37,7 +37,7 @@ internal ref partial struct AvroReader
     public static string? Read(AvroType type, ReadOnlySpan<byte> datum, Utf8JsonWriter? json, bool isReadable = false)
     {
         var reader = new AvroReader(datum, json) { _isReadable = isReadable };
-        return !reader.Value(type, 0) ? AvroSchema.Problem(reader._path, reader._reason!)
+        return !reader.Value(type, 0) ? Schema.Problem(reader._path, reader._reason!)
             : reader._rest.IsEmpty ? null
             : $"{reader._rest.Length} bytes follow the end of the datum";
     }

@@ -81,8 +81,4 @@ internal sealed partial class AvroSchema : Schema
 
     /// <summary>Confluent's serializers write the datum of the schema "bytes" without its length.</summary>
     private bool IsRaw => _root.Kind == AvroKind.Bytes;
-
-    /// <summary>Puts the path of a field before the reason why its value is wrong.</summary>
-    internal static string Problem(string? path, string reason) =>
-        path is null ? reason : $"field {(path.Length > 200 ? $"...{path[^200..]}" : path.TrimStart('.'))}: {reason}";
 }

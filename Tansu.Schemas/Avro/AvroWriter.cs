@@ -37,7 +37,7 @@ internal sealed class AvroWriter
             writer._maxBytes = MostAddedBytes + (4L * JsonMarshal.GetRawUtf8Value(value).Length);
             return writer.Value(type, value, 0)
                 ? [.. writer._bytes]
-                : throw new SchemaException(AvroSchema.Problem(writer._path, writer._reason));
+                : throw new SchemaException(Schema.Problem(writer._path, writer._reason));
         }
         catch (InvalidOperationException wrong)
         {

@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using System.Text;
 
 namespace Tansu.Schemas.Values;
@@ -30,20 +29,6 @@ public abstract class DatumWalker
     /// <summary>The field that is being read, for messages.</summary>
     internal DataType? Current { get; set; }
 
-    /// <summary>The identity of a datum's type: the schema, or with Protobuf one of its messages.</summary>
-    /// <exception cref="SchemaException">The datum names no message.</exception>
-    public static object KeyOf(Schema schema, ReadOnlyMemory<byte> datum, bool isFramed) =>
-        schema is Protobuf.ProtobufSchema file ? file.TypeOf(datum.Span, isFramed, out _) : schema;
-
-    /// <summary>Makes the walker for all data with a result of <see cref="KeyOf"/>.</summary>
-    public static DatumWalker Of(Schema schema, object key) => schema switch
-    {
-        Avro.AvroSchema avro => avro.NewWalker(),
-        Json.JsonSchema json => json.NewWalker(),
-        Protobuf.ProtobufSchema file => new Protobuf.ProtobufWalker(file, (Protobuf.Message)key),
-        _ => throw new UnreachableException(),
-    };
-
     /// <summary>Hands a datum to a sink of <see cref="Type"/>.</summary>
     /// <exception cref="SchemaException">The datum does not fit. The sink may have got a part of it.</exception>
     public void Walk(ReadOnlyMemory<byte> datum, bool isFramed, ValueSink sink)
@@ -55,7 +40,7 @@ public abstract class DatumWalker
         }
         catch (SchemaException wrong) when (Current is not null && PathOf(Type) is { Length: > 0 } path)
         {
-            throw new SchemaException(Avro.AvroSchema.Problem(path, wrong.Message));
+            throw new SchemaException(Schema.Problem(path, wrong.Message));
         }
         finally
         {

@@ -5,6 +5,7 @@ using Tansu.Client;
 using Tansu.Codec;
 using Tansu.Codec.Records;
 using Tansu.Schemas;
+using Tansu.Schemas.Formats;
 
 namespace Tansu.Tool.Schemas;
 
@@ -52,7 +53,7 @@ internal sealed class RecordDecoder(RegistryClient registry, KafkaAdmin admin, b
             var references = found is null ? [] : await registry.ReferencesAsync(found, cancellationToken);
             _schemas[name] = found is null
                 ? (null, $"the registry has no {shown}")
-                : (Schema.Parse(found.Format, found.Text, references), null);
+                : (SchemaFormats.Parse(found.Format, found.Text, references), null);
         }
         catch (SchemaException invalid)
         {

@@ -3,6 +3,7 @@ using Tansu.Client;
 using Tansu.Codec.Records;
 using Tansu.CommandLine;
 using Tansu.Schemas;
+using Tansu.Schemas.Formats;
 using Tansu.Tool.Connecting;
 
 namespace Tansu.Tool.Schemas;
@@ -35,7 +36,7 @@ internal sealed class RecordEncoder(string subject, int id, Schema schema, bool 
             try
             {
                 var references = await registry.ReferencesAsync(latest, cancellationToken);
-                return new(subject, latest.Id, Schema.Parse(latest.Format, latest.Text, references), isKey);
+                return new(subject, latest.Id, SchemaFormats.Parse(latest.Format, latest.Text, references), isKey);
             }
             catch (SchemaException invalid)
             {

@@ -5,6 +5,7 @@ using System.Text.Json;
 using Tansu.Lake.Columns;
 using Tansu.Lake.Parquet;
 using Tansu.Schemas;
+using Tansu.Schemas.Formats;
 
 namespace Tansu.Benchmarks;
 
@@ -52,7 +53,7 @@ internal static class LakeRowsBenchmark
             Console.WriteLine("|---|---|---|---|---|---|---|");
             foreach (var (format, text) in Schemas)
             {
-                var records = RecordsOf(Schema.Parse(format, text, []));
+                var records = RecordsOf(SchemaFormats.Parse(format, text, []));
                 Console.WriteLine($"| {format} {await MeasureAsync(records, args.FirstOrDefault("python3"), path)}");
             }
 

@@ -8,6 +8,7 @@ using Tansu.Engine;
 using Tansu.Engine.Schemas;
 using Tansu.Host.Producing;
 using Tansu.Schemas;
+using Tansu.Schemas.Formats;
 
 namespace Tansu.Benchmarks;
 
@@ -54,7 +55,7 @@ internal static class ValidationBenchmark
         {
             var (version, _) = await cluster.Schemas.Registrar.RegisterAsync(
                 format, new SchemaRequest(format, text, []));
-            var (batch, json) = BatchOf(Schema.Parse(format, text, []), version.Id);
+            var (batch, json) = BatchOf(SchemaFormats.Parse(format, text, []), version.Id);
             Func<Task>[] works =
             [
                 () => Require(RecordBatchValidator.Validate(batch, new RecordBatchLimits()).IsValid),

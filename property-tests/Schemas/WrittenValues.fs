@@ -7,6 +7,7 @@ open System.Text
 open System.Text.Json
 open Expecto
 open Tansu.Schemas
+open Tansu.Schemas.Formats
 open Tansu.PropertyTests
 
 let private json (text: string) = text.Replace(''', '"')
@@ -209,7 +210,7 @@ let tests =
 
         test "JSON keeps all digits" {
             let schema, number =
-                Schema.Parse("JSON", "{}", [||]), "123456789012345678901234567890.10"
+                SchemaFormats.Parse("JSON", "{}", [||]), "123456789012345678901234567890.10"
 
             expectStored schema number (Convert.ToHexString(Encoding.ASCII.GetBytes number)) number
         }

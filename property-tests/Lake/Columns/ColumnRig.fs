@@ -11,6 +11,7 @@ open Expecto
 open Tansu.Lake.Columns
 open Tansu.Lake.Parquet
 open Tansu.Schemas
+open Tansu.Schemas.Formats
 open Tansu.PropertyTests
 
 let folder = Path.Combine(Machine.repository, "property-tests/Lake/Columns")
@@ -18,7 +19,7 @@ let folder = Path.Combine(Machine.repository, "property-tests/Lake/Columns")
 /// JSON in tests has single quotes.
 let quoted (text: string) = text.Replace(''', '"')
 
-let schemaOf format text = Schema.Parse(format, quoted text, [||])
+let schemaOf format text = SchemaFormats.Parse(format, quoted text, [||])
 
 /// An Avro record with these names and types.
 let avro (fields: (string * string) list) =
@@ -128,7 +129,7 @@ let samples () = [
             else
                 sample.GetProperty("schema").GetRawText()
 
-        let schema = Schema.Parse(format, text, [||])
+        let schema = SchemaFormats.Parse(format, text, [||])
 
         {
             Schema = schema

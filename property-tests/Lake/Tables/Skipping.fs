@@ -7,6 +7,7 @@ open System.Text.Json.Nodes
 open System.Text.RegularExpressions
 open Expecto
 open Tansu.Lake.Columns
+open Tansu.Schemas.Formats
 open Tansu.PropertyTests.Lake.MemoryLake
 open Tansu.PropertyTests.Lake.TableRig
 
@@ -55,7 +56,7 @@ let private recordOf (name: string) (fields: (string * string * byte list) list)
 /// Commits a record with these fields, as a broker does that has just opened the table.
 let private commit (lake: Lake) fields =
     let _, text, bytes = recordOf "Sale" fields
-    let schema = Tansu.Schemas.Schema.Parse("AVRO", text.Replace(''', '"'), [||])
+    let schema = Tansu.Schemas.SchemaFormats.Parse("AVRO", text.Replace(''', '"'), [||])
     let datum = ReadOnlyMemory(Array.ofList bytes)
 
     let record =

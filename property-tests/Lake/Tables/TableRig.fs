@@ -12,9 +12,11 @@ open System.Threading.Tasks
 open Expecto
 open Tansu.Lake
 open Tansu.Lake.Columns
+open Tansu.Lake.Iceberg
 open Tansu.Lake.Parquet
 open Tansu.Lake.Tables
 open Tansu.Lake.Writing
+open Tansu.Schemas.Formats
 open Tansu.PropertyTests.Lake.MemoryLake
 
 let none = CancellationToken.None
@@ -40,7 +42,7 @@ let settingsOf kind isUpsert =
     TableSettings("orders", Guid(Array.create 16 1uy), format, IsUpsert = isUpsert, MemoryBytes = 128L * 1024L)
 
 let private avro fields =
-    Tansu.Schemas.Schema.Parse("AVRO", """{"type":"record","name":"Order","fields":[""" + fields + "]}", [||])
+    Tansu.Schemas.SchemaFormats.Parse("AVRO", """{"type":"record","name":"Order","fields":[""" + fields + "]}", [||])
 
 let private before = avro """{"name":"id","type":"int"}"""
 
@@ -153,8 +155,8 @@ let internal filesOf (lake: Lake) kind name =
 
     let log =
         match kind with
-        | Iceberg -> Tansu.Lake.Iceberg.IcebergLog.OpenAsync(folder, null, none)
-        | Catalog -> Tansu.Lake.Iceberg.IcebergLog.OpenAsync(folder, lake.Catalog ignore, none)
+        | Iceberg -> IcebergLog.OpenAsync(folder, IcebergFiles folder, none)
+        | Catalog -> IcebergLog.OpenAsync(folder, CatalogTable(lake.Catalog ignore, folder), none)
         | Delta -> Tansu.Lake.Delta.DeltaLog(folder).OpenAsync none
         | Plain -> Tansu.Lake.Delta.PlainLog(folder).OpenAsync none
 

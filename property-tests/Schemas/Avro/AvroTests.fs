@@ -4,6 +4,7 @@ module Tansu.PropertyTests.Schemas.AvroTests
 open System
 open Expecto
 open Tansu.Schemas
+open Tansu.Schemas.Formats
 open Tansu.PropertyTests
 open Tansu.PropertyTests.Schemas.AvroVerdicts
 
@@ -78,7 +79,7 @@ let private texts = [
             struct ("a.User", json (record "a.User" (field "id" "'Id'")))
         |]
 
-        let schema = Schema.Parse("AVRO", json "['a.User', 'int']", references)
+        let schema = SchemaFormats.Parse("AVRO", json "['a.User', 'int']", references)
         Expect.equal schema.Text (json "['a.User','int']") "text"
         Expect.equal (decode schema [| 0uy; 65uy |]) (json "{'a.User':{'id':'A'}}") "datum"
     }

@@ -8,9 +8,10 @@ open System.Text.Json
 open System.Text.RegularExpressions
 open Expecto
 open Tansu.Schemas
+open Tansu.Schemas.Formats
 open Tansu.PropertyTests
 
-let parse (text: string) = Schema.Parse("AVRO", text, [||])
+let parse (text: string) = SchemaFormats.Parse("AVRO", text, [||])
 
 let problemOf (schema: Schema) (datum: byte[]) =
     schema.ProblemOf(ReadOnlyMemory datum, true)

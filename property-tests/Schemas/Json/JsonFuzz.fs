@@ -5,6 +5,7 @@ open System
 open System.Text.RegularExpressions
 open Expecto
 open Tansu.Schemas
+open Tansu.Schemas.Formats
 open Tansu.PropertyTests
 open Tansu.PropertyTests.Schemas.JsonTests
 
@@ -60,7 +61,7 @@ let tests =
                 | None -> ()
                 | Some schema ->
                     parsed <- parsed + 1
-                    let again = Schema.Parse("JSON", schema.NormalText, [||])
+                    let again = SchemaFormats.Parse("JSON", schema.NormalText, [||])
                     Expect.equal again.Text schema.NormalText other
                     Expect.equal (isNull (problemOf again bad)) (isNull (problemOf schema bad)) other
                     Expect.isEmpty (again.ProblemsReading schema) other

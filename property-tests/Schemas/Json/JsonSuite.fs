@@ -7,6 +7,7 @@ open System.Text
 open System.Text.Json
 open Expecto
 open Tansu.Schemas
+open Tansu.Schemas.Formats
 
 /// Each draft's folder and `$schema`, and the number of its cases that need `$vocabulary`.
 let private drafts = [
@@ -55,7 +56,7 @@ let private parse references (draftUrl: string) (schema: JsonElement) =
     [ [||]; references ]
     |> List.tryPick (fun (known: struct (string * string)[]) ->
         try
-            Some(Schema.Parse("JSON", text, known))
+            Some(SchemaFormats.Parse("JSON", text, known))
         with :? SchemaException ->
             None)
 

@@ -9,12 +9,13 @@ open System.Text
 open System.Text.Json
 open Expecto
 open Tansu.Schemas
+open Tansu.Schemas.Formats
 
 /// Lets the texts here use single quotes.
 let json (text: string) = text.Replace(''', '"')
 
 let private parseWith references text =
-    Schema.Parse("JSON", json text, [| for name, other in references -> struct (name, json other) |])
+    SchemaFormats.Parse("JSON", json text, [| for name, other in references -> struct (name, json other) |])
 
 let parse text = parseWith [] text
 

@@ -8,10 +8,11 @@ open System.Text.Json
 open System.Text.Json.Nodes
 open Expecto
 open Tansu.Schemas
+open Tansu.Schemas.Formats
 open Tansu.PropertyTests
 
 let parseWith (references: (string * string) list) (text: string) =
-    Schema.Parse("PROTOBUF", text, [| for name, text in references -> struct (name, text) |])
+    SchemaFormats.Parse("PROTOBUF", text, [| for name, text in references -> struct (name, text) |])
 
 let parse = parseWith []
 
