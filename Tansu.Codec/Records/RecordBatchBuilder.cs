@@ -74,7 +74,7 @@ public sealed class RecordBatchBuilder
         ReadOnlySpan<RecordHeader> headers = default)
     {
         BeginBody(timestampMs, _nextOffsetDelta, key, value);
-        Varint.Write(_body, headers.Length);
+        _body.WriteZigZag(headers.Length);
         foreach (var header in headers)
         {
             WriteBytes(header.Key);
@@ -98,7 +98,7 @@ public sealed class RecordBatchBuilder
         }
 
         BeginBody(record.TimestampMs, (int)offsetDelta, record.Key, record.Value);
-        Varint.Write(_body, record.Headers.Count);
+        _body.WriteZigZag(record.Headers.Count);
         _body.Write(record.Headers.Bytes.Span);
         EndBody();
     }
@@ -139,21 +139,21 @@ public sealed class RecordBatchBuilder
 
         _body.ResetWrittenCount();
         _body.Write([(byte)0]);
-        Varint.Write(_body, timestampMs - _baseTimestampMs.Value);
-        Varint.Write(_body, offsetDelta);
+        _body.WriteZigZag(timestampMs - _baseTimestampMs.Value);
+        _body.WriteZigZag(offsetDelta);
         WriteBytes(key);
         WriteBytes(value);
     }
 
     private void EndBody()
     {
-        Varint.Write(_records, _body.WrittenCount);
+        _records.WriteZigZag(_body.WrittenCount);
         _records.Write(_body.WrittenSpan);
     }
 
     private void WriteBytes(ReadOnlyMemory<byte>? bytes)
     {
-        Varint.Write(_body, bytes?.Length ?? -1);
+        _body.WriteZigZag(bytes?.Length ?? -1);
         _body.Write(bytes.GetValueOrDefault().Span);
     }
 

@@ -1,5 +1,4 @@
 using System.Buffers;
-using System.Numerics;
 using System.Runtime.InteropServices;
 
 namespace Tansu.Codec.Records;
@@ -192,25 +191,10 @@ public sealed class RecordBatchWriter : IDisposable
         _position += some.Length;
     }
 
-    private void Write(long value)
-    {
-        var rest = (ulong)((value << 1) ^ (value >> 63));
-        while (rest >= 0x80)
-        {
-            _buffer[_position++] = (byte)(rest | 0x80);
-            rest >>= 7;
-        }
-
-        _buffer[_position++] = (byte)rest;
-    }
+    private void Write(long value) => _position += Varint.Write(_buffer.AsSpan(_position), Varint.ToZigZag(value));
 
     private static int SizeOf(ReadOnlyMemory<byte>? bytes) =>
         bytes is { } some ? checked(Size(some.Length) + some.Length) : 1;
 
-    // The encoding has seven bits of the zigzag form in each byte.
-    private static int Size(long value)
-    {
-        var raw = (ulong)((value << 1) ^ (value >> 63)) | 1;
-        return (BitOperations.Log2(raw) / 7) + 1;
-    }
+    private static int Size(long value) => Varint.SizeOf(Varint.ToZigZag(value));
 }

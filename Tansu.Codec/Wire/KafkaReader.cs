@@ -1,5 +1,6 @@
 using System.Buffers.Binary;
 using System.Diagnostics.CodeAnalysis;
+using System.Runtime.CompilerServices;
 using System.Text;
 
 namespace Tansu.Codec;
@@ -96,47 +97,19 @@ public ref partial struct KafkaReader
     public Guid ReadUuid() => new(Take(16), bigEndian: true);
 
     /// <summary>Reads an unsigned number of at most 32 bits in groups of 7 bits, the lowest first.</summary>
-    public uint ReadUnsignedVarint()
-    {
-        uint value = 0;
-        for (var shift = 0; shift < 35; shift += 7)
-        {
-            var next = Take(1)[0];
-            value |= (uint)(next & 0x7f) << shift;
-            if (next < 0x80)
-            {
-                // The fifth byte has room for only the four highest bits.
-                return shift < 28 || next <= 0x0f ? value : throw Malformed("a varint has more than 32 bits");
-            }
-        }
-
-        throw Malformed("a varint is longer than 5 bytes");
-    }
+    public uint ReadUnsignedVarint() => TakeVarint(Varint.MaxIntBytes) is <= uint.MaxValue and var value
+        ? (uint)value
+        : throw Malformed("a varint has more than 32 bits");
 
     /// <summary>Reads a zigzag-encoded signed number of at most 32 bits.</summary>
-    public int ReadVarint()
-    {
-        var value = ReadUnsignedVarint();
-        return (int)(value >> 1) ^ -(int)(value & 1);
-    }
+    public int ReadVarint() => (int)Varint.FromZigZag(ReadUnsignedVarint());
 
     /// <summary>Reads a zigzag-encoded signed number of at most 64 bits.</summary>
     public long ReadVarlong()
     {
-        ulong value = 0;
-        for (var shift = 0; shift < 70; shift += 7)
-        {
-            var next = Take(1)[0];
-            value |= (ulong)(next & 0x7f) << shift;
-            if (next < 0x80)
-            {
-                return shift < 63 || next <= 1
-                    ? (long)(value >> 1) ^ -(long)(value & 1)
-                    : throw Malformed("a varlong has more than 64 bits");
-            }
-        }
-
-        throw Malformed("a varlong is longer than 10 bytes");
+        var start = _position;
+        var value = Varint.FromZigZag(TakeVarint(Varint.MaxLongBytes));
+        return Varint.Overflows(_span[start.._position]) ? throw Malformed("a varlong has more than 64 bits") : value;
     }
 
     /// <summary>Skips bytes without looking at them.</summary>
@@ -164,6 +137,19 @@ public ref partial struct KafkaReader
         _position += count;
         return taken;
     }
+
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    private ulong TakeVarint(int maxBytes)
+    {
+        var start = _position;
+        return Varint.TryRead(_span, ref _position, out var value, maxBytes)
+            ? value
+            : throw Unfinished(start, maxBytes);
+    }
+
+    private readonly KafkaFormatException Unfinished(int start, int maxBytes) => Malformed(
+        _position - start < maxBytes ? "1 bytes are needed and 0 are left"
+        : $"a {(maxBytes == Varint.MaxIntBytes ? "varint" : "varlong")} is longer than {maxBytes} bytes");
 
     private ReadOnlyMemory<byte> TakeMemory(int count)
     {

@@ -33,30 +33,13 @@ public sealed partial class KafkaWriter
     public void WriteUuid(Guid value) => value.TryWriteBytes(Take(16), bigEndian: true, out _);
 
     /// <summary>Writes an unsigned number in groups of 7 bits, the lowest first.</summary>
-    public void WriteUnsignedVarint(uint value)
-    {
-        while (value >= 0x80)
-        {
-            Take(1)[0] = (byte)(value | 0x80);
-            value >>= 7;
-        }
-
-        Take(1)[0] = (byte)value;
-    }
+    public void WriteUnsignedVarint(uint value) => WriteGroups(value);
 
     /// <summary>Writes a zigzag-encoded signed 32-bit number.</summary>
-    public void WriteVarint(int value) => WriteUnsignedVarint((uint)((value << 1) ^ (value >> 31)));
+    public void WriteVarint(int value) => WriteVarlong(value);
 
     /// <summary>Writes a zigzag-encoded signed 64-bit number.</summary>
-    public void WriteVarlong(long value)
-    {
-        var rest = (ulong)((value << 1) ^ (value >> 63));
-        while (rest >= 0x80)
-        {
-            Take(1)[0] = (byte)(rest | 0x80);
-            rest >>= 7;
-        }
+    public void WriteVarlong(long value) => WriteGroups(Varint.ToZigZag(value));
 
-        Take(1)[0] = (byte)rest;
-    }
+    private void WriteGroups(ulong value) => Varint.Write(Take(value < 0x80 ? 1 : Varint.SizeOf(value)), value);
 }

@@ -2,6 +2,7 @@ using System.Buffers;
 using System.Buffers.Binary;
 using System.Text;
 using System.Text.Json.Nodes;
+using Tansu.Codec;
 using Tansu.Lake.Tables;
 
 namespace Tansu.Lake.Iceberg;
@@ -80,7 +81,7 @@ internal sealed record AvroType(string Kind, JsonNode Schema, params (string Nam
         return count <= input.Length ? count : throw new InvalidDataException("a manifest ends too early");
     }
 
-    public static void WriteLong(IBufferWriter<byte> output, long value) => Varints.WriteZigZag(output, value);
+    public static void WriteLong(IBufferWriter<byte> output, long value) => output.WriteZigZag(value);
 
     public static void WriteBytes(IBufferWriter<byte> output, ReadOnlySpan<byte> bytes)
     {

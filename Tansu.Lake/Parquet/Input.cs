@@ -1,3 +1,5 @@
+using Tansu.Codec;
+
 namespace Tansu.Lake.Parquet;
 
 /// <summary>Bytes of a file that are read from the front. Reading beyond their end means damage.</summary>
@@ -19,25 +21,15 @@ internal sealed class Input(ReadOnlyMemory<byte> bytes)
 
     public byte Byte() => Take(1).Span[0];
 
-    public long Varint()
+    public long Unsigned()
     {
-        long value = 0;
-        for (var shift = 0; shift < 70; shift += 7)
-        {
-            var next = Byte();
-            value |= (long)(next & 0x7F) << shift;
-            if (next < 0x80)
-            {
-                return value;
-            }
-        }
+        var length = 0;
+        var isWhole = Varint.TryRead(Rest.Span, ref length, out var value);
 
-        throw Format.Damaged("a number has over 64 bits");
+        // A number that is cut off needs a byte more than there is.
+        Take(isWhole || length == Varint.MaxLongBytes ? length : length + 1);
+        return isWhole ? (long)value : throw Format.Damaged("a number has over 64 bits");
     }
 
-    public long ZigZag()
-    {
-        var value = Varint();
-        return (value >>> 1) ^ -(value & 1);
-    }
+    public long ZigZag() => Varint.FromZigZag((ulong)Unsigned());
 }

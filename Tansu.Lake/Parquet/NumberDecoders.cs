@@ -31,7 +31,7 @@ internal sealed class RunDecoder(ReadOnlyMemory<byte> bytes, int width)
     {
         while (_index == _count)
         {
-            var header = (uint)_input.Varint();
+            var header = (uint)_input.Unsigned();
             (_isPacked, _index, _count) = (header % 2 == 1, 0, header / 2);
             if (_isPacked)
             {
@@ -68,8 +68,8 @@ internal sealed class DeltaDecoder
     public DeltaDecoder(ReadOnlyMemory<byte> bytes)
     {
         _input = new(bytes);
-        var perBlock = _input.Varint();
-        (_miniblocks, _left, _value) = (_input.Varint(), _input.Varint(), _input.ZigZag());
+        var perBlock = _input.Unsigned();
+        (_miniblocks, _left, _value) = (_input.Unsigned(), _input.Unsigned(), _input.ZigZag());
         _index = _perMiniblock = perBlock is > 0 and <= 1 << 20 && _miniblocks > 0 && _miniblocks <= perBlock
             ? perBlock / _miniblocks
             : throw Format.Damaged("a page has a wrong size of blocks");

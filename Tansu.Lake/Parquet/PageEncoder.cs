@@ -2,6 +2,7 @@ using System.Buffers;
 using System.Buffers.Binary;
 using System.Numerics;
 using System.Runtime.InteropServices;
+using Tansu.Codec;
 using Tansu.Lake.Columns;
 using Tansu.Schemas.Values;
 
@@ -33,7 +34,7 @@ internal static class PageEncoder
             var count = values.IndexOfAnyExcept(values[0]) is >= 0 and var other ? other : values.Length;
             if (count >= LeastRun || count == values.Length)
             {
-                Varints.Write(page, (ulong)count << 1);
+                page.WriteVarint((ulong)count << 1);
                 BinaryPrimitives.WriteInt32LittleEndian(page.GetSpan(sizeof(int)), int.CreateTruncating(values[0]));
                 page.Advance((width + 7) / 8);
             }
@@ -46,7 +47,7 @@ internal static class PageEncoder
                     count += 8;
                 }
 
-                Varints.Write(page, (ulong)(count / 8 << 1) | 1);
+                page.WriteVarint((ulong)(count / 8 << 1) | 1);
                 var length = count / 8 * width;
                 count = Math.Min(count, values.Length);
                 Pack(page, values[..count], width, length);

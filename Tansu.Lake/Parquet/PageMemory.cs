@@ -59,7 +59,7 @@ internal sealed class PageMemory : IDisposable
             case Codec.None:
                 return packed.Span.TryCopyTo(target) ? packed.Length : -1;
             case Codec.Snappy:
-                return new Input(packed).Varint() == target.Length ? Snappy.Decompress(packed.Span, target) : -1;
+                return new Input(packed).Unsigned() == target.Length ? Snappy.Decompress(packed.Span, target) : -1;
             case Codec.Zstd:
                 return (_zstd ??= new()).Unwrap(packed.Span, target);
             case Codec.Lz4Raw:

@@ -22,7 +22,7 @@ internal sealed record ThriftValue(Thrift Type, ReadOnlyMemory<byte> Bytes)
     public int? Optional => IsPresent ? Int32 : null;
 
     public ReadOnlyMemory<byte> Binary =>
-        Type == Thrift.Binary && new Input(Bytes) is var input ? input.Take(input.Varint()) : throw Wrong();
+        Type == Thrift.Binary && new Input(Bytes) is var input ? input.Take(input.Unsigned()) : throw Wrong();
 
     /// <summary>Takes a struct from the front of some bytes.</summary>
     public static ThriftValue Read(Input input) => Take(input, Thrift.Struct, 0);
@@ -69,7 +69,7 @@ internal sealed record ThriftValue(Thrift Type, ReadOnlyMemory<byte> Bytes)
         // A boolean takes a byte in a list, and none in a struct.
         var header = input.Byte();
         var type = (Thrift)(header & 15) is Thrift.True or Thrift.False ? Thrift.Byte : (Thrift)(header & 15);
-        return (header >> 4 == 15 ? input.Varint() : header >> 4, type);
+        return (header >> 4 == 15 ? input.Unsigned() : header >> 4, type);
     }
 
     private static ThriftValue Take(Input input, Thrift type, int depth)
@@ -89,10 +89,10 @@ internal sealed record ThriftValue(Thrift Type, ReadOnlyMemory<byte> Bytes)
                 input.Take(type == Thrift.Byte ? 1 : type == Thrift.Double ? 8 : 16);
                 break;
             case Thrift.I16 or Thrift.I32 or Thrift.I64:
-                input.Varint();
+                input.Unsigned();
                 break;
             case Thrift.Binary:
-                input.Take(input.Varint());
+                input.Take(input.Unsigned());
                 break;
             case Thrift.List or Thrift.Set:
                 for (var (count, element) = ListHeader(input); count > 0; count--)
@@ -104,7 +104,7 @@ internal sealed record ThriftValue(Thrift Type, ReadOnlyMemory<byte> Bytes)
             case Thrift.Struct:
                 while (input.Byte() is not 0 and var header)
                 {
-                    _ = header >> 4 == 0 ? input.Varint() : 0;
+                    _ = header >> 4 == 0 ? input.Unsigned() : 0;
                     Skip(input, (Thrift)(header & 15), depth + 1);
                 }
 

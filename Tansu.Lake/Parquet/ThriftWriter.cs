@@ -1,5 +1,6 @@
 using System.Buffers;
 using System.Text;
+using Tansu.Codec;
 
 namespace Tansu.Lake.Parquet;
 
@@ -37,7 +38,7 @@ internal sealed class ThriftWriter
     public ThriftWriter Binary(int field, ReadOnlySpan<byte> value)
     {
         Header(field, Thrift.Binary);
-        Varints.Write(Output, (ulong)value.Length);
+        Output.WriteVarint((ulong)value.Length);
         Output.Write(value);
         return this;
     }
@@ -48,7 +49,7 @@ internal sealed class ThriftWriter
         Output.Write([(byte)((Math.Min(count, 15) << 4) | (int)element)]);
         if (count >= 15)
         {
-            Varints.Write(Output, (ulong)count);
+            Output.WriteVarint((ulong)count);
         }
 
         return this;
@@ -68,7 +69,7 @@ internal sealed class ThriftWriter
 
     private ThriftWriter ZigZag(long value)
     {
-        Varints.WriteZigZag(Output, value);
+        Output.WriteZigZag(value);
         return this;
     }
 }

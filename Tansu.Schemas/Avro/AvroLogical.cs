@@ -1,7 +1,7 @@
 using System.Numerics;
 using System.Text;
 using System.Text.Json;
-using Tansu.Schemas.Protobuf;
+using Tansu.Codec;
 using Tansu.Schemas.Values;
 
 namespace Tansu.Schemas.Avro;
@@ -136,9 +136,9 @@ internal sealed record AvroLogical(
                     : [.. Enumerable.Repeat((byte)(unscaled.Sign < 0 ? 0xFF : 0), padding), .. least];
             case LogicalKind.BigDecimal when Written.Number(text) is var (digits, scale):
                 var bytes = new List<byte>();
-                bytes.AddVarint(Wire.ToZigZag(digits.GetByteCount()));
+                bytes.AddVarint(Varint.ToZigZag(digits.GetByteCount()));
                 bytes.AddRange(digits.ToByteArray(isUnsigned: false, isBigEndian: true));
-                bytes.AddVarint(Wire.ToZigZag(scale));
+                bytes.AddVarint(Varint.ToZigZag(scale));
                 return [.. bytes];
             default:
                 return null;

@@ -4,6 +4,7 @@ using System.Runtime.CompilerServices;
 using System.Text;
 using System.Text.Json;
 using System.Text.Unicode;
+using Tansu.Codec;
 using Tansu.Schemas.Values;
 
 namespace Tansu.Schemas.Avro;
@@ -247,32 +248,15 @@ internal ref partial struct AvroReader
         return true;
     }
 
-    // Protobuf's reader of varints drops the bits above 64, which Avro must refuse.
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     private bool Number(out long number)
     {
-        ulong zigzag = 0;
-        var rest = _rest;
-        for (var index = 0; index < rest.Length; index++)
-        {
-            var next = rest[index];
-            if (index == 9 && next > 1)
-            {
-                number = 0;
-                return Fail("a number has over 64 bits");
-            }
-
-            zigzag |= (ulong)(next & 0x7F) << (7 * index);
-            if (next < 0x80)
-            {
-                _rest = rest[(index + 1)..];
-                number = Protobuf.Wire.FromZigZag(zigzag);
-                return true;
-            }
-        }
-
-        number = 0;
-        return Fail("the datum ends too early");
+        var length = 0;
+        var isWhole = Varint.TryRead(_rest, ref length, out var zigzag);
+        var overflows = Varint.Overflows(_rest[..length]);
+        number = Varint.FromZigZag(zigzag);
+        _rest = _rest[length..];
+        return overflows ? Fail("a number has over 64 bits") : isWhole || Fail("the datum ends too early");
     }
 
     [MethodImpl(MethodImplOptions.AggressiveInlining)]

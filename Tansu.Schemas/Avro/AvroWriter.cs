@@ -3,7 +3,7 @@ using System.Globalization;
 using System.Runtime.InteropServices;
 using System.Text;
 using System.Text.Json;
-using Tansu.Schemas.Protobuf;
+using Tansu.Codec;
 using Tansu.Schemas.Values;
 
 namespace Tansu.Schemas.Avro;
@@ -256,7 +256,7 @@ internal sealed class AvroWriter
 
     private bool Number(long number)
     {
-        _bytes.AddVarint(Wire.ToZigZag(number));
+        _bytes.AddVarint(Varint.ToZigZag(number));
         return true;
     }
 

@@ -1,4 +1,5 @@
 using System.Text.Unicode;
+using Tansu.Codec;
 
 namespace Tansu.Schemas.Protobuf;
 
@@ -31,7 +32,7 @@ internal static class Checker
         var seenBeyond = missing > 64 ? new bool[missing] : null;
         while (group != 0 || at < bytes.Length)
         {
-            if (!Wire.TryVarint(bytes, ref at, out var tag) || tag is < 8 or > uint.MaxValue)
+            if (!Varint.TryRead(bytes, ref at, out var tag) || tag is < 8 or > uint.MaxValue)
             {
                 return new("", "has bytes that are no field");
             }
@@ -60,14 +61,14 @@ internal static class Checker
             {
                 case WireType.Varint:
                     problem =
-                        Wire.TryVarint(bytes, ref at, out _) ? null : new("", CutOff + ", or its number is too long");
+                        Varint.TryRead(bytes, ref at, out _) ? null : new("", CutOff + ", or its number is too long");
                     break;
                 case WireType.Fixed64 or WireType.Fixed32:
                     at += wire == WireType.Fixed64 ? 8 : 4;
                     problem = at <= bytes.Length ? null : new("", CutOff);
                     break;
                 case WireType.Bytes:
-                    if (!Wire.TryVarint(bytes, ref at, out var length) || length > (ulong)(bytes.Length - at))
+                    if (!Varint.TryRead(bytes, ref at, out var length) || length > (ulong)(bytes.Length - at))
                     {
                         problem = new("", CutOff);
                         break;
@@ -105,7 +106,7 @@ internal static class Checker
     {
         for (var at = 0; wire == WireType.Varint && at < content.Length;)
         {
-            if (!Wire.TryVarint(content, ref at, out _))
+            if (!Varint.TryRead(content, ref at, out _))
             {
                 return false;
             }

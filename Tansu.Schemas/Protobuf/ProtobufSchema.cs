@@ -1,4 +1,5 @@
 using System.Text.Json;
+using Tansu.Codec;
 
 namespace Tansu.Schemas.Protobuf;
 
@@ -88,7 +89,7 @@ internal sealed partial class ProtobufSchema : Schema
             if (isFramed)
             {
                 List<int> numbers = indexes is [0] ? [0] : [indexes.Count, .. indexes];
-                numbers.ForEach(number => bytes.AddVarint(Wire.ToZigZag(number)));
+                numbers.ForEach(number => bytes.AddVarint(Varint.ToZigZag(number)));
             }
             else if (indexes is not [0])
             {
@@ -127,7 +128,8 @@ internal sealed partial class ProtobufSchema : Schema
     {
         start = 0;
         var count = 0UL;
-        if (_file.Messages.Count == 0 || (isFramed && (!Wire.TryVarint(datum, ref start, out count) || count % 2 != 0)))
+        if (_file.Messages.Count == 0
+            || (isFramed && (!Varint.TryRead(datum, ref start, out count) || count % 2 != 0)))
         {
             return null;
         }
@@ -135,13 +137,13 @@ internal sealed partial class ProtobufSchema : Schema
         Container container = count == 0 ? _file.Messages[0] : _file;
         for (; count > 0; count -= 2)
         {
-            if (!Wire.TryVarint(datum, ref start, out var index)
-                || (ulong)Wire.FromZigZag(index) >= (ulong)container.Messages.Count)
+            if (!Varint.TryRead(datum, ref start, out var index)
+                || (ulong)Varint.FromZigZag(index) >= (ulong)container.Messages.Count)
             {
                 return null;
             }
 
-            container = container.Messages[(int)Wire.FromZigZag(index)];
+            container = container.Messages[(int)Varint.FromZigZag(index)];
         }
 
         return (Message)container;

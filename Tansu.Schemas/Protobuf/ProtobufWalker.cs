@@ -1,6 +1,7 @@
 using System.Buffers;
 using System.Runtime.CompilerServices;
 using System.Text.Unicode;
+using Tansu.Codec;
 using Tansu.Schemas.Values;
 
 namespace Tansu.Schemas.Protobuf;
@@ -56,8 +57,8 @@ internal sealed class ProtobufWalker : DatumWalker
             return Wire.Next(bytes, ref at, 0);
         }
 
-        Wire.TryVarint(span, ref at, out var tag);
-        Wire.TryVarint(span, ref at, out var value);
+        Varint.TryRead(span, ref at, out var tag);
+        Varint.TryRead(span, ref at, out var value);
         if ((WireType)(tag & 7) == WireType.Varint)
         {
             return new((int)(tag >> 3), WireType.Varint, value, default);
@@ -254,8 +255,8 @@ internal sealed class ProtobufWalker : DatumWalker
                     FieldType.Bool => item.Value == 0 ? 0 : 1,
                     FieldType.Int32 or FieldType.SFixed32 => (int)item.Value,
                     FieldType.UInt32 or FieldType.Fixed32 => (uint)item.Value,
-                    FieldType.SInt32 => Wire.FromZigZag((uint)item.Value),
-                    FieldType.SInt64 => Wire.FromZigZag(item.Value),
+                    FieldType.SInt32 => Varint.FromZigZag((uint)item.Value),
+                    FieldType.SInt64 => Varint.FromZigZag(item.Value),
                     _ => (long)item.Value,
                 });
                 break;

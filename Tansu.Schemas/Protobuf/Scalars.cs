@@ -1,6 +1,7 @@
 using System.Globalization;
 using System.Text;
 using System.Text.Unicode;
+using Tansu.Codec;
 
 namespace Tansu.Schemas.Protobuf;
 
@@ -16,8 +17,8 @@ internal static class Scalars
         FieldType.Int64 or FieldType.SFixed64 when number == (long)number => (ulong)number,
         FieldType.UInt32 or FieldType.Fixed32 when number == (uint)number => (ulong)number,
         FieldType.UInt64 or FieldType.Fixed64 when number == (ulong)number => (ulong)number,
-        FieldType.SInt32 when number == (int)number => Wire.ToZigZag((long)number),
-        FieldType.SInt64 when number == (long)number => Wire.ToZigZag((long)number),
+        FieldType.SInt32 when number == (int)number => Varint.ToZigZag((long)number),
+        FieldType.SInt64 when number == (long)number => Varint.ToZigZag((long)number),
         _ => null,
     };
 
@@ -84,8 +85,8 @@ internal static class Scalars
         FieldType.Int32 or FieldType.SFixed32 or FieldType.Enum => ((int)value).ToString(Invariant),
         FieldType.Int64 or FieldType.SFixed64 => ((long)value).ToString(Invariant),
         FieldType.UInt32 or FieldType.Fixed32 => ((uint)value).ToString(Invariant),
-        FieldType.SInt32 => Wire.FromZigZag((uint)value).ToString(Invariant),
-        FieldType.SInt64 => Wire.FromZigZag(value).ToString(Invariant),
+        FieldType.SInt32 => Varint.FromZigZag((uint)value).ToString(Invariant),
+        FieldType.SInt64 => Varint.FromZigZag(value).ToString(Invariant),
         _ => value.ToString(Invariant),
     };
 

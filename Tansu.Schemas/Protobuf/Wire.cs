@@ -1,6 +1,6 @@
 using System.Buffers.Binary;
-using System.Runtime.CompilerServices;
 using System.Text;
+using Tansu.Codec;
 
 namespace Tansu.Schemas.Protobuf;
 
@@ -23,27 +23,6 @@ internal static class Wire
         FieldType.Group => WireType.StartGroup,
         _ => WireType.Varint,
     };
-
-    public static long FromZigZag(ulong value) => (long)(value >> 1) ^ -(long)(value & 1);
-
-    public static ulong ToZigZag(long value) => (ulong)((value << 1) ^ (value >> 63));
-
-    [MethodImpl(MethodImplOptions.AggressiveInlining)]
-    public static bool TryVarint(ReadOnlySpan<byte> bytes, ref int at, out ulong value)
-    {
-        value = 0;
-        for (var shift = 0; shift < 70 && (uint)at < (uint)bytes.Length; shift += 7)
-        {
-            var next = bytes[at++];
-            value |= (ulong)(next & 0x7f) << shift;
-            if (next < 0x80)
-            {
-                return true;
-            }
-        }
-
-        return false;
-    }
 
     /// <summary>The fields of a message, in their order.</summary>
     /// <exception cref="SchemaException">The bytes are malformed.</exception>
@@ -97,16 +76,6 @@ internal static class Wire
         return found.OrderBy(pair => pair.Key.Number)
             .Select(pair => (Field: pair.Key, Values: Values(pair.Key, pair.Value)))
             .Where(pair => pair.Values.Any());
-    }
-
-    public static void AddVarint(this List<byte> bytes, ulong value)
-    {
-        for (; value >= 0x80; value >>= 7)
-        {
-            bytes.Add((byte)(value | 0x80));
-        }
-
-        bytes.Add((byte)value);
     }
 
     /// <summary>Adds a number without a tag.</summary>
@@ -201,7 +170,7 @@ internal static class Wire
     {
         switch (wire)
         {
-            case WireType.Varint when TryVarint(bytes, ref at, out var value):
+            case WireType.Varint when Varint.TryRead(bytes, ref at, out var value):
                 return value;
             case WireType.Fixed32 when BinaryPrimitives.TryReadUInt32LittleEndian(bytes[at..], out var value):
                 at += 4;

@@ -81,7 +81,8 @@ internal static class SnappyFormat
         private bool Decode(ReadOnlySpan<byte> block)
         {
             var start = 0;
-            if (!Varint.TryReadUnsigned(block, ref start, Varint.MaxIntBytes, out var claimed) || claimed > (ulong)block.Length * MaxExpansion)
+            if (!Varint.TryRead(block, ref start, out var claimed, Varint.MaxIntBytes)
+                || claimed > (ulong)block.Length * MaxExpansion)
             {
                 return Fail();
             }

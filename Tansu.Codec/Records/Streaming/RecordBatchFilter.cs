@@ -81,10 +81,10 @@ public static class RecordBatchFilter
             maxTimestampMs = Math.Max(maxTimestampMs, records.TimestampMs);
             beginning.ResetWrittenCount();
             beginning.Write([(byte)0]);
-            Varint.Write(beginning, records.TimestampMs - baseTimestampMs.Value);
-            Varint.Write(beginning, records.Offset - baseOffset);
+            beginning.WriteZigZag(records.TimestampMs - baseTimestampMs.Value);
+            beginning.WriteZigZag(records.Offset - baseOffset);
             length.ResetWrittenCount();
-            Varint.Write(length, beginning.WrittenCount + records.RestBytes);
+            length.WriteZigZag(beginning.WrittenCount + records.RestBytes);
             write(length.WrittenSpan);
             write(beginning.WrittenSpan);
             records.PassRest(write);

@@ -1,3 +1,4 @@
+using Tansu.Codec;
 using Tansu.Codec.Messages;
 
 namespace Tansu.Host.Network;
@@ -102,19 +103,14 @@ internal sealed class ProduceOutline(Memory<byte> outline, int length, Func<int,
 
     private async Task<long> VarintAsync()
     {
-        long value = 0;
-        for (var shift = 0; shift < 32; shift += 7)
+        var start = _keptBytes;
+        while (await NumberAsync(1) < 0 && _keptBytes - start < Varint.MaxIntBytes)
         {
-            var next = await NumberAsync(1);
-            value |= (next & 0x7F) << shift;
-            if (next >= 0)
-            {
-                return value;
-            }
+            // The highest bit of a byte says that another byte follows.
         }
 
-        _isSound = false;
-        return 0;
+        _isSound &= Varint.TryRead(outline.Span[.._keptBytes], ref start, out var value, Varint.MaxIntBytes);
+        return _isSound ? (long)value : 0;
     }
 
     private Task KeepAsync(long count) => PassAsync(count, isKept: true);
