@@ -1,16 +1,23 @@
 using System.Buffers;
 using System.IO.Compression;
 using System.Security.Cryptography;
-using System.Text;
 using Snappier;
 using Tansu.Lake.Tables;
+using Tansu.Schemas.Avro;
 
 namespace Tansu.Lake.Iceberg;
 
 /// <summary>Reads an Avro container file, one record at a time.</summary>
 internal sealed class AvroFileReader
 {
-    public const int SyncBytes = 16;
+    /// <summary>The types of a file's header after the magic, and of a block, as Avro specifies them.</summary>
+    public static readonly AvroRecordType Header = new("""
+        {"type":"record","name":"Header","fields":[{"name":"meta","type":{"type":"map","values":"string"}},
+        {"name":"sync","type":{"type":"fixed","name":"Sync","size":16}}]}
+        """), Block = new("""
+        {"type":"record","name":"Block","fields":[{"name":"count","type":"long"},{"name":"data","type":"bytes"},
+        {"name":"sync","type":{"type":"fixed","name":"Sync","size":16}}]}
+        """);
 
     private const int MaxBlockBytes = 32 << 20;
 
@@ -20,39 +27,30 @@ internal sealed class AvroFileReader
 
     public AvroFileReader(byte[] file)
     {
-        ReadOnlySpan<byte> input = file;
-        if (!AvroType.Take(ref input, 4).SequenceEqual(Magic))
-        {
-            throw new InvalidDataException("a manifest is no Avro file");
-        }
-
-        Dictionary<string, string> header = [];
-        for (long count; (count = AvroType.ReadCount(ref input)) > 0;)
-        {
-            for (; count > 0; count--)
-            {
-                header[Encoding.UTF8.GetString(AvroType.ReadBytes(ref input))] =
-                    Encoding.UTF8.GetString(AvroType.ReadBytes(ref input));
-            }
-        }
-
-        Type = AvroType.Parse(header.GetValueOrDefault("avro.schema", ""));
-        _codec = header.GetValueOrDefault("avro.codec", "null");
-        _sync = AvroType.Take(ref input, SyncBytes).ToArray();
-        _blocks = file.AsMemory(file.Length - input.Length);
+        _blocks = file.AsSpan().StartsWith(Magic)
+            ? file.AsMemory(Magic.Length)
+            : throw new InvalidDataException("a manifest is no Avro file");
+        var header = Header.Read(ref _blocks);
+        var meta = header.Need<AvroRecord>("meta");
+        Type = new(meta.Need<string>("avro.schema"));
+        (_codec, _sync) = (meta["avro.codec"] as string ?? "null", header.Need<byte[]>("sync"));
     }
 
     public static ReadOnlySpan<byte> Magic => "Obj\u0001"u8;
 
-    public AvroType Type { get; }
+    public AvroRecordType Type { get; }
 
     public IEnumerable<AvroRecord> Records()
     {
         for (var rest = _blocks; !rest.IsEmpty;)
         {
-            for (var (count, block) = ReadBlock(ref rest); count > 0; count--)
+            var block = Block.Read(ref rest);
+            var data = block.Need<byte[]>("sync").SequenceEqual(_sync)
+                ? Unpack(block.Need<byte[]>("data"))
+                : throw new InvalidDataException("a block of a manifest is damaged");
+            for (var count = block.Number("count"); count > 0; count--)
             {
-                yield return ReadRecord(ref block);
+                yield return Type.Read(ref data);
             }
         }
     }
@@ -71,34 +69,15 @@ internal sealed class AvroFileReader
             : throw new InvalidDataException("a block of a manifest is too large");
     }
 
-    private AvroRecord ReadRecord(ref ReadOnlyMemory<byte> block)
+    private ReadOnlyMemory<byte> Unpack(byte[] bytes) => _codec switch
     {
-        var input = block.Span;
-        var record = Type.Read(ref input) as AvroRecord;
-        block = input.Length < block.Length && record is not null
-            ? block[^input.Length..]
-            : throw new InvalidDataException("a manifest has no records");
-        return record;
-    }
-
-    private (long Count, ReadOnlyMemory<byte> Block) ReadBlock(ref ReadOnlyMemory<byte> rest)
-    {
-        var input = rest.Span;
-        var count = AvroType.ReadLong(ref input);
-        var bytes = AvroType.ReadBytes(ref input).ToArray();
-        rest = AvroType.Take(ref input, SyncBytes).SequenceEqual(_sync)
-            ? rest[^input.Length..]
-            : throw new InvalidDataException("a block of a manifest is damaged");
-        return (count, _codec switch
-        {
-            "null" => bytes,
-            "deflate" => Inflate(new DeflateStream(new MemoryStream(bytes), CompressionMode.Decompress)),
-            "zstandard" => Inflate(new ZstdSharp.DecompressionStream(new MemoryStream(bytes))),
-            "snappy" when bytes.Length > 4 && Snappy.GetUncompressedLength(bytes) <= MaxBlockBytes =>
-                Snappy.DecompressToArray(bytes.AsSpan(..^4)),
-            _ => throw new InvalidDataException("a manifest has an unknown compression"),
-        });
-    }
+        "null" => bytes,
+        "deflate" => Inflate(new DeflateStream(new MemoryStream(bytes), CompressionMode.Decompress)),
+        "zstandard" => Inflate(new ZstdSharp.DecompressionStream(new MemoryStream(bytes))),
+        "snappy" when bytes.Length > 4 && Snappy.GetUncompressedLength(bytes) <= MaxBlockBytes =>
+            Snappy.DecompressToArray(bytes.AsSpan(..^4)),
+        _ => throw new InvalidDataException("a manifest has an unknown compression"),
+    };
 }
 
 /// <summary>Writes an Avro container file in memory, compressed with deflate.</summary>
@@ -106,24 +85,17 @@ internal sealed class AvroFileWriter
 {
     private readonly ArrayBufferWriter<byte> _file = new();
     private readonly ArrayBufferWriter<byte> _block = new();
-    private readonly byte[] _sync = RandomNumberGenerator.GetBytes(AvroFileReader.SyncBytes);
-    private readonly AvroType _type;
+    private readonly byte[] _sync = RandomNumberGenerator.GetBytes(16);
+    private readonly AvroRecordType _type;
     private int _count;
 
-    public AvroFileWriter(AvroType type, params (string Key, string Value)[] header)
+    public AvroFileWriter(string schema, params (string Key, string Value)[] header)
     {
-        _type = type;
-        header = [("avro.schema", type.Schema.ToText()), ("avro.codec", "deflate"), .. header];
+        _type = new(schema);
+        var meta = new AvroRecord { ["avro.schema"] = Json.Parse(schema).ToText(), ["avro.codec"] = "deflate" };
+        Array.ForEach(header, entry => meta[entry.Key] = entry.Value);
         _file.Write(AvroFileReader.Magic);
-        AvroType.WriteLong(_file, header.Length);
-        foreach (var (key, value) in header)
-        {
-            AvroType.WriteBytes(_file, Encoding.UTF8.GetBytes(key));
-            AvroType.WriteBytes(_file, Encoding.UTF8.GetBytes(value));
-        }
-
-        AvroType.WriteLong(_file, 0);
-        _file.Write(_sync);
+        AvroFileReader.Header.Write(_file, new() { ["meta"] = meta, ["sync"] = _sync });
     }
 
     public void Add(AvroRecord record)
@@ -154,9 +126,8 @@ internal sealed class AvroFileWriter
             deflate.Write(_block.WrittenSpan);
         }
 
-        AvroType.WriteLong(_file, _count);
-        AvroType.WriteBytes(_file, compressed.ToArray());
-        _file.Write(_sync);
+        AvroFileReader.Block.Write(
+            _file, new() { ["count"] = _count, ["data"] = compressed.ToArray(), ["sync"] = _sync });
         _block.ResetWrittenCount();
         _count = 0;
     }

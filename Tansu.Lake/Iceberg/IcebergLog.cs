@@ -4,6 +4,7 @@ using System.Runtime.CompilerServices;
 using System.Text.Json.Nodes;
 using Tansu.Lake.Columns;
 using Tansu.Lake.Tables;
+using Tansu.Schemas.Avro;
 using Tansu.Schemas.Values;
 
 namespace Tansu.Lake.Iceberg;

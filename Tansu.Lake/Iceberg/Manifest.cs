@@ -3,6 +3,7 @@ using System.Text;
 using Tansu.Lake.Columns;
 using Tansu.Lake.Parquet;
 using Tansu.Lake.Tables;
+using Tansu.Schemas.Avro;
 using Tansu.Schemas.Values;
 
 namespace Tansu.Lake.Iceberg;
@@ -12,7 +13,7 @@ namespace Tansu.Lake.Iceberg;
 /// <param name="Schema">The Avro schema of the values.</param>
 /// <param name="Values">The values, by the names in that schema.</param>
 internal sealed record IcebergPartition(long SpecId, string Schema, AvroRecord Values) : TablePartition(
-    $"{SpecId}/" + string.Join('/', Values.Values.Select(
+    $"{SpecId}/" + string.Join('/', Values.Fields.Values.Select(
         value => value is null ? "-" : Convert.ToHexString(IcebergSchema.BytesOf(value)))));
 
 /// <summary>A manifest of a snapshot, as its record in the manifest list describes it.</summary>
@@ -73,7 +74,7 @@ internal sealed record Manifest(AvroRecord Listed)
     public async Task<IEnumerable<ManifestEntry>> ReadAsync(TableFolder folder, CancellationToken token)
     {
         var reader = new AvroFileReader(await folder.ReadAsync(folder.PathOf(Url), token));
-        var schema = reader.Type["data_file"]["partition"].Schema.ToText();
+        var schema = Json.Parse(reader.Type.TextOf("data_file", "partition")).ToText();
         return reader.Records().Where(entry => entry.Number("status") != Deleted).Select(entry =>
         {
             entry["snapshot_id"] = entry.NumberOrNull("snapshot_id") ?? Listed.Number("added_snapshot_id");
@@ -98,7 +99,7 @@ internal sealed record ManifestEntry(AvroRecord Record, AvroRecord File, Iceberg
         && File.Need<string>("file_format").Equals("PARQUET", StringComparison.OrdinalIgnoreCase);
 
     /// <summary>The URL of the only data file whose rows this delete file names; else null.</summary>
-    public string? Target => File.GetValueOrDefault("referenced_data_file") as string
+    public string? Target => File["referenced_data_file"] as string
         ?? (Bounds(DataFileReader.PathId) is ({ } lower, { } upper) && lower.AsSpan().SequenceEqual(upper)
             ? Encoding.UTF8.GetString(lower)
             : null);
@@ -122,5 +123,5 @@ internal sealed record ManifestEntry(AvroRecord Record, AvroRecord File, Iceberg
     private (byte[]? Lower, byte[]? Upper) Bounds(int id) => (Bound("lower_bounds", id), Bound("upper_bounds", id));
 
     private byte[]? Bound(string name, int id) =>
-        File.Pairs(name).FirstOrDefault(pair => pair.Number("key") == id)?.Need<byte[]>("value");
+        File.Records(name).FirstOrDefault(pair => pair.Number("key") == id)?.Need<byte[]>("value");
 }

@@ -4,7 +4,7 @@ namespace Tansu.Lake.Iceberg;
 internal static class ManifestSchemas
 {
     /// <summary>The type of a manifest list's records.</summary>
-    public static AvroType List() => AvroType.Parse(Record(
+    public static string List() => Record(
         "manifest_file",
         Field(500, "manifest_path", "string"),
         Field(501, "manifest_length", "long"),
@@ -25,10 +25,10 @@ internal static class ManifestSchemas
             Optional(518, "contains_nan", "boolean"),
             Optional(510, "lower_bound", "bytes"),
             Optional(511, "upper_bound", "bytes")))),
-        Optional(519, "key_metadata", "bytes")));
+        Optional(519, "key_metadata", "bytes"));
 
     /// <summary>The type of a manifest's records, given the schema of its partitions.</summary>
-    public static AvroType Entry(string partition) => AvroType.Parse(Record(
+    public static string Entry(string partition) => Record(
         "manifest_entry",
         Field(0, "status", "int"),
         Optional(1, "snapshot_id", "long"),
@@ -52,7 +52,7 @@ internal static class ManifestSchemas
             Optional(132, "split_offsets", ListOf(133, "long")),
             Optional(135, "equality_ids", ListOf(136, "int")),
             Optional(140, "sort_order_id", "int"),
-            Optional(143, "referenced_data_file", "string")))));
+            Optional(143, "referenced_data_file", "string"))));
 
     public static string Record(string name, params IEnumerable<string> fields) =>
         $$"""{"type":"record","name":"{{name}}","fields":[{{string.Join(',', fields)}}]}""";

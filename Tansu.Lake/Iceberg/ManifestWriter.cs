@@ -1,6 +1,7 @@
 using System.Globalization;
 using System.Text.Json.Nodes;
 using Tansu.Lake.Tables;
+using Tansu.Schemas.Avro;
 using Tansu.Schemas.Values;
 
 namespace Tansu.Lake.Iceberg;
@@ -139,14 +140,14 @@ internal sealed class ManifestWriter(TableFolder folder, IcebergMetadata metadat
 
         var status = entry.Number("status");
         var dataFile = entry.Need<AvroRecord>("data_file");
-        foreach (var bound in dataFile.Pairs("lower_bounds").Concat(dataFile.Pairs("upper_bounds")))
+        foreach (var bound in dataFile.Records("lower_bounds").Concat(dataFile.Records("upper_bounds")))
         {
             bound["value"] = IcebergSchema.Widened(
                 bound.Need<byte[]>("value"), _kinds.GetValueOrDefault(bound.Number("key")));
         }
 
         manifest.File.Add(entry);
-        manifest.Partitions.Add([.. partition.Values.Values]);
+        manifest.Partitions.Add([.. partition.Values.Fields.Values]);
         manifest.Files[status]++;
         manifest.Rows[status] += dataFile.Number("record_count");
         if (status == Manifest.Existing)

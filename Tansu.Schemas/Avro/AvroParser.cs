@@ -21,6 +21,9 @@ internal sealed class AvroParser
     private static readonly AvroType[] Primitives =
         [.. Enumerable.Range(0, (int)AvroKind.Record).Select(static kind => new AvroType((AvroKind)kind))];
 
+    /// <summary>Whether any name is allowed, also twice. Files of other programs may have such names.</summary>
+    public bool IsLenient { get; init; }
+
     /// <summary>The named types so far, by full name.</summary>
     public Dictionary<string, AvroType> Named { get; } = [];
 
@@ -144,7 +147,7 @@ internal sealed class AvroParser
             FullName = fullName,
             Aliases = [.. AliasesOf(json).Select(alias => Counted(Qualify(alias, own))).Distinct()],
         };
-        return Named.TryAdd(fullName, type)
+        return Named.TryAdd(fullName, type) || IsLenient
             ? type
             : throw new SchemaException($"the type {fullName} is defined twice: use only its name the second time");
     }
@@ -166,10 +169,10 @@ internal sealed class AvroParser
         _ => name,
     };
 
-    private static string Checked(JsonElement json, string name) =>
-        name.Length is > 0 and <= MaxNameLength
-        && !char.IsDigit(name[0])
-        && name.All(static letter => letter == '_' || char.IsLetterOrDigit(letter))
+    private string Checked(JsonElement json, string name) =>
+        IsLenient || (name.Length is > 0 and <= MaxNameLength
+            && !char.IsDigit(name[0])
+            && name.All(static letter => letter == '_' || char.IsLetterOrDigit(letter)))
             ? name
             : throw Wrong(json, $"\"{AvroType.Brief(name)}\" is not a name: "
                 + $"use up to {MaxNameLength} letters, digits and _, and begin with no digit");

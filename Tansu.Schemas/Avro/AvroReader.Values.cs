@@ -1,9 +1,10 @@
 using System.Buffers.Binary;
+using System.Text;
 using Tansu.Schemas.Values;
 
 namespace Tansu.Schemas.Avro;
 
-// Checks the values of a datum, and hands them to a sink.
+// Checks the values of a datum, and hands them to a sink or makes objects of them.
 internal ref partial struct AvroReader
 {
     public static void Walk(DatumWalker walker, AvroNode root, ReadOnlySpan<byte> datum, ValueSink sink)
@@ -29,6 +30,16 @@ internal ref partial struct AvroReader
         }
     }
 
+    public static AvroRecord ReadRecord(AvroType type, ref ReadOnlyMemory<byte> input)
+    {
+        var reader = new AvroReader(input.Span, json: null);
+        var record = reader.Boxed(type, 0) as AvroRecord;
+        input = record is not null && reader._rest.Length < input.Length
+            ? input[^reader._rest.Length..]
+            : throw new InvalidDataException("the datum is no record");
+        return record;
+    }
+
     private static long NumberOf(AvroNode node, long number) => node switch
     {
         { Kind: DataKind.Int or DataKind.Long } => number,
@@ -39,7 +50,7 @@ internal ref partial struct AvroReader
     private void Walk(DatumWalker walker, AvroNode node, ValueSink sink)
     {
         walker.Current = node;
-        Need(--_valuesLeft >= 0 || Fail("the datum has too many values that take no bytes"));
+        Need(CountValue());
         if (node.Optional is { } union && Branch(union).Kind == AvroKind.Null)
         {
             sink.Null();
@@ -129,17 +140,14 @@ internal ref partial struct AvroReader
         while (true)
         {
             walker.Current = node;
-            Need(Number(out var count));
+            Need(Block(out var count, out var end));
             if (count == 0)
             {
                 sink.End();
                 return;
             }
 
-            long length = 0;
-            Need(count > 0 || Number(out length));
-            var before = _rest.Length;
-            for (var left = count < 0 ? 0 - (ulong)count : (ulong)count; left > 0; left--)
+            for (; count > 0; count--)
             {
                 for (var index = 0; index < node.Nodes.Length; index++)
                 {
@@ -147,7 +155,7 @@ internal ref partial struct AvroReader
                 }
             }
 
-            Need(count > 0 || before - _rest.Length == length || Fail("a block has another length than it says"));
+            Need(EndsAt(end));
         }
     }
 
@@ -159,6 +167,50 @@ internal ref partial struct AvroReader
         _rest = inner._rest;
         _valuesLeft = inner._valuesLeft;
         buffer.End(json, sink);
+    }
+
+    private object? Boxed(AvroType type, int depth) => type.Kind switch
+    {
+        _ when !MayEnter(depth) || !CountValue() => throw new InvalidDataException(_reason),
+        AvroKind.Null => null,
+        AvroKind.Boolean when Take(1, out var bytes) => bytes[0] != 0,
+        AvroKind.Int when Number(out var number) => (int)number,
+        AvroKind.Long when Number(out var number) => number,
+        AvroKind.Float when Take(4, out var bytes) => BinaryPrimitives.ReadSingleLittleEndian(bytes),
+        AvroKind.Double when Take(8, out var bytes) => BinaryPrimitives.ReadDoubleLittleEndian(bytes),
+        AvroKind.String when Number(out var length) && Take(length, out var bytes) => Encoding.UTF8.GetString(bytes),
+        AvroKind.Bytes when Number(out var length) && Take(length, out var bytes) => bytes.ToArray(),
+        AvroKind.Fixed when Take(type.Size, out var bytes) => bytes.ToArray(),
+        AvroKind.Union when Index(type, type.Parts.Length, out var branch) => Boxed(type.Parts[branch], depth),
+        AvroKind.Record or AvroKind.Array or AvroKind.Map => BoxedParts(type, depth + 1),
+        _ => throw new InvalidDataException(_reason ?? $"{type} is not supported in a file"),
+    };
+
+    private object BoxedParts(AvroType type, int depth)
+    {
+        var (record, items) = (new AvroRecord(), new List<object?>());
+        foreach (var field in type.Fields)
+        {
+            record[field.Name] = Boxed(field.Type, depth);
+        }
+
+        while (type.Kind != AvroKind.Record
+            && (Block(out var count, out _) ? count : throw new InvalidDataException(_reason)) > 0)
+        {
+            for (; count > 0; count--)
+            {
+                if (type.Kind == AvroKind.Map)
+                {
+                    record[(string)Boxed(new(AvroKind.String), depth)!] = Boxed(type.Parts[0], depth);
+                }
+                else
+                {
+                    items.Add(Boxed(type.Parts[0], depth));
+                }
+            }
+        }
+
+        return type.Kind == AvroKind.Array ? items : record;
     }
 
     private AvroType Branch(AvroType union)

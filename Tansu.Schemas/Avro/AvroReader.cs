@@ -81,9 +81,9 @@ internal ref partial struct AvroReader
 
     private bool Value(AvroType type, int depth)
     {
-        if (--_valuesLeft < 0)
+        if (!CountValue())
         {
-            return Fail("the datum has too many values that take no bytes");
+            return false;
         }
 
         long number;
@@ -159,7 +159,7 @@ internal ref partial struct AvroReader
     {
         WriteBracket(isMap, isStart: true);
         long index = 0;
-        while (Number(out var count))
+        while (Block(out var count, out var end))
         {
             if (count == 0)
             {
@@ -167,15 +167,7 @@ internal ref partial struct AvroReader
                 return true;
             }
 
-            // A negative count is followed by the block's length, by which other readers skip the block.
-            long length = 0;
-            if (count < 0 && !Number(out length))
-            {
-                return false;
-            }
-
-            var before = _rest.Length;
-            for (var left = count < 0 ? 0 - (ulong)count : (ulong)count; left > 0; left--, index++)
+            for (; count > 0; count--, index++)
             {
                 if ((isMap && !Key()) || !Value(item, depth) || !HasRoom())
                 {
@@ -183,14 +175,29 @@ internal ref partial struct AvroReader
                 }
             }
 
-            if (count < 0 && before - _rest.Length != length)
+            if (!EndsAt(end))
             {
-                return Fail("a block has another length than it says");
+                return false;
             }
         }
 
         return false;
     }
+
+    /// <summary>Begins a block of an array or map. The end is the bytes left after the block, if known.</summary>
+    private bool Block(out ulong count, out long? end)
+    {
+        // A negative count is followed by the block's length, by which other readers skip the block.
+        long length = 0;
+        var isWhole = Number(out var signed) && (signed >= 0 || Number(out length));
+        (count, end) = signed < 0 ? (0 - (ulong)signed, _rest.Length - length) : ((ulong)signed, default(long?));
+        return isWhole;
+    }
+
+    private bool EndsAt(long? end) =>
+        end is null || end == _rest.Length || Fail("a block has another length than it says");
+
+    private bool CountValue() => --_valuesLeft >= 0 || Fail("the datum has too many values that take no bytes");
 
     private bool Key()
     {

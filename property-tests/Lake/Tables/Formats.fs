@@ -9,6 +9,7 @@ open System.Text.Json.Nodes
 open Expecto
 open Tansu.Lake
 open Tansu.Lake.Iceberg
+open Tansu.Schemas.Avro
 open Tansu.PropertyTests.Lake.MemoryLake
 open Tansu.PropertyTests.Lake.TableRig
 
@@ -63,7 +64,7 @@ let tests =
                         let file = entry.Need<AvroRecord> "data_file"
 
                         let bound =
-                            file.Pairs "upper_bounds" |> Seq.find (fun pair -> pair.Number "key" = 9L)
+                            file.Records "upper_bounds" |> Seq.find (fun pair -> pair.Number "key" = 9L)
 
                         let day = file.Need<AvroRecord>("partition").Number "kafka_day"
                         day, Convert.ToHexString(bound.Need<byte[]> "value")
