@@ -3,6 +3,7 @@ using System.Globalization;
 using System.Text;
 using System.Text.Json;
 using System.Text.Json.Nodes;
+using Tansu.Codec.Text;
 using Tansu.Schemas.Values;
 
 namespace Tansu.Lake.Columns;
@@ -36,12 +37,7 @@ internal sealed class JsonRows(Rows rows)
         for (var row = 0; row < rows.Count; row++)
         {
             buffer.ResetWrittenCount();
-            using (var json = new Utf8JsonWriter(buffer))
-            {
-                WriteParts(rows.Root, json);
-            }
-
-            yield return Parse(buffer.WrittenSpan);
+            yield return Parse(JsonOutput.Into(buffer, json => WriteParts(rows.Root, json)).WrittenSpan);
         }
     }
 

@@ -1,7 +1,7 @@
-using System.Buffers;
 using System.Text;
 using System.Text.Json;
 using System.Text.Json.Nodes;
+using Tansu.Codec.Text;
 
 namespace Tansu.Lake.Tables;
 
@@ -17,18 +17,9 @@ internal static class Json
 
     public static JsonObject Parse(string text) => Parse(Encoding.UTF8.GetBytes(text));
 
-    public static byte[] ToBytes(this JsonNode node)
-    {
-        var bytes = new ArrayBufferWriter<byte>();
-        using (var writer = new Utf8JsonWriter(bytes))
-        {
-            node.WriteTo(writer);
-        }
+    public static byte[] ToBytes(this JsonNode node) => JsonOutput.Bytes(json => node.WriteTo(json));
 
-        return bytes.WrittenSpan.ToArray();
-    }
-
-    public static string ToText(this JsonNode node) => Encoding.UTF8.GetString(node.ToBytes());
+    public static string ToText(this JsonNode node) => JsonOutput.Text(json => node.WriteTo(json));
 
     public static JsonArray Array(params IEnumerable<JsonNode?> items) => new([.. items]);
 

@@ -1,15 +1,11 @@
-using System.Buffers;
-using System.Text;
-using System.Text.Encodings.Web;
 using System.Text.Json;
+using Tansu.Codec.Text;
 
 namespace Tansu.Schemas.Avro;
 
 /// <summary>Writes a schema in the form that Java's Avro gives it, so that equal schemas have equal texts.</summary>
 internal sealed class AvroPrinter
 {
-    private static readonly JsonWriterOptions Options = new() { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping };
-
     private readonly Utf8JsonWriter _json;
     private readonly HashSet<string> _defined;
     private readonly bool _sorts;
@@ -22,19 +18,16 @@ internal sealed class AvroPrinter
     /// <param name="sorts">Whether aliases and further properties are ordered by name.</param>
     public static string Print(AvroType root, string[] referenced, bool sorts)
     {
-        var bytes = new ArrayBufferWriter<byte>();
         try
         {
-            using var json = new Utf8JsonWriter(bytes, Options);
-            new AvroPrinter(json, referenced, sorts).Write(root, "");
+            return JsonOutput.Text(
+                json => new AvroPrinter(json, referenced, sorts).Write(root, ""), JsonOutput.Relaxed);
         }
         catch (Exception wrong) when (wrong is InvalidOperationException or ArgumentException)
         {
             // Half of a surrogate pair is noticed only when its string is read.
             throw new SchemaException($"the schema is not valid JSON: {wrong.Message}");
         }
-
-        return Encoding.UTF8.GetString(bytes.WrittenSpan);
     }
 
     private void Write(AvroType type, string space)

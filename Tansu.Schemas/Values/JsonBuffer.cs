@@ -1,6 +1,6 @@
 using System.Buffers;
-using System.Text.Encodings.Web;
 using System.Text.Json;
+using Tansu.Codec.Text;
 
 namespace Tansu.Schemas.Values;
 
@@ -9,15 +9,13 @@ internal sealed class JsonBuffer : IBufferWriter<byte>
 {
     private const int MaxBytes = 16 << 20, KeptBytes = 16 << 10;
 
-    private static readonly JsonWriterOptions Options = new() { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping };
-
     private byte[] _bytes = [];
     private int _length;
 
     public Utf8JsonWriter Begin()
     {
         _length = 0;
-        return new(this, Options);
+        return new(this, JsonOutput.Relaxed);
     }
 
     public void End(Utf8JsonWriter json, ValueSink sink)

@@ -1,5 +1,5 @@
-using System.Text.Encodings.Web;
 using System.Text.Json;
+using Tansu.Codec.Text;
 using Tansu.Engine.Work;
 
 namespace Tansu.Host.SchemaApi;
@@ -9,28 +9,12 @@ namespace Tansu.Host.SchemaApi;
 /// <param name="Body">The body in UTF-8: JSON, or the bare text of a schema.</param>
 internal sealed record RegistryAnswer(int Status, byte[] Body)
 {
-    /// <summary>People read schemas with curl, so quotes and letters are not written as numbers.</summary>
-    public static readonly JsonWriterOptions Options = new() { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping };
-
     /// <summary>Makes a response of any JSON value.</summary>
-    public static RegistryAnswer Of(Action<Utf8JsonWriter> write)
-    {
-        var bytes = new WorkBuffer();
-        using (var json = new Utf8JsonWriter(bytes, Options))
-        {
-            write(json);
-        }
-
-        return new RegistryAnswer(200, bytes.ToArray());
-    }
+    public static RegistryAnswer Of(Action<Utf8JsonWriter> write) =>
+        new(200, JsonOutput.Into(new WorkBuffer(), write, JsonOutput.Relaxed).ToArray());
 
     /// <summary>Makes a response of an object's fields.</summary>
-    public static RegistryAnswer Object(Action<Utf8JsonWriter> writeFields) => Of(json =>
-    {
-        json.WriteStartObject();
-        writeFields(json);
-        json.WriteEndObject();
-    });
+    public static RegistryAnswer Object(Action<Utf8JsonWriter> writeFields) => Of(JsonOutput.ObjectOf(writeFields));
 
     /// <summary>Makes a response of an array's items.</summary>
     public static RegistryAnswer List<T>(IEnumerable<T> items, Action<Utf8JsonWriter, T> write) => Of(json =>

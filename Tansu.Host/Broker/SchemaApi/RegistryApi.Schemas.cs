@@ -1,5 +1,6 @@
 using System.Text;
 using System.Text.Json;
+using Tansu.Codec.Text;
 using Tansu.Domain;
 using Tansu.Domain.Schemas;
 using Tansu.Engine.Schemas;
@@ -135,7 +136,7 @@ internal sealed partial class RegistryApi
         var uses = Subjects(state, usualPrefix: "").SelectMany(pair =>
             Registry.versions(pair.Key, withDeleted, state).TakeLast(count).Select(version => (pair.Key, version)));
         var bytes = new WorkBuffer();
-        await using var json = new Utf8JsonWriter(bytes, RegistryAnswer.Options);
+        await using var json = new Utf8JsonWriter(bytes, JsonOutput.Relaxed);
         json.WriteStartArray();
 
         // Read some texts at once, since each may cost a round trip to the store.
