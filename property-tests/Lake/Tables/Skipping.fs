@@ -56,7 +56,7 @@ let private recordOf (name: string) (fields: (string * string * byte list) list)
 /// Commits a record with these fields, as a broker does that has just opened the table.
 let private commit (lake: Lake) fields =
     let _, text, bytes = recordOf "Sale" fields
-    let schema = Tansu.Schemas.SchemaFormats.Parse("AVRO", text.Replace(''', '"'), [||])
+    let schema = SchemaFormats.Parse("AVRO", text.Replace(''', '"'), [||])
     let datum = ReadOnlyMemory(Array.ofList bytes)
 
     let record =

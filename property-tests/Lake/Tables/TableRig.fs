@@ -11,6 +11,7 @@ open System.Threading
 open System.Threading.Tasks
 open Expecto
 open Tansu.Lake
+open Tansu.Lake.Catalogs
 open Tansu.Lake.Columns
 open Tansu.Lake.Iceberg
 open Tansu.Lake.Parquet
@@ -42,7 +43,7 @@ let settingsOf kind isUpsert =
     TableSettings("orders", Guid(Array.create 16 1uy), format, IsUpsert = isUpsert, MemoryBytes = 128L * 1024L)
 
 let private avro fields =
-    Tansu.Schemas.SchemaFormats.Parse("AVRO", """{"type":"record","name":"Order","fields":[""" + fields + "]}", [||])
+    SchemaFormats.Parse("AVRO", """{"type":"record","name":"Order","fields":[""" + fields + "]}", [||])
 
 let private before = avro """{"name":"id","type":"int"}"""
 

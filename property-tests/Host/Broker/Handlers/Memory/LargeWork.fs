@@ -313,7 +313,7 @@ let private tableOf format text (batches: byte[] list) (records: int) =
         do! eventually "all are written" (fun () -> report().TableRows + report().TableDeadLetters = int64 records)
 
         let letters =
-            TableRows.read lake.Files (Tansu.Lake.Table.DeadLettersOf "t") Tansu.Lake.TableFormat.Iceberg
+            TableRows.read lake.Files (Tansu.Lake.Writing.Table.DeadLettersOf "t") Tansu.Lake.TableFormat.Iceberg
 
         return report().TableRows, [ for letter in letters -> letter.ToJsonString().Replace("\\u0027", "'") ]
     }
