@@ -9,14 +9,14 @@ using Tansu.Domain;
 using Tansu.Engine;
 using Tansu.Engine.Groups;
 using Tansu.Host.Access;
-using Tansu.Host.Configs;
+using Tansu.Host.Core;
 using Tansu.Host.Fetching;
 using Tansu.Host.Login;
 using Tansu.Host.Memory;
 using Tansu.Host.Network;
-using Tansu.Host.Operations;
 using Tansu.Host.Quotas;
 using Tansu.Host.Requests;
+using Tansu.Host.Settings;
 using Tansu.Host.Tables;
 
 namespace Tansu.Host;

@@ -1,8 +1,8 @@
 using Tansu.CommandLine;
-using Tansu.Host.Login;
 using Tansu.Host.Memory;
 using Tansu.Host.Network;
 using Tansu.Host.Requests;
+using Tansu.Host.Securing;
 
 namespace Tansu.Host;
 

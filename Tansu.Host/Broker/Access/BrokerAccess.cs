@@ -2,7 +2,9 @@ using Serilog;
 using Serilog.Events;
 using Tansu.Codec;
 using Tansu.Domain;
+using Tansu.Host.Core;
 using Tansu.Host.Requests;
+using Tansu.Host.Settings;
 
 namespace Tansu.Host.Access;
 

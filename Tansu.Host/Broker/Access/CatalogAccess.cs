@@ -1,4 +1,5 @@
 using Tansu.Domain;
+using Tansu.Host.Core;
 using Tansu.Host.Requests;
 
 namespace Tansu.Host.Access;

@@ -2,6 +2,7 @@ using System.Net;
 using Tansu.CommandLine;
 using Tansu.Engine.Nodes;
 using Tansu.Host.Requests;
+using Tansu.Host.Settings;
 
 namespace Tansu.Host.Access;
 

@@ -1,8 +1,8 @@
 using Tansu.Codec;
 using Tansu.Domain;
 using Tansu.Engine;
-using Tansu.Host.Configs;
 using Tansu.Host.Requests;
+using Tansu.Host.Settings;
 
 namespace Tansu.Host.Access;
 

@@ -4,6 +4,7 @@ using Tansu.Domain;
 using Tansu.Engine;
 using Tansu.Engine.Reading;
 using Tansu.Engine.Work;
+using Tansu.Host.Core;
 using Tansu.Host.Fetching;
 using Tansu.Host.Producing;
 using Tansu.Log;

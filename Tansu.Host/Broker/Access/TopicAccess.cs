@@ -3,8 +3,8 @@ using Tansu.Domain;
 using Tansu.Engine;
 using Tansu.Engine.Housekeeping;
 using Tansu.Engine.Lake;
-using Tansu.Host.Configs;
 using Tansu.Host.Requests;
+using Tansu.Host.Settings;
 
 namespace Tansu.Host.Access;
 

@@ -1,7 +1,7 @@
 using System.Globalization;
 using Tansu.CommandLine;
 using Tansu.Domain;
-using Tansu.Host.Handlers;
+using Tansu.Host.Settings;
 
 namespace Tansu.Host.Configs;
 

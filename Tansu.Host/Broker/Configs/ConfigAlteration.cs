@@ -1,7 +1,6 @@
 using Tansu.Codec;
 using Tansu.Domain;
 using Tansu.Host.Access;
-using Tansu.Host.Handlers;
 using Tansu.Host.Requests;
 
 namespace Tansu.Host.Configs;

@@ -8,7 +8,6 @@ using Tansu.Engine;
 using Tansu.Engine.Groups;
 using Tansu.Engine.Reading;
 using Tansu.Host.Access;
-using Tansu.Host.Handlers;
 using Tansu.Host.Requests;
 
 namespace Tansu.Host.Fetching;

@@ -5,6 +5,7 @@ using Tansu.Domain;
 using Tansu.Engine;
 using Tansu.Engine.Reading;
 using Tansu.Host.Access;
+using Tansu.Host.Fetching;
 using Tansu.Host.Requests;
 
 namespace Tansu.Host.Handlers;

@@ -5,6 +5,7 @@ using Tansu.CommandLine;
 using Tansu.Domain;
 using Tansu.Host.Access;
 using Tansu.Host.Requests;
+using Tansu.Host.Settings;
 
 namespace Tansu.Host.Handlers;
 

@@ -6,6 +6,7 @@ using Tansu.Domain;
 using Tansu.Engine.Groups;
 using Tansu.Host.Access;
 using Tansu.Host.Requests;
+using Tansu.Host.Settings;
 
 namespace Tansu.Host.Handlers;
 

@@ -3,6 +3,7 @@ using Tansu.Codec.Messages;
 using Tansu.Domain;
 using Tansu.Engine;
 using Tansu.Host.Access;
+using Tansu.Host.Fetching;
 using Tansu.Host.Requests;
 
 namespace Tansu.Host.Handlers;

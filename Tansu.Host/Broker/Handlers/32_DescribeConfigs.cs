@@ -6,6 +6,7 @@ using Tansu.Host.Access;
 using Tansu.Host.Configs;
 using Tansu.Host.Operations;
 using Tansu.Host.Requests;
+using Tansu.Host.Settings;
 
 namespace Tansu.Host.Handlers;
 

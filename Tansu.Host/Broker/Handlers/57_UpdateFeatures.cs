@@ -5,6 +5,7 @@ using Tansu.Engine;
 using Tansu.Host.Access;
 using Tansu.Host.Configs;
 using Tansu.Host.Requests;
+using Tansu.Host.Securing;
 
 namespace Tansu.Host.Handlers;
 

@@ -7,6 +7,7 @@ using Tansu.Domain;
 using Tansu.Engine;
 using Tansu.Host.Access;
 using Tansu.Host.Requests;
+using Tansu.Host.Settings;
 using Tansu.Log;
 using static Tansu.Codec.Messages.StreamsGroupHeartbeatResponse;
 

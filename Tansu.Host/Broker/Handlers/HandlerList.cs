@@ -1,6 +1,7 @@
 using Tansu.Host.Access;
 using Tansu.Host.Operations;
 using Tansu.Host.Requests;
+using Tansu.Host.Shares;
 
 namespace Tansu.Host.Handlers;
 

@@ -1,6 +1,7 @@
 using Tansu.Adapters.Memory;
 using Tansu.Engine.Reading;
 using Tansu.Engine.Work;
+using Tansu.Host.Memory;
 using Tansu.Host.Requests;
 
 namespace Tansu.Host.Http;

@@ -1,3 +1,5 @@
+using Tansu.Host.Memory;
+
 namespace Tansu.Host.Http;
 
 /// <summary>Pages that an HTTP port serves.</summary>

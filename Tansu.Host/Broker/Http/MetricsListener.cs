@@ -1,5 +1,6 @@
 using Serilog;
 using Tansu.CommandLine;
+using Tansu.Host.Memory;
 using Tansu.Host.Network;
 
 namespace Tansu.Host.Http;

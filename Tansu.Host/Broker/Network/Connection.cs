@@ -6,7 +6,6 @@ using Serilog;
 using Serilog.Events;
 using Tansu.Adapters.Threads;
 using Tansu.Codec;
-using Tansu.Host.Memory;
 
 namespace Tansu.Host.Network;
 

@@ -4,7 +4,6 @@ using System.Net.Sockets;
 using Serilog;
 using Serilog.Events;
 using Tansu.CommandLine;
-using Tansu.Host.Memory;
 
 namespace Tansu.Host.Network;
 

@@ -1,6 +1,5 @@
 using Serilog;
 using Tansu.CommandLine;
-using Tansu.Host.Memory;
 
 namespace Tansu.Host.Network;
 

@@ -1,5 +1,3 @@
-using Tansu.Host.Memory;
-
 namespace Tansu.Host.Network;
 
 /// <summary>

@@ -1,6 +1,7 @@
 using Tansu.Client.Operations;
 using Tansu.Domain;
 using Tansu.Engine.Housekeeping;
+using Tansu.Host.Core;
 using Tansu.Tool.Connecting;
 
 namespace Tansu.Host.Operations;

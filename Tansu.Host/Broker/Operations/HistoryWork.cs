@@ -3,7 +3,8 @@ using Tansu.Client.Operations;
 using Tansu.Domain;
 using Tansu.Engine.Groups;
 using Tansu.Engine.Restoring;
-using Tansu.Host.Handlers;
+using Tansu.Host.Core;
+using Tansu.Host.Requests;
 using Tansu.Tool.Connecting;
 using Tansu.Tool.Terminal;
 

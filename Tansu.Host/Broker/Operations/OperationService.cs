@@ -4,6 +4,7 @@ using Tansu.Codec;
 using Tansu.Domain;
 using Tansu.Engine.Restoring;
 using Tansu.Host.Access;
+using Tansu.Host.Core;
 using Tansu.Host.Requests;
 using Tansu.Log;
 

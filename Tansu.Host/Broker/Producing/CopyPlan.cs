@@ -6,7 +6,6 @@ using Tansu.Codec.Records;
 using Tansu.Domain;
 using Tansu.Engine.Groups;
 using Tansu.Host.Access;
-using Tansu.Host.Handlers;
 using Tansu.Host.Requests;
 using Tansu.Log;
 

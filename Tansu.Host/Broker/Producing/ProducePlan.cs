@@ -9,7 +9,7 @@ using Tansu.Engine;
 using Tansu.Engine.Groups;
 using Tansu.Engine.Transactions;
 using Tansu.Host.Access;
-using Tansu.Host.Handlers;
+using Tansu.Host.Fetching;
 using Tansu.Host.Requests;
 using Tansu.Log;
 

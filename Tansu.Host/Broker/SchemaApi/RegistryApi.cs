@@ -5,6 +5,7 @@ using Tansu.Adapters.Stores;
 using Tansu.Domain;
 using Tansu.Domain.Schemas;
 using Tansu.Engine.Schemas;
+using Tansu.Host.Core;
 using Tansu.Host.Http;
 using Tansu.Log;
 using Tansu.Schemas;

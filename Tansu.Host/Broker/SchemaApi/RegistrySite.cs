@@ -3,6 +3,7 @@ using Tansu.Codec;
 using Tansu.CommandLine;
 using Tansu.Domain;
 using Tansu.Host.Http;
+using Tansu.Host.Memory;
 using Tansu.Host.Network;
 
 namespace Tansu.Host.SchemaApi;

@@ -8,7 +8,6 @@ using Tansu.Engine.Reading;
 using Tansu.Engine.Shares;
 using Tansu.Host.Access;
 using Tansu.Host.Fetching;
-using Tansu.Host.Handlers;
 using Tansu.Host.Requests;
 
 namespace Tansu.Host.Shares;

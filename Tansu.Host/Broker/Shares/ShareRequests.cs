@@ -2,7 +2,6 @@ using Tansu.Codec;
 using Tansu.Domain;
 using Tansu.Engine.Shares;
 using Tansu.Host.Access;
-using Tansu.Host.Handlers;
 using Tansu.Host.Requests;
 
 namespace Tansu.Host.Shares;

@@ -7,6 +7,7 @@ using Tansu.Domain;
 using Tansu.Engine.Lake;
 using Tansu.Engine.Work;
 using Tansu.Host.Http;
+using Tansu.Host.Memory;
 using Tansu.Host.Network;
 using Tansu.Host.Requests;
 using Tansu.Lake;

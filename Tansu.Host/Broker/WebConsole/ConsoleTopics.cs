@@ -5,7 +5,7 @@ using Tansu.CommandLine;
 using Tansu.Domain;
 using Tansu.Engine.Groups;
 using Tansu.Engine.Reading;
-using Tansu.Host.Handlers;
+using Tansu.Host.Fetching;
 using Tansu.Host.Http;
 using Tansu.Host.Network;
 using Tansu.Host.Requests;

@@ -5,7 +5,6 @@ using Tansu.Client;
 using Tansu.Client.Operations;
 using Tansu.Codec;
 using Tansu.Host.Access;
-using Tansu.Host.Memory;
 using Tansu.Host.Network;
 using Tansu.Host.Operations;
 using Tansu.Host.Requests;

@@ -2,6 +2,7 @@ using System.Text.Json;
 using Tansu.CommandLine;
 using Tansu.Domain;
 using Tansu.Host.Http;
+using Tansu.Host.Settings;
 using Tansu.Tool.Admin;
 using Tansu.Tool.Terminal;
 

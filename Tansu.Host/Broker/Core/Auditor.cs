@@ -2,7 +2,7 @@ using Tansu.Adapters.Stores;
 using Tansu.Domain;
 using Tansu.Log;
 
-namespace Tansu.Host;
+namespace Tansu.Host.Core;
 
 /// <summary>Submits administrative changes with their author, who is stored in the same entry, and logs them.</summary>
 internal static class Auditor

@@ -1,7 +1,8 @@
 using Tansu.Adapters.Stores;
 using Tansu.Domain;
+using Tansu.Host.Core;
 
-namespace Tansu.Host;
+namespace Tansu.Host.Securing;
 
 /// <summary>
 /// Stores that a cluster is closed, so that a broker without the same settings does not open it. The authorizer of such

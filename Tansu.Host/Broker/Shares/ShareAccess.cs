@@ -4,9 +4,8 @@ using Tansu.Engine;
 using Tansu.Engine.Groups;
 using Tansu.Engine.Shares;
 using Tansu.Host.Requests;
-using Tansu.Host.Shares;
 
-namespace Tansu.Host.Access;
+namespace Tansu.Host.Shares;
 
 /// <summary>Finds the topics, locks and sessions of share groups for a request.</summary>
 internal sealed class ShareAccess(Broker broker) : TopicAccess(broker)

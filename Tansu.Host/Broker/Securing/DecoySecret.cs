@@ -1,7 +1,7 @@
 using System.Security.Cryptography;
 using Tansu.Domain;
 
-namespace Tansu.Host.Login;
+namespace Tansu.Host.Securing;
 
 /// <summary>
 /// The secret from which salts of unknown users are made. All brokers of a cluster share it: if each had its own,

@@ -7,7 +7,7 @@ using Tansu.Host.Memory;
 using Tansu.Host.Quotas;
 using Tansu.Host.Requests;
 
-namespace Tansu.Host;
+namespace Tansu.Host.Settings;
 
 /// <summary>
 /// The flags of one broker (<see cref="Get"/>), and its limits that have no flag or follow from several. The names in

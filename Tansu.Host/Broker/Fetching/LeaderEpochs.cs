@@ -1,6 +1,6 @@
 using Tansu.Codec;
 
-namespace Tansu.Host.Handlers;
+namespace Tansu.Host.Fetching;
 
 /// <summary>
 /// The leader epoch is the same for every partition, and changes only with a restore or a fork. Leadership does not

@@ -1,11 +1,10 @@
 using System.Diagnostics;
 using Tansu.Codec;
 using Tansu.Domain;
-using Tansu.Host.Access;
 using Tansu.Host.Requests;
 using Tansu.Log;
 
-namespace Tansu.Host.Handlers;
+namespace Tansu.Host.Access;
 
 /// <summary>
 /// Asks the coordinators of groups and transactions, and turns refusals and failures of the store into Kafka's error

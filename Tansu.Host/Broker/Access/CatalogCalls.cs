@@ -1,12 +1,11 @@
 using Tansu.Adapters.Stores;
 using Tansu.Codec;
 using Tansu.Domain;
-using Tansu.Host.Access;
 using Tansu.Host.Configs;
 using Tansu.Host.Requests;
 using Tansu.Log;
 
-namespace Tansu.Host.Handlers;
+namespace Tansu.Host.Access;
 
 /// <summary>The outcome of an administrative request for one topic.</summary>
 /// <param name="Topic">The topic after the change, or before its deletion; null if the request failed.</param>

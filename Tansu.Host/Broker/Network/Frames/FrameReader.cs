@@ -4,7 +4,6 @@ using System.Runtime.CompilerServices;
 using Tansu.Adapters.Memory;
 using Tansu.Codec;
 using Tansu.Engine.Reading;
-using Tansu.Host.Memory;
 
 namespace Tansu.Host.Network;
 

@@ -3,8 +3,9 @@ using Tansu.Adapters.Stores;
 using Tansu.Codec.Text;
 using Tansu.CommandLine;
 using Tansu.Domain;
+using Tansu.Host.Core;
 
-namespace Tansu.Host.Login;
+namespace Tansu.Host.Securing;
 
 /// <summary>
 /// Creates the first user of a cluster that has none, before the broker serves clients. So nobody else can be first.

@@ -2,7 +2,7 @@ using Tansu.Codec;
 using Tansu.Codec.Records;
 using Tansu.Domain;
 
-namespace Tansu.Host.Handlers;
+namespace Tansu.Host.Requests;
 
 /// <summary>Turns refusals into Kafka's error codes.</summary>
 internal static class Errors

@@ -1,6 +1,5 @@
 using Tansu.Adapters.Memory;
 using Tansu.Engine.Reading;
-using Tansu.Host.Memory;
 
 namespace Tansu.Host.Network;
 

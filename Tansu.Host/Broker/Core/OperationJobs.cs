@@ -1,6 +1,6 @@
 using Tansu.Client.Operations;
 
-namespace Tansu.Host.Operations;
+namespace Tansu.Host.Core;
 
 /// <summary>The limits of some jobs. Jobs of one kind never crowd out those of another.</summary>
 /// <param name="MostKnown">The most jobs that a broker runs or remembers.</param>

@@ -2,7 +2,7 @@ using Tansu.Adapters.Memory;
 using Tansu.Engine.Reading;
 using Tansu.Engine.Work;
 
-namespace Tansu.Host.Http;
+namespace Tansu.Host.Memory;
 
 /// <summary>
 /// The memory of all HTTP ports. A request takes it in the order of these budgets, so no two wait for each other.

@@ -1,9 +1,8 @@
 using System.Buffers;
 using System.Numerics;
 using System.Runtime.InteropServices;
-using Tansu.Host.Network;
 
-namespace Tansu.Host.Memory;
+namespace Tansu.Host.Network;
 
 /// <summary>A pool for the arrays of requests. May be used from any thread.</summary>
 /// <remarks>

@@ -1,8 +1,7 @@
 using Tansu.Adapters.Memory;
 using Tansu.Engine.Reading;
-using Tansu.Host.Network;
 
-namespace Tansu.Host.Memory;
+namespace Tansu.Host.Network;
 
 /// <summary>
 /// Limits the memory that the requests of all connections hold. There are three budgets, so that no two requests can
