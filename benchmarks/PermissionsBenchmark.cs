@@ -6,12 +6,12 @@ using Serilog;
 using Tansu.Adapters.Stores;
 using Tansu.Domain;
 using Tansu.Engine;
-using Tansu.Host;
 using Tansu.Host.Access;
+using Tansu.Host.Core;
 using Tansu.Host.Handlers;
-using Tansu.Host.Memory;
 using Tansu.Host.Network;
 using Tansu.Host.Requests;
+using Tansu.Host.Settings;
 
 namespace Tansu.Benchmarks;
 
@@ -87,7 +87,7 @@ internal static class PermissionsBenchmark
     private sealed record Cost(double Request, double Check);
 
     /// <summary>A broker that gets requests without a socket.</summary>
-    private sealed class Side(Broker broker, RequestDispatcher dispatcher, ConnectionInfo connection) : IAsyncDisposable
+    private sealed class Side(BrokerCore broker, RequestDispatcher dispatcher, ConnectionInfo connection) : IAsyncDisposable
     {
         private const int Batch = 1000;
 
@@ -108,7 +108,7 @@ internal static class PermissionsBenchmark
                     cluster.SubmitAsync(CatalogCommand.NewAlterSecurity(SecurityCommand.NewAddAcls(acl.Resource, [acl.Entry]), false), timeout)));
             }
 
-            var broker = new Broker(cluster, new BrokerSettings(), log, TimeProvider.System)
+            var broker = new BrokerCore(cluster, new BrokerSettings(), log, TimeProvider.System)
             {
                 Authorizer = new AclAuthorizer(new AclSettings(), () => cluster.Catalog),
             };

@@ -8,8 +8,9 @@ open Expecto
 open Serilog
 open Tansu.Engine
 open Tansu.Adapters.Stores
-open Tansu.Host
+open Tansu.Host.Core
 open Tansu.Host.Handlers
+open Tansu.Host.Settings
 
 let private read (path: string) =
     File.ReadAllText(Path.Combine(Machine.repository, path))
@@ -114,7 +115,7 @@ let private served () =
         let options = ClusterOptions(AdvertisedHost = "localhost", AdvertisedPort = 9092)
 
         let! cluster = Cluster.OpenAsync(space, options, Threading.CancellationToken.None)
-        let broker = Broker(cluster, BrokerSettings(), log, TimeProvider.System)
+        let broker = BrokerCore(cluster, BrokerSettings(), log, TimeProvider.System)
 
         let rows = [
             for handler in HandlerList.Create(broker).All ->

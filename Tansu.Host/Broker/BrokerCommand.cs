@@ -5,6 +5,7 @@ using Tansu.Adapters.Stores;
 using Tansu.Adapters.Threads;
 using Tansu.Codec.Platform;
 using Tansu.CommandLine;
+using Tansu.Host.Core;
 using Tansu.Host.Handlers;
 using Tansu.Host.Http;
 using Tansu.Host.Memory;
@@ -83,13 +84,14 @@ public static class BrokerCommand
         await using var metricsListener = StartMetrics(options, tls, metrics, log);
         await using var registryPort = StartRegistry(options, tls, metrics, log);
         Listener[] bound = [.. listeners.All.Select(static listener => listener.Listener)];
-        var broker = await StartAsync(options, heapBytes, memory, bound, log, signalled).ConfigureAwait(false);
+        var started = await StartAsync(options, heapBytes, memory, bound, log, signalled).ConfigureAwait(false);
+        var broker = started.Core;
         outOfMemory.OnStarted();
         WarnIfOpen(broker, options, log);
-        await BrokerWiring.PrepareLoginsAsync(broker, options).ConfigureAwait(false);
+        await BrokerWiring.PrepareLoginsAsync(broker).ConfigureAwait(false);
 
         var apis = HandlerList.Create(broker);
-        listeners.Start(BrokerWiring.DispatcherOf(broker, apis, options));
+        listeners.Start(BrokerWiring.DispatcherOf(broker, apis));
         using var loads = new BrokerLoads(broker, apis);
         using var console = options.Get(BrokerFlags.WebConsole) && metricsListener is not null
             ? new ConsoleSite(broker, apis, listeners.Budget, metrics, loads, options, heapBytes)
@@ -107,13 +109,13 @@ public static class BrokerCommand
 
         log.Debug("The heap may grow to {HeapBytes} bytes: {Memory}", heapBytes, memory);
 
-        await UntilAsync(broker.Completion, signalled).ConfigureAwait(false);
+        await UntilAsync(started.Completion, signalled).ConfigureAwait(false);
         log.Information("Stopping");
         metrics.Stop();
-        await StopAsync(listeners, broker, log).ConfigureAwait(false);
+        await StopAsync(listeners, started, log).ConfigureAwait(false);
     }
 
-    private static LakeCatalogSite? CatalogOf(Broker broker, MetricsListener? port, Serilog.Core.Logger log)
+    private static LakeCatalogSite? CatalogOf(BrokerCore broker, MetricsListener? port, Serilog.Core.Logger log)
     {
         if (broker.Cluster.Lake is not { } lake)
         {
@@ -126,7 +128,7 @@ public static class BrokerCommand
     }
 
     /// <summary>Warns users who have begun to protect a cluster that is still open.</summary>
-    private static void WarnIfOpen(Broker broker, BrokerOptions options, Serilog.Core.Logger log)
+    private static void WarnIfOpen(BrokerCore broker, BrokerOptions options, Serilog.Core.Logger log)
     {
         var isProtected = options.Tls.ClientAuth != TlsClientAuth.None
             || options.Get(BrokerFlags.MetricsAuthentication) != MetricsAuth.None;
@@ -224,8 +226,8 @@ public static class BrokerCommand
     {
         // Leave the cluster first. A client that loses its connection asks another broker at once, and waits for a
         // second if it is sent here again.
-        var leaving = broker.Cluster.LeaveAsync(Grace);
-        await leaving.WaitAsync(broker.Cluster.Nodes.All.Count > 1 ? HeadStart : TimeSpan.Zero).Settled();
+        var leaving = broker.Core.Cluster.LeaveAsync(Grace);
+        await leaving.WaitAsync(broker.Core.Cluster.Nodes.All.Count > 1 ? HeadStart : TimeSpan.Zero).Settled();
         await Task.WhenAll(leaving, listeners.StopAsync(Grace)).ConfigureAwait(false);
         await broker.DisposeAsync().ConfigureAwait(false);
     }

@@ -1,17 +1,74 @@
+using Tansu.Adapters.Stores;
 using Tansu.CommandLine;
+using Tansu.Engine;
+using Tansu.Host.Core;
 using Tansu.Host.Memory;
 using Tansu.Host.Network;
 using Tansu.Host.Requests;
 using Tansu.Host.Securing;
+using Tansu.Host.Settings;
 
 namespace Tansu.Host;
 
 /// <summary>
-/// Connects a broker with its network, for <see cref="BrokerCommand"/> and for Tansu.Testing. These steps leave the
-/// process alone, which may be that of a user's tests.
+/// Turns flags into the options of a broker's parts, and connects a broker with its network. These steps leave the
+/// process alone, which may be that of a user's tests (Tansu.Testing).
 /// </summary>
 internal static class BrokerWiring
 {
+    /// <summary>
+    /// The least time that trimmed entries stay in the store. A broker that was paused then finds its next entry taken,
+    /// and so learns that it is behind.
+    /// </summary>
+    private static readonly TimeSpan LeastTrimGrace = TimeSpan.FromMinutes(1);
+
+    /// <summary>Trimmed entries stay this long in the first of two stores, unless --gc-grace is given.</summary>
+    private static readonly TimeSpan FirstStoreTrimGrace = TimeSpan.FromMinutes(5);
+
+    /// <summary>The options of the store that follow from flags.</summary>
+    public static StoreOptions StoreOf(BrokerOptions options) =>
+        new() { S3TrimGrace = TrimGraceOf(options) is var grace && grace > LeastTrimGrace ? grace : LeastTrimGrace };
+
+    /// <summary>The options of the cluster that follow from flags, the memory, and the store's disk if any.</summary>
+    public static ClusterOptions ClusterOf(BrokerSettings settings, MemoryPlan memory, DiskRoom? disk)
+    {
+        var (options, listeners) = (settings.Options, settings.Listeners);
+        return new ClusterOptions
+        {
+            ClusterId = options.Get(BrokerFlags.ClusterId),
+            ShardCount = options.Get(BrokerFlags.Shards),
+            AdvertisedHost = listeners[0].Told.Host,
+            AdvertisedPort = listeners[0].Told.Port,
+            FurtherListeners = listeners.Skip(1).ToDictionary(
+                static listener => listener.Name, static listener => (listener.Told.Host, listener.Told.Port)),
+            Rack = options.Get(BrokerFlags.Rack),
+            CommitInterval = options.Get(BrokerFlags.CommitInterval),
+            NodeLease = options.Get(BrokerFlags.NodeLease),
+            Groups = settings.Groups,
+            GroupDefaults = settings.GroupDefaults,
+            Transactions = settings.Transactions,
+            GroupInitialRebalanceDelay = options.Get(BrokerFlags.GroupInitialRebalanceDelay),
+            CacheBytes = memory.CacheBytes,
+            ReadAheadBytes = memory.ReadAheadBytes,
+            MaxEntryBytes = memory.EntryBytes,
+            MaxBatchesPerEntry = memory.EntryBatches,
+            StateBytes = memory.StateBytes,
+            CompactionInterval = options.Get(BrokerFlags.CompactionInterval),
+            Disk = disk,
+
+            // A segment has half of this memory, and must fit into the working room of a small disk.
+            CompactionMemoryBytes = Math.Min(
+                memory.CompactionBytes, Math.Max(1 << 20, disk?.WorkingBytes ?? long.MaxValue)),
+            WorkBytes = memory.WorkBytes,
+            LakeMemoryBytes = memory.LakeBytes,
+            GarbageGrace = options.Get(BrokerFlags.GcGrace),
+            DataStoreBacklogBytes = options.Get(BrokerFlags.DataStoreBacklog),
+            EraseWithin = options.Get(BrokerFlags.EraseWithin),
+            EraseLimitsHistory = options.Has(BrokerFlags.EraseWithin),
+            DefaultHistory = TrimGraceOf(options),
+        };
+    }
+
     /// <summary>The limits of connections and requests, without TLS.</summary>
     public static NetworkOptions NetworkOf(BrokerOptions options, MemoryPlan memory) => new()
     {
@@ -27,10 +84,10 @@ internal static class BrokerWiring
     };
 
     /// <summary>Stores what logins need. To be called before the broker serves clients.</summary>
-    public static async Task PrepareLoginsAsync(Broker broker, BrokerOptions options)
+    public static async Task PrepareLoginsAsync(BrokerCore broker)
     {
         await ClosedCluster.SettleAsync(broker).ConfigureAwait(false);
-        await FirstUser.CreateAsync(broker, options.Login).ConfigureAwait(false);
+        await FirstUser.CreateAsync(broker, broker.Settings.Options.Login).ConfigureAwait(false);
         if (broker.Settings.Acls.HasLogin)
         {
             await DecoySecret.CreateAsync(broker).ConfigureAwait(false);
@@ -39,12 +96,17 @@ internal static class BrokerWiring
     }
 
     /// <summary>Creates the dispatcher to which the listeners give their requests.</summary>
-    public static RequestDispatcher DispatcherOf(Broker broker, ApiTable apis, BrokerOptions options) => new(apis, broker.Log)
+    public static RequestDispatcher DispatcherOf(BrokerCore broker, ApiTable apis) => new(apis, broker.Log)
     {
         ReplyBudget = broker.FetchBudget,
-        SlowRequests = options.Get(BrokerFlags.SlowRequest) is { Ticks: > 0 } slow
+        SlowRequests = broker.Settings.Get(BrokerFlags.SlowRequest) is { Ticks: > 0 } slow
             ? new SlowRequestLog(slow, new RateLimitedLog(broker.Log, broker.TimeProvider))
             : null,
         Quotas = broker.Quotas,
     };
+
+    private static TimeSpan TrimGraceOf(BrokerOptions options) =>
+        options.Get(BrokerFlags.DataStore) is null || options.Has(BrokerFlags.GcGrace)
+            ? options.Get(BrokerFlags.GcGrace)
+            : FirstStoreTrimGrace;
 }

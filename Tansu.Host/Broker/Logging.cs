@@ -13,9 +13,6 @@ public static class Logging
 {
     private const string Template = "{Timestamp:yyyy-MM-dd HH:mm:ss.fff} {Level:u3} {Message:lj}\n";
 
-    /// <summary>The last warnings of this process.</summary>
-    internal static RecentWarnings Warnings { get; } = new();
-
     /// <summary>Creates a logger that leaves out events below a level. The caller disposes it.</summary>
     public static Logger Create(LogLevel level) =>
         new LoggerConfiguration()
@@ -23,6 +20,6 @@ public static class Logging
             .WriteTo.Sink(LoggerSinkConfiguration.Wrap(
                 static console => new EscapingSink(console),
                 static sinks => sinks.Console(outputTemplate: Template, formatProvider: CultureInfo.InvariantCulture)))
-            .WriteTo.Sink(Warnings, LogEventLevel.Warning)
+            .WriteTo.Sink(RecentWarnings.OfProcess, LogEventLevel.Warning)
             .CreateLogger();
 }

@@ -4,7 +4,7 @@ using Tansu.Adapters.Stores;
 using Tansu.CommandLine;
 using Tansu.Engine.Copies;
 using Tansu.Engine.Restoring;
-using Tansu.Host;
+using Tansu.Host.Settings;
 
 namespace Tansu.Testing.Hosting;
 

@@ -2,9 +2,11 @@ using Tansu.Client;
 using Tansu.CommandLine;
 using Tansu.Engine;
 using Tansu.Host;
+using Tansu.Host.Core;
 using Tansu.Host.Handlers;
 using Tansu.Host.Memory;
 using Tansu.Host.Network;
+using Tansu.Host.Settings;
 using Tansu.Tool.Connecting;
 
 namespace Tansu.Testing.Hosting;
@@ -19,10 +21,10 @@ internal sealed class RunningBroker(Broker broker, KafkaListeners listeners) : I
     public int Port => listeners.All[0].Endpoint.Port;
 
     /// <summary>The broker, for the schema registry.</summary>
-    public Broker Broker => broker;
+    public BrokerCore Broker => broker.Core;
 
     /// <summary>The store's contents.</summary>
-    public Cluster Cluster => broker.Cluster;
+    public Cluster Cluster => broker.Core.Cluster;
 
     /// <summary>A client that goes around the relay and its faults, and needs no login.</summary>
     public KafkaClient Client { get; } =
@@ -43,9 +45,10 @@ internal sealed class RunningBroker(Broker broker, KafkaListeners listeners) : I
             var (clients, control) = (listeners.All[0].Listener, listeners.All[1].Listener);
             Listener[] told = [Advertise(clients, relay), Advertise(control, control.Address)];
             broker = await Broker.StartAsync(options, memory, told, setup.Log, setup.Clock, null, CancellationToken.None, setup.OpenStoreAsync);
-            await BrokerWiring.PrepareLoginsAsync(broker, options);
-            listeners.Start(BrokerWiring.DispatcherOf(broker, RefusingProduceHandler.Into(HandlerList.Create(broker), setup.Faults), options));
-            setup.Log.Information("Tansu {Version} listens on {Address}, store {Store}", ProgramVersion.Text, relay.Text, broker.StoreDescription);
+            await BrokerWiring.PrepareLoginsAsync(broker.Core);
+            var apis = RefusingProduceHandler.Into(HandlerList.Create(broker.Core), setup.Faults);
+            listeners.Start(BrokerWiring.DispatcherOf(broker.Core, apis));
+            setup.Log.Information("Tansu {Version} listens on {Address}, store {Store}", ProgramVersion.Text, relay.Text, broker.Core.StoreDescription);
             return new RunningBroker(broker, listeners);
         }
         catch

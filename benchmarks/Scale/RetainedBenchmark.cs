@@ -6,7 +6,7 @@ using Tansu.Domain;
 using Tansu.Engine;
 using Tansu.Engine.Compaction;
 using Tansu.Engine.Reading;
-using Tansu.Host.Handlers;
+using Tansu.Host.Fetching;
 using Tansu.Log;
 
 namespace Tansu.Benchmarks;

@@ -44,7 +44,7 @@ internal sealed class BrokerUnderTest : IAsyncDisposable
     public long MalformedRequests => _listener.MalformedRequestCount;
 
     /// <summary>The number of entries in the shard's log. On File each costs an fdatasync.</summary>
-    public long Commits => _broker.Cluster.Shards[0].Replica.Current.EntryNumber;
+    public long Commits => _broker.Core.Cluster.Shards[0].Replica.Current.EntryNumber;
 
     public static async Task<BrokerUnderTest> StartAsync(string storageEngine, int partitions, int commitInterval = 0)
     {
@@ -56,8 +56,8 @@ internal sealed class BrokerUnderTest : IAsyncDisposable
             Path.GetTempPath());
         var listener = KafkaListener.Bind(parsed.options.Listeners.Head.Address, new NetworkOptions(), log);
         var broker = await Broker.StartAsync(parsed.options, MemoryPlan.For(parsed.options, long.MaxValue), [listener.Listener], log, TimeProvider.System, null, CancellationToken.None);
-        listener.Start(new RequestDispatcher(HandlerList.Create(broker), log) { ReplyBudget = broker.FetchBudget });
-        var created = (CatalogReply.TopicsJudged)await broker.Cluster.SubmitAsync(
+        listener.Start(new RequestDispatcher(HandlerList.Create(broker.Core), log) { ReplyBudget = broker.Core.FetchBudget });
+        var created = (CatalogReply.TopicsJudged)await broker.Core.Cluster.SubmitAsync(
             CatalogCommand.NewCreateTopics(
                 [new NewTopic(TopicName, TopicId.NewTopicId(Guid.NewGuid()), partitions, 1, MapModule.Empty<string, string>())],
                 false),

@@ -172,12 +172,12 @@ let private serveAt (clock: TimeProvider) (flags: string list) (port: int) (body
                 CancellationToken.None
             )
 
-        listeners.Start(BrokerWiring.DispatcherOf(broker, HandlerList.Create broker, options))
+        listeners.Start(BrokerWiring.DispatcherOf(broker.Core, HandlerList.Create broker.Core))
 
         use registry =
             new HttpPort(options.Get BrokerFlags.SchemaRegistryListenerUrl, "the registry", null, 100, log, clock)
 
-        let site = new RegistrySite((fun () -> broker), options, true)
+        let site = new RegistrySite((fun () -> broker.Core), options, true)
         registry.Start(fun _ -> site)
         do! body ()
         do! listeners.StopAsync BrokerCommand.Grace

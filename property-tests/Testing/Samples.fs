@@ -44,7 +44,7 @@ let private forgetCached () =
         | null -> Path.Combine(Environment.GetFolderPath Environment.SpecialFolder.UserProfile, ".nuget", "packages")
         | folder -> folder
 
-    let cached = Path.Combine(cache, "tansu.testing", Tansu.Host.ProgramVersion.Text)
+    let cached = Path.Combine(cache, "tansu.testing", Tansu.Host.Settings.ProgramVersion.Text)
 
     if Directory.Exists cached then
         Directory.Delete(cached, true)
@@ -212,7 +212,7 @@ let private onNet8 =
         Expect.isMatch (run [ dotnet; "test"; built ]) "Failed: +0, Passed: +7," "with the runtime from NuGet"
 
         let files =
-            Path.Combine(project, "bin", "Debug", "net8.0", $"tansu-{Tansu.Host.ProgramVersion.Text}")
+            Path.Combine(project, "bin", "Debug", "net8.0", $"tansu-{Tansu.Host.Settings.ProgramVersion.Text}")
 
         let expectNoChild (name: string) =
             let isGone () =

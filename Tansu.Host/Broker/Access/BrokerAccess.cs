@@ -19,25 +19,25 @@ namespace Tansu.Host.Access;
 /// it, or the error to answer. Methods that list resources leave out those that the client may not see.
 /// <see cref="ApiPermissions"/> has the operations of each API.
 /// </remarks>
-internal class BrokerAccess(Broker broker)
+internal class BrokerAccess(BrokerCore broker)
 {
-    /// <inheritdoc cref="Broker.Settings"/>
+    /// <inheritdoc cref="BrokerCore.Settings"/>
     public BrokerSettings Settings => Broker.Settings;
 
-    /// <inheritdoc cref="Broker.Log"/>
+    /// <inheritdoc cref="BrokerCore.Log"/>
     public ILogger Log => Broker.Log;
 
-    /// <inheritdoc cref="Broker.TimeProvider"/>
+    /// <inheritdoc cref="BrokerCore.TimeProvider"/>
     public TimeProvider TimeProvider => Broker.TimeProvider;
 
-    /// <inheritdoc cref="Broker.NowMs"/>
+    /// <inheritdoc cref="BrokerCore.NowMs"/>
     public long NowMs => Broker.NowMs;
 
-    /// <inheritdoc cref="Broker.Messages"/>
+    /// <inheritdoc cref="BrokerCore.Messages"/>
     public MessageBudget Messages => Broker.Messages;
 
     /// <summary>The whole broker, which only the parts reach without asking.</summary>
-    protected Broker Broker { get; } = broker;
+    protected BrokerCore Broker { get; } = broker;
 
     /// <summary>Asks whether a request may do this to a resource, which need not exist.</summary>
     /// <returns>NONE, or the error to answer.</returns>

@@ -5,7 +5,7 @@ using Tansu.Host.Requests;
 namespace Tansu.Host.Access;
 
 /// <summary>Reads the end of the catalog and submits commands to it, for APIs about topics and the cluster.</summary>
-internal abstract class CatalogAccess(Broker broker) : BrokerAccess(broker)
+internal abstract class CatalogAccess(BrokerCore broker) : BrokerAccess(broker)
 {
     /// <summary>
     /// The greatest age of the catalog for requests about nodes and topics. Clients send them seldom, and rely on the
@@ -13,7 +13,7 @@ internal abstract class CatalogAccess(Broker broker) : BrokerAccess(broker)
     /// </summary>
     private static readonly TimeSpan CatalogAgeToTell = TimeSpan.FromSeconds(1);
 
-    /// <inheritdoc cref="Broker.CatchUpCatalogAsync"/>
+    /// <inheritdoc cref="BrokerCore.CatchUpCatalogAsync"/>
     public Task<bool> CatchUpCatalogAsync() => Broker.CatchUpCatalogAsync();
 
     /// <summary>Reads the catalog's end if this broker does not know one of these partitions.</summary>

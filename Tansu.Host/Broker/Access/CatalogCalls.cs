@@ -1,7 +1,6 @@
 using Tansu.Adapters.Stores;
 using Tansu.Codec;
 using Tansu.Domain;
-using Tansu.Host.Configs;
 using Tansu.Host.Requests;
 using Tansu.Log;
 
@@ -12,6 +11,9 @@ namespace Tansu.Host.Access;
 /// <param name="Error">NONE, or why the request failed.</param>
 /// <param name="Message">An explanation for a person; null if the error is enough.</param>
 internal readonly record struct TopicOutcome(Topic? Topic, ErrorCode Error, string? Message);
+
+/// <summary>The result for a resource.</summary>
+internal readonly record struct AlteredResult(ErrorCode Error, string? Message);
 
 /// <summary>
 /// Submits commands to the catalog, and turns refusals and failures of the store into Kafka's error codes.

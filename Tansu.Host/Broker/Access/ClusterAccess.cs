@@ -2,6 +2,7 @@ using Tansu.Codec;
 using Tansu.Domain;
 using Tansu.Engine;
 using Tansu.Engine.Nodes;
+using Tansu.Host.Core;
 using Tansu.Host.Login;
 using Tansu.Host.Quotas;
 using Tansu.Host.Requests;
@@ -9,10 +10,10 @@ using Tansu.Host.Requests;
 namespace Tansu.Host.Access;
 
 /// <summary>The nodes, users and quotas of the cluster, and the whole broker for a request that may have it.</summary>
-internal sealed class ClusterAccess(Broker broker) : CatalogAccess(broker)
+internal sealed class ClusterAccess(BrokerCore broker) : CatalogAccess(broker)
 {
     /// <summary>Gives the whole broker to a request that may do this to the cluster.</summary>
-    public (Broker? Broker, ErrorCode Error) EnterCluster(RequestContext context, Operation operation) =>
+    public (BrokerCore? Broker, ErrorCode Error) EnterCluster(RequestContext context, Operation operation) =>
         Check(context, operation, ResourceType.Cluster, name: null) is var error and not ErrorCode.None
             ? (null, error)
             : (Broker, ErrorCode.None);
@@ -47,7 +48,7 @@ internal sealed class ClusterAccess(Broker broker) : CatalogAccess(broker)
     public Node CoordinatorOf(LiveNodes nodes, string key) =>
         nodes.CoordinatorOf(Broker.Cluster.ShardOf(key).Index);
 
-    /// <inheritdoc cref="Broker.Logins"/>
+    /// <inheritdoc cref="BrokerCore.Logins"/>
     public Authenticator Logins => Broker.Logins;
 
     /// <inheritdoc cref="QuotaManager.Index"/>

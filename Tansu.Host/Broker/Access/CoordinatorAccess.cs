@@ -1,12 +1,13 @@
 using Tansu.Adapters.Stores;
 using Tansu.Codec;
 using Tansu.Engine;
+using Tansu.Host.Core;
 using Tansu.Host.Requests;
 
 namespace Tansu.Host.Access;
 
 /// <summary>Reads the ends of the shards that hold groups and transactional ids.</summary>
-internal abstract class CoordinatorAccess(Broker broker) : BrokerAccess(broker)
+internal abstract class CoordinatorAccess(BrokerCore broker) : BrokerAccess(broker)
 {
     /// <summary>The error while the store does not answer: clients look for the coordinator and ask again.</summary>
     public const ErrorCode NotNow = ErrorCode.CoordinatorNotAvailable;

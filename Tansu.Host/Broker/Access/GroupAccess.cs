@@ -1,13 +1,14 @@
 using Tansu.Codec;
 using Tansu.Domain;
 using Tansu.Engine;
+using Tansu.Host.Core;
 using Tansu.Host.Requests;
 using Tansu.Host.Settings;
 
 namespace Tansu.Host.Access;
 
 /// <summary>Finds consumer groups for a request.</summary>
-internal sealed class GroupAccess(Broker broker) : CoordinatorAccess(broker)
+internal sealed class GroupAccess(BrokerCore broker) : CoordinatorAccess(broker)
 {
     /// <summary>Finds the shard of a consumer group, which need not exist.</summary>
     public (ClusterShard? Shard, ErrorCode Error) FindGroup(

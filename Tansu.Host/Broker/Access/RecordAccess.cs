@@ -3,16 +3,15 @@ using Tansu.Adapters.Stores;
 using Tansu.Domain;
 using Tansu.Engine;
 using Tansu.Engine.Reading;
+using Tansu.Engine.Schemas;
 using Tansu.Engine.Work;
 using Tansu.Host.Core;
-using Tansu.Host.Fetching;
-using Tansu.Host.Producing;
 using Tansu.Log;
 
 namespace Tansu.Host.Access;
 
-/// <summary>Topics, with the budgets, sessions and counters that producing and fetching need.</summary>
-internal sealed class RecordAccess(Broker broker) : TopicAccess(broker)
+/// <summary>Topics, with the budgets and counters that producing and fetching need.</summary>
+internal sealed class RecordAccess(BrokerCore broker) : TopicAccess(broker)
 {
     /// <summary>Whether the cluster has ever had a second node, to which a partition's leader could move.</summary>
     public bool MayLeadersMove => Broker.Cluster.Catalog.Nodes.Count > 1;
@@ -26,8 +25,8 @@ internal sealed class RecordAccess(Broker broker) : TopicAccess(broker)
     /// </summary>
     public string? NameInOffsets(TopicId topicId) => Broker.FindTopic(byId: true, topicId.Value, name: null)?.Name;
 
-    /// <summary>Makes the validator for the records of one request.</summary>
-    public SchemaValidator NewSchemaValidator() => new(Broker.Cluster.Schemas);
+    /// <summary>The schemas by which records are validated.</summary>
+    public SchemaRegistry Schemas => Broker.Cluster.Schemas;
 
     /// <summary>The memory for checking records.</summary>
     public WorkBudget Work => Broker.Cluster.Work;
@@ -41,21 +40,18 @@ internal sealed class RecordAccess(Broker broker) : TopicAccess(broker)
     /// <inheritdoc cref="Cluster.StateBudget"/>
     public StateBudget StateBudget => Broker.Cluster.StateBudget;
 
-    /// <inheritdoc cref="Broker.Produced"/>
+    /// <inheritdoc cref="BrokerCore.Produced"/>
     public RecordTraffic Produced => Broker.Produced;
 
     /// <inheritdoc cref="Cluster.ProducerIdExpirationMs"/>
     public long ProducerIdExpirationMs => Broker.Cluster.ProducerIdExpirationMs;
 
-    /// <inheritdoc cref="Broker.FetchSessions"/>
-    public FetchSessions FetchSessions => Broker.FetchSessions;
-
-    /// <inheritdoc cref="Broker.FetchBudget"/>
+    /// <inheritdoc cref="BrokerCore.FetchBudget"/>
     public ByteBudget FetchBudget => Broker.FetchBudget;
 
     /// <inheritdoc cref="Cluster.Waiters"/>
     public PartitionWaiters Waiters => Broker.Cluster.Waiters;
 
-    /// <inheritdoc cref="Broker.Fetched"/>
+    /// <inheritdoc cref="BrokerCore.Fetched"/>
     public RecordTraffic Fetched => Broker.Fetched;
 }

@@ -1,12 +1,13 @@
 using System.Collections.Concurrent;
 using Tansu.Domain;
 using Tansu.Engine.Groups;
+using Tansu.Host.Core;
 using Tansu.Host.Requests;
 
 namespace Tansu.Host.Access;
 
 /// <summary>Finds what the catalog has for a consumer or streams group: subscribed topics, and settings.</summary>
-internal sealed class SubscriptionAccess(Broker broker) : TopicAccess(broker)
+internal sealed class SubscriptionAccess(BrokerCore broker) : TopicAccess(broker)
 {
     /// <summary>The memory for remembered matches, in bytes. Above it they are all forgotten.</summary>
     private const long MaxMatchBytes = 4 << 20;

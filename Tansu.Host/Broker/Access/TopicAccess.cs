@@ -3,13 +3,14 @@ using Tansu.Domain;
 using Tansu.Engine;
 using Tansu.Engine.Housekeeping;
 using Tansu.Engine.Lake;
+using Tansu.Host.Core;
 using Tansu.Host.Requests;
 using Tansu.Host.Settings;
 
 namespace Tansu.Host.Access;
 
 /// <summary>Finds topics for a request, and gives the shards and configurations of topics that it has found.</summary>
-internal class TopicAccess(Broker broker) : CatalogAccess(broker)
+internal class TopicAccess(BrokerCore broker) : CatalogAccess(broker)
 {
     /// <inheritdoc cref="Cluster.DataStore"/>
     public DataStoreKeeper? DataStore => Broker.Cluster.DataStore;
@@ -91,14 +92,14 @@ internal class TopicAccess(Broker broker) : CatalogAccess(broker)
     /// <summary>The shard of a partition. A request was allowed to find the topic before.</summary>
     public ClusterShard ShardOf(Topic topic, int partition) => Broker.Cluster.ShardOf(topic, partition);
 
-    /// <inheritdoc cref="Broker.ConfigsOf"/>
+    /// <inheritdoc cref="BrokerCore.ConfigsOf"/>
     public TopicSettings ConfigsOf(Topic topic) => Broker.ConfigsOf(topic);
 
     /// <summary>All configurations of a topic, as DescribeConfigs shows them.</summary>
     public IEnumerable<DescribedConfig> DescribeConfigs(Topic topic) =>
         DescribedConfig.OfTopic(Broker.Cluster.Catalog, topic);
 
-    /// <inheritdoc cref="Broker.CatchUpAsync"/>
+    /// <inheritdoc cref="BrokerCore.CatchUpAsync"/>
     public ValueTask<bool> CatchUpAsync(TimeSpan maxAge, IEnumerable<ClusterShard> shards) =>
         Broker.CatchUpAsync(maxAge, shards);
 

@@ -2,12 +2,13 @@ using Tansu.Codec;
 using Tansu.Domain;
 using Tansu.Engine;
 using Tansu.Engine.Transactions;
+using Tansu.Host.Core;
 using Tansu.Host.Requests;
 
 namespace Tansu.Host.Access;
 
 /// <summary>Finds transactional ids for a request, and hands out producer ids.</summary>
-internal sealed class TransactionAccess(Broker broker) : CoordinatorAccess(broker)
+internal sealed class TransactionAccess(BrokerCore broker) : CoordinatorAccess(broker)
 {
     /// <summary>Finds the coordinator of a transactional id, which need not exist.</summary>
     public (TransactionCoordinator? Coordinator, ErrorCode Error) FindTransaction(

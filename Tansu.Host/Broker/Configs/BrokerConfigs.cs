@@ -1,6 +1,7 @@
 using System.Globalization;
 using Tansu.CommandLine;
 using Tansu.Domain;
+using Tansu.Host.Core;
 using Tansu.Host.Settings;
 
 namespace Tansu.Host.Configs;
@@ -15,7 +16,7 @@ internal static class BrokerConfigs
     private const string Never = "9223372036854775807";
 
     /// <summary>Whether this broker serves everybody, and would stop that at the first ACL.</summary>
-    public static DescribedConfig FirstAcl(Broker broker) => Row(
+    public static DescribedConfig FirstAcl(BrokerCore broker) => Row(
         Client.KafkaAdmin.FirstAclConfig,
         ConfigType.Boolean,
         broker.Authorizer.IsOpenToAll && broker.Settings.Acls.AllowsWithoutAcl is null ? "true" : "false",
@@ -26,7 +27,7 @@ internal static class BrokerConfigs
     public static DescribedConfig Version => Row(ProgramVersion.ConfigName, ConfigType.String, ProgramVersion.Text, null, "The version of Tansu.");
 
     /// <summary>Returns the configurations of this broker, or those that are set for all brokers.</summary>
-    public static IEnumerable<DescribedConfig> Of(Broker broker, bool ofAllBrokers)
+    public static IEnumerable<DescribedConfig> Of(BrokerCore broker, bool ofAllBrokers)
     {
         var catalog = broker.Cluster.Catalog;
         return ofAllBrokers
@@ -35,7 +36,7 @@ internal static class BrokerConfigs
                 .. DescribedConfig.OfDefaults(catalog), .. DescribedConfig.OfBroker(catalog, broker.Cluster.Self.Id)];
     }
 
-    private static IEnumerable<DescribedConfig> OfNetwork(Broker broker)
+    private static IEnumerable<DescribedConfig> OfNetwork(BrokerCore broker)
     {
         var settings = broker.Settings;
         var listeners = string.Join(',', settings.Listeners.Select(static listener => $"{listener.Name}://{listener.Address.Text}"));
@@ -63,7 +64,7 @@ internal static class BrokerConfigs
         yield return Row("telemetry.max.bytes", ConfigType.Int, Text(settings.TelemetryMaxBytes), "1048576", "The most bytes of client metrics in one push; none are asked for.");
     }
 
-    private static IEnumerable<DescribedConfig> OfCluster(Broker broker)
+    private static IEnumerable<DescribedConfig> OfCluster(BrokerCore broker)
     {
         var settings = broker.Settings;
         var id = Text(broker.Cluster.Self.Id);
@@ -85,7 +86,7 @@ internal static class BrokerConfigs
         yield return Row("process.roles", ConfigType.List, "broker,controller", null, "Any broker may be named as the controller.");
     }
 
-    private static IEnumerable<DescribedConfig> OfRecords(Broker broker)
+    private static IEnumerable<DescribedConfig> OfRecords(BrokerCore broker)
     {
         var settings = broker.Settings;
         yield return Row("fetch.max.bytes", ConfigType.Int, Text(settings.FetchMaxBytes), "57671680", "The most bytes one fetch answers.");
@@ -102,7 +103,7 @@ internal static class BrokerConfigs
         yield return Row("replica.selector.class", ConfigType.String, null, null, "Consumers read from the leader.");
     }
 
-    private static IEnumerable<DescribedConfig> OfGroups(Broker broker)
+    private static IEnumerable<DescribedConfig> OfGroups(BrokerCore broker)
     {
         var settings = broker.Settings;
         yield return Row("group.consumer.assignors", ConfigType.List, string.Join(',', Assignors.names), "uniform,range", "The assignors of consumer groups, the default first.");
@@ -120,7 +121,7 @@ internal static class BrokerConfigs
     }
 
     /// <summary>The defaults and limits for groups in which the broker assigns.</summary>
-    private static IEnumerable<DescribedConfig> OfNewGroups(Broker broker)
+    private static IEnumerable<DescribedConfig> OfNewGroups(BrokerCore broker)
     {
         foreach (var definition in GroupConfig.definitions)
         {
@@ -142,7 +143,7 @@ internal static class BrokerConfigs
         }
     }
 
-    private static IEnumerable<DescribedConfig> OfTransactions(Broker broker)
+    private static IEnumerable<DescribedConfig> OfTransactions(BrokerCore broker)
     {
         var settings = broker.Settings.Transactions;
         yield return Row("producer.id.expiration.ms", ConfigType.Int, Text(broker.Cluster.ProducerIdExpirationMs), "86400000", "How long the state of an idle producer is kept.");

@@ -14,9 +14,6 @@ internal readonly record struct AlteredConfig(string Name, sbyte Operation, stri
 /// <summary>The changes of a resource in a request.</summary>
 internal sealed record AlteredResource(sbyte Type, string Name, AlteredConfig[] Configs);
 
-/// <summary>The result for a resource.</summary>
-internal readonly record struct AlteredResult(ErrorCode Error, string? Message);
-
 /// <summary>Changes configurations, for both AlterConfigs and IncrementalAlterConfigs.</summary>
 internal static class ConfigAlteration
 {

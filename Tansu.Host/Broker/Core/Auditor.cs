@@ -8,10 +8,10 @@ namespace Tansu.Host.Core;
 internal static class Auditor
 {
     /// <summary>The author of changes that a broker makes because of its own settings.</summary>
-    public static Actor Itself(this Broker broker) => new($"Broker:{broker.Cluster.Self.Id}", broker.Cluster.Self.Host);
+    public static Actor Itself(this BrokerCore broker) => new($"Broker:{broker.Cluster.Self.Id}", broker.Cluster.Self.Host);
 
     /// <summary>Submits a command to the catalog.</summary>
-    public static async Task<CatalogReply> SubmitAsAsync(this Broker broker, Actor actor, CatalogCommand command, TimeSpan timeout)
+    public static async Task<CatalogReply> SubmitAsAsync(this BrokerCore broker, Actor actor, CatalogCommand command, TimeSpan timeout)
     {
         try
         {
@@ -33,7 +33,7 @@ internal static class Auditor
     /// failure is only logged.
     /// </summary>
     public static async Task RecordAsync(
-        this Broker broker, Actor actor, AuditedChange[] changes, long begunAtMs = long.MaxValue)
+        this BrokerCore broker, Actor actor, AuditedChange[] changes, long begunAtMs = long.MaxValue)
     {
         Log(broker, actor, changes);
         try
@@ -50,7 +50,7 @@ internal static class Auditor
         }
     }
 
-    private static void Log(Broker broker, Actor actor, AuditedChange[] changes)
+    private static void Log(BrokerCore broker, Actor actor, AuditedChange[] changes)
     {
         foreach (var change in changes)
         {

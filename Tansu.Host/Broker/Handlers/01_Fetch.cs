@@ -19,6 +19,9 @@ internal sealed class FetchHandler(RecordAccess broker, ClusterAccess clusterAcc
 {
     private const short FirstVersionWithTopicIds = 13;
 
+    private readonly FetchSessions _sessions =
+        new(broker.Settings.MaxFetchSessions, broker.Settings.MaxFetchSessionPartitions, broker.TimeProvider);
+
     /// <summary>
     /// The greatest age of what a fetch without a wait knows of other brokers' records. Long polls look as often.
     /// </summary>
@@ -51,7 +54,7 @@ internal sealed class FetchHandler(RecordAccess broker, ClusterAccess clusterAcc
         FetchRequest request,
         CancellationToken cancellationToken)
     {
-        var (error, scope) = FetchScope.Open(broker.FetchSessions, request, context.Version >= FirstVersionWithTopicIds);
+        var (error, scope) = FetchScope.Open(_sessions, request, context.Version >= FirstVersionWithTopicIds);
         if (scope is null)
         {
             return new FetchResponse { ErrorCode = error };

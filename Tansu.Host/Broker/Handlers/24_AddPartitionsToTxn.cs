@@ -4,6 +4,7 @@ using Tansu.Domain;
 using Tansu.Engine.Groups;
 using Tansu.Engine.Transactions;
 using Tansu.Host.Access;
+using Tansu.Host.Core;
 using Tansu.Host.Requests;
 
 namespace Tansu.Host.Handlers;
@@ -68,7 +69,7 @@ internal sealed class AddPartitionsToTxnHandler(
 
     private async ValueTask<AddPartitionsToTxnResponse.AddPartitionsToTxnTopicResult[]> AddAsync(
         RequestContext context,
-        Broker? whole,
+        BrokerCore? whole,
         AddPartitionsToTxnRequest.AddPartitionsToTxnTransaction wanted)
     {
         var (coordinator, denied) = whole is null
@@ -125,7 +126,7 @@ internal sealed class AddPartitionsToTxnHandler(
 
     private async ValueTask<AddPartitionsToTxnResponse.AddPartitionsToTxnTopicResult[]> VerifyAsync(
         RequestContext context,
-        Broker? whole,
+        BrokerCore? whole,
         TransactionCoordinator coordinator,
         AddPartitionsToTxnRequest.AddPartitionsToTxnTransaction wanted)
     {
@@ -151,7 +152,7 @@ internal sealed class AddPartitionsToTxnHandler(
         });
     }
 
-    private ((TopicPartition Partition, int Shard)? Found, ErrorCode Error) Find(RequestContext context, Broker? whole, string topicName, int partition)
+    private ((TopicPartition Partition, int Shard)? Found, ErrorCode Error) Find(RequestContext context, BrokerCore? whole, string topicName, int partition)
     {
         var (topic, error) = whole is null
             ? topicAccess.FindTopic(context, Operation.Write, topicName)

@@ -2,6 +2,7 @@ using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
 using Tansu.Host.Access;
+using Tansu.Host.Core;
 using Tansu.Host.Requests;
 
 namespace Tansu.Host.Handlers;
@@ -41,7 +42,7 @@ internal sealed class WriteTxnMarkersHandler(ClusterAccess access) : Handler<Wri
     /// <param name="error">The error for all partitions; NONE if there is none.</param>
     private async ValueTask<WriteTxnMarkersResponse.WritableTxnMarkerResult> AnswerAsync(
         RequestContext context,
-        Broker? broker,
+        BrokerCore? broker,
         WriteTxnMarkersRequest.WritableTxnMarker marker,
         ErrorCode error)
     {
@@ -65,7 +66,7 @@ internal sealed class WriteTxnMarkersHandler(ClusterAccess access) : Handler<Wri
     }
 
     private async ValueTask<ErrorCode> EndAsync(
-        RequestContext context, Broker broker, WriteTxnMarkersRequest.WritableTxnMarker marker, string topicName, int partition)
+        RequestContext context, BrokerCore broker, WriteTxnMarkersRequest.WritableTxnMarker marker, string topicName, int partition)
     {
         if (broker.FindTopic(false, default, topicName) is not { } topic || !topic.Has(partition))
         {

@@ -1,6 +1,7 @@
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Host.Access;
+using Tansu.Host.Core;
 using Tansu.Host.Requests;
 
 namespace Tansu.Host.Handlers;
@@ -29,7 +30,7 @@ internal sealed class AlterReplicaLogDirsHandler(ClusterAccess access) : Handler
     }
 
     private static AlterReplicaLogDirsResponse.AlterReplicaLogDirTopicResult Judge(
-        Broker? broker,
+        BrokerCore? broker,
         ErrorCode denied,
         string path,
         AlterReplicaLogDirsRequest.AlterReplicaLogDirTopic wanted) => new()

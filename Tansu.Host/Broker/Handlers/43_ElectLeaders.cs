@@ -1,6 +1,7 @@
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Host.Access;
+using Tansu.Host.Core;
 using Tansu.Host.Requests;
 
 namespace Tansu.Host.Handlers;
@@ -59,7 +60,7 @@ internal sealed class ElectLeadersHandler(ClusterAccess access) : Handler<ElectL
         return new ElectLeadersResponse { ReplicaElectionResults = Array.ConvertAll(request.TopicPartitions, wanted => Judge(broker, wanted)) };
     }
 
-    private static ElectLeadersResponse.ReplicaElectionResult Judge(Broker broker, ElectLeadersRequest.ElectedTopic wanted)
+    private static ElectLeadersResponse.ReplicaElectionResult Judge(BrokerCore broker, ElectLeadersRequest.ElectedTopic wanted)
     {
         var isKnown = broker.FindTopic(false, default, wanted.Topic) is not null;
         return new ElectLeadersResponse.ReplicaElectionResult

@@ -3,6 +3,7 @@ using Tansu.Codec.Messages;
 using Tansu.Domain;
 using Tansu.Engine.Groups;
 using Tansu.Host.Access;
+using Tansu.Host.Core;
 using Tansu.Host.Requests;
 
 namespace Tansu.Host.Handlers;
@@ -66,7 +67,7 @@ internal sealed class AlterPartitionReassignmentsHandler(ClusterAccess access)
     }
 
     private static (ErrorCode Error, string? Message) Judge(
-        Broker broker,
+        BrokerCore broker,
         string name,
         AlterPartitionReassignmentsRequest.ReassignablePartition partition,
         bool mayChangeReplicationFactor)

@@ -3,7 +3,6 @@ using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
 using Tansu.Host.Access;
-using Tansu.Host.Configs;
 using Tansu.Host.Login;
 using Tansu.Host.Requests;
 

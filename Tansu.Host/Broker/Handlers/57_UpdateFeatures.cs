@@ -3,7 +3,7 @@ using Tansu.Codec.Messages;
 using Tansu.Domain;
 using Tansu.Engine;
 using Tansu.Host.Access;
-using Tansu.Host.Configs;
+using Tansu.Host.Core;
 using Tansu.Host.Requests;
 using Tansu.Host.Securing;
 
@@ -37,7 +37,7 @@ internal sealed class UpdateFeaturesHandler(ClusterAccess access) : Handler<Upda
         return response;
     }
 
-    private async Task<AlteredResult> UpdateAsync(RequestContext context, Broker broker, UpdateFeaturesRequest request)
+    private async Task<AlteredResult> UpdateAsync(RequestContext context, BrokerCore broker, UpdateFeaturesRequest request)
     {
         var updates = request.FeatureUpdates.ToLookup(static update => update.Feature is FormatLevel.Feature or Catalog.ShardCountFeature);
         var level = broker.Cluster.Catalog.Level;
@@ -63,7 +63,7 @@ internal sealed class UpdateFeaturesHandler(ClusterAccess access) : Handler<Upda
     }
 
     private async Task<AlteredResult> UpgradeAsync(
-        RequestContext context, Broker broker, UpdateFeaturesRequest request, UpdateFeaturesRequest.FeatureUpdateKey format)
+        RequestContext context, BrokerCore broker, UpdateFeaturesRequest request, UpdateFeaturesRequest.FeatureUpdateKey format)
     {
         var result = await access.AlterAsync(context, CatalogCommand.NewRaiseClusterLevel(format.MaxVersionLevel, request.ValidateOnly));
         try

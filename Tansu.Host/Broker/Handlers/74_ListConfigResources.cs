@@ -3,6 +3,7 @@ using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Host.Access;
 using Tansu.Host.Configs;
+using Tansu.Host.Core;
 using Tansu.Host.Requests;
 
 namespace Tansu.Host.Handlers;
@@ -47,7 +48,7 @@ internal sealed class ListConfigResourcesHandler(ClusterAccess broker) : Handler
         };
     }
 
-    private static IEnumerable<string> NamesOf(Broker broker, ConfigResourceType type) => type switch
+    private static IEnumerable<string> NamesOf(BrokerCore broker, ConfigResourceType type) => type switch
     {
         ConfigResourceType.Topic => broker.Topics.Select(static topic => topic.Name),
         ConfigResourceType.Broker or ConfigResourceType.BrokerLogger => broker.Cluster.Nodes.All.Select(static node => node.Id.ToString(CultureInfo.InvariantCulture)),

@@ -2,7 +2,6 @@ using Microsoft.FSharp.Core;
 using Tansu.Codec;
 using Tansu.Domain;
 using Tansu.Host.Access;
-using Tansu.Host.Configs;
 using Tansu.Host.Requests;
 using Tansu.Log;
 

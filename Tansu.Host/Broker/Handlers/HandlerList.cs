@@ -1,4 +1,5 @@
 using Tansu.Host.Access;
+using Tansu.Host.Core;
 using Tansu.Host.Operations;
 using Tansu.Host.Requests;
 using Tansu.Host.Shares;
@@ -9,7 +10,7 @@ namespace Tansu.Host.Handlers;
 internal static class HandlerList
 {
     /// <summary>Creates all handlers of a broker.</summary>
-    public static ApiTable Create(Broker broker)
+    public static ApiTable Create(BrokerCore broker)
     {
         ArgumentNullException.ThrowIfNull(broker);
         var access = new BrokerAccess(broker);

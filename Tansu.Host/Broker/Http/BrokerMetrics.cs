@@ -7,6 +7,7 @@ using Tansu.Engine;
 using Tansu.Engine.Compaction;
 using Tansu.Engine.Housekeeping;
 using Tansu.Engine.Reading;
+using Tansu.Host.Core;
 using Tansu.Host.Login;
 using Tansu.Host.Network;
 using Tansu.Host.Requests;
@@ -30,7 +31,7 @@ internal sealed class BrokerMetrics(string version, DateTimeOffset startedAt, IR
     private static readonly TimeSpan ProbeTimeout = TimeSpan.FromSeconds(3);
 
     /// <summary>The broker; null before the store is open.</summary>
-    public Broker? Broker => _opened?.Broker;
+    public BrokerCore? Broker => _opened?.Broker;
 
     /// <summary>
     /// Returns the reason why the broker is not ready, in a few words; null if it is. A ready broker has opened the
@@ -73,7 +74,7 @@ internal sealed class BrokerMetrics(string version, DateTimeOffset startedAt, IR
     }
 
     /// <summary>Notes that the store is open and requests are served.</summary>
-    public void Open(Broker broker, ApiTable apis) => _opened = new Opened(broker, apis);
+    public void Open(BrokerCore broker, ApiTable apis) => _opened = new Opened(broker, apis);
 
     /// <summary>Notes that the broker has begun to stop.</summary>
     public void Stop() => _isStopping = true;
@@ -94,7 +95,7 @@ internal sealed class BrokerMetrics(string version, DateTimeOffset startedAt, IR
             }
 
             WriteLogs(text, [.. opened.Broker.Cluster.Logs]);
-            WriteStore(text, opened.Broker.StoreMeasures, opened.Broker.StoreRequests);
+            WriteStore(text, opened.Broker.StoreMeasures, opened.Broker.Bucket?.Requests.Snapshot());
             WriteDataStore(text, opened.Broker.Cluster.DataStore);
             WriteLinks(text, opened.Broker.Cluster.Peers);
             WriteCache(text, opened.Broker.Cluster.Cache);
@@ -349,5 +350,5 @@ internal sealed class BrokerMetrics(string version, DateTimeOffset startedAt, IR
         text.Counter("process_cpu_seconds_total", "Processor time, user and system.").Sample(Environment.CpuUsage.TotalTime.TotalSeconds);
     }
 
-    private sealed record Opened(Broker Broker, ApiTable Apis);
+    private sealed record Opened(BrokerCore Broker, ApiTable Apis);
 }

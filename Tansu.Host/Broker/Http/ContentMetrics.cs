@@ -1,5 +1,6 @@
 using Tansu.Domain;
 using Tansu.Engine;
+using Tansu.Host.Core;
 using Tansu.Host.Handlers;
 
 namespace Tansu.Host.Http;
@@ -26,7 +27,7 @@ internal static class ContentMetrics
     private static readonly TimeSpan MaxLagAge = TimeSpan.FromSeconds(10);
 
     /// <summary>Writes the metrics.</summary>
-    public static void Write(PrometheusText text, Broker broker)
+    public static void Write(PrometheusText text, BrokerCore broker)
     {
         var cluster = broker.Cluster;
         var nodes = cluster.Nodes;
@@ -67,7 +68,7 @@ internal static class ContentMetrics
         text.Gauge("tansu_all_topics_bytes", "The same for all topics together, told or not.").Sample(sizes.Values.Sum());
     }
 
-    private static void WriteGroups(PrometheusText text, Broker broker, ClusterShard[] led)
+    private static void WriteGroups(PrometheusText text, BrokerCore broker, ClusterShard[] led)
     {
         var states = new SortedDictionary<string, int>(StringComparer.Ordinal);
         var read = new HashSet<int>();
@@ -117,7 +118,7 @@ internal static class ContentMetrics
 
     /// <summary>Adds the lags of a group while there is room. Returns the number of its topics.</summary>
     private static int AddLags(
-        Broker broker, string groupId, Group group, List<(string Group, string Topic, long Lag)> lags, HashSet<int> read)
+        BrokerCore broker, string groupId, Group group, List<(string Group, string Topic, long Lag)> lags, HashSet<int> read)
     {
         var topics = 0;
         foreach (var ofTopic in PositionsOf(group, broker.Cluster.Catalog)

@@ -2,6 +2,7 @@ using System.Text;
 using Tansu.Codec;
 using Tansu.CommandLine;
 using Tansu.Domain;
+using Tansu.Host.Core;
 using Tansu.Host.Network;
 using Tansu.Host.Requests;
 
@@ -68,7 +69,7 @@ internal sealed class HttpLogin(MetricsAuth auth, BrokerMetrics metrics)
     /// </summary>
     /// <returns>The principal; null if the request has none of these, or a wrong one.</returns>
     /// <exception cref="KafkaFormatException">Too many passwords wait for their check.</exception>
-    public static async ValueTask<string?> PrincipalOfAsync(Broker broker, HttpRequest request, CancellationToken cancellationToken)
+    public static async ValueTask<string?> PrincipalOfAsync(BrokerCore broker, HttpRequest request, CancellationToken cancellationToken)
     {
         if (Read(request) is var (user, password))
         {

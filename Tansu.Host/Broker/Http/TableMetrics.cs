@@ -1,5 +1,6 @@
 using Tansu.Domain;
 using Tansu.Engine.Lake;
+using Tansu.Host.Core;
 
 namespace Tansu.Host.Http;
 
@@ -12,7 +13,7 @@ internal static class TableMetrics
     private const int MaxTables = 2_000;
 
     /// <summary>Writes the metrics.</summary>
-    public static void Write(PrometheusText text, Broker broker)
+    public static void Write(PrometheusText text, BrokerCore broker)
     {
         var (cluster, nodes) = (broker.Cluster, broker.Cluster.Nodes);
         var tables = (

@@ -48,7 +48,7 @@ public sealed record ConnectionInfo(long Id, string RemoteAddress, string Listen
     public TimeProvider TimeProvider { get; init; } = TimeProvider.System;
 
     /// <summary>The quotas that applied to the newest request; null before there were any.</summary>
-    internal ClientQuotas? Quotas { get; set; }
+    internal ClientQuotas? Quotas { get; private set; }
 
     /// <summary>
     /// The time for which the broker reads no more requests, because the client has exceeded a quota. In milliseconds,
@@ -107,6 +107,10 @@ public sealed record ConnectionInfo(long Id, string RemoteAddress, string Listen
             known = found == known ? until : found;
         }
     }
+
+    /// <summary>Finds a request's quotas, and remembers them: most requests have the same user and client id.</summary>
+    internal ClientQuotas? QuotasOf(QuotaManager manager, string? clientId) =>
+        Quotas = manager.Of(Principal, clientId, Quotas);
 
     /// <summary>Takes the task for which the next request must wait; null if there is none.</summary>
     internal Task? TakeHold()

@@ -2,6 +2,7 @@ using System.Text;
 using Tansu.Adapters.Stores;
 using Tansu.Client.Operations;
 using Tansu.Codec;
+using Tansu.Host.Core;
 using Tansu.Host.Requests;
 using Tansu.Log;
 using Tansu.Tool.Stores;
@@ -26,7 +27,7 @@ internal sealed class DumpWork
 
     /// <summary>Reads a page, within the memory for responses.</summary>
     public static async Task<DumpPage> ReadAsync(
-        Broker broker, RequestContext context, ReadDump dump, CancellationToken cancellationToken)
+        BrokerCore broker, RequestContext context, ReadDump dump, CancellationToken cancellationToken)
     {
         if (dump is { From: < 0 } or { Count: < 0 } or { Part: < 0 })
         {

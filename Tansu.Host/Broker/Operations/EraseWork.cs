@@ -17,7 +17,7 @@ internal static class EraseWork
     private const int MostNamed = 100;
 
     /// <inheritdoc cref="PlanErasure"/>
-    public static async Task<ErasurePlanReport> PlanAsync(Broker broker)
+    public static async Task<ErasurePlanReport> PlanAsync(BrokerCore broker)
     {
         var finding = broker.Cluster.Erasures.FindRemainsAsync();
         await ((Task)finding).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
@@ -28,7 +28,7 @@ internal static class EraseWork
     }
 
     /// <summary>Starts an erasure, and waits for it. The erasure itself stops with the cluster.</summary>
-    public static async Task<object> RunAsync(Broker broker, OperationJob job)
+    public static async Task<object> RunAsync(BrokerCore broker, OperationJob job)
     {
         var erasure = broker.Cluster.Erasures.Start();
         job.Progress = () => new(ReportOf(erasure), erasure.Step);

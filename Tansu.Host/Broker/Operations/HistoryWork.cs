@@ -15,7 +15,7 @@ namespace Tansu.Host.Operations;
 /// <param name="submit">Submits a command to the catalog in the client's name.</param>
 /// <param name="job">The job that does this work.</param>
 internal sealed class HistoryWork(
-    Broker broker, Func<CatalogCommand, TimeSpan, Task<CatalogReply>> submit, OperationJob job)
+    BrokerCore broker, Func<CatalogCommand, TimeSpan, Task<CatalogReply>> submit, OperationJob job)
 {
     /// <summary>The limits of jobs on the history.</summary>
     public static readonly JobKind Kind =

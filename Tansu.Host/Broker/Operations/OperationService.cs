@@ -60,13 +60,13 @@ internal sealed class OperationService(
         };
     }
 
-    private Broker Enter(Operation needed, string subject)
+    private BrokerCore Enter(Operation needed, string subject)
     {
         var (broker, denied) = access.EnterCluster(context, needed);
         return broker ?? throw OperationRefusal.Of(denied, $"{subject} needs an ACL for {needed} on the cluster");
     }
 
-    private async Task<AuditReport[]> ReadAuditAsync(Broker broker, ReadAudit audit)
+    private async Task<AuditReport[]> ReadAuditAsync(BrokerCore broker, ReadAudit audit)
     {
         if (FormatLevel.require(Audit.Level, "The audit trail", broker.Cluster.Catalog.Level)
             is { IsSome: true, Value: Refusal.FormatLevelTooLow low })
@@ -113,7 +113,7 @@ internal sealed class OperationService(
             table.Problem));
     }
 
-    private async Task<OperationAnswer> EraseAsync(OperationCall call, Broker broker)
+    private async Task<OperationAnswer> EraseAsync(OperationCall call, BrokerCore broker)
     {
         var job = JobOf(call, broker, EraseWork.Kind, started => EraseWork.RunAsync(broker, started), out var isNew);
         if (isNew)
@@ -139,12 +139,12 @@ internal sealed class OperationService(
     }
 
     private OperationJob JobOf(
-        OperationCall call, Broker broker, JobKind kind, Func<OperationJob, Task<object>> start, out bool isNew) =>
+        OperationCall call, BrokerCore broker, JobKind kind, Func<OperationJob, Task<object>> start, out bool isNew) =>
         call.Operation.Changes && !mayStartChange && !broker.Jobs.Knows(call)
             ? throw OperationRefusal.Of(ErrorCode.ResourceNotFound, "this broker has not started the change")
             : broker.Jobs.GetOrStart(call, kind, start, out isNew) ?? throw OperationRefusal.Of(kind.Crowded);
 
-    private async Task<OperationAnswer> FollowAsync(OperationCall call, Broker broker, OperationJob job)
+    private async Task<OperationAnswer> FollowAsync(OperationCall call, BrokerCore broker, OperationJob job)
     {
         await ((Task)job.Report).WaitAsync(job.Kind.Patience, access.TimeProvider, cancellationToken)
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);

@@ -36,7 +36,7 @@ internal sealed record SchemaCheck(
         // Leave the thread that receives for other clients.
         await Task.Yield();
         using var deadline = new CancellationTokenSource(timeout < MaxTime ? timeout : MaxTime, recordAccess.TimeProvider);
-        var validator = recordAccess.NewSchemaValidator();
+        var validator = new SchemaValidator(recordAccess.Schemas);
         var done = 0;
         try
         {

@@ -1,7 +1,6 @@
 using System.Collections.Concurrent;
 using System.Net;
 using Tansu.Domain;
-using Tansu.Host.Network;
 
 namespace Tansu.Host.Quotas;
 
@@ -44,28 +43,22 @@ internal sealed class QuotaManager(Func<CatalogState> catalog, QuotaSettings set
     }
 
     /// <summary>
-    /// Finds the quotas of a request's client; null if the cluster has none, which costs next to nothing. A connection
-    /// remembers its quotas, since nearly all of its requests have the same user and client id.
+    /// Finds the quotas of a client; null if the cluster has none, which costs next to nothing. Returns the
+    /// <paramref name="known"/> ones while they apply.
     /// </summary>
-    public ClientQuotas? Of(ConnectionInfo connection, string? clientId)
+    public ClientQuotas? Of(string principal, string? clientId, ClientQuotas? known)
     {
         var index = Index;
         if (!index.HasQuotasOfClients)
         {
-            if (connection.Quotas is not null)
-            {
-                connection.Quotas = null;
-            }
-
             return null;
         }
 
         clientId = clientId is { Length: > MaxClientIdLength } ? clientId[..MaxClientIdLength] : clientId ?? "";
-        var known = connection.Quotas;
         return known is not null && ReferenceEquals(known.Index, index) && known.ClientId == clientId
-            && known.Principal == connection.Principal && !known.IsForgotten
+            && known.Principal == principal && !known.IsForgotten
             ? known
-            : (connection.Quotas = Find(index, connection.Principal, clientId));
+            : Find(index, principal, clientId);
     }
 
     /// <summary>Counts a new connection of an address.</summary>

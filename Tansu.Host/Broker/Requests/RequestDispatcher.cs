@@ -87,7 +87,7 @@ internal sealed class RequestDispatcher(ApiTable apis, ILogger log) : IRequestPr
             Messages = apis.Messages,
 
             // As in Kafka, requests before a login count for no quota. Strangers could otherwise hold others back.
-            Quotas = connection.Login is { IsDone: false } ? null : Quotas?.Of(connection, clientId),
+            Quotas = Quotas is null || connection.Login is { IsDone: false } ? null : connection.QuotasOf(Quotas, clientId),
         };
         return handler.ProcessAsync(context, ref reader, cancellationToken);
     }

@@ -18,7 +18,7 @@ internal sealed partial class RegistryApi
     private const int StoreFailed = 50001;
     private const int TimedOut = 50002;
 
-    private readonly Broker _broker;
+    private readonly BrokerCore _broker;
     private readonly SchemaRegistry _schemas;
     private readonly RegistryCall _call;
     private readonly SubjectAccess _access;
@@ -27,7 +27,7 @@ internal sealed partial class RegistryApi
     private readonly string _context = "";
     private readonly string[] _path;
 
-    private RegistryApi(Broker broker, RegistryCall call)
+    private RegistryApi(BrokerCore broker, RegistryCall call)
     {
         (_broker, _schemas, _call) = (broker, broker.Cluster.Schemas, call);
         _access = new SubjectAccess(broker.Authorizer, call.Sender);
@@ -52,7 +52,7 @@ internal sealed partial class RegistryApi
     private static RegistryAnswer NotFound => RegistryAnswer.Error(404, "HTTP 404 Not Found");
 
     /// <summary>Answers a request. Refusals and failures of the store are answers too.</summary>
-    public static async Task<RegistryAnswer> AnswerAsync(Broker broker, RegistryCall call)
+    public static async Task<RegistryAnswer> AnswerAsync(BrokerCore broker, RegistryCall call)
     {
         try
         {

@@ -2,6 +2,7 @@ using System.Net;
 using Tansu.Codec;
 using Tansu.CommandLine;
 using Tansu.Domain;
+using Tansu.Host.Core;
 using Tansu.Host.Http;
 using Tansu.Host.Memory;
 using Tansu.Host.Network;
@@ -12,7 +13,7 @@ namespace Tansu.Host.SchemaApi;
 /// <param name="brokerOf">Returns the broker; null while it starts.</param>
 /// <param name="options">The broker's options.</param>
 /// <param name="isLoopback">Whether only this machine can reach the port.</param>
-internal sealed class RegistrySite(Func<Broker?> brokerOf, BrokerOptions options, bool isLoopback) : IHttpSite
+internal sealed class RegistrySite(Func<BrokerCore?> brokerOf, BrokerOptions options, bool isLoopback) : IHttpSite
 {
     /// <summary>The largest body. JSON needs more than a byte for some characters of the largest schema.</summary>
     private const int MaxBodyBytes = 3 * 1024 * 1024;

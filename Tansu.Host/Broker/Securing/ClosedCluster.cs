@@ -12,7 +12,7 @@ internal static class ClosedCluster
 {
     /// <summary>Closes or opens the cluster as the broker's settings say, or warns that they do neither.</summary>
     /// <exception cref="StoreUnavailableException">The store did not answer in time.</exception>
-    public static async Task SettleAsync(Broker broker)
+    public static async Task SettleAsync(BrokerCore broker)
     {
         var (settings, catalog) = (broker.Settings.Acls, broker.Cluster.Catalog);
         if (settings.ClosesCluster)
@@ -36,7 +36,7 @@ internal static class ClosedCluster
     }
 
     // Level 1 has no such event. A cluster of that level counts as closed once a broker with SASL has run.
-    private static async Task StoreAsync(Broker broker, bool isClosed)
+    private static async Task StoreAsync(BrokerCore broker, bool isClosed)
     {
         var catalog = broker.Cluster.Catalog;
         if (catalog.Level == FormatLevel.Lowest || (catalog.Security.IsClosed is { IsSome: true } stored && stored.Value == isClosed))

@@ -1,5 +1,6 @@
 using System.Security.Cryptography;
 using Tansu.Domain;
+using Tansu.Host.Core;
 
 namespace Tansu.Host.Securing;
 
@@ -12,7 +13,7 @@ internal static class DecoySecret
     private const int Bytes = 32;
 
     /// <summary>Creates the secret of a cluster that has none.</summary>
-    public static async Task CreateAsync(Broker broker)
+    public static async Task CreateAsync(BrokerCore broker)
     {
         if (broker.Cluster.Catalog.Security.DecoySecret.Length > 0)
         {

@@ -4,6 +4,7 @@ using Tansu.Codec.Text;
 using Tansu.CommandLine;
 using Tansu.Domain;
 using Tansu.Host.Core;
+using Tansu.Host.Login;
 
 namespace Tansu.Host.Securing;
 
@@ -16,7 +17,7 @@ internal static class FirstUser
 
     /// <summary>Creates the user of the options, unless the cluster has users.</summary>
     /// <exception cref="StoreUnavailableException">The store did not answer in time.</exception>
-    public static async Task CreateAsync(Broker broker, LoginOptions options)
+    public static async Task CreateAsync(BrokerCore broker, LoginOptions options)
     {
         if (options.AdminUser is not { } user || broker.Logins.Users.KeysOf(user).Length > 0)
         {

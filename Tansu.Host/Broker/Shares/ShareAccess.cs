@@ -3,12 +3,14 @@ using Tansu.Domain;
 using Tansu.Engine;
 using Tansu.Engine.Groups;
 using Tansu.Engine.Shares;
+using Tansu.Host.Access;
+using Tansu.Host.Core;
 using Tansu.Host.Requests;
 
 namespace Tansu.Host.Shares;
 
 /// <summary>Finds the topics, locks and sessions of share groups for a request.</summary>
-internal sealed class ShareAccess(Broker broker) : TopicAccess(broker)
+internal sealed class ShareAccess(BrokerCore broker) : TopicAccess(broker)
 {
     /// <summary>The share sessions of this broker's clients.</summary>
     public ShareSessions Sessions { get; } = new(broker.Cluster.Shares, broker.Settings.MaxFetchSessionPartitions / 4);

@@ -6,6 +6,7 @@ using Tansu.CommandLine;
 using Tansu.Domain;
 using Tansu.Engine.Lake;
 using Tansu.Engine.Work;
+using Tansu.Host.Core;
 using Tansu.Host.Http;
 using Tansu.Host.Memory;
 using Tansu.Host.Network;
@@ -22,7 +23,7 @@ namespace Tansu.Host.Tables;
 /// Serves the read-only Iceberg REST catalog on the metrics port. A client sees the tables of the topics that it may
 /// read. The catalog gives no credentials for the files.
 /// </summary>
-internal sealed class LakeCatalogSite(Broker broker, LakeConnection lake) : IHttpSite
+internal sealed class LakeCatalogSite(BrokerCore broker, LakeConnection lake) : IHttpSite
 {
     /// <summary>The path of the catalog's URL.</summary>
     public const string Root = "/iceberg";

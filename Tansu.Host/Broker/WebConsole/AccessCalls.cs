@@ -3,6 +3,7 @@ using Tansu.Codec.Messages;
 using Tansu.CommandLine;
 using Tansu.Domain;
 using Tansu.Host.Configs;
+using Tansu.Host.Core;
 using Tansu.Host.Http;
 using Tansu.Tool.Admin;
 using Tansu.Tool.Connecting;
@@ -11,7 +12,7 @@ using Tansu.Tool.Terminal;
 namespace Tansu.Host.WebConsole;
 
 /// <summary>Changes users, ACLs and quotas, where the tool's commands would ask at the broker's terminal.</summary>
-internal sealed class AccessCalls(HttpRequest request, JsonAnswer answer, Broker broker)
+internal sealed class AccessCalls(HttpRequest request, JsonAnswer answer, BrokerCore broker)
 {
     /// <summary>Creates a user, or gives one a new password. The password is in the body, never in the URL.</summary>
     public async Task SetPasswordAsync(KafkaClient client, CancellationToken cancellationToken)

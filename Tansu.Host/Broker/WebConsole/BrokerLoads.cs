@@ -1,6 +1,7 @@
 using Tansu.Adapters.Links;
 using Tansu.Adapters.Threads;
 using Tansu.CommandLine;
+using Tansu.Host.Core;
 using Tansu.Host.Requests;
 using Tansu.Tool.Terminal;
 
@@ -19,14 +20,14 @@ internal sealed class BrokerLoads : IDisposable
     /// <summary>A broker that has not answered after this time is left out.</summary>
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(2);
 
-    private readonly Broker _broker;
+    private readonly BrokerCore _broker;
     private readonly ApiTable _apis;
     private readonly ITimer _timer;
     private volatile Sample _older;
     private volatile Sample _newer;
 
     /// <summary>Begins to take samples, and to answer other brokers.</summary>
-    public BrokerLoads(Broker broker, ApiTable apis)
+    public BrokerLoads(BrokerCore broker, ApiTable apis)
     {
         (_broker, _apis) = (broker, apis);
         _older = _newer = Take();

@@ -2,6 +2,7 @@ using System.Text.Json;
 using Tansu.Client;
 using Tansu.Client.Operations;
 using Tansu.CommandLine;
+using Tansu.Host.Core;
 using Tansu.Host.Http;
 using Tansu.Tool;
 using Tansu.Tool.Admin;
@@ -19,7 +20,7 @@ internal static class ClusterCalls
 {
     /// <summary>Finds the call for a request.</summary>
     public static ClusterCall Find(
-        HttpRequest request, JsonAnswer answer, Broker broker, LocalConnection connection, int maxBytes)
+        HttpRequest request, JsonAnswer answer, BrokerCore broker, LocalConnection connection, int maxBytes)
     {
         var schemas = new ConsoleSchemas(broker, connection.User);
         var topics = new ConsoleTopics(broker, connection.User);

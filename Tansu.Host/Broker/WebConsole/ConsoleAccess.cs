@@ -4,6 +4,7 @@ using System.Text;
 using System.Text.Json;
 using Tansu.Codec;
 using Tansu.CommandLine;
+using Tansu.Host.Core;
 using Tansu.Host.Http;
 using Tansu.Host.Login;
 using Tansu.Host.Network;
@@ -26,7 +27,7 @@ internal sealed record Visitor(ConnectionInfo? User)
 }
 
 /// <summary>Decides who may use the console's API, and as which principal. docs/console.md has the reasons.</summary>
-internal sealed class ConsoleAccess(Broker broker, BrokerOptions options)
+internal sealed class ConsoleAccess(BrokerCore broker, BrokerOptions options)
 {
     private const string Unauthorized = ConsoleException.Unauthorized;
     private const string UserPrefix = "User:";

@@ -3,6 +3,7 @@ using Tansu.Domain;
 using Tansu.Domain.Schemas;
 using Tansu.Engine.Schemas;
 using Tansu.Engine.Work;
+using Tansu.Host.Core;
 using Tansu.Host.Http;
 using Tansu.Host.Network;
 using Tansu.Host.SchemaApi;
@@ -12,7 +13,7 @@ using Tansu.Tool.Terminal;
 namespace Tansu.Host.WebConsole;
 
 /// <summary>The schema registry for one request of the console, with the ACLs of the registry's own API.</summary>
-internal sealed class ConsoleSchemas(Broker broker, ConnectionInfo user)
+internal sealed class ConsoleSchemas(BrokerCore broker, ConnectionInfo user)
 {
     private const int MaxRows = 1000;
 

@@ -1,6 +1,7 @@
 using Tansu.Adapters.Stores;
 using Tansu.CommandLine;
 using Tansu.Engine.Schemas;
+using Tansu.Host.Core;
 using Tansu.Host.Http;
 using Tansu.Host.Memory;
 using Tansu.Host.Network;
@@ -20,7 +21,7 @@ internal sealed class ConsoleSite : IHttpSite, IDisposable
     private const int MaxBodyBytes = 64 * 1024;
     private const int MiB = 1024 * 1024;
 
-    private readonly Broker _broker;
+    private readonly BrokerCore _broker;
     private readonly ConsoleAccess _access;
     private readonly History _history;
     private readonly Overview _overview;
@@ -32,7 +33,7 @@ internal sealed class ConsoleSite : IHttpSite, IDisposable
 
     /// <summary>Begins to keep the history. All other work waits for a request.</summary>
     public ConsoleSite(
-        Broker broker,
+        BrokerCore broker,
         ApiTable apis,
         RequestBudget budget,
         BrokerMetrics metrics,
@@ -176,7 +177,7 @@ internal sealed class ConsoleSite : IHttpSite, IDisposable
                 break;
             case ("GET", "/api/warnings"):
                 _access.Require(visitor, Operation.Alter);
-                Logging.Warnings.Write(answer.Json);
+                RecentWarnings.OfProcess.Write(answer.Json);
                 break;
             default:
                 var connection = _connect(visitor.RequireUser());

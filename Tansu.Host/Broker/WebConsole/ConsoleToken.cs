@@ -2,6 +2,7 @@ using System.Security.Cryptography;
 using System.Text;
 using Serilog.Events;
 using Tansu.CommandLine;
+using Tansu.Host.Core;
 using Tansu.Host.Http;
 using Tansu.Host.Network;
 
@@ -23,7 +24,7 @@ internal sealed class ConsoleToken(string token, RateLimitedLog refusals)
     public byte[] Secret => _hash;
 
     /// <summary>Returns the token of the options, or null. Shows a random token, and never any other.</summary>
-    public static ConsoleToken? Of(BrokerOptions options, Broker broker)
+    public static ConsoleToken? Of(BrokerOptions options, BrokerCore broker)
     {
         var token = options.Get(BrokerFlags.WebConsoleToken);
         if (token == BrokerFlags.RandomToken)

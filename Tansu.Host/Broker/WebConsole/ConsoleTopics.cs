@@ -5,6 +5,7 @@ using Tansu.CommandLine;
 using Tansu.Domain;
 using Tansu.Engine.Groups;
 using Tansu.Engine.Reading;
+using Tansu.Host.Core;
 using Tansu.Host.Fetching;
 using Tansu.Host.Http;
 using Tansu.Host.Network;
@@ -14,7 +15,7 @@ namespace Tansu.Host.WebConsole;
 
 /// <summary>Counts records in the broker's state, with a user's ACLs. Kafka's protocol has no such requests.</summary>
 /// <remarks>A count is of offsets, so it includes the gaps of compaction and the markers of transactions.</remarks>
-internal sealed class ConsoleTopics(Broker broker, ConnectionInfo user)
+internal sealed class ConsoleTopics(BrokerCore broker, ConnectionInfo user)
 {
     private const int LookupsAtOnce = 16;
 

@@ -1,6 +1,7 @@
 using System.Text.Json;
 using Tansu.Adapters.Stores;
 using Tansu.Codec;
+using Tansu.Host.Core;
 using Tansu.Host.Requests;
 using Tansu.Tool.Terminal;
 
@@ -16,12 +17,12 @@ internal sealed class History : IDisposable
 
     private readonly Queue<long[]> _samples = [];
     private readonly Lock _lock = new();
-    private readonly Broker _broker;
+    private readonly BrokerCore _broker;
     private readonly ApiTable _apis;
     private readonly ITimer _timer;
 
     /// <summary>Begins to take samples.</summary>
-    public History(Broker broker, ApiTable apis)
+    public History(BrokerCore broker, ApiTable apis)
     {
         _broker = broker;
         _apis = apis;

@@ -5,6 +5,7 @@ using Tansu.Client;
 using Tansu.Client.Operations;
 using Tansu.Codec;
 using Tansu.Host.Access;
+using Tansu.Host.Core;
 using Tansu.Host.Network;
 using Tansu.Host.Operations;
 using Tansu.Host.Requests;
@@ -21,7 +22,7 @@ namespace Tansu.Host.WebConsole;
 /// <param name="budget">The memory of requests.</param>
 /// <param name="user">The principal and the address of the visitor.</param>
 /// <param name="maxBytes">The limit for all replies together, whose copies and objects are in no budget.</param>
-internal sealed class LocalConnection(Broker broker, RequestDispatcher dispatcher, RequestBudget budget, ConnectionInfo user, int maxBytes)
+internal sealed class LocalConnection(BrokerCore broker, RequestDispatcher dispatcher, RequestBudget budget, ConnectionInfo user, int maxBytes)
 {
     /// <summary>Room for the replies around a batch of the limit's size.</summary>
     private const int SpareBytes = 64 * 1024;
@@ -65,7 +66,7 @@ internal sealed class LocalConnection(Broker broker, RequestDispatcher dispatche
             var answering = new OperationService(access, new(broker), context, mayStartChange: true, cancellationToken)
                 .AnswerAsync(call);
             var computed = Stopwatch.GetElapsedTime(startedAt);
-            context.Use(broker.Quotas.Of(user, ClientId)?.RequestTime, computed.TotalSeconds * 100);
+            context.Use(user.QuotasOf(broker.Quotas, ClientId)?.RequestTime, computed.TotalSeconds * 100);
             await WaitAsync(answering);
             var answer = await answering;
             Count(answer.Report is { } report ? MessageBudget.BytesOf(OperationJson.Write(report)) : 0);

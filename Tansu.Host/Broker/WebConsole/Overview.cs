@@ -1,6 +1,7 @@
 using System.Text.Json;
 using Tansu.CommandLine;
 using Tansu.Domain;
+using Tansu.Host.Core;
 using Tansu.Host.Http;
 using Tansu.Host.Settings;
 using Tansu.Tool.Admin;
@@ -9,7 +10,7 @@ using Tansu.Tool.Terminal;
 namespace Tansu.Host.WebConsole;
 
 /// <summary>Tells whether this broker is well. Uses no handler, so it also answers while the store is away.</summary>
-internal sealed class Overview(Broker broker, BrokerMetrics metrics, History history, BrokerLoads loads)
+internal sealed class Overview(BrokerCore broker, BrokerMetrics metrics, History history, BrokerLoads loads)
 {
     /// <summary>All visitors share a check for this time, since each check asks the store.</summary>
     private static readonly TimeSpan CheckAge = TimeSpan.FromSeconds(4);

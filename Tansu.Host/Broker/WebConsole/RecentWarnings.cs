@@ -17,6 +17,9 @@ internal sealed class RecentWarnings : ILogEventSink
     private readonly List<Line> _lines = [];
     private readonly Lock _lock = new();
 
+    /// <summary>The last warnings of this process.</summary>
+    public static RecentWarnings OfProcess { get; } = new();
+
     /// <inheritdoc/>
     public void Emit(LogEvent logEvent)
     {

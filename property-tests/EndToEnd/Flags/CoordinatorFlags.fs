@@ -45,7 +45,7 @@ let private startIn (rig: Rig) (flags: string list) =
 
     task {
         let! broker = rig.Scheduler.Spawn(owner, start)
-        return Node(rig.Scheduler, owner, Desk.Of broker, Way())
+        return Node(rig.Scheduler, owner, Desk.Of broker.Core, Way())
     }
 
 let private offsetsRetention =

@@ -6,12 +6,14 @@ open System.Threading
 open Serilog
 open Tansu.Engine
 open Tansu.Adapters.Stores
-open Tansu.Host
 open Tansu.CommandLine
+open Tansu.Host.Core
 open Tansu.Host.Handlers
 open Tansu.Host.Login
 open Tansu.Host.Network
 open Tansu.Host.Requests
+open Tansu.Host.Securing
+open Tansu.Host.Settings
 open Tansu.PropertyTests.Host.Fixture
 
 /// Options for logins without a first user.
@@ -32,7 +34,7 @@ let noUser: LoginOptions = {
 /// Options with the first user `anna`, whose password is `secret`.
 let anna = { noUser with AdminUser = "anna"; AdminPassword = "secret" }
 
-type LoginBroker private (listener: KafkaListener, broker: Broker, lines: LogLines) =
+type LoginBroker private (listener: KafkaListener, broker: BrokerCore, lines: LogLines) =
     static member Start(options: LoginOptions, ?network: NetworkOptions, ?time: TimeProvider, ?space: MemorySpace) =
         task {
             let lines = LogLines()
@@ -46,7 +48,7 @@ type LoginBroker private (listener: KafkaListener, broker: Broker, lines: LogLin
             let store = new MemoryStore(defaultArg space (MemorySpace()), StoreOptions.Default)
             let! cluster = Cluster.OpenAsync(store, cluster, CancellationToken.None)
             let settings = BrokerSettings(Login = LoginSettings.From options)
-            let broker = Broker(cluster, settings, log, defaultArg time TimeProvider.System)
+            let broker = BrokerCore(cluster, settings, log, defaultArg time TimeProvider.System)
             do! FirstUser.CreateAsync(broker, options)
             listener.Start(RequestDispatcher(HandlerList.Create broker, log))
             return new LoginBroker(listener, broker, lines)

@@ -8,6 +8,7 @@ open Serilog
 open Tansu.Codec
 open Tansu.Codec.Messages
 open Tansu.Host.Login
+open Tansu.Host.Securing
 open Tansu.PropertyTests.Handlers.Desk
 open Tansu.PropertyTests.Host
 open Tansu.PropertyTests.Host.Fixture

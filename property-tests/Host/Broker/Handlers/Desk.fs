@@ -8,11 +8,11 @@ open Expecto
 open Serilog
 open Tansu.Engine
 open Tansu.Adapters.Stores
-open Tansu.Host
+open Tansu.Host.Core
 open Tansu.Host.Handlers
-open Tansu.Host.Memory
 open Tansu.Host.Network
 open Tansu.Host.Requests
+open Tansu.Host.Settings
 open Tansu.Codec
 open Tansu.Codec.Messages
 open Tansu.Codec.Records
@@ -77,7 +77,7 @@ let produceRequest (transactionalId: string) (topic: string) (batches: (int * by
     )
 
 /// Broker with one connection to it, by the listener "outside".
-type Desk private (broker: Broker, handlers: ApiTable, stopping: CancellationTokenSource) =
+type Desk private (broker: BrokerCore, handlers: ApiTable, stopping: CancellationTokenSource) =
     let log = LoggerConfiguration().CreateLogger()
     let dispatcher = RequestDispatcher(handlers, log, Quotas = broker.Quotas)
 
@@ -87,7 +87,7 @@ type Desk private (broker: Broker, handlers: ApiTable, stopping: CancellationTok
     let budget = RequestBudget(NetworkOptions())
 
     /// Connects to a broker that has been started.
-    static member Of(broker: Broker) : Desk =
+    static member Of(broker: BrokerCore) : Desk =
         Desk(broker, HandlerList.Create broker, new CancellationTokenSource())
 
     static member Open
@@ -119,7 +119,7 @@ type Desk private (broker: Broker, handlers: ApiTable, stopping: CancellationTok
             let! cluster = Cluster.OpenAsync(store, options, CancellationToken.None)
 
             let broker =
-                Broker(
+                BrokerCore(
                     cluster,
                     defaultArg settings (BrokerSettings()),
                     log |> Option.defaultWith (fun () -> LoggerConfiguration().CreateLogger()),

@@ -8,6 +8,7 @@ open FSharp.Reflection
 open Tansu.Codec.Records
 open Tansu.Domain
 open Tansu.Host.Handlers
+open Tansu.Host.Requests
 
 let private refusals = [
     Refusal.UnknownTopic, 3

@@ -6,8 +6,8 @@ open System.Threading.Tasks
 open Expecto
 open Tansu.Codec
 open Tansu.Codec.Messages
-open Tansu.Host
 open Tansu.Host.Fetching
+open Tansu.Host.Settings
 open Tansu.PropertyTests.Host
 open Tansu.PropertyTests.Handlers.Desk
 

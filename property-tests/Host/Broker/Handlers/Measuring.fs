@@ -7,7 +7,6 @@ open System.Threading.Tasks
 open Expecto
 open Serilog
 open Tansu.Adapters.Stores
-open Tansu.Host
 open Tansu.Host.Http
 open Tansu.Host.Network
 open Tansu.Codec

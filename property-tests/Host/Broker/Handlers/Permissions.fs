@@ -8,7 +8,7 @@ open System.Reflection
 open Expecto
 open Tansu.Engine
 open Tansu.Domain
-open Tansu.Host
+open Tansu.Host.Core
 open Tansu.Host.Fetching
 open Tansu.Host.Producing
 open Tansu.Host.Requests
@@ -230,7 +230,7 @@ let tests =
                         || holder = typeof<FetchReader>
                     then
                         for field in holder.GetFields(BindingFlags.Instance ||| BindingFlags.NonPublic) do
-                            if field.FieldType = typeof<Broker> || field.FieldType = typeof<Cluster> then
+                            if field.FieldType = typeof<BrokerCore> || field.FieldType = typeof<Cluster> then
                                 holder.Name
             ]
 

@@ -10,8 +10,8 @@ open Tansu.Adapters.Stores
 open Tansu.Codec
 open Tansu.Codec.Messages
 open Tansu.Domain
-open Tansu.Host
 open Tansu.Host.Requests
+open Tansu.Host.Settings
 open Tansu.PropertyTests.Handlers.Desk
 
 /// The limit of a broker with 256 MiB.

@@ -15,13 +15,14 @@ open Expecto
 open Serilog
 open Tansu.Engine
 open Tansu.Adapters.Stores
-open Tansu.Host
+open Tansu.Host.Core
 open Tansu.Host.Handlers
 open Tansu.CommandLine
 open Tansu.Host.Http
 open Tansu.Host.Login
 open Tansu.Host.Network
 open Tansu.Host.Requests
+open Tansu.Host.Settings
 open Tansu.Codec
 open Tansu.Codec.Messages
 open Tansu.Domain
@@ -122,7 +123,7 @@ type private Scene(time: TimeProvider, auth: MetricsAuth) =
                     AclAuthorizer(acls, (fun () -> opened.Catalog))
 
             let broker =
-                Broker(opened, BrokerSettings(), log, TimeProvider.System, Authorizer = authorizer)
+                BrokerCore(opened, BrokerSettings(), log, TimeProvider.System, Authorizer = authorizer)
 
             let apis = HandlerList.Create broker
             kafka.Start(RequestDispatcher(apis, log))

@@ -12,7 +12,6 @@ open FsCheck
 open FsCheck.FSharp
 open Serilog.Events
 open Tansu.Adapters.Threads
-open Tansu.Host.Memory
 open Tansu.Host.Network
 open Tansu.Codec
 open Tansu.PropertyTests

@@ -87,7 +87,7 @@ let private holding =
         let mutable sent = 0.0
 
         while rig.Time.GetUtcNow() - begun < TimeSpan.FromMinutes 5.0 do
-            let quotas = rig.Manager.Of(connection, "till")
+            let quotas = connection.QuotasOf(rig.Manager, "till")
             connection.HoldBack(quotas.Produced.Record 300_000.0)
             sent <- sent + 300_000.0
             rig.Time.Advance(TimeSpan.FromMilliseconds(float (max 1 connection.HeldBackMs)))
@@ -119,7 +119,7 @@ let private sharing =
             ]
 
         let one, other =
-            rig.Manager.Of(rig.Connect(), "a"), rig.Manager.Of(rig.Connect(), "b")
+            rig.Connect().QuotasOf(rig.Manager, "a"), rig.Connect().QuotasOf(rig.Manager, "b")
 
         Expect.isTrue (obj.ReferenceEquals(one.Produced, other.Produced)) "one user"
         Expect.isFalse (obj.ReferenceEquals(one.Fetched, other.Fetched)) "two client ids"
@@ -133,13 +133,13 @@ let private changing =
         let connection = rig.Connect()
 
         let send () =
-            rig.Manager.Of(connection, "till").Produced.Record 5000.0
+            connection.QuotasOf(rig.Manager, "till").Produced.Record 5000.0
 
         Expect.equal (send ()) TimeSpan.Zero "within the burst"
         rig.Change(quota 100.0)
         Expect.isGreaterThan (send ()) (TimeSpan.FromSeconds 80.0) "far above the new quota"
         rig.Change []
-        Expect.isNull (rig.Manager.Of(connection, "till")) "no quota"
+        Expect.isNull (connection.QuotasOf(rig.Manager, "till")) "no quota"
         Expect.isNull connection.Quotas "and the connection remembers none"
 
 let private forgetting =
@@ -147,18 +147,18 @@ let private forgetting =
     <| fun () ->
         let rig = Rig [ ofClientId DefaultName, "producer_byte_rate", 10.0 ]
         let connection = rig.Connect()
-        let old = rig.Manager.Of(connection, "a")
+        let old = connection.QuotasOf(rig.Manager, "a")
         rig.Time.Advance(TimeSpan.FromSeconds 12.0)
-        rig.Manager.Of(rig.Connect(), "b") |> ignore
+        rig.Connect().QuotasOf(rig.Manager, "b") |> ignore
         Expect.isTrue old.IsForgotten "forgotten"
-        let renewed = rig.Manager.Of(connection, "a")
+        let renewed = connection.QuotasOf(rig.Manager, "a")
         Expect.isFalse (obj.ReferenceEquals(renewed.Produced, old.Produced)) "measured anew"
 
 let private mutations =
     testCase "changes of partitions are allowed in bursts, and refused until the burst is paid for"
     <| fun () ->
         let rig = Rig [ ofUser DefaultName, "controller_mutation_rate", 1.0 ]
-        let quota = rig.Manager.Of(rig.Connect(), "a").Mutations
+        let quota = rig.Connect().QuotasOf(rig.Manager, "a").Mutations
         Expect.equal (quota.TryRecord 14.0) TimeSpan.Zero "eleven tokens, and three on credit"
         Expect.equal (quota.TryRecord 1.0) (TimeSpan.FromSeconds 3.0) "refused"
         rig.Time.Advance(TimeSpan.FromSeconds 3.0)
@@ -190,7 +190,7 @@ let private free =
         let connection = rig.Connect()
 
         let ask () =
-            rig.Manager.Of(connection, "till") |> ignore
+            connection.QuotasOf(rig.Manager, "till") |> ignore
 
         ask ()
 

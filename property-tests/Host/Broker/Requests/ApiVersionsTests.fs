@@ -7,7 +7,6 @@ open Expecto
 open Tansu.Codec
 open Tansu.Codec.Messages
 open Tansu.Host.Handlers
-open Tansu.Host.Memory
 open Tansu.Host.Network
 open Tansu.Host.Requests
 open Tansu.PropertyTests

@@ -196,7 +196,7 @@ let private everySetting =
             let cluster =
                 Tansu.Engine.ClusterOptions(AdvertisedHost = "h", AdvertisedPort = 1)
 
-            let settings = Tansu.Host.BrokerSettings()
+            let settings = Tansu.Host.Settings.BrokerSettings()
             let memory = Tansu.Host.Memory.MemoryPlan.For(defaults, 1L <<< 40)
             Expect.equal cluster.ShardCount BrokerFlags.Shards.Default "shards"
             Expect.equal cluster.CompactionInterval BrokerFlags.CompactionInterval.Default "interval"

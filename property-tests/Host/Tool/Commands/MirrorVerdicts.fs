@@ -14,11 +14,12 @@ open Tansu.Client
 open Tansu.Codec
 open Tansu.Codec.Messages
 open Tansu.Codec.Records
-open Tansu.Host
 open Tansu.CommandLine
+open Tansu.Host.Core
 open Tansu.Host.Handlers
 open Tansu.Host.Network
 open Tansu.Host.Requests
+open Tansu.Host.Settings
 open Tansu.PropertyTests.CommandLine.FakeBrokers
 open Tansu.PropertyTests.CommandLine.Running
 
@@ -90,7 +91,7 @@ type private Side(maxRequestBytes: int) =
         let cluster = Cluster.OpenAsync(store, options, none) |> wait
         let settings = BrokerSettings(MaxRequestBytes = maxRequestBytes)
         let authorizer = AclAuthorizer(settings.Acls, Func<_>(fun () -> cluster.Catalog))
-        Broker(cluster, settings, log, TimeProvider.System, Authorizer = authorizer)
+        BrokerCore(cluster, settings, log, TimeProvider.System, Authorizer = authorizer)
 
     do listener.Start(RequestDispatcher(HandlerList.Create broker, log))
 

@@ -9,9 +9,9 @@ open Serilog
 open Tansu.Codec
 open Tansu.Codec.Messages
 open Tansu.Codec.Records
-open Tansu.Host
 open Tansu.Host.Network
 open Tansu.Host.Requests
+open Tansu.Host.Settings
 open Tansu.PropertyTests.Host
 open Tansu.PropertyTests.Handlers.Desk
 
