@@ -13,7 +13,7 @@ internal sealed class Company(Peers? peers, int entries)
     /// <summary>After losing a link with commands on it, the writer takes turns for this many entries.</summary>
     private const int EntriesAfterLostLink = 64;
 
-    /// <summary>That broker; null if it is linked or gone now.</summary>
+    /// <summary>The broker without a link; null if it is linked or gone now.</summary>
     private volatile Stranger? _stranger;
 
     /// <summary>Whether a broker that is not linked has appended one of the last entries up to this one.</summary>
