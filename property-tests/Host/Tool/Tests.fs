@@ -12,6 +12,7 @@ let tests =
         RecordText.tests
         SavedText.tests
         Properties.tests
+        OperationForms.tests
         SavedProfiles.tests
         testSequenced (
             testList "against brokers" [
