@@ -7,23 +7,11 @@ namespace Tansu.Engine.Compaction;
 /// Finds the batches of aborted transactions. A producer has one transaction at a time in a partition. So all its
 /// batches between the first record and the marker of an aborted transaction belong to that transaction.
 /// </summary>
-internal sealed class AbortedRanges
+/// <param name="aborted">The aborted transactions, in the order of their markers.</param>
+internal sealed class AbortedRanges(AbortedTransaction[] aborted)
 {
-    private readonly Dictionary<long, List<AbortedTransaction>> _byProducer = [];
-
-    /// <param name="aborted">The aborted transactions, in the order of their markers.</param>
-    public AbortedRanges(AbortedTransaction[] aborted)
-    {
-        foreach (var transaction in aborted)
-        {
-            if (!_byProducer.TryGetValue(transaction.ProducerId, out var ranges))
-            {
-                _byProducer.Add(transaction.ProducerId, ranges = []);
-            }
-
-            ranges.Add(transaction);
-        }
-    }
+    private readonly Dictionary<long, AbortedTransaction[]> _byProducer =
+        aborted.GroupBy(static one => one.ProducerId).ToDictionary(static all => all.Key, static all => all.ToArray());
 
     /// <summary>Whether a transactional batch belongs to an aborted transaction.</summary>
     public bool Contains(RecordBatchHeader header)
@@ -35,7 +23,7 @@ internal sealed class AbortedRanges
 
         // Find the first transaction whose marker is behind the batch. Transactions of one producer do not overlap.
         var low = 0;
-        var high = ranges.Count;
+        var high = ranges.Length;
         while (low < high)
         {
             var middle = (low + high) / 2;
@@ -49,6 +37,6 @@ internal sealed class AbortedRanges
             }
         }
 
-        return low < ranges.Count && ranges[low].FirstOffset <= header.LastOffset;
+        return low < ranges.Length && ranges[low].FirstOffset <= header.LastOffset;
     }
 }

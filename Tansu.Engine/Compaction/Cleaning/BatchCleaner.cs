@@ -179,25 +179,12 @@ public sealed class BatchCleaner
     }
 
     /// <summary>
-    /// Makes a batch without records, which keeps offsets that must not be lost. Like Kafka's, it has no codec.
+    /// Makes a batch without records. Like Kafka's, it has no codec. It covers the same offsets, because the sequence
+    /// numbers of an idempotent producer are counted by them.
     /// </summary>
     private static byte[] MakeEmpty(in RecordBatchHeader header)
     {
-        var batch = BuilderLike(header).Build();
-        if (header.TimestampType == TimestampType.CreateTime)
-        {
-            RecordBatchEditor.SetMaxTimestamp(batch, header.MaxTimestamp);
-        }
-
-        return batch;
-    }
-
-    /// <summary>
-    /// Begins a batch that replaces another one. It covers the same offsets, because the sequence numbers of an
-    /// idempotent producer are counted by them.
-    /// </summary>
-    private static RecordBatchBuilder BuilderLike(in RecordBatchHeader header) =>
-        new()
+        var batch = new RecordBatchBuilder
         {
             BaseOffset = header.BaseOffset,
             PartitionLeaderEpoch = header.PartitionLeaderEpoch,
@@ -207,7 +194,14 @@ public sealed class BatchCleaner
             IsTransactional = header.IsTransactional,
             LogAppendTimeMs = header.TimestampType == TimestampType.LogAppendTime ? header.MaxTimestamp : null,
             LastOffsetDelta = header.LastOffsetDelta,
-        };
+        }.Build();
+        if (header.TimestampType == TimestampType.CreateTime)
+        {
+            RecordBatchEditor.SetMaxTimestamp(batch, header.MaxTimestamp);
+        }
+
+        return batch;
+    }
 
     private static RecordBatchHeader CheckBatch(ReadOnlySpan<byte> batch)
     {

@@ -40,7 +40,7 @@ internal sealed class PageBatch(CompactionScope scope)
         _requests.Clear();
         if (writer is { Length: > 0 })
         {
-            await scope.PutPagesAsync(writer.Name, writer.NamedAtMs, writer.Contents);
+            await scope.PutPagesAsync(writer);
         }
 
         return requests.Count == 0 || !(await scope.ReplaceAsync(requests)).Contains(false);

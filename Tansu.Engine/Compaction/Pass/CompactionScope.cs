@@ -155,19 +155,11 @@ internal sealed class CompactionScope : IDisposable
         : _shard.Memory.Uploads.RunAsync(writer.Length, Options.TimeProvider, () => writer.PutAsync(Token));
 
     /// <summary>Uploads index pages, end to end, as one object.</summary>
-    public async ValueTask PutPagesAsync(string name, long namedAtMs, List<byte[]> pages)
+    public ValueTask PutPagesAsync(PageWriter pages)
     {
-        var slices = new ReadOnlyMemory<byte>[pages.Count];
-        long length = 0;
-        for (var index = 0; index < slices.Length; index++)
-        {
-            slices[index] = pages[index];
-            length += pages[index].Length;
-        }
-
-        Count(new CompactionCounts { ObjectsWritten = 1, WrittenBytes = length });
-        _namedAtMs = Math.Min(_namedAtMs, namedAtMs);
-        await Blobs.PutAsync(name, Sequences.Of(slices), Token);
+        Count(new CompactionCounts { ObjectsWritten = 1, WrittenBytes = pages.Length });
+        _namedAtMs = Math.Min(_namedAtMs, pages.NamedAtMs);
+        return Blobs.PutAsync(pages.Name, Sequences.Of([.. pages.Contents]), Token);
     }
 
     /// <summary>
@@ -184,15 +176,8 @@ internal sealed class CompactionScope : IDisposable
     /// <summary>Does the same for chunks in objects that were named at this time or later.</summary>
     public async Task<bool[]> ReplaceAsync(List<ChunksToReplace> requests, long namedAtMs)
     {
-        long movedBytes = 0;
-        foreach (var request in requests)
-        {
-            foreach (var chunk in request.OldChunks)
-            {
-                movedBytes += chunk.Source.IsInlineEntry ? chunk.Length : 0;
-            }
-        }
-
+        var movedBytes = requests.Sum(static request =>
+            request.OldChunks.Sum(static chunk => chunk.Source.IsInlineEntry ? chunk.Length : 0L));
         if (Interlocked.Add(ref _movedBytes, movedBytes) >= Options.SnapshotAfterBytes)
         {
             Interlocked.Exchange(ref _movedBytes, 0);
@@ -210,16 +195,9 @@ internal sealed class CompactionScope : IDisposable
         }
 
         Invariant.Require(areMade.Count == requests.Count, "the shard judges each replacement");
-        for (var index = 0; index < requests.Count; index++)
+        foreach (var made in requests.Where((_, index) => areMade[index]))
         {
-            if (areMade[index])
-            {
-                Count(new CompactionCounts
-                {
-                    ChunksReplaced = requests[index].OldChunks.Length,
-                    ChunksMade = requests[index].New.Chunks.Length,
-                });
-            }
+            Count(new CompactionCounts { ChunksReplaced = made.OldChunks.Length, ChunksMade = made.New.Chunks.Length });
         }
 
         return [.. areMade];

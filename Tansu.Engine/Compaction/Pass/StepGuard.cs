@@ -83,28 +83,23 @@ internal sealed class StepGuard(CompactionScope scope)
 
     /// <summary>
     /// Whether the newest state still needs what could not be read. If not, another broker has compacted the same
-    /// chunks, and their objects are deleted.
+    /// chunks, and their objects are deleted. True also if the ledger cannot say.
     /// </summary>
     /// <exception cref="TimeoutException">The store does not answer.</exception>
     private async Task<bool> IsUnreadableAsync(Exception failure)
     {
         await scope.Replica.CatchUpAsync(scope.Options.StoreTimeout);
-        return failure switch
-        {
-            BlobMissingException blob => await IsNeededAsync(blob.Name),
-            EntryMissingException entry => entry.Number >= Shard.oldestEntry(scope.State),
-            _ => !scope.Replica.Completion.IsCompleted,
-        };
-    }
-
-    /// <summary>Whether the state needs an object. True also if the ledger cannot say.</summary>
-    private async Task<bool> IsNeededAsync(string name)
-    {
         try
         {
-            return await new LedgerLookup(scope.Reader, scope.State).IsNeededAsync(name, CancellationToken.None);
+            return failure switch
+            {
+                BlobMissingException blob =>
+                    await new LedgerLookup(scope.Reader, scope.State).IsNeededAsync(blob.Name, CancellationToken.None),
+                EntryMissingException entry => entry.Number >= Shard.oldestEntry(scope.State),
+                _ => !scope.Replica.Completion.IsCompleted,
+            };
         }
-        catch (Exception failure) when (RecordsReader.IsFailure(failure))
+        catch (Exception ofLedger) when (RecordsReader.IsFailure(ofLedger))
         {
             return true;
         }
