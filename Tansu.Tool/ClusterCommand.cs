@@ -13,7 +13,7 @@ namespace Tansu.Tool;
 /// <summary>
 /// Runs the commands for a cluster. They use the Kafka protocol, and so work with any broker that speaks it.
 /// </summary>
-public static class ClusterCommand
+internal static class ClusterCommand
 {
     /// <summary>Runs a task.</summary>
     /// <param name="settings">The cluster's addresses, and the form of the output.</param>
@@ -31,8 +31,6 @@ public static class ClusterCommand
         TextWriter errors,
         TextReader? answers = null)
     {
-        ArgumentNullException.ThrowIfNull(settings);
-        ArgumentNullException.ThrowIfNull(task);
         var answer = new CommandOutput(output, errors, settings.Json);
         var confirmation = new Confirmation(settings.Consent, answers, answer, errors);
         try

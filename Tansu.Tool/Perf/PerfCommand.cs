@@ -11,7 +11,7 @@ using Tansu.Tool.Terminal;
 namespace Tansu.Tool.Perf;
 
 /// <summary>Runs `tansu perf`, which measures the speed of a cluster.</summary>
-public static class PerfCommand
+internal static class PerfCommand
 {
     /// <summary>Measures until the task's limits are reached, or until SIGINT or SIGTERM.</summary>
     /// <param name="settings">The cluster's addresses, and the form of the output.</param>
@@ -24,8 +24,6 @@ public static class PerfCommand
     public static async Task<int> RunAsync(
         ClientSettings settings, PerfTask task, string version, TextWriter output, TextWriter errors, CancellationToken cancellationToken)
     {
-        ArgumentNullException.ThrowIfNull(settings);
-        ArgumentNullException.ThrowIfNull(task);
         var answer = new CommandOutput(output, errors, settings.Json);
         try
         {

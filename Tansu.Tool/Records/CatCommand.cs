@@ -8,7 +8,7 @@ using Tansu.Tool.Terminal;
 namespace Tansu.Tool.Records;
 
 /// <summary>Runs `tansu cat`, which writes records from standard input or prints them to standard output.</summary>
-public static class CatCommand
+internal static class CatCommand
 {
     /// <summary>Writes or reads records with the process's own streams, until SIGINT or SIGTERM.</summary>
     /// <param name="settings">The cluster's addresses.</param>
@@ -40,11 +40,6 @@ public static class CatCommand
         TextWriter errors,
         CancellationToken cancellationToken)
     {
-        ArgumentNullException.ThrowIfNull(settings);
-        ArgumentNullException.ThrowIfNull(task);
-        ArgumentNullException.ThrowIfNull(input);
-        ArgumentNullException.ThrowIfNull(output);
-        ArgumentNullException.ThrowIfNull(errors);
         try
         {
             var client = Clients.ClientOf(settings, version);

@@ -12,7 +12,7 @@ namespace Tansu.Tool.Stores;
 /// Runs `tansu check`, which reads a whole store and lists what is damaged or missing. With `--repair` it then gives up
 /// the lost offsets, so that consumers go on.
 /// </summary>
-public static class CheckCommand
+internal static class CheckCommand
 {
     /// <summary>Checks a store, and repairs it if the task says so.</summary>
     /// <param name="storageEngine">The store's URL.</param>
@@ -24,8 +24,6 @@ public static class CheckCommand
     public static async Task<int> RunAsync(
         string storageEngine, CheckTask task, TextReader? answers, TextWriter output, TextWriter errors)
     {
-        ArgumentNullException.ThrowIfNull(task);
-        ArgumentNullException.ThrowIfNull(errors);
         var answer = new CommandOutput(output, errors, task.Json);
         var trouble = new TroubleNotice(answer.Notice, TimeProvider.System);
         var patience = StoreUrl.PatienceWith(

@@ -11,7 +11,7 @@ namespace Tansu.Tool.Stores;
 /// Runs `tansu dump`, which prints the entries or snapshots of a log for support. It is no part of the cluster and
 /// writes nothing to the store. It never prints records or other bytes, only their number.
 /// </summary>
-public static class DumpCommand
+internal static class DumpCommand
 {
     /// <summary>Prints the entries or snapshots.</summary>
     /// <param name="storageEngine">The store's URL.</param>
@@ -23,10 +23,6 @@ public static class DumpCommand
     public static async Task<int> RunAsync(
         string storageEngine, DumpTask task, TextWriter output, TextWriter errors, CancellationToken cancellationToken)
     {
-        ArgumentNullException.ThrowIfNull(storageEngine);
-        ArgumentNullException.ThrowIfNull(task);
-        ArgumentNullException.ThrowIfNull(output);
-        ArgumentNullException.ThrowIfNull(errors);
         var problems = 0;
         try
         {

@@ -7,7 +7,7 @@ using Tansu.Tool.Terminal;
 namespace Tansu.Tool.Stores;
 
 /// <summary>Runs `tansu restore` and the commands of `tansu fork`, which open the stores themselves.</summary>
-public static class StoreCommand
+internal static class StoreCommand
 {
     /// <summary>Runs a task.</summary>
     /// <param name="task">The task.</param>

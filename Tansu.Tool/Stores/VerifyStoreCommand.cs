@@ -7,7 +7,7 @@ namespace Tansu.Tool.Stores;
 /// <summary>
 /// Runs `tansu verify-store`: writers race each other until the store breaks its promise, or all races are run.
 /// </summary>
-public static class VerifyStoreCommand
+internal static class VerifyStoreCommand
 {
     private const int RoundsPerLine = 10;
 
@@ -22,8 +22,6 @@ public static class VerifyStoreCommand
     public static async Task<int> RunAsync(
         string storageEngine, int rounds, bool json, TextWriter output, TextWriter errors, string? dataStore = null)
     {
-        ArgumentNullException.ThrowIfNull(output);
-        ArgumentNullException.ThrowIfNull(errors);
         var answer = new CommandOutput(output, errors, json);
         var begun = Stopwatch.GetTimestamp();
         var done = 0;

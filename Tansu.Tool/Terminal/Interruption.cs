@@ -3,13 +3,12 @@ using Tansu.Codec.Platform;
 namespace Tansu.Tool.Terminal;
 
 /// <summary>Lets a command finish its output after the user has stopped it.</summary>
-public static class Interruption
+internal static class Interruption
 {
     /// <summary>Runs a command. SIGINT and SIGTERM cancel its token instead of ending the process.</summary>
     /// <param name="run">The command.</param>
     public static async Task<int> RunUntilStoppedAsync(Func<CancellationToken, Task<int>> run)
     {
-        ArgumentNullException.ThrowIfNull(run);
         using var stop = new CancellationTokenSource();
         using var signals = new StopSignals(Stop);
         return await run(stop.Token).ConfigureAwait(false);
