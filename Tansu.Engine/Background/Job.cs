@@ -12,6 +12,8 @@ internal sealed class Job(string name, Func<CancellationToken, Task<Pause>> runA
 {
     private volatile WakeSignal? _signal;
     private bool _isWoken;
+    private long _runs;
+    private long _failures;
 
     public string Name => name;
 
@@ -33,6 +35,8 @@ internal sealed class Job(string name, Func<CancellationToken, Task<Pause>> runA
 
     /// <summary>Whether <see cref="Wake"/> was called between the start of the last run and that of this one.</summary>
     public bool WasWoken { get; private set; }
+
+    public JobCounts Counts => new(name, Volatile.Read(ref _runs), Volatile.Read(ref _failures));
 
     /// <summary>Asks for a run soon. A run under way does not count. Any thread may call this at any time.</summary>
     public void Wake()
@@ -64,6 +68,9 @@ internal sealed class Job(string name, Func<CancellationToken, Task<Pause>> runA
     internal Task<Pause> RunAsync(CancellationToken stopping)
     {
         WasWoken = Interlocked.Exchange(ref _isWoken, false);
+        Interlocked.Increment(ref _runs);
         return runAsync(stopping);
     }
+
+    internal void CountFailure() => Interlocked.Increment(ref _failures);
 }

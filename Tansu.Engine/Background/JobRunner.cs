@@ -24,10 +24,23 @@ internal sealed class JobRunner(CommonOptions options) : IAsyncDisposable
 {
     private readonly TaskCompletionSource _completion = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly CancellationTokenSource[] _stopping = [new(), new(), new()];
-    private readonly List<(Stage Stage, Task Loop)> _loops = [];
+    private readonly List<(Stage Stage, Job Job, Task Loop)> _loops = [];
 
     /// <summary>Faults with the first fatal failure of a job, or ends as the first watched task does.</summary>
     public Task Completion => _completion.Task;
+
+    /// <summary>The counts of the jobs, summed by name: each shard has a job for its groups.</summary>
+    public IEnumerable<JobCounts> Counts
+    {
+        get
+        {
+            lock (_loops)
+            {
+                return [.. _loops.Select(static one => one.Job.Counts).GroupBy(static one => one.Name).Select(
+                    static all => new JobCounts(all.Key, all.Sum(one => one.Runs), all.Sum(one => one.Failures)))];
+            }
+        }
+    }
 
     /// <summary>The token that is cancelled when a stage stops.</summary>
     public CancellationToken Stopping(Stage stage) => _stopping[(int)stage].Token;
@@ -35,7 +48,7 @@ internal sealed class JobRunner(CommonOptions options) : IAsyncDisposable
     /// <summary>Ends <see cref="Completion"/> with a task that the broker cannot do without, such as a log.</summary>
     public void Watch(Task? vital) => _ = vital is null ? null : WatchAsync(vital);
 
-    /// <summary>Begins to run jobs, unless their stage has stopped. A feature that is off has null as its job.</summary>
+    /// <summary>Begins to run jobs, unless their stage has stopped. A feature that is off has no job.</summary>
     public void Start(Stage stage, params ReadOnlySpan<Job?> jobs)
     {
         lock (_loops)
@@ -44,7 +57,7 @@ internal sealed class JobRunner(CommonOptions options) : IAsyncDisposable
             {
                 if (job is not null)
                 {
-                    _loops.Add((stage, RunAsync(job, Stopping(stage))));
+                    _loops.Add((stage, job, RunAsync(job, Stopping(stage))));
                 }
             }
         }
@@ -109,6 +122,7 @@ internal sealed class JobRunner(CommonOptions options) : IAsyncDisposable
             catch (Exception failure)
 #pragma warning restore CA1031
             {
+                job.CountFailure();
                 pause = job.OnFailure?.Invoke(failure, failure.Message == lastFailure) ?? Report(failure);
                 lastFailure = failure.Message;
             }

@@ -25,8 +25,8 @@ namespace Tansu.Engine;
 /// records, groups and transactions through it. Safe to use from any thread.
 /// </summary>
 /// <remarks>
-/// A store holds a cluster as logs, which <see cref="ClusterOpener"/> opens. The constructor puts the parts of the engine
-/// together on them, and gives each only the few others that it needs. <see cref="Start"/> sets them going, and
+/// A store holds a cluster as logs, which <see cref="ClusterOpener"/> opens. The constructor puts the parts of the
+/// engine together on them, and gives each only the few others that it needs. <see cref="Start"/> sets them going, and
 /// <see cref="StopAsync"/> ends them. No part knows this class.
 /// </remarks>
 public sealed class Cluster : IAsyncDisposable
@@ -48,7 +48,8 @@ public sealed class Cluster : IAsyncDisposable
 
     private Cluster(OpenedLogs logs, ClusterOptions options)
     {
-        var (identity, store, catalog, shards, nodes) = (logs.Identity, logs.Store, logs.Catalog, logs.Shards, logs.Nodes);
+        var (identity, store) = (logs.Identity, logs.Store);
+        var (catalog, shards, nodes) = (logs.Catalog, logs.Shards, logs.Nodes);
         (_options, _catalog, _shards, _nodes, _parent) = (options, catalog, shards, nodes, logs.Parent);
         (ClusterId, Self, InternalTopics) = (identity.ClusterId, nodes.Self, new InternalTopics(identity.ShardCount));
         (Waiters, Cache) = (logs.ShardOpener.Waiters, logs.ShardOpener.Cache);
@@ -106,10 +107,10 @@ public sealed class Cluster : IAsyncDisposable
         logs.ShardOpener.Holds = holds;
 
         var turn = new PassTurn(options.PassInterval, _runner.Stopping(Stage.Housekeeping));
-        DataStore = store.Data is null ? null : new DataStoreKeeper(
-            shards, store.FirstBlobs, store.Data, turn, (options.DataStoreBacklogBytes, options.CompactionMemoryBytes), options);
+        var moving = (options.DataStoreBacklogBytes, options.CompactionMemoryBytes);
+        DataStore = store.Data is { } data ? new(shards, store.FirstBlobs, data, turn, moving, options) : null;
         _urgent = new UrgentCompaction(catalog, shards, StateBudget, Disk, turn, options);
-        _housekeeper = new Housekeeper(catalog, shards, nodes, History, Schemas, DataStore, turn, options.Groups, options)
+        _housekeeper = new(catalog, shards, nodes, History, Schemas, DataStore, turn, options.Groups, options)
         {
             Ended = _runner.Completion,
         };
@@ -213,6 +214,9 @@ public sealed class Cluster : IAsyncDisposable
     /// <summary>Faults when a log or a job has failed for good, so that the broker must end.</summary>
     public Task Completion => _runner.Completion;
 
+    /// <summary>The runs and failures of the background jobs.</summary>
+    public IEnumerable<JobCounts> Background => _runner.Counts;
+
     /// <summary>The catalog, for tests that put a part together by themselves.</summary>
     internal CatalogLog CatalogLog => _catalog;
 
@@ -229,7 +233,8 @@ public sealed class Cluster : IAsyncDisposable
     /// <exception cref="StoreUnavailableException">
     /// The store has not answered for as long as <see cref="CommonOptions.Patience"/> allows.
     /// </exception>
-    public static async Task<Cluster> OpenAsync(IStore store, ClusterOptions options, CancellationToken cancellationToken)
+    public static async Task<Cluster> OpenAsync(
+        IStore store, ClusterOptions options, CancellationToken cancellationToken)
     {
         var logs = await ClusterOpener.OpenAsync(store, options, cancellationToken);
         var cluster = new Cluster(logs, options);
@@ -238,8 +243,8 @@ public sealed class Cluster : IAsyncDisposable
     }
 
     /// <summary>
-    /// Runs the <see cref="RegionCheck"/> of a starting broker, and completes when it may serve. The broker then answers
-    /// later ones. Does nothing without a rack, or on a store that is not an object store.
+    /// Runs the <see cref="RegionCheck"/> of a starting broker, and completes when it may serve. The broker then
+    /// answers later ones. Does nothing without a rack, or on a store that is not an object store.
     /// </summary>
     /// <param name="store">The store.</param>
     /// <param name="options">The options of the cluster, with this broker's rack.</param>
@@ -260,7 +265,8 @@ public sealed class Cluster : IAsyncDisposable
         var opened = await opening;
         var answering = check.Answering(opened._nodes, opened._nodeLease, isAlert: isNew || strangers.Length > 0);
         opened._runner.Start(Stage.Coordination, answering);
-        await Task.WhenAll(strangers.Select(other => check.MeetAsync(opened._catalog, opened.Self, other, cancellationToken)));
+        await Task.WhenAll(
+            strangers.Select(other => check.MeetAsync(opened._catalog, opened.Self, other, cancellationToken)));
     }
 
     /// <summary>The shard of a partition.</summary>

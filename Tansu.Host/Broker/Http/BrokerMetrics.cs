@@ -4,6 +4,7 @@ using Tansu.Adapters.Stores;
 using Tansu.Codec;
 using Tansu.Domain;
 using Tansu.Engine;
+using Tansu.Engine.Background;
 using Tansu.Engine.Compaction;
 using Tansu.Engine.Housekeeping;
 using Tansu.Engine.Reading;
@@ -103,6 +104,7 @@ internal sealed class BrokerMetrics(string version, DateTimeOffset startedAt, IR
             ContentMetrics.Write(text, opened.Broker);
             TableMetrics.Write(text, opened.Broker);
             WriteCompaction(text, opened.Broker.Cluster);
+            WriteBackground(text, [.. opened.Broker.Cluster.Background]);
             WriteLogins(text, opened.Broker.Logins);
         }
 
@@ -258,6 +260,14 @@ internal sealed class BrokerMetrics(string version, DateTimeOffset startedAt, IR
         Array.ForEach(kinds, kind => text.Sample(keeper.Measures.Of(kind).Bytes, ("operation", NameOf(kind))));
         text.Counter("tansu_data_store_errors_total", "Failures of the data store.");
         Array.ForEach(kinds, kind => text.Sample(keeper.Measures.Of(kind).Errors, ("operation", NameOf(kind))));
+    }
+
+    private static void WriteBackground(PrometheusText text, JobCounts[] jobs)
+    {
+        text.Counter("tansu_background_runs_total", "Runs of background jobs, such as housekeeping.");
+        Array.ForEach(jobs, job => text.Sample(job.Runs, ("name", job.Name)));
+        text.Counter("tansu_background_failures_total", "Runs of background jobs that failed and are repeated.");
+        Array.ForEach(jobs, job => text.Sample(job.Failures, ("name", job.Name)));
     }
 
     private static void WriteState(PrometheusText text, StateBudget budget)

@@ -1,4 +1,4 @@
-/// Housekeeping: when compaction passes begin, and that a failed pass does not end the loop. Tests Housekeeping.cs.
+/// Housekeeping: when compaction passes begin, and that a failed pass does not end the loop. Tests Housekeeper.cs.
 module Tansu.PropertyTests.Replica.Housekeepers
 
 open System

@@ -22,6 +22,7 @@ let tests =
         GroupWaking.tests
         Loading.tests
         Compacting.tests
+        BackgroundJobs.tests
         Housekeepers.tests
         KeepingUp.tests
         ReadingAhead.tests
