@@ -17,14 +17,15 @@ internal static class ClusterIdentity
     /// The cluster object is damaged, or from a newer version of Tansu.
     /// </exception>
     public static async Task<ClusterObject> GetOrCreateAsync(
-        IStore store, string? clusterId, int shardCount, int level, CommonOptions options, CancellationToken cancellationToken)
+        IStore store, string? id, int shardCount, int level, CommonOptions options, CancellationToken cancellationToken)
     {
-        var proposed = Propose(clusterId, shardCount, level, options.TimeProvider);
+        var proposed = Propose(id, shardCount, level, options.TimeProvider);
         var stored = await options.Patience.RunAsync(() => store.GetOrCreateClusterAsync(Encode(proposed), cancellationToken).AsTask(), cancellationToken);
         var identity = Decode(stored, store.Description);
-        if (clusterId is not null && clusterId != identity.ClusterId)
+        if (id is not null && id != identity.ClusterId)
         {
-            options.OnNotice?.Invoke($"the store belongs to cluster {identity.ClusterId}: --cluster-id {clusterId} is ignored");
+            options.OnNotice?.Invoke(
+                $"the store belongs to cluster {identity.ClusterId}: --cluster-id {id} is ignored");
         }
 
         return identity;

@@ -140,7 +140,8 @@ internal sealed class RegionCheck
             {
                 var names = await ListAsync(CancellationToken.None);
                 await AnswerInvitationsAsync(names);
-                var expectsMore = Strangers(names).Any() && _options.TimeProvider.GetElapsedTime(changedAt) < StrangerTime;
+                var expectsMore = Strangers(names).Any()
+                    && _options.TimeProvider.GetElapsedTime(changedAt) < StrangerTime;
                 ticksLeft -= expectsMore ? 0 : 1;
             }
 
@@ -176,7 +177,8 @@ internal sealed class RegionCheck
     /// Waits for a name with this beginning, and returns its rest. Returns null after more than a lease, in which every
     /// running broker has read the catalog.
     /// </summary>
-    private async Task<string?> UntilAsync(CatalogLog catalog, Node node, string beginning, CancellationToken cancellationToken)
+    private async Task<string?> UntilAsync(
+        CatalogLog catalog, Node node, string beginning, CancellationToken cancellationToken)
     {
         var begun = _options.TimeProvider.GetTimestamp();
         for (var poll = 1; _options.TimeProvider.GetElapsedTime(begun) < _lease * 1.25; poll++)

@@ -30,7 +30,8 @@ internal sealed record OpenedLogs(
 internal static class ClusterOpener
 {
     /// <summary>Opens the cluster of a store. <see cref="Cluster.OpenAsync"/> documents the exceptions.</summary>
-    public static async Task<OpenedLogs> OpenAsync(IStore store, ClusterOptions options, CancellationToken cancellationToken)
+    public static async Task<OpenedLogs> OpenAsync(
+        IStore store, ClusterOptions options, CancellationToken cancellationToken)
     {
         await options.Patience.DoAsync(
             () => ClusterGuard.RestoreAsync(store, options.OnNotice, cancellationToken), cancellationToken);

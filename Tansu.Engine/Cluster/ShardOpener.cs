@@ -21,13 +21,17 @@ using ShardReplica = Replica<ShardState, ShardCommand, ShardEvent, ShardReply>;
 /// <param name="replicaOptions">The settings that all logs share.</param>
 /// <param name="catalog">Returns the catalog's newest state; null while the broker starts.</param>
 internal sealed class ShardOpener(
-    IStore store, ClusterObject identity, ClusterOptions options, ReplicaOptions replicaOptions, Func<CatalogState?> catalog)
+    IStore store,
+    ClusterObject identity,
+    ClusterOptions options,
+    ReplicaOptions replicaOptions,
+    Func<CatalogState?> catalog)
 {
     /// <summary>
     /// Settings for a store that forgets its records: keep nothing, or the state would grow with records that nobody
     /// can read.
     /// </summary>
-    private static readonly FSharpValueOption<Cleanup> KeepsNothing = FSharpValueOption<Cleanup>.NewValueSome(new Cleanup(
+    private static readonly Cleanup KeepsNothing = new(
         deletes: true,
         compacts: false,
         retentionMs: -1,
@@ -37,7 +41,7 @@ internal sealed class ShardOpener(
         minCompactionLagMs: 0,
         maxCompactionLagMs: long.MaxValue,
         minCleanableDirtyRatio: 1,
-        keptFrom: default));
+        keptFrom: default);
 
     private readonly MergeMemory _mergeMemory = new(options.CompactionMemoryBytes * 2);
 
@@ -77,7 +81,7 @@ internal sealed class ShardOpener(
             TimeProvider = options.TimeProvider,
             OnNotice = options.OnNotice,
         });
-        observer.Compactor = new Compactor(replica, reader, log, store.Blobs, CleanupOf, options.Tuning.Compactor(new CompactorOptions
+        var compacting = options.Tuning.Compactor(new CompactorOptions
         {
             MemoryBytes = options.CompactionMemoryBytes,
             MergeMemory = _mergeMemory,
@@ -99,7 +103,8 @@ internal sealed class ShardOpener(
             StoreTimeout = options.StoreTimeout,
             TimeProvider = options.TimeProvider,
             OnNotice = options.OnNotice,
-        }));
+        });
+        observer.Compactor = new Compactor(replica, reader, log, store.Blobs, CleanupOf, compacting);
         var deletionBytes = Math.Min(16 * 1024 * 1024, options.StateBytes / 16) / identity.ShardCount;
         observer.Deletions = new GroupDeletions(() => replica.Current, NameOf, deletionBytes);
         return new ClusterShard(index, replica, reader, observer.Groups, observer.Compactor)

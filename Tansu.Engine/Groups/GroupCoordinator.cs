@@ -1,4 +1,5 @@
 using Tansu.Adapters.Stores;
+using Tansu.Adapters.Threads;
 using Tansu.Domain;
 using Tansu.Engine.Background;
 using Tansu.Engine.Reading;
@@ -387,6 +388,7 @@ public sealed class GroupCoordinator
 
         if (plans.Exists(static one => one.Plan.IsMarkDue))
         {
+            Invariant.Require(_options.IsShared, "only a broker of a shared store commits signs of life");
             var heard = plans.Where(static one => one.Plan.Heard.Length > 0);
             tasks.Add(MarkAsync([.. heard.Select(static one => (one.GroupId, one.Plan.Heard))]));
         }

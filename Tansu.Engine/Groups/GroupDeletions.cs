@@ -1,4 +1,5 @@
 using System.Collections.Immutable;
+using Tansu.Adapters.Threads;
 using Tansu.Domain;
 using Tansu.Log;
 
@@ -89,6 +90,8 @@ public sealed class GroupDeletions(Func<Published<ShardState>> current, Func<Top
         {
             _keptBytes -= _kept.Dequeue().Bytes;
         }
+
+        Invariant.Require(_kept.Count >= _lastNumber - lastOlder, "the deletions of one entry are all remembered");
     }
 
     private void Compare(string groupId, Group old, Group now, long timeMs)

@@ -1,3 +1,4 @@
+using Tansu.Adapters.Threads;
 using Tansu.Domain;
 
 namespace Tansu.Engine.Groups;
@@ -80,6 +81,7 @@ internal sealed class GroupTimer(GroupCoordinatorOptions options)
             foreach (var (groupId, watch) in _watches)
             {
                 var plan = GroupWatchModule.plan(_settings, now, watch);
+                Invariant.Require(!plan.IsMarkDue || plan.Heard.Length > 0, "a due mark names a member");
                 nextIn = plan.NextIn < nextIn ? plan.NextIn : nextIn;
                 if (plan.Due.Length + plan.Silent.Length + plan.Heard.Length > 0)
                 {

@@ -1,3 +1,5 @@
+using Tansu.Adapters.Threads;
+
 namespace Tansu.Engine.Housekeeping;
 
 /// <summary>
@@ -18,6 +20,7 @@ internal sealed class PassTurn(TimeSpan interval, CancellationToken stopping)
     public static readonly TimeSpan BusyAfter = LeastPauseUnderLoad / 2;
 
     private Task _last = Task.CompletedTask;
+    private int _holders;
 
     public TimeSpan Interval => interval;
 
@@ -27,7 +30,7 @@ internal sealed class PassTurn(TimeSpan interval, CancellationToken stopping)
     public CancellationToken Stopping => stopping;
 
     /// <summary>Whether some work has the turn.</summary>
-    public bool IsTaken => !Volatile.Read(ref _last).IsCompleted;
+    public bool IsTaken => _holders > 0;
 
     /// <summary>
     /// The least time between the starts of two passes. The compaction of all shards may rest as long within one pass,
@@ -44,11 +47,14 @@ internal sealed class PassTurn(TimeSpan interval, CancellationToken stopping)
         try
         {
             await Interlocked.Exchange(ref _last, ended.Task);
+            _holders++;
+            Invariant.Require(_holders == 1, "a pass, an erasure and urgent compaction never run at once");
             stopping.ThrowIfCancellationRequested();
             return await work();
         }
         finally
         {
+            _holders--;
             ended.SetResult();
         }
     }

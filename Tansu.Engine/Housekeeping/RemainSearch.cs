@@ -35,11 +35,12 @@ internal sealed class RemainSearch(
             _ = listing.IsCompletedSuccessfully ? unseen.Remove(files.Url) : unseen.Add(files.Url);
         }
 
+        var nowMs = options.TimeProvider.GetUtcNow().ToUnixTimeMilliseconds();
         return
         [
             .. tables.Order(StringComparer.Ordinal).Select(Remains.table)
                 .Concat(unseen.Order(StringComparer.Ordinal).Select(Remains.lake))
-                .Union(Remains.known(catalog, options.TimeProvider.GetUtcNow().ToUnixTimeMilliseconds(), shards.PartitionOf)),
+                .Union(Remains.known(catalog, nowMs, shards.PartitionOf)),
         ];
     }
 

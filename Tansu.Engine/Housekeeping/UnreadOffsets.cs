@@ -10,7 +10,8 @@ internal static class UnreadOffsets
 {
     /// <summary>Submits a command for each group that has such offsets, and none otherwise.</summary>
     /// <exception cref="TimeoutException">The store did not answer in time.</exception>
-    public static Task ExpireAsync(ClusterShard shard, CatalogState catalog, GroupSettings groups, CommonOptions options)
+    public static Task ExpireAsync(
+        ClusterShard shard, CatalogState catalog, GroupSettings groups, CommonOptions options)
     {
         var nowMs = options.TimeProvider.GetUtcNow().ToUnixTimeMilliseconds();
         var commands = new List<Task>();

@@ -57,7 +57,8 @@ public sealed record TableHealth(
     /// Notes the records that tables lack in the shards of this node, and warns of tables that retention waits for.
     /// Each pass does so, also at a broker without a lake.
     /// </summary>
-    internal static Task NoteBacklogsAsync(CatalogLog catalog, ShardSet shards, ClusterNodes nodes, CommonOptions options)
+    internal static Task NoteBacklogsAsync(
+        CatalogLog catalog, ShardSet shards, ClusterNodes nodes, CommonOptions options)
     {
         var nowMs = options.TimeProvider.GetUtcNow().ToUnixTimeMilliseconds();
         var backlogs = new List<Tuple<TopicId, TableBacklog>>();
@@ -69,7 +70,8 @@ public sealed record TableHealth(
                 from index in Enumerable.Range(0, topic.PartitionCount)
                 let shard = shards.Of(topic, index)
                 let end = PartitionModule.lastStableOffset(shard.Partition(new TopicPartition(topic.Id, index)))
-                where end > LakeRules.nextOffset(health.Report, index) && live.HousekeeperOf(shard.Index).Id == nodes.Self.Id
+                where end > LakeRules.nextOffset(health.Report, index)
+                    && live.HousekeeperOf(shard.Index).Id == nodes.Self.Id
                 select new TableBacklog(index, end, nowMs);
             if (behind.FirstOrDefault() is { } backlog)
             {

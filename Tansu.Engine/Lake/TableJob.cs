@@ -31,7 +31,12 @@ internal sealed class TableJob
     private long _missedOffsets;
 
     public TableJob(
-        CatalogLog catalog, ShardSet shards, SchemaRegistry schemas, TableOptions options, OwnThreads threads, Topic topic)
+        CatalogLog catalog,
+        ShardSet shards,
+        SchemaRegistry schemas,
+        TableOptions options,
+        OwnThreads threads,
+        Topic topic)
     {
         (_catalog, _shards, _schemas, _options, _threads, _topic) = (catalog, shards, schemas, options, threads, topic);
         _origins = OriginsOf(LakeRules.originsOf(catalog.State, topic.Id));
@@ -76,7 +81,11 @@ internal sealed class TableJob
     /// </summary>
     /// <exception cref="LakeException">The table cannot be written.</exception>
     public static async Task HandOverAsync(
-        LakeConnection lake, TimeProvider clock, Topic topic, RecordOrigin[] origins, CancellationToken cancellationToken)
+        LakeConnection lake,
+        TimeProvider clock,
+        Topic topic,
+        RecordOrigin[] origins,
+        CancellationToken cancellationToken)
     {
         var settings = SettingsOf(topic, LakeRules.configOf(topic.Configs)) with { Origins = OriginsOf(origins) };
         while (true)
@@ -241,6 +250,6 @@ internal sealed class TableJob
         return SubmitAsync(config, LakeRules.withProblem(problem, Report));
     }
 
-    private Task SubmitAsync(TableConfig config, TableReport report) =>
-        _catalog.SubmitIfNewAsync(LakeCommand.NewReportTable(_topic.Id, config.LakeFormat, report), _options.StoreTimeout);
+    private Task SubmitAsync(TableConfig config, TableReport report) => _catalog.SubmitIfNewAsync(
+        LakeCommand.NewReportTable(_topic.Id, config.LakeFormat, report), _options.StoreTimeout);
 }

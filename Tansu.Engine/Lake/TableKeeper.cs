@@ -38,7 +38,12 @@ internal sealed class TableKeeper : IAsyncDisposable
     private bool _hadOthers;
 
     public TableKeeper(
-        CatalogLog catalog, ShardSet shards, ClusterNodes nodes, Peers? peers, SchemaRegistry schemas, TableOptions options)
+        CatalogLog catalog,
+        ShardSet shards,
+        ClusterNodes nodes,
+        Peers? peers,
+        SchemaRegistry schemas,
+        TableOptions options)
     {
         (_catalog, _shards, _nodes, _peers, _schemas, _options) = (catalog, shards, nodes, peers, schemas, options);
         _threads = new OwnThreads("tables", Math.Clamp(Environment.ProcessorCount / 2, 1, options.MostTurns));
@@ -132,7 +137,8 @@ internal sealed class TableKeeper : IAsyncDisposable
         }
 
         var live = _nodes.Live.Candidates;
-        return Array.FindAll(_tables, table => LakeRules.writerOf(catalog, live, table.Topic).TryGet(out var id) && id == _options.NodeId);
+        return Array.FindAll(
+            _tables, table => LakeRules.writerOf(catalog, live, table.Topic).TryGet(out var id) && id == _options.NodeId);
     }
 
     /// <summary>Reads the shards of the tables once in a commit interval. A lone broker knows all records.</summary>

@@ -2,7 +2,7 @@ using Tansu.Domain;
 
 namespace Tansu.Engine.Nodes;
 
-/// <summary>This broker's node, and the live nodes by the newest known catalog. Safe to use from any thread.</summary>
+/// <summary>The own node, and the live nodes by the newest known catalog. Safe to use from any thread.</summary>
 internal sealed class ClusterNodes(Node self, NodeRegistry registry, CatalogLog catalog)
 {
     public Node Self => self;

@@ -1,5 +1,6 @@
 using Microsoft.FSharp.Collections;
 using Tansu.Adapters.Stores;
+using Tansu.Adapters.Threads;
 using Tansu.Domain;
 
 namespace Tansu.Engine.Nodes;
@@ -229,6 +230,7 @@ public sealed class NodeRegistry(
             }
 
             int[] candidates = [.. others.Select(static other => other.Node.Id).Append(self).Order()];
+            Invariant.Require(!isOnlyBroker || others.Length == 0, "the only broker of a store has all roles");
             return new LiveNodes([.. live.Select(static sighting => sighting.Node)], candidates, ShardCount)
             {
                 IsSpread = others.Length > 0 && Array.TrueForAll(others, IsLinked),

@@ -1,4 +1,5 @@
 using Tansu.Adapters.Stores;
+using Tansu.Adapters.Threads;
 using Tansu.Codec.Platform;
 using Tansu.Log;
 
@@ -193,6 +194,7 @@ public sealed class RecordCache(long capacityBytes)
         {
             foreach (var region in regions)
             {
+                Invariant.Require(region.Leases > 0, "a lease ends once");
                 region.Leases--;
                 if (region.Leases == 0 && region.IsEvicted)
                 {
@@ -234,6 +236,7 @@ public sealed class RecordCache(long capacityBytes)
     {
         _regions.Enqueue(region);
         _bytes += region.Bytes.Length;
+        Invariant.Require(_bytes <= capacityBytes, "the cache keeps within its capacity");
         DropSpares();
     }
 
@@ -268,6 +271,7 @@ public sealed class RecordCache(long capacityBytes)
     /// <summary>Keeps the memory of an evicted region that nobody reads, for a new region.</summary>
     private void Spare(Region region)
     {
+        Invariant.Require(region is { IsEvicted: true, Leases: 0 }, "memory is reused only when nobody can read it");
         if (region.IsRing && region.Bytes.Length == _regionBytes)
         {
             _spares.Push(region.Bytes);

@@ -220,6 +220,7 @@ public sealed class RecordsReader(int shard, IEventLog log, IBlobStore blobs, Re
             }
         }
 
+        Invariant.Require(count <= 1 || total <= limits.MaxBytes, "only a lone batch exceeds the limit of a read");
         return new RecordBytes(slices, count);
     }
 

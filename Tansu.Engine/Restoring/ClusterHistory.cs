@@ -146,7 +146,8 @@ public sealed class ClusterHistory
             onStep("reading the history");
             var topic = momentMs is null
                 ? await PastTopic.ReadDeletedAsync(_past, deleted!, _shards.Count, cancellationToken)
-                : await PastTopic.ReadAsync(_past, _catalog.Replica.Current, _shards, (source, atMs), cancellationToken);
+                : await PastTopic.ReadAsync(
+                    _past, _catalog.Replica.Current, _shards, (source, atMs), cancellationToken);
             var restore = new TopicRestore(topic, name, await _schemas.ReadAsync(), _catalog, _shards, _past, _options);
             await restore.ValidateAsync();
             if (submit is not null)

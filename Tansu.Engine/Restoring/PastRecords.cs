@@ -51,6 +51,7 @@ internal sealed class PastRecords(
         }
 
         await MoveAsync();
+        Invariant.Require(!InEntries(state).Any(), "a detached state needs no entry of its log");
         return await EndTransactionsAsync(state, ends, names.Next().Name, past.TimeMs, cancellationToken);
 
         async Task MoveAsync()

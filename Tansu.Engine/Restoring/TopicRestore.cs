@@ -214,6 +214,7 @@ internal sealed class TopicRestore
         foreach (var (old, partition) in state.Partitions.Where(item => _source.Has(item.Key.Partition)))
         {
             var key = new TopicPartition(Plan.Topic.Id, old.Partition);
+            Invariant.Require(partition.OpenTransactions.Count == 0, "a restored partition has no open transaction");
             bounds.Add(new PartitionBounds(
                 key, partition.LogStartOffset, partition.HighWatermark, [.. partition.AbortedTransactions]));
             var leaves = shard.Reader.Index.WalkAsync(

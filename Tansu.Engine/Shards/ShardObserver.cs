@@ -1,3 +1,4 @@
+using Tansu.Adapters.Threads;
 using Tansu.Domain;
 using Tansu.Engine.Compaction;
 using Tansu.Engine.Groups;
@@ -14,6 +15,7 @@ internal sealed class ShardObserver(RecordsReader reader, PartitionWaiters waite
 {
     /// <summary>Copies of record batches that are being written to the store.</summary>
     private readonly List<KeptRecords> _kept = [];
+    private long _lastEntry;
 
     /// <summary>Coordinates the shard's groups; null until the shard is open.</summary>
     public GroupCoordinator? Groups { get; set; }
@@ -42,6 +44,8 @@ internal sealed class ShardObserver(RecordsReader reader, PartitionWaiters waite
 
     public void OnCommitted(long entryNumber, IReadOnlyList<ShardEvent> events, bool isPrepared)
     {
+        Invariant.Require(entryNumber > _lastEntry, "readers and the compactor learn each entry once, in order");
+        _lastEntry = entryNumber;
         if (isPrepared)
         {
             _kept.ForEach(static kept => kept.Publish());

@@ -216,6 +216,7 @@ internal sealed class ShardSet(
             }
 
             _shards = [.. _shards, .. opened];
+            Invariant.Require(opened is [] || opened[^1].Index == Count - 1, "shards are opened in order, each once");
         }
     }
 

@@ -133,7 +133,8 @@ internal sealed class DeadLetters(
             ? topic
             : null;
 
-    private string Config(Topic topic, string name) => TopicConfig.effective(name, Catalog.configsOf(catalog.State, topic));
+    private string Config(Topic topic, string name) =>
+        TopicConfig.effective(name, Catalog.configsOf(catalog.State, topic));
 
     private async Task AppendAsync(Topic target, int sourcePartition, RecordBatchBuilder batch, long nowMs)
     {

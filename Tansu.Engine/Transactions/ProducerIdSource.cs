@@ -1,3 +1,4 @@
+using Tansu.Adapters.Threads;
 using Tansu.Domain;
 using Tansu.Log;
 
@@ -50,6 +51,8 @@ public sealed class ProducerIdSource
         var block = (CatalogReply.ProducerIdBlock)await _catalog.SubmitAsync(command, Payload.None, timeout);
         lock (_lock)
         {
+            Invariant.Require(_next == _end, "a block of producer ids is used up before the next one comes");
+            Invariant.Require(block.firstProducerId >= _end, "no producer id is handed out twice");
             (_next, _end) = (block.firstProducerId, block.firstProducerId + block.count);
         }
     }

@@ -1,4 +1,5 @@
 using Tansu.Adapters.Stores;
+using Tansu.Adapters.Threads;
 using Tansu.Domain;
 using Tansu.Engine.Background;
 using Tansu.Log;
@@ -222,6 +223,9 @@ public sealed class TransactionCoordinator
 
         var isCommit = transaction.State.IsPrepareCommit;
         var others = TransactionModule.otherShards(ShardOf(transactionalId), transaction);
+        Invariant.Require(
+            !Invariant.IsChecked || !others.Contains(ShardOf(transactionalId)),
+            "the shard of the decision gets no second marker");
         if (others.Any(shard => shard >= _shards.Count))
         {
             // Another broker has put partitions of added shards into the transaction.
@@ -252,6 +256,7 @@ public sealed class TransactionCoordinator
     /// </summary>
     internal async Task TimeOutAsync(string transactionalId, Transaction transaction, TimeSpan timeout)
     {
+        Invariant.Require(TransactionModule.isOngoing(transaction), "a decided transaction never times out");
         await FenceAsync(transactionalId, transaction, timeout);
         if (Find(transactionalId) is { } ended
             && ended.Number == transaction.Number

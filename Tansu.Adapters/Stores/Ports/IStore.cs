@@ -26,7 +26,7 @@ public interface IStore : IAsyncDisposable
     /// <summary>The objects that lie beside the logs. Brokers can use them while a data store is away.</summary>
     IBlobStore FirstBlobs => Blobs;
 
-    /// <summary>The data store, which has the objects that are not among <see cref="FirstBlobs"/>; null if none.</summary>
+    /// <summary>The data store, with the objects that are not in <see cref="FirstBlobs"/>; null if none.</summary>
     DataStoreConnection? Data => null;
 
     /// <summary>
