@@ -396,8 +396,11 @@ let private records =
 
                 let letters =
                     Tansu.Engine.Shares.DeadLetters(
-                        cluster,
-                        ClusterOptions(AdvertisedHost = "localhost", AdvertisedPort = 9092)
+                        cluster.CatalogLog,
+                        cluster.ShardSet,
+                        (fun groupId -> cluster.Shares.SettingsOf groupId),
+                        cluster.Work,
+                        CommonOptions()
                     )
 
                 let letter first last : Tansu.Domain.DeadLetter = {
