@@ -236,7 +236,7 @@ let private firstUse =
 
             let claim = ClaimCompaction(1L, 1L)
             do! expectRefused "a command" (fun () -> replica.SubmitAsync(claim, Tansu.Log.Payload.None, patience))
-            do! expectRefused "the broker" (fun () -> misled.Broker.Completion.WaitAsync patience)
+            do! expectRefused "the broker" (fun () -> misled.Broker.Cluster.Completion.WaitAsync patience)
             Expect.equal replica.Current.EntryNumber 0L "nothing is written to a lost log"
         })
 
