@@ -1,4 +1,5 @@
 using Tansu.Adapters.Memory;
+using Tansu.Adapters.Threads;
 using Tansu.Engine.Reading;
 
 namespace Tansu.Host.Fetching;
@@ -21,6 +22,7 @@ internal sealed class FetchMemory(ByteBudget budget) : IDisposable
         CancellationToken stopping,
         CancellationToken cancellationToken)
     {
+        Invariant.Require(HeldBytes == 0, "a fetch never waits for memory while it holds some");
         var wanted = Math.Min(bytes, budget.LimitBytes);
         if (wanted == 0)
         {

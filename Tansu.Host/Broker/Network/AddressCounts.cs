@@ -1,5 +1,6 @@
 using System.Net;
 using System.Runtime.InteropServices;
+using Tansu.Adapters.Threads;
 
 namespace Tansu.Host.Network;
 
@@ -32,6 +33,7 @@ internal sealed class AddressCounts(int limit)
         lock (_lock)
         {
             ref var count = ref CollectionsMarshal.GetValueRefOrAddDefault(_counts, address, out _);
+            Invariant.Require(count > 0, "an address ends no more connections than it has opened");
             if (--count <= 0)
             {
                 _counts.Remove(address);

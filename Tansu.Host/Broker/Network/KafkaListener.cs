@@ -11,7 +11,7 @@ namespace Tansu.Host.Network;
 /// Accepts connections and serves them. <see cref="Bind(Endpoint, NetworkOptions, ILogger)"/> claims the address.
 /// Clients that connect before <see cref="Start(IRequestProcessor)"/> wait.
 /// </summary>
-public sealed partial class KafkaListener : IAsyncDisposable
+public sealed class KafkaListener : IAsyncDisposable
 {
     private const string Flag = "--listener-url";
 
@@ -114,7 +114,7 @@ public sealed partial class KafkaListener : IAsyncDisposable
         await _accepting.ConfigureAwait(false);
         foreach (var connection in _connections.Values)
         {
-            connection.Stop();
+            connection.Wire.Stop();
         }
 
         var all = Task.WhenAll(_connections.Values.Select(connection => connection.Completion));
@@ -127,7 +127,7 @@ public sealed partial class KafkaListener : IAsyncDisposable
             _log.Warning("{Count} connections were closed with requests unanswered", ConnectionCount);
             foreach (var connection in _connections.Values)
             {
-                connection.Abort();
+                connection.Wire.Abort();
             }
         }
     }
@@ -147,19 +147,24 @@ public sealed partial class KafkaListener : IAsyncDisposable
     /// <summary>Completes when no more connections can begin, also none whose PROXY header was still to come.</summary>
     private async Task AcceptAllAsync(IRequestProcessor processor)
     {
-        await AcceptAsync(processor).ConfigureAwait(false);
-        EndOpening();
-        await _allOpened.Task.ConfigureAwait(false);
+        var proxies = new ProxyGate(
+            (socket, client) => Admit(socket, Unmapped(client), processor),
+            _options,
+            _resources,
+            _complaints,
+            _stopping.Token);
+        await AcceptAsync(processor, proxies).ConfigureAwait(false);
+        await proxies.CloseAsync().ConfigureAwait(false);
     }
 
-    private async Task AcceptAsync(IRequestProcessor processor)
+    private async Task AcceptAsync(IRequestProcessor processor, ProxyGate proxies)
     {
         using var watching = new StallWatch(_connections.Select(static pair => pair.Value), Budget, processor.ReplyBudget).Start(_options);
         while (!_stopping.IsCancellationRequested)
         {
             try
             {
-                Open(await _socket.AcceptAsync(_stopping.Token).ConfigureAwait(false), processor);
+                Open(await _socket.AcceptAsync(_stopping.Token).ConfigureAwait(false), processor, proxies);
             }
             catch (Exception error) when (_stopping.IsCancellationRequested || error is ObjectDisposedException)
             {
@@ -175,7 +180,7 @@ public sealed partial class KafkaListener : IAsyncDisposable
         }
     }
 
-    private void Open(Socket socket, IRequestProcessor processor)
+    private void Open(Socket socket, IRequestProcessor processor, ProxyGate proxies)
     {
         try
         {
@@ -187,9 +192,9 @@ public sealed partial class KafkaListener : IAsyncDisposable
                 const string Why = "Refusing the connection from {RemoteAddress}: {Count} are open";
                 Refuse(socket, Why, peer.ToString(), _resources.ConnectionCount);
             }
-            else if (IsProxy(peer.Address))
+            else if (proxies.IsProxy(peer.Address))
             {
-                _ = OpenProxiedAsync(socket, peer, processor);
+                _ = proxies.OpenAsync(socket, peer);
             }
             else
             {
@@ -241,7 +246,8 @@ public sealed partial class KafkaListener : IAsyncDisposable
                 RequiresLogin = _options.RequiresLogin,
                 TimeProvider = _options.TimeProvider,
             };
-            var connection = new Connection(socket, info, processor, _options, _resources, _log, _complaints);
+            var log = new ConnectionLog(remote, _log, _complaints);
+            var connection = new Connection(socket, info, processor, _options, _resources, log);
             _connections[info.Id] = connection;
             Interlocked.Increment(ref _connectionCount);
             _resources.CountConnection(1);
@@ -261,7 +267,7 @@ public sealed partial class KafkaListener : IAsyncDisposable
                 }
             }
 
-            _log.Debug("Connection from {RemoteAddress} opened", remote);
+            log.Debug("Connection from {RemoteAddress} opened");
             connection.Start(ended =>
             {
                 ended.OnKnown?.Invoke();
@@ -312,9 +318,9 @@ public sealed partial class KafkaListener : IAsyncDisposable
 
     private void Forget(Connection connection, IPAddress address)
     {
-        Count(connection.IsEndedByRequest, ref _requestErrorCount);
-        Count(connection.IsMalformed, ref _malformedRequestCount);
-        Count(connection.IsTooSlow, ref _slowClientCount);
+        Count(connection.Log.IsEndedByRequest, ref _requestErrorCount);
+        Count(connection.Log.IsMalformed, ref _malformedRequestCount);
+        Count(connection.Log.IsTooSlow, ref _slowClientCount);
         _resources.Addresses.Remove(address);
         Interlocked.Decrement(ref _connectionCount);
         _resources.CountConnection(-1);

@@ -29,7 +29,7 @@ internal sealed class Strangers(int limit)
             added = _oldestFirst.AddLast(connection);
         }
 
-        closed?.Abort();
+        closed?.Wire.Abort();
         return () =>
         {
             lock (_lock)

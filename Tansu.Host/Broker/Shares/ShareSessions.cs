@@ -1,3 +1,4 @@
+using Tansu.Adapters.Threads;
 using Tansu.Codec;
 using Tansu.Domain;
 using Tansu.Engine.Shares;
@@ -85,6 +86,7 @@ internal sealed class ShareSessions(ShareCoordinator shares, long maxPartitions)
 
             _sessions.Remove((session.GroupId, session.MemberId));
             _weight -= session.Weight;
+            Invariant.Require(_sessions.Count > 0 || _weight == 0, "share sessions give back all their weight");
             session.Connection.Unregister();
         }
 

@@ -1,4 +1,5 @@
 using Tansu.Adapters.Memory;
+using Tansu.Adapters.Threads;
 using Tansu.Engine.Reading;
 
 namespace Tansu.Host.Network;
@@ -94,6 +95,8 @@ public sealed class FrameBuffer : IDisposable
     /// <summary>Waits for memory for the whole of a large request, and moves its beginning there.</summary>
     public async ValueTask GrowAsync(CancellationToken cancellationToken)
     {
+        Invariant.Require(_heldLargeBytes == 0, "a request grows once");
+
         // Hold memory for the whole request at once: it then never waits for memory again, and so always ends.
         var wanted = RequestArrays.Rounded(_length);
         await _budget.Large.HoldAsync(wanted, _rank, cancellationToken).ConfigureAwait(false);

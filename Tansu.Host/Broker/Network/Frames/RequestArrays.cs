@@ -1,6 +1,7 @@
 using System.Buffers;
 using System.Numerics;
 using System.Runtime.InteropServices;
+using Tansu.Adapters.Threads;
 
 namespace Tansu.Host.Network;
 
@@ -129,7 +130,9 @@ public sealed class RequestArrays(long maxUnusedBytes)
     /// </summary>
     private void KeepSmall(byte[] array)
     {
-        StackOf(_small, array.Length).Push(array);
+        var unused = StackOf(_small, array.Length);
+        Invariant.Require(!Invariant.IsChecked || !unused.Contains(array), "the array of a request is returned once");
+        unused.Push(array);
         _unusedBytes += array.Length;
         while (_unusedBytes > maxUnusedBytes)
         {

@@ -1,3 +1,5 @@
+using Tansu.Adapters.Threads;
+
 namespace Tansu.Host.Network;
 
 /// <summary>
@@ -21,6 +23,7 @@ internal sealed class AnswerOrder
         lock (_lock)
         {
             _answered++;
+            Invariant.Require(_answered <= _started, "a connection has no more replies than requests");
             if (_waiter is not null && _answered == _started)
             {
                 (waiter, _waiter) = (_waiter, null);
@@ -42,6 +45,7 @@ internal sealed class AnswerOrder
                 return ValueTask.CompletedTask;
             }
 
+            Invariant.Require(_waiter is null, "only one request of a connection waits for earlier replies");
             waiter = _waiter = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         }
 

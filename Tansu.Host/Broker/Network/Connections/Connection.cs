@@ -1,58 +1,30 @@
 using System.Buffers.Binary;
 using System.Diagnostics;
 using System.Net.Sockets;
-using System.Threading.Channels;
-using Serilog;
-using Serilog.Events;
 using Tansu.Adapters.Threads;
 using Tansu.Codec;
 
 namespace Tansu.Host.Network;
 
 /// <summary>
-/// Serves one client. One loop reads requests and starts each when the earlier ones have their reply, or at once where
-/// the API is pipelined (<see cref="IRequestProcessor.IsPipelined"/>). Another loop sends the replies in the order of
-/// the requests. Nothing that a client sends can make this class throw.
+/// Serves one client. Reads requests and starts each when the earlier ones have their reply, or at once where the API
+/// is pipelined (<see cref="IRequestProcessor.IsPipelined"/>). The <see cref="ReplyQueue"/> sends the replies. Nothing
+/// that a client sends can make this class throw.
 /// </summary>
-#pragma warning disable CA1001 // RunAsync disposes the fields; the token source has no timer and no handle.
-internal sealed partial class Connection
-#pragma warning restore CA1001
+internal sealed class Connection
 {
     private static readonly TimeSpan LookForClientEvery = TimeSpan.FromSeconds(2);
 
-    private readonly Socket _socket;
     private readonly ConnectionInfo _info;
     private readonly IRequestProcessor _processor;
     private readonly NetworkOptions _options;
-    private readonly ILogger _log;
-    private readonly RateLimitedLog _complaints;
-    private readonly Receiver _receiver;
-    private readonly TlsConnection? _tls;
-    private readonly FrameReader _reader;
-    private readonly ReplySender _sender;
-    private readonly InFlightLimit _inFlight;
-    private readonly NetworkResources _resources;
-    private readonly CancellationTokenSource _closed = new();
-    private readonly AnswerOrder _answers = new();
-
-    // Continue synchronously: the thread that starts a request then also sends its reply, if that is ready.
-    private readonly Channel<PendingRequest> _pending = Channel.CreateUnbounded<PendingRequest>(
-        new UnboundedChannelOptions { SingleReader = true, SingleWriter = true, AllowSynchronousContinuations = true });
-
-    private long _openedAt;
-    private long _lastActivity;
-    private long _lastProgress;
-    private long _lastTaken;
+    private readonly ReplyQueue _replies;
     private bool _isRecognized;
 
     /// <summary>
     /// The API of the newest request. Only requests of the same API may start before it has its reply.
     /// </summary>
     private short _newestApi = -1;
-    private volatile bool _isStopping;
-
-    /// <summary>Whether the loop that reads has seen a failed request and ends by itself.</summary>
-    private volatile bool _isReadingOver;
 
     /// <summary>Creates a connection that has not started.</summary>
     public Connection(
@@ -61,37 +33,25 @@ internal sealed partial class Connection
         IRequestProcessor processor,
         NetworkOptions options,
         NetworkResources resources,
-        ILogger log,
-        RateLimitedLog complaints)
+        ConnectionLog log)
     {
-        _socket = socket;
-        _info = info;
-        _processor = processor;
-        _options = options;
-        _log = log;
-        _complaints = complaints;
-        _resources = resources;
-        _info.IsClientGone = IsClientGone;
+        (_info, _processor, _options, Log) = (info, processor, options, log);
+        Wire = new Wire(socket, info.Login, processor.TakesOutlines, options, resources);
+        _replies = new ReplyQueue(Wire, options, log);
+        info.IsClientGone = Wire.IsClientGone;
         if (info.Login is { } login)
         {
             login.OnDone = () => OnKnown?.Invoke();
-            login.Close = Abort;
-            login.Closed = _closed.Token;
+            login.Close = Wire.Abort;
+            login.Closed = Wire.Closed;
         }
-
-        _receiver = new Receiver(socket, resources.Threads);
-        _tls = options.Tls is null ? null : new TlsConnection(options.Tls, socket, _receiver, options.TimeProvider);
-        _reader = new FrameReader(_tls is null ? _receiver : _tls, options.MaxRequestBytes, () => Budget, Touch, () => TouchAt(ref _lastProgress))
-        {
-            Login = info.Login,
-            ReadsOutlines = processor.TakesOutlines,
-            MaxRequestBytesBeforeLogin = options.MaxRequestBytesBeforeLogin,
-        };
-        _sender = new ReplySender(socket, _tls, () => TouchAt(ref _lastTaken));
-        _inFlight = new InFlightLimit(options.MaxInFlightRequests, options.MaxInFlightBytes);
-        Touch();
-        _lastProgress = _lastTaken = _openedAt = _lastActivity;
     }
+
+    /// <summary>The socket, by which the connection is stopped or closed.</summary>
+    public Wire Wire { get; }
+
+    /// <summary>The connection's log, which knows why it has ended.</summary>
+    public ConnectionLog Log { get; }
 
     /// <summary>The connection's number, unique in this process.</summary>
     public long Id => _info.Id;
@@ -104,18 +64,6 @@ internal sealed partial class Connection
 
     /// <summary>Completes when the connection and all its requests have ended.</summary>
     public Task Completion { get; private set; } = Task.CompletedTask;
-
-    /// <summary>Whether a malformed or failed request has ended the connection.</summary>
-    public bool IsEndedByRequest { get; private set; }
-
-    /// <summary>Whether a malformed request has ended the connection.</summary>
-    public bool IsMalformed { get; private set; }
-
-    /// <summary>Whether the connection was closed because the client was too slow to take its replies.</summary>
-    public bool IsTooSlow { get; private set; }
-
-    /// <summary>The memory that the client's next request takes.</summary>
-    private RequestBudget Budget => _info.Login is { IsDone: false } ? _resources.BudgetBeforeLogin : _resources.Budget;
 
     private enum Ending
     {
@@ -144,27 +92,27 @@ internal sealed partial class Connection
         catch (Exception error)
 #pragma warning restore CA1031
         {
-            _complaints.WriteError(error, "The connection from {RemoteAddress} has failed", _info.RemoteAddress);
-            Abort();
+            Log.Error(error, "The connection from {RemoteAddress} has failed");
+            Wire.Abort();
         }
 
-        _tls?.Dispose();
-        _log.Debug("Connection from {RemoteAddress} closed", _info.RemoteAddress);
+        Wire.Tls?.Dispose();
+        Log.Debug("Connection from {RemoteAddress} closed");
         onEnd(this);
     }
 
     private async Task ServeAsync()
     {
-        using var idleTimer = StartIdleTimer();
-        if (_tls is not null && !await HandshakeAsync(_tls).ConfigureAwait(false))
+        using var idleTimer = new Deadlines(Wire, _replies, _processor, _options, Log).Start();
+        if (Wire.Tls is not null && !await HandshakeAsync(Wire.Tls).ConfigureAwait(false))
         {
-            Abort();
+            Wire.Abort();
             return;
         }
 
-        var writing = WriteAsync();
+        var writing = _replies.SendAllAsync();
         var ending = await ReadAsync().ConfigureAwait(false);
-        _pending.Writer.Complete();
+        _replies.Complete();
         if (ending == Ending.Drain)
         {
             try
@@ -176,43 +124,69 @@ internal sealed partial class Connection
             }
         }
 
-        if (_tls is not null && writing.IsCompleted)
+        if (Wire.Tls is not null && writing.IsCompleted)
         {
-            await CloseAsync(_tls).ConfigureAwait(false);
+            await CloseAsync(Wire.Tls).ConfigureAwait(false);
         }
 
-        Abort();
+        Wire.Abort();
         await writing.ConfigureAwait(false);
-        _reader.Dispose();
+        Wire.Reader.Dispose();
     }
 
-    /// <summary>Stops reading. Requests that were read still get their reply.</summary>
-    public void Stop()
+    /// <summary>Closes the connection, because others need its memory.</summary>
+    public void CloseStalled(bool isInReply)
     {
-        _isStopping = true;
+        Log.IsTooSlow |= isInReply;
+        Log.Closing(
+            "it has stopped {Activity:l}, and others wait for the memory",
+            isInReply ? "taking its replies" : "sending its request");
+        Wire.Abort();
+    }
+
+    /// <summary>Does the TLS handshake. False if it has failed, which the log says.</summary>
+    private async Task<bool> HandshakeAsync(TlsConnection tls)
+    {
         try
         {
-            // End a waiting receive as if the client had closed its side.
-            _socket.Shutdown(SocketShutdown.Receive);
+            _info.Principal = await tls.HandshakeAsync().ConfigureAwait(false) ?? _info.Principal;
+            Wire.Touch();
+            if (_info.Login is null)
+            {
+                OnKnown?.Invoke();
+            }
+
+            return true;
         }
-        catch (Exception error) when (error is SocketException or ObjectDisposedException)
+        catch (TlsRefusedException refused)
         {
+            // Say nothing of clients that have sent nothing, such as health checks, or of connections closed here.
+            if (refused.Message.Length > 0 && !Wire.IsStopping && !Wire.Closed.IsCancellationRequested)
+            {
+                Log.Closing("{Reason:l}", refused.Message);
+            }
+
+            return false;
         }
     }
 
-    /// <summary>Closes the connection at once, without pending replies.</summary>
-    public void Abort()
+    /// <summary>Tells the client that the connection ends in order, if it takes that.</summary>
+    private async Task CloseAsync(TlsConnection tls)
     {
-        _closed.Cancel();
-        _socket.Dispose();
-        _receiver.Dispose();
+        try
+        {
+            await tls.CloseAsync().WaitAsync(_options.DrainTimeout, _options.TimeProvider).ConfigureAwait(false);
+        }
+        catch (TimeoutException)
+        {
+        }
     }
 
     private async Task<Ending> ReadAsync()
     {
         try
         {
-            while (await _reader.ReadLengthAsync().ConfigureAwait(false) is { } length && !_isStopping)
+            while (await Wire.Reader.ReadLengthAsync().ConfigureAwait(false) is { } length && !Wire.IsStopping)
             {
                 if (_info.HeldBackMs > 0)
                 {
@@ -222,15 +196,15 @@ internal sealed partial class Connection
                 var arrivedAt = Stopwatch.GetTimestamp();
                 if (!_isRecognized)
                 {
-                    var (apiKey, version) = await _reader.PeekApiAsync().ConfigureAwait(false);
+                    var (apiKey, version) = await Wire.Reader.PeekApiAsync().ConfigureAwait(false);
                     _processor.Recognize(apiKey, version);
                     _isRecognized = true;
                 }
 
                 var isTooLarge = length > _options.MaxRequestBytes;
                 var keptBytes = isTooLarge ? FrameBuffer.FirstBytes : length;
-                await _inFlight.EnterAsync(keptBytes, _closed.Token).ConfigureAwait(false);
-                var reading = isTooLarge ? ReadOutlineAsync(length) : _reader.ReadFrameAsync(length, _closed.Token);
+                await _replies.ReserveAsync(keptBytes).ConfigureAwait(false);
+                var reading = isTooLarge ? ReadOutlineAsync(length) : Wire.Reader.ReadFrameAsync(length, Wire.Closed);
                 var frame = await reading.ConfigureAwait(false);
                 frame.ArrivedAt = arrivedAt;
                 await UntilMayStartAsync(frame).ConfigureAwait(false);
@@ -238,10 +212,8 @@ internal sealed partial class Connection
 
                 // A client that is held back must not keep a buffer with its next requests meanwhile. Others need the
                 // buffer for their speed.
-                _reader.ReadsAhead = !_info.WasHeldBackLately;
-                var isRefused = reply.IsFaulted;
-                _isReadingOver = isRefused;
-                _pending.Writer.TryWrite(new PendingRequest(frame, reply));
+                Wire.Reader.ReadsAhead = !_info.WasHeldBackLately;
+                var isRefused = !_replies.Add(frame, reply);
                 ThisThread.WakeLateLoops();
                 var hold = _info.TakeHold();
                 if (isRefused)
@@ -252,38 +224,36 @@ internal sealed partial class Connection
                 if (hold is not null)
                 {
                     // The request that asked for the hold reports a failure.
-                    await hold.WaitAsync(_closed.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                    await hold.WaitAsync(Wire.Closed).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
                 }
             }
 
-            return _isStopping ? Ending.Drain : Ending.Gone;
+            return Wire.IsStopping ? Ending.Drain : Ending.Gone;
         }
         catch (KafkaFormatException malformed)
         {
-            Complain(malformed);
+            Log.Malformed(malformed);
             return Ending.Drain;
         }
-        catch (Exception error) when (IsEndOfConnection(error))
+        catch (Exception error) when (Wire.IsEnd(error))
         {
-            return _isStopping ? Ending.Drain : Ending.Gone;
+            return Wire.IsStopping ? Ending.Drain : Ending.Gone;
         }
 #pragma warning disable CA1031 // The connection is the boundary: a bug must not end other connections.
         catch (Exception error)
 #pragma warning restore CA1031
         {
-            IsEndedByRequest = true;
-            _complaints.WriteError(error, "Closing the connection from {RemoteAddress}: reading failed", _info.RemoteAddress);
+            Log.IsEndedByRequest = true;
+            Log.Error(error, "Closing the connection from {RemoteAddress}: reading failed");
             return Ending.Gone;
         }
     }
 
     private async ValueTask<FrameBuffer> ReadOutlineAsync(int length)
     {
-        var frame = await _reader.ReadOutlineAsync(length, _closed.Token).ConfigureAwait(false);
-        _complaints.Write(
-            LogEventLevel.Warning,
+        var frame = await Wire.Reader.ReadOutlineAsync(length, Wire.Closed).ConfigureAwait(false);
+        Log.Warn(
             "Refusing a produce request from {RemoteAddress}: {Reason}",
-            _info.RemoteAddress,
             $"it has {length} bytes, and {_options.MaxRequestBytes} are allowed; "
                 + "raise --memory-limit or --max-request-bytes");
         return frame;
@@ -304,7 +274,7 @@ internal sealed partial class Connection
         _newestApi = api;
         try
         {
-            var answered = _answers.UntilAllAnsweredAsync(_closed.Token);
+            var answered = _replies.UntilAllAnsweredAsync();
             if (!answered.IsCompletedSuccessfully)
             {
                 await UntilAnsweredAsync(answered.AsTask()).ConfigureAwait(false);
@@ -345,7 +315,7 @@ internal sealed partial class Connection
     /// </summary>
     private async Task UntilLetGoAsync()
     {
-        using var ended = CancellationTokenSource.CreateLinkedTokenSource(_info.Stopping, _closed.Token);
+        using var ended = CancellationTokenSource.CreateLinkedTokenSource(_info.Stopping, Wire.Closed);
         while (_info.HeldBackMs is > 0 and var leftMs && !ended.IsCancellationRequested)
         {
             if (_info.IsClientGone())
@@ -353,20 +323,20 @@ internal sealed partial class Connection
                 throw new EndOfStreamException();
             }
 
-            await Task.Delay(Shorter(TimeSpan.FromMilliseconds(leftMs), LookForClientEvery), _options.TimeProvider, ended.Token)
+            var pause = TimeSpan.FromMilliseconds(Math.Min(leftMs, LookForClientEvery.TotalMilliseconds));
+            await Task.Delay(pause, _options.TimeProvider, ended.Token)
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
 
-        _closed.Token.ThrowIfCancellationRequested();
+        Wire.Closed.ThrowIfCancellationRequested();
     }
 
     // Turn an exception into a failed reply, so that earlier replies are still sent and one place handles all failures.
     private ValueTask<Reply?> Start(FrameBuffer frame)
     {
-        _answers.Start();
         try
         {
-            return _processor.ProcessAsync(_info, frame, _closed.Token);
+            return _processor.ProcessAsync(_info, frame, Wire.Closed);
         }
 #pragma warning disable CA1031 // The connection is the boundary: a bug in one request must not end the others.
         catch (Exception error)
@@ -375,32 +345,4 @@ internal sealed partial class Connection
             return ValueTask.FromException<Reply?>(error);
         }
     }
-
-    /// <summary>Whether the client has closed the connection and everything that it sent has been read.</summary>
-    private bool IsClientGone()
-    {
-        try
-        {
-            return _socket.Poll(0, SelectMode.SelectRead) && (_socket.Available == 0 || _tls is { IsNextAnAlert: true });
-        }
-        catch (Exception error) when (error is SocketException or ObjectDisposedException)
-        {
-            return true;
-        }
-    }
-
-    private void Complain(KafkaFormatException malformed)
-    {
-        IsEndedByRequest = true;
-        IsMalformed = true;
-        _complaints.Write(
-            LogEventLevel.Warning,
-            "Closing the connection from {RemoteAddress}: {Reason}",
-            _info.RemoteAddress,
-            malformed.Message);
-    }
-
-    // Clients end connections in all of these ways, and none of them is an error.
-    private static bool IsEndOfConnection(Exception error) =>
-        error is SocketException or EndOfStreamException or OperationCanceledException or ObjectDisposedException;
 }

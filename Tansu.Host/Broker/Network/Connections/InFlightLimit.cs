@@ -1,3 +1,5 @@
+using Tansu.Adapters.Threads;
+
 namespace Tansu.Host.Network;
 
 /// <summary>
@@ -27,6 +29,7 @@ internal sealed class InFlightLimit(int maxRequests, long maxBytes)
                 return ValueTask.CompletedTask;
             }
 
+            Invariant.Require(_waiter is null, "only one request of a connection waits for room");
             _wantedBytes = bytes;
             waiter = _waiter = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         }
@@ -41,6 +44,7 @@ internal sealed class InFlightLimit(int maxRequests, long maxBytes)
         {
             _requests--;
             _bytes -= bytes;
+            Invariant.Require(_requests > 0 || (_requests, _bytes) is (0, 0), "requests leave once, with their bytes");
             if (_waiter is { } waiter && Fits(_wantedBytes))
             {
                 _waiter = null;

@@ -4,8 +4,13 @@ using Serilog.Events;
 
 namespace Tansu.Host.Network;
 
-/// <content>Connections of trusted proxies, which name their clients before anything else.</content>
-public sealed partial class KafkaListener
+/// <summary>Holds the connections of trusted proxies until they have named their clients.</summary>
+internal sealed class ProxyGate(
+    Action<Socket, IPEndPoint> admit,
+    NetworkOptions options,
+    NetworkResources resources,
+    RateLimitedLog complaints,
+    CancellationToken stopping)
 {
     /// <summary>The number of connections that wait for their header, and one for the loop that accepts.</summary>
     private int _openingCount = 1;
@@ -13,32 +18,33 @@ public sealed partial class KafkaListener
     /// <summary>Completes when the listener has stopped, and opens no more connections.</summary>
     private readonly TaskCompletionSource _allOpened = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
-    private bool IsProxy(IPAddress address) =>
-        _options.Proxies.Count > 0 && _options.Proxies.Any(range => range.Contains(address));
+    /// <summary>Whether connections from an address must begin with a header.</summary>
+    public bool IsProxy(IPAddress address) =>
+        options.Proxies.Count > 0 && options.Proxies.Any(range => range.Contains(address));
 
     /// <summary>Waits for the header, and then serves the client that it names. Never throws.</summary>
-    private async Task OpenProxiedAsync(Socket socket, IPEndPoint proxy, IRequestProcessor processor)
+    public async Task OpenAsync(Socket socket, IPEndPoint proxy)
     {
         Interlocked.Increment(ref _openingCount);
-        _resources.CountConnection(1);
+        resources.CountConnection(1);
         try
         {
-            using var late = new CancellationTokenSource(_options.HandshakeTimeout, _options.TimeProvider);
-            using var ended = CancellationTokenSource.CreateLinkedTokenSource(late.Token, _stopping.Token);
+            using var late = new CancellationTokenSource(options.HandshakeTimeout, options.TimeProvider);
+            using var ended = CancellationTokenSource.CreateLinkedTokenSource(late.Token, stopping);
             var client = await ProxyHeader.ReadAsync(socket, ended.Token).ConfigureAwait(false);
-            Admit(socket, client is null ? proxy : Unmapped(client), processor);
+            admit(socket, client ?? proxy);
         }
 #pragma warning disable CA1031 // The connection is the boundary, and ends after any exception.
         catch (Exception error)
 #pragma warning restore CA1031
         {
             // Say nothing of health checks, which connect and leave.
-            if (error is not (EndOfStreamException or SocketException) && !_stopping.IsCancellationRequested)
+            if (error is not (EndOfStreamException or SocketException) && !stopping.IsCancellationRequested)
             {
                 var reason = error is OperationCanceledException
-                    ? $"no PROXY header within {(long)_options.HandshakeTimeout.TotalMilliseconds} ms"
+                    ? $"no PROXY header within {(long)options.HandshakeTimeout.TotalMilliseconds} ms"
                     : error.Message;
-                _complaints.Write(
+                complaints.Write(
                     LogEventLevel.Warning,
                     "Closing the connection from {RemoteAddress}: {Reason:l}",
                     proxy.ToString(),
@@ -49,9 +55,16 @@ public sealed partial class KafkaListener
         }
         finally
         {
-            _resources.CountConnection(-1);
+            resources.CountConnection(-1);
             EndOpening();
         }
+    }
+
+    /// <summary>Waits until no connection waits for its header. To be called once, when no more are accepted.</summary>
+    public Task CloseAsync()
+    {
+        EndOpening();
+        return _allOpened.Task;
     }
 
     private void EndOpening()

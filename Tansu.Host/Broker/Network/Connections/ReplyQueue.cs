@@ -1,15 +1,53 @@
 using System.Diagnostics;
-using Serilog.Events;
+using System.Threading.Channels;
+using Tansu.Adapters.Threads;
 using Tansu.Codec;
 
 namespace Tansu.Host.Network;
 
-/// <content>The loop that sends the replies and then releases the memory of the requests.</content>
-internal sealed partial class Connection
+/// <summary>
+/// The unanswered requests of one connection. The loop that reads adds them. <see cref="SendAllAsync"/> sends their
+/// replies in the same order, and then releases their memory.
+/// </summary>
+internal sealed class ReplyQueue(Wire wire, NetworkOptions options, ConnectionLog log)
 {
+    private readonly InFlightLimit _inFlight = new(options.MaxInFlightRequests, options.MaxInFlightBytes);
+    private readonly AnswerOrder _answers = new();
     private readonly List<PendingRequest> _gathered = [];
 
-    private async Task WriteAsync()
+    // Continue synchronously: the thread that starts a request then also sends its reply, if that is ready.
+    private readonly Channel<PendingRequest> _pending = Channel.CreateUnbounded<PendingRequest>(
+        new UnboundedChannelOptions { SingleReader = true, SingleWriter = true, AllowSynchronousContinuations = true });
+
+    /// <summary>Whether the loop that reads has seen a failed request and ends by itself.</summary>
+    private volatile bool _isReadingOver;
+
+    /// <summary>Whether no request is being read, handled or answered.</summary>
+    public bool IsEmpty => _inFlight.Requests == 0;
+
+    /// <summary>Waits until there is room for a request of this length, and takes it.</summary>
+    public ValueTask ReserveAsync(int bytes) => _inFlight.EnterAsync(bytes, wire.Closed);
+
+    /// <summary>Waits until every request in the queue has its reply.</summary>
+    public ValueTask UntilAllAnsweredAsync() => _answers.UntilAllAnsweredAsync(wire.Closed);
+
+    /// <summary>Adds a started request, for which room was reserved.</summary>
+    /// <returns>False if the request has failed already. The caller then reads no more.</returns>
+    public bool Add(FrameBuffer frame, ValueTask<Reply?> reply)
+    {
+        Invariant.Require(!_isReadingOver, "no request follows a failed one");
+        var isRefused = _isReadingOver = reply.IsFaulted;
+        _answers.Start();
+        var isAdded = _pending.Writer.TryWrite(new PendingRequest(frame, reply));
+        Invariant.Require(isAdded, "no request is added to a complete queue");
+        return !isRefused;
+    }
+
+    /// <summary>Notes that no more requests come.</summary>
+    public void Complete() => _pending.Writer.Complete();
+
+    /// <summary>Sends replies until the queue is complete and empty.</summary>
+    public async Task SendAllAsync()
     {
         var requests = _pending.Reader;
         var isBroken = false;
@@ -21,7 +59,7 @@ internal sealed partial class Connection
                 isBroken |= !await GatherAsync(request, isBroken).ConfigureAwait(false);
 
                 // Send ready replies together: one commit answers several requests, the first of them last.
-                while (!isBroken && _sender.GatheredBytes < ReplySender.GatherBytes
+                while (!isBroken && wire.Sender.GatheredBytes < ReplySender.GatherBytes
                     && requests.TryPeek(out var next) && next.IsCompleted && requests.TryRead(out next))
                 {
                     isBroken = !await GatherAsync(next, isBroken).ConfigureAwait(false);
@@ -30,12 +68,14 @@ internal sealed partial class Connection
                 isBroken |= !await FlushAsync().ConfigureAwait(false);
                 // With TLS let the loop that reads end the connection in order. Otherwise librdkafka shows an error of
                 // OpenSSL instead of its own explanation.
-                if (isBroken && (_tls is null || !_isReadingOver))
+                if (isBroken && (wire.Tls is null || !_isReadingOver))
                 {
-                    Abort();
+                    wire.Abort();
                 }
             }
         }
+
+        Invariant.Require(_gathered.Count == 0, "the queue of a connection ends with all its requests released");
     }
 
     /// <summary>Waits for one reply and adds it to those to be sent. False if the connection must end.</summary>
@@ -47,7 +87,7 @@ internal sealed partial class Connection
             var reply = await request.TakeReplyAsync().ConfigureAwait(false);
             if (reply is not null && !isBroken)
             {
-                _sender.Gather(reply);
+                wire.Sender.Gather(reply);
             }
 
             // Count no reply that ends the connection, and none for a failed request: later requests of the client must
@@ -62,17 +102,17 @@ internal sealed partial class Connection
         }
         catch (KafkaFormatException malformed)
         {
-            Complain(malformed);
+            log.Malformed(malformed);
         }
-        catch (OperationCanceledException) when (_closed.IsCancellationRequested)
+        catch (OperationCanceledException) when (wire.Closed.IsCancellationRequested)
         {
         }
 #pragma warning disable CA1031 // The connection is the boundary: a bug in one request must not end the others.
         catch (Exception error)
 #pragma warning restore CA1031
         {
-            IsEndedByRequest = true;
-            _complaints.WriteError(error, "Closing the connection from {RemoteAddress}: a request failed", _info.RemoteAddress);
+            log.IsEndedByRequest = true;
+            log.Error(error, "Closing the connection from {RemoteAddress}: a request failed");
         }
 
         return false;
@@ -84,7 +124,7 @@ internal sealed partial class Connection
         try
         {
             var begunAt = Stopwatch.GetTimestamp();
-            await _sender.SendAsync().ConfigureAwait(false);
+            await wire.Sender.SendAsync().ConfigureAwait(false);
             var sentAt = Stopwatch.GetTimestamp();
             foreach (var request in _gathered)
             {
@@ -93,7 +133,7 @@ internal sealed partial class Connection
 
             return true;
         }
-        catch (Exception error) when (IsEndOfConnection(error))
+        catch (Exception error) when (Wire.IsEnd(error))
         {
             return false;
         }
@@ -101,12 +141,12 @@ internal sealed partial class Connection
         catch (Exception error)
 #pragma warning restore CA1031
         {
-            _complaints.WriteError(error, "Closing the connection from {RemoteAddress}: a reply cannot be sent", _info.RemoteAddress);
+            log.Error(error, "Closing the connection from {RemoteAddress}: a reply cannot be sent");
             return false;
         }
         finally
         {
-            Touch();
+            wire.Touch();
             foreach (var request in _gathered)
             {
                 request.Dispose();

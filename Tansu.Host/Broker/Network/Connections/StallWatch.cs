@@ -34,7 +34,9 @@ internal sealed class StallWatch(IEnumerable<Connection> connections, RequestBud
     {
         var isOfReplies = budget == replies;
         var stalled = connections
-            .Select(connection => (Connection: connection, Bytes: isOfReplies ? connection.StalledReplyBytes() : connection.StalledRequestBytes(budget)))
+            .Select(connection => (
+                Connection: connection,
+                Bytes: isOfReplies ? connection.Wire.StalledReplyBytes() : connection.Wire.StalledRequestBytes(budget)))
             .Where(static one => one.Bytes > 0)
             .ToList();
         if (stalled.Sum(static one => one.Bytes) >= budget.HeldBytes * BlamedShare)

@@ -1,0 +1,40 @@
+using Serilog;
+using Serilog.Events;
+using Tansu.Codec;
+
+namespace Tansu.Host.Network;
+
+/// <summary>Tells the log what becomes of one connection, and remembers why it has ended for the metrics.</summary>
+/// <remarks>Each template begins with <c>{RemoteAddress}</c>.</remarks>
+internal sealed class ConnectionLog(string remoteAddress, ILogger log, RateLimitedLog complaints)
+{
+    /// <summary>Whether a malformed or failed request has ended the connection.</summary>
+    public bool IsEndedByRequest { get; set; }
+
+    /// <summary>Whether a malformed request has ended the connection.</summary>
+    public bool IsMalformed { get; private set; }
+
+    /// <summary>Whether the connection was closed because the client was too slow to take its replies.</summary>
+    public bool IsTooSlow { get; set; }
+
+    /// <summary>Writes a line at the level Debug.</summary>
+    public void Debug(string template) => log.Debug(template, remoteAddress);
+
+    /// <summary>Writes a warning with one more value.</summary>
+    public void Warn<T>(string template, T value) =>
+        complaints.Write(LogEventLevel.Warning, template, remoteAddress, value);
+
+    /// <summary>Writes an error.</summary>
+    public void Error(Exception error, string template) => complaints.WriteError(error, template, remoteAddress);
+
+    /// <summary>Warns that the broker closes the connection, for a reason with one value.</summary>
+    public void Closing<T>(string reason, T value) =>
+        Warn("Closing the connection from {RemoteAddress}: " + reason, value);
+
+    /// <summary>Warns that a malformed request ends the connection.</summary>
+    public void Malformed(KafkaFormatException malformed)
+    {
+        IsEndedByRequest = IsMalformed = true;
+        Closing("{Reason}", malformed.Message);
+    }
+}
