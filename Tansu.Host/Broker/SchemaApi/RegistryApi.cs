@@ -1,8 +1,6 @@
 using System.Text.Json;
-using Microsoft.FSharp.Core;
 using Serilog.Events;
 using Tansu.Adapters.Stores;
-using Tansu.Domain;
 using Tansu.Domain.Schemas;
 using Tansu.Engine.Schemas;
 using Tansu.Host.Core;
@@ -13,30 +11,10 @@ using Tansu.Schemas;
 namespace Tansu.Host.SchemaApi;
 
 /// <summary>Answers one request of Confluent's REST API. docs/schemas.md lists the routes.</summary>
-internal sealed partial class RegistryApi
+internal static class RegistryApi
 {
     private const int StoreFailed = 50001;
     private const int TimedOut = 50002;
-
-    private readonly BrokerCore _broker;
-    private readonly SchemaRegistry _schemas;
-    private readonly RegistryCall _call;
-    private readonly SubjectAccess _access;
-
-    /// <summary>The scope of the context that the path begins with; empty without one.</summary>
-    private readonly string _context = "";
-    private readonly string[] _path;
-
-    private RegistryApi(BrokerCore broker, RegistryCall call)
-    {
-        (_broker, _schemas, _call) = (broker, broker.Cluster.Schemas, call);
-        _access = new SubjectAccess(broker.Authorizer, call.Sender);
-        _path = Array.ConvertAll(call.Path.Split('/', StringSplitOptions.RemoveEmptyEntries), Uri.UnescapeDataString);
-        if (_path is ["contexts", var context, _, ..])
-        {
-            (_context, _path) = (ScopeOfContext(context), _path[2..]);
-        }
-    }
 
     /// <summary>The routes, each of which may also follow <c>/contexts/*</c>.</summary>
     public static HttpRoutes Routes { get; } = new(
@@ -58,8 +36,8 @@ internal sealed partial class RegistryApi
         {
             // Another broker may have changed the ACLs.
             await broker.Cluster.CatalogNotOlderThanAsync(broker.Cluster.MaxCatalogAge);
-            var api = new RegistryApi(broker, call);
-            return Routes.Has(call.Method, api._path) ? await api.RouteAsync() : NotFound;
+            var asked = new RegistryRequest(broker, call);
+            return Routes.Has(call.Method, asked.Path) ? await RouteAsync(asked, broker.Cluster.ClusterId) : NotFound;
         }
         catch (RegistryException refused)
         {
@@ -91,135 +69,58 @@ internal sealed partial class RegistryApi
         }
     }
 
-    private static string ScopeOfContext(string name) => SubjectName.qualify("", $":.{name.Trim(':').TrimStart('.')}:");
-
-    private static RegistryException SubjectNotFound(string subject) => new(Registry.subjectNotFound(subject));
-
-    private async Task<RegistryAnswer> RouteAsync() => (_call.Method is "HEAD" ? "GET" : _call.Method, _path) switch
+    private static async Task<RegistryAnswer> RouteAsync(RegistryRequest asked, string clusterId)
     {
-        ("GET" or "POST", []) => RegistryAnswer.Object(static _ => { }),
-        ("GET", ["v1", "metadata", "id"]) => ClusterId(),
-        ("GET", ["schemas", "types"]) => RegistryAnswer.List(RegistryJson.Formats),
-        ("GET", ["schemas"]) => await ListSchemasAsync(),
-        ("GET", ["schemas", "ids", var id]) => await GetByIdAsync(id, isBare: false),
-        ("GET", ["schemas", "ids", var id, "schema"]) => await GetByIdAsync(id, isBare: true),
-        ("GET", ["schemas", "ids", var id, ("subjects" or "versions") and var list]) => await ListUsesAsync(id, list is "versions"),
-        ("GET", ["schemas", "guids", var guid]) => await GetByGuidAsync(guid),
-        ("GET", ["schemas", "guids", var guid, "ids"]) => await ListIdsAsync(guid),
-        ("GET", ["subjects"]) => await ListSubjectsAsync(),
-        ("GET", ["subjects", var name, "versions"]) => await ListVersionsAsync(name),
-        ("GET", ["subjects", var name, "versions", var version]) => await GetVersionAsync(name, version, isBare: false),
-        ("GET", ["subjects", var name, "versions", var version, "schema"]) => await GetVersionAsync(name, version, isBare: true),
-        ("GET", ["subjects", var name, "versions", var version, "referencedby"]) => await ListReferringAsync(name, version),
-        ("GET", ["subjects", var name, "metadata"]) => await FindByMetadataAsync(name),
-        ("POST", ["subjects", var name]) => await LookUpAsync(name),
-        ("POST", ["subjects", var name, "versions"]) => await RegisterAsync(name),
-        ("DELETE", ["subjects", var name]) => await DeleteAsync(name, version: null),
-        ("DELETE", ["subjects", var name, "versions", var version]) => await DeleteAsync(name, version),
-        ("POST", ["compatibility", "subjects", var name, "versions"]) => await CheckAsync(name, version: null),
-        ("POST", ["compatibility", "subjects", var name, "versions", var version]) => await CheckAsync(name, version),
-        ("GET" or "PUT" or "DELETE", ["config"] or ["config", _]) => await ConfigAsync(),
-        ("GET" or "PUT" or "DELETE", ["mode"] or ["mode", _]) => await ModeAsync(),
-        ("GET", ["contexts"]) => await ListContextsAsync(),
-        ("DELETE", ["contexts", var name]) => await DeleteContextAsync(ScopeOfContext(name)),
-        _ => NotFound,
-    };
+        var (schemas, subjects, settings) =
+            (new SchemaRoutes(asked), new SubjectRoutes(asked), new SettingRoutes(asked));
+        return (asked.Call.Method is "HEAD" ? "GET" : asked.Call.Method, asked.Path) switch
+        {
+            ("GET" or "POST", []) => RegistryAnswer.Object(static _ => { }),
+            ("GET", ["v1", "metadata", "id"]) => ClusterId(clusterId),
+            ("GET", ["schemas", "types"]) => RegistryAnswer.List(RegistryJson.Formats),
+            ("GET", ["schemas"]) => await schemas.ListSchemasAsync(),
+            ("GET", ["schemas", "ids", var id]) => await schemas.GetByIdAsync(id, isBare: false),
+            ("GET", ["schemas", "ids", var id, "schema"]) => await schemas.GetByIdAsync(id, isBare: true),
+            ("GET", ["schemas", "ids", var id, ("subjects" or "versions") and var list]) =>
+                await schemas.ListUsesAsync(id, list is "versions"),
+            ("GET", ["schemas", "guids", var guid]) => await schemas.GetByGuidAsync(guid),
+            ("GET", ["schemas", "guids", var guid, "ids"]) => await schemas.ListIdsAsync(guid),
+            ("GET", ["subjects"]) => await subjects.ListSubjectsAsync(),
+            ("GET", ["subjects", var name, "versions"]) => await subjects.ListVersionsAsync(name),
+            ("GET", ["subjects", var name, "versions", var version]) =>
+                await subjects.GetVersionAsync(name, version, isBare: false),
+            ("GET", ["subjects", var name, "versions", var version, "schema"]) =>
+                await subjects.GetVersionAsync(name, version, isBare: true),
+            ("GET", ["subjects", var name, "versions", var version, "referencedby"]) =>
+                await subjects.ListReferringAsync(name, version),
+            ("GET", ["subjects", var name, "metadata"]) => await subjects.FindByMetadataAsync(name),
+            ("POST", ["subjects", var name]) => await subjects.LookUpAsync(name),
+            ("POST", ["subjects", var name, "versions"]) => await subjects.RegisterAsync(name),
+            ("DELETE", ["subjects", var name]) => await subjects.DeleteAsync(name, version: null),
+            ("DELETE", ["subjects", var name, "versions", var version]) => await subjects.DeleteAsync(name, version),
+            ("POST", ["compatibility", "subjects", var name, "versions"]) =>
+                await subjects.CheckAsync(name, version: null),
+            ("POST", ["compatibility", "subjects", var name, "versions", var version]) =>
+                await subjects.CheckAsync(name, version),
+            ("GET" or "PUT" or "DELETE", ["config"] or ["config", _]) => await settings.ConfigAsync(),
+            ("GET" or "PUT" or "DELETE", ["mode"] or ["mode", _]) => await settings.ModeAsync(),
+            ("GET", ["contexts"]) => await settings.ListContextsAsync(),
+            ("DELETE", ["contexts", var name]) =>
+                await settings.DeleteContextAsync(RegistryRequest.ScopeOfContext(name)),
+            _ => NotFound,
+        };
+    }
 
-    private Task<RegistryReply> SubmitAsync(RegistryCommand command) => _schemas.SubmitAsync(command, AuditAsync);
-
-    private Task AuditAsync(AuditedChange[] changes) =>
-        _broker.RecordAsync(new Actor(_call.Sender.Principal, _call.Sender.Address.ToString()), changes);
-
-    private RegistryAnswer ClusterId() => RegistryAnswer.Object(json =>
+    private static RegistryAnswer ClusterId(string id) => RegistryAnswer.Object(json =>
     {
         json.WriteStartObject("scope");
         json.WriteStartArray("path");
         json.WriteEndArray();
         json.WriteStartObject("clusters");
-        json.WriteString("kafka-cluster", _broker.Cluster.ClusterId);
+        json.WriteString("kafka-cluster", id);
         json.WriteString("schema-registry-cluster", "schema-registry");
         json.WriteEndObject();
         json.WriteEndObject();
         json.WriteString("id", "");
     });
-
-    /// <summary>The scope of a request for settings. Only a subject's settings need an ACL to be read.</summary>
-    private string ScopeOfSettings()
-    {
-        var scope = SubjectName.qualify(_context, _path.ElementAtOrDefault(1) ?? "");
-        return _call.Method is "PUT" or "DELETE" ? _access.Require(Operation.AlterConfigs, scope)
-            : SubjectName.isSubject(scope) ? _access.Require(Operation.Describe, scope)
-            : scope;
-    }
-
-    private async Task<RegistryAnswer> ConfigAsync()
-    {
-        var scope = ScopeOfSettings();
-        if (_call.Method is "PUT")
-        {
-            var values = RegistryJson.ReadConfig(_call);
-            await SubmitAsync(RegistryCommand.NewUpdateConfig(scope, values));
-            return RegistryJson.Of(values, "compatibility");
-        }
-
-        var state = await _schemas.ReadAsync();
-        var (config, own) = (Registry.config(scope, state), Registry.ownConfig(scope, state));
-        if (scope is not "" && own.IsEmpty && !_call.Is("defaultToGlobal"))
-        {
-            throw _call.Method is "DELETE" ? SubjectNotFound(scope) : new RegistryException(
-                RegistryError.ConfigNotFound, $"Subject '{scope}' does not have subject-level compatibility configured");
-        }
-
-        if (_call.Method is "DELETE" && !own.IsEmpty)
-        {
-            await SubmitAsync(RegistryCommand.NewResetConfig(scope));
-        }
-
-        var shown = _call.Is("defaultToGlobal") ? config : own.Add("compatibilityLevel", config["compatibilityLevel"]);
-        return RegistryJson.Of(shown, "compatibilityLevel");
-    }
-
-    private async Task<RegistryAnswer> ModeAsync()
-    {
-        var scope = ScopeOfSettings();
-        if (_call.Method is "PUT")
-        {
-            var mode = RegistryJson.ReadMode(_call);
-            await SubmitAsync(
-                RegistryCommand.NewSetMode(scope, FSharpValueOption<RegistryMode>.NewValueSome(mode), _call.Is("force")));
-            return RegistryJson.Of(mode);
-        }
-
-        var state = await _schemas.ReadAsync();
-        var hasOwn = state.Modes.ContainsKey(scope);
-        if (scope is not "" && !hasOwn && !_call.Is("defaultToGlobal"))
-        {
-            throw _call.Method is "DELETE" ? SubjectNotFound(scope) : new RegistryException(
-                RegistryError.ModeNotFound, $"Subject '{scope}' does not have subject-level mode configured");
-        }
-
-        if (_call.Method is "DELETE" && hasOwn)
-        {
-            await SubmitAsync(RegistryCommand.NewSetMode(scope, FSharpValueOption<RegistryMode>.ValueNone, false));
-        }
-
-        return RegistryJson.Of(Registry.mode(scope, state));
-    }
-
-    private async Task<RegistryAnswer> ListContextsAsync()
-    {
-        var named = (await _schemas.ReadAsync()).Subjects.Keys
-            .Where(subject => SubjectName.contextOf(subject) is not "" && _access.MayRead(subject))
-            .Select(static subject => SubjectName.contextOf(subject).Trim(':'));
-        return RegistryAnswer.List(_call.Page(named.Prepend(".").Distinct()));
-    }
-
-    /// <summary>A context is listed while it has subjects, so there is nothing to delete. Its ids stay used.</summary>
-    private async Task<RegistryAnswer> DeleteContextAsync(string scope)
-    {
-        _access.Require(Operation.AlterConfigs, scope);
-        return Registry.context(scope, await _schemas.ReadAsync()).Guids.IsEmpty
-            ? new RegistryAnswer(204, [])
-            : throw new RegistryException(RegistryError.ContextNotEmpty, "The context is not empty: delete its subjects permanently.");
-    }
 }

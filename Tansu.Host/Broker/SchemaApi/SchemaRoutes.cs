@@ -10,17 +10,14 @@ namespace Tansu.Host.SchemaApi;
 
 using Use = (string Subject, SubjectVersion Version);
 
-/// <content>The routes below <c>/schemas</c>. A client may read a schema if it may read one of its subjects.</content>
-internal sealed partial class RegistryApi
+/// <summary>The routes below <c>/schemas</c>. A client may read a schema if it may read one of its subjects.</summary>
+internal sealed class SchemaRoutes(RegistryRequest asked)
 {
     private const int UsualListLength = 1000;
     private const int MaxListBytes = 8 * 1024 * 1024;
 
-    private static RegistryException SchemaNotFound(string name) =>
-        new(RegistryError.SchemaNotFound, name is "" ? "Schema not found" : $"Schema {name} not found");
-
     /// <summary>The subject or the context within which the request names a schema.</summary>
-    private string AskedScope => SubjectName.qualify(_context, _call.Value("subject") ?? "");
+    private string AskedScope => SubjectName.qualify(asked.Context, asked.Call.Value("subject") ?? "");
 
     private IEnumerable<Use> UsesOfGuid(RegistryState state, string guid) =>
         Guid.TryParse(guid, out var parsed) ? SchemaSearch.uses(0, parsed, AskedScope, state) : [];
@@ -41,7 +38,7 @@ internal sealed partial class RegistryApi
     /// </summary>
     private SchemaContent WithContexts(SchemaContent content, string subject) =>
         SubjectName.contextOf(subject) == SubjectName.contextOf(AskedScope)
-            && _call.Value("referenceFormat") is not "qualified"
+            && asked.Call.Value("referenceFormat") is not "qualified"
             ? content
             : new(
                 content.Format,
@@ -59,25 +56,25 @@ internal sealed partial class RegistryApi
     private async Task<(RegistryState State, IEnumerable<Use> Uses)> FindAsync(
         string name, Func<RegistryState, string, IEnumerable<Use>> find, RegistryState? state = null)
     {
-        IEnumerable<Use> Allowed(RegistryState known) => find(known, name).Where(use => _access.MayRead(use.Subject));
-        state = state is not null && Allowed(state).Any() ? state : await _schemas.ReadAsync();
+        IEnumerable<Use> Allowed(RegistryState known) => find(known, name).Where(use => asked.Access.MayRead(use.Subject));
+        state = state is not null && Allowed(state).Any() ? state : await asked.Schemas.ReadAsync();
         return Allowed(state).Any() ? (state, Allowed(state))
-            : throw (find(state, name).Any() ? _access.Refusal(Operation.Describe, "a topic with this schema") : SchemaNotFound(name));
+            : throw (find(state, name).Any() ? asked.Access.Refusal(Operation.Describe, "a topic with this schema") : RegistryRequest.SchemaNotFound(name));
     }
 
-    private async Task<RegistryAnswer> GetByIdAsync(string id, bool isBare)
+    public async Task<RegistryAnswer> GetByIdAsync(string id, bool isBare)
     {
-        var (number, recent) = (RegistryCall.Number(id) ?? 0, await _schemas.RecentAsync());
+        var (number, recent) = (RegistryCall.Number(id) ?? 0, await asked.Schemas.RecentAsync());
         var (state, uses) = await FindAsync(
             id, UsesOfId, SchemaSearch.isSettled(number, AskedScope, recent) ? recent : null);
         var (subject, version) = uses.First();
-        if (SchemaSearch.owner(number, null, AskedScope, state) is not "" and var owner && _access.MayRead(owner))
+        if (SchemaSearch.owner(number, null, AskedScope, state) is not "" and var owner && asked.Access.MayRead(owner))
         {
             (subject, version) =
                 (owner, Registry.versions(owner, true, state).Last(one => one.SchemaGuid == version.SchemaGuid));
         }
 
-        var (content, text) = await TextAsync(state, subject, version);
+        var (content, text) = await asked.TextAsync(state, subject, version);
         return isBare ? new RegistryAnswer(200, Encoding.UTF8.GetBytes(text)) : RegistryAnswer.Object(json =>
         {
             if (AskedScope is not "")
@@ -87,28 +84,28 @@ internal sealed partial class RegistryApi
             }
 
             json.WriteSchema(version.SchemaGuid, WithContexts(content, subject), text);
-            if (_call.Is("fetchMaxId"))
+            if (asked.Call.Is("fetchMaxId"))
             {
                 json.WriteNumber("maxId", Registry.context(SubjectName.contextOf(subject), state).LastId);
             }
         });
     }
 
-    private async Task<RegistryAnswer> GetByGuidAsync(string guid)
+    public async Task<RegistryAnswer> GetByGuidAsync(string guid)
     {
-        var (state, uses) = await FindAsync(guid, UsesOfGuid, await _schemas.RecentAsync());
+        var (state, uses) = await FindAsync(guid, UsesOfGuid, await asked.Schemas.RecentAsync());
         var (subject, version) = uses.First();
-        var (content, text) = await TextAsync(state, subject, version);
+        var (content, text) = await asked.TextAsync(state, subject, version);
         return RegistryAnswer.Object(
             json => json.WriteSchema(version.SchemaGuid, WithContexts(content, subject), text));
     }
 
-    private async Task<RegistryAnswer> ListUsesAsync(string id, bool withVersions)
+    public async Task<RegistryAnswer> ListUsesAsync(string id, bool withVersions)
     {
-        var uses = (await FindAsync(id, UsesOfId)).Uses.Where(use => IsListed(use.Version.IsDeleted));
+        var uses = (await FindAsync(id, UsesOfId)).Uses.Where(use => asked.IsListed(use.Version.IsDeleted));
         return !withVersions
-            ? RegistryAnswer.List(_call.Page(uses.Select(static use => use.Subject).Distinct()))
-            : RegistryAnswer.List(_call.Page(uses), static (json, use) =>
+            ? RegistryAnswer.List(asked.Call.Page(uses.Select(static use => use.Subject).Distinct()))
+            : RegistryAnswer.List(asked.Call.Page(uses), static (json, use) =>
             {
                 json.WriteStartObject();
                 json.WriteString("subject", use.Subject);
@@ -117,7 +114,7 @@ internal sealed partial class RegistryApi
             });
     }
 
-    private async Task<RegistryAnswer> ListIdsAsync(string guid)
+    public async Task<RegistryAnswer> ListIdsAsync(string guid)
     {
         var ids = (await FindAsync(guid, UsesOfGuid)).Uses.Select(static use => (Context: SubjectName.contextOf(use.Subject), use.Version.Id));
         return RegistryAnswer.List(ids.Distinct(), static (json, one) =>
@@ -129,20 +126,20 @@ internal sealed partial class RegistryApi
         });
     }
 
-    private async Task<RegistryAnswer> ListSchemasAsync()
+    public async Task<RegistryAnswer> ListSchemasAsync()
     {
-        var state = await _schemas.ReadAsync();
-        var (withDeleted, count) = (_call.Is("deleted"), _call.Is("latestOnly") ? 1 : int.MaxValue);
-        var uses = Subjects(state, usualPrefix: "").SelectMany(pair =>
+        var state = await asked.Schemas.ReadAsync();
+        var (withDeleted, count) = (asked.Call.Is("deleted"), asked.Call.Is("latestOnly") ? 1 : int.MaxValue);
+        var uses = asked.Subjects(state, usualPrefix: "").SelectMany(pair =>
             Registry.versions(pair.Key, withDeleted, state).TakeLast(count).Select(version => (pair.Key, version)));
         var bytes = new WorkBuffer();
         await using var json = new Utf8JsonWriter(bytes, JsonOutput.Relaxed);
         json.WriteStartArray();
 
         // Read some texts at once, since each may cost a round trip to the store.
-        foreach (var some in _call.Page(uses, UsualListLength).Chunk(4))
+        foreach (var some in asked.Call.Page(uses, UsualListLength).Chunk(4))
         {
-            var contents = await Task.WhenAll(some.Select(use => _schemas.ContentAsync(state, use.version.SchemaGuid).AsTask()));
+            var contents = await Task.WhenAll(some.Select(use => asked.Schemas.ContentAsync(state, use.version.SchemaGuid).AsTask()));
             foreach (var ((subject, version), content) in some.Zip(contents))
             {
                 json.WriteStartObject();

@@ -1,0 +1,177 @@
+using System.Text;
+using Tansu.Domain;
+using Tansu.Domain.Schemas;
+using Tansu.Engine.Schemas;
+using Tansu.Schemas;
+
+namespace Tansu.Host.SchemaApi;
+
+/// <summary>The routes below <c>/subjects</c> and <c>/compatibility</c>.</summary>
+internal sealed class SubjectRoutes(RegistryRequest asked)
+{
+    private static SubjectVersion VersionOf(RegistryState state, string subject, string version, bool withDeleted)
+    {
+        var found = Registry.version(subject, RegistryCall.Version(version), withDeleted, state);
+        return found.IsOk ? found.ResultValue : throw new RegistryException(found.ErrorValue);
+    }
+
+    /// <summary>Finds the subject that a name or its alias stands for, and requires an ACL for it.</summary>
+    private string SubjectOf(RegistryState state, string name, Operation operation)
+    {
+        var subject = SubjectName.qualify(asked.Context, name);
+        var meant = SchemaSearch.resolve(subject, state);
+        if (meant != subject)
+        {
+            asked.Access.Require(Operation.Describe, subject);
+        }
+
+        return asked.Access.Require(operation, meant);
+    }
+
+    /// <summary>The subjects in other contexts that answer in a subject's place, if the client may read them.</summary>
+    /// <remarks>The mirror of 0.2.0 would take a namesake that it is importing for the subject itself.</remarks>
+    private IEnumerable<string> Namesakes(RegistryState state, string subject) => SchemaSearch.namesakes(subject, state)
+        .Where(other => asked.Access.MayRead(other) && state.Modes.GetValueOrDefault(other) != RegistryMode.Import);
+
+    private async Task<(RegistryState State, string Subject)> ReadAsync(string name, Operation operation)
+    {
+        var state = await asked.Schemas.ReadAsync();
+        return (state, SubjectOf(state, name, operation));
+    }
+
+    /// <summary>Reads a schema. The client must be allowed to read the schemas that it refers to.</summary>
+    private SchemaRequest ReadSchema(string subject)
+    {
+        var request = RegistryJson.ReadSchema(asked.Call);
+        Array.ForEach(request.References, reference => asked.Access.Require(Operation.Describe, SubjectName.ofReference(subject, reference)));
+        return request;
+    }
+
+    public async Task<RegistryAnswer> ListSubjectsAsync() => RegistryAnswer.List(asked.Call.Page(
+        asked.Subjects(await asked.Schemas.ReadAsync(), usualPrefix: ":*:")
+            .Where(pair => asked.IsListed(pair.Value.Versions.All(static version => version.IsDeleted)))
+            .Select(static pair => pair.Key)));
+
+    public async Task<RegistryAnswer> ListVersionsAsync(string name)
+    {
+        var (state, subject) = await ReadAsync(name, Operation.Describe);
+        var versions = Registry.versions(subject, asked.Call.Is("deleted") || asked.Call.Is("deletedOnly"), state);
+        return versions.Length == 0
+            ? throw RegistryRequest.SubjectNotFound(subject)
+            : RegistryAnswer.List(asked.Call.Page(versions.Where(one => asked.IsListed(one.IsDeleted)).Select(static one => one.Number)));
+    }
+
+    public async Task<RegistryAnswer> GetVersionAsync(string name, string version, bool isBare)
+    {
+        var (state, subject) = await ReadAsync(name, Operation.Describe);
+        bool HasVersion(string one) =>
+            Registry.version(one, RegistryCall.Version(version), asked.Call.Is("deleted"), state).IsOk;
+        subject = HasVersion(subject) ? subject : Namesakes(state, subject).FirstOrDefault(HasVersion) ?? subject;
+        var found = VersionOf(state, subject, version, asked.Call.Is("deleted"));
+        return isBare
+            ? new RegistryAnswer(200, Encoding.UTF8.GetBytes((await asked.TextAsync(state, subject, found)).Text))
+            : await AnswerAsync(state, subject, found);
+    }
+
+    public async Task<RegistryAnswer> ListReferringAsync(string name, string version)
+    {
+        var (state, subject) = await ReadAsync(name, Operation.Describe);
+        var referring = Registry.referring(subject, [VersionOf(state, subject, version, withDeleted: true).Number], state);
+        return RegistryAnswer.List(asked.Call.Page(
+            referring.Where(static use => !use.Item2.IsDeleted).Select(static use => use.Item2.Id).Distinct().Order()));
+    }
+
+    public async Task<RegistryAnswer> FindByMetadataAsync(string name)
+    {
+        var (state, subject) = await ReadAsync(name, Operation.Describe);
+        var versions = Registry.versions(subject, asked.Call.Is("deleted"), state);
+        foreach (var version in Enumerable.Reverse(versions))
+        {
+            var metadata = (await asked.Schemas.ContentAsync(state, version.SchemaGuid)).Metadata;
+            if (asked.Call.Values("key").Zip(asked.Call.Values("value")).All(pair => DataContract.PropertyOf(metadata, pair.First) == pair.Second))
+            {
+                return await AnswerAsync(state, subject, version);
+            }
+        }
+
+        throw versions.Length == 0 ? RegistryRequest.SubjectNotFound(subject) : RegistryRequest.SchemaNotFound("");
+    }
+
+    public async Task<RegistryAnswer> LookUpAsync(string name)
+    {
+        var (state, subject) = await ReadAsync(name, Operation.Describe);
+        var (request, withDeleted) = (ReadSchema(subject), asked.Call.Is("deleted"));
+        bool Exists(string one) => Registry.version(one, Registry.Latest, withDeleted, state).IsOk;
+        bool MayRefer(string one) =>
+            Array.TrueForAll(request.References, used => asked.Access.MayRead(SubjectName.ofReference(one, used)));
+        foreach (var one in Namesakes(state, subject).Where(MayRefer).Prepend(subject).Where(Exists))
+        {
+            try
+            {
+                if (await asked.Schemas.Registrar.LookUpAsync(state, one, request, withDeleted) is { } found)
+                {
+                    return await AnswerAsync(state, one, found);
+                }
+            }
+            catch (SchemaException) when (one != subject)
+            {
+                // The other context lacks a reference of the schema.
+            }
+        }
+
+        throw Exists(subject) ? RegistryRequest.SchemaNotFound("") : RegistryRequest.SubjectNotFound(subject);
+    }
+
+    public async Task<RegistryAnswer> RegisterAsync(string name)
+    {
+        var subject = (await ReadAsync(name, Operation.Write)).Subject;
+        var request = ReadSchema(subject);
+        if (request.Id is not null)
+        {
+            // The client chooses among the ids that all subjects of the context share.
+            asked.Access.Require(Operation.AlterConfigs, SubjectName.contextOf(subject));
+        }
+
+        var (version, state) = await asked.Schemas.Registrar.RegisterAsync(subject, request, asked.AuditAsync);
+        return await AnswerAsync(state, subject, version);
+    }
+
+    public async Task<RegistryAnswer> DeleteAsync(string name, string? version)
+    {
+        var (state, subject) = await ReadAsync(name, Operation.Delete);
+        var command = version is null
+            ? RegistryCommand.NewDeleteSubject(subject, asked.Call.Is("permanent"))
+            : RegistryCommand.NewDeleteVersion(subject, RegistryCall.Version(version), asked.Call.Is("permanent"));
+        var deleted = state.Subjects.ContainsKey(subject)
+            ? ((RegistryReply.RegistryChanged)await asked.SubmitAsync(command)).deleted
+            : throw RegistryRequest.SubjectNotFound(subject);
+        return version is null ? RegistryAnswer.List(deleted) : RegistryAnswer.Of(json => json.WriteNumberValue(deleted[0]));
+    }
+
+    /// <summary>Any valid schema is compatible with the latest version of a subject that has none.</summary>
+    public async Task<RegistryAnswer> CheckAsync(string name, string? version)
+    {
+        var (state, subject) = await ReadAsync(name, Operation.Describe);
+        var isNew = Registry.version(subject, Registry.Latest, false, state).IsError;
+        var only = version is null || (isNew && RegistryCall.Version(version) == Registry.Latest)
+            ? null
+            : VersionOf(state, subject, version, withDeleted: false);
+        var problems = await asked.Schemas.Registrar.CheckAsync(state, subject, ReadSchema(subject), only);
+        return RegistryAnswer.Object(json =>
+        {
+            json.WriteBoolean("is_compatible", problems.Count == 0);
+            if (asked.Call.Is("verbose"))
+            {
+                json.WriteStartArray("messages");
+                problems.ForEach(json.WriteStringValue);
+                json.WriteEndArray();
+            }
+        });
+    }
+
+    private async Task<RegistryAnswer> AnswerAsync(RegistryState state, string subject, SubjectVersion version)
+    {
+        var (content, text) = await asked.TextAsync(state, subject, version);
+        return RegistryAnswer.Object(json => json.WriteVersion(subject, version, content, text));
+    }
+}
