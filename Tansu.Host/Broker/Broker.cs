@@ -159,7 +159,8 @@ internal sealed class Broker(BrokerCore core, IStore stores, Task completion) : 
             var cluster = await opening;
             await await Task.WhenAny(meeting, Task.Delay(RegionPatience, options.TimeProvider, cancellationToken));
             var end = cluster.Completion;
-            return (cluster, Task.WhenAny(RefusalOfAsync(meeting, end), (store as FileStore)?.Lost ?? end, end).Unwrap());
+            var lost = (store as FileStore)?.Lost ?? end;
+            return (cluster, Task.WhenAny(RefusalOfAsync(meeting, end), lost, end).Unwrap());
         }
         catch
         {

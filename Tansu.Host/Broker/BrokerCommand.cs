@@ -1,6 +1,6 @@
 using System.Diagnostics;
 using System.Runtime;
-using Serilog;
+using Serilog.Core;
 using Tansu.Adapters.Stores;
 using Tansu.Adapters.Threads;
 using Tansu.Codec.Platform;
@@ -66,23 +66,28 @@ public static class BrokerCommand
         BrokerOptions options,
         string version,
         long startedAt,
-        Serilog.Core.Logger log,
+        Logger log,
         CancellationToken signalled)
     {
         var heapBytes = MemoryLimit.Apply(
             options.Get(BrokerFlags.MemoryLimit) ?? 0, options.Get(BrokerFlags.CompactionMemory) ?? -1);
         using var outOfMemory = new OutOfMemoryExit(heapBytes);
         var memory = MemoryPlan.For(options, heapBytes);
-        var hosts = options.Listeners.Where(listener => listener.Encrypts || options.EncryptsHttp).Select(static listener => listener.Told.Host);
+        var hosts = options.Listeners
+            .Where(listener => listener.Encrypts || options.EncryptsHttp)
+            .Select(static listener => listener.Told.Host);
         using var tls = ServerTls.From(options.Tls, hosts, log, TimeProvider.System);
         var network = BrokerWiring.NetworkOf(options, memory) with { Tls = tls };
+
         // Bind the addresses first, so that a second broker started by mistake fails before it touches the store.
         var listeners = new KafkaListeners(network, log);
         await using var listenersScope = listeners.ConfigureAwait(false);
         listeners.Bind(options.Listeners);
-        var metrics = new BrokerMetrics(version, TimeProvider.System.GetUtcNow() - Stopwatch.GetElapsedTime(startedAt), listeners.All);
+        var began = TimeProvider.System.GetUtcNow() - Stopwatch.GetElapsedTime(startedAt);
+        var metrics = new BrokerMetrics(version, began, listeners.All);
         await using var metricsListener = StartMetrics(options, tls, metrics, log);
         await using var registryPort = StartRegistry(options, tls, metrics, log);
+
         Listener[] bound = [.. listeners.All.Select(static listener => listener.Listener)];
         var started = await StartAsync(options, heapBytes, memory, bound, log, signalled).ConfigureAwait(false);
         var broker = started.Core;
@@ -115,7 +120,7 @@ public static class BrokerCommand
         await StopAsync(listeners, started, log).ConfigureAwait(false);
     }
 
-    private static LakeCatalogSite? CatalogOf(BrokerCore broker, MetricsListener? port, Serilog.Core.Logger log)
+    private static LakeCatalogSite? CatalogOf(BrokerCore broker, MetricsListener? port, Logger log)
     {
         if (broker.Cluster.Lake is not { } lake)
         {
@@ -128,7 +133,7 @@ public static class BrokerCommand
     }
 
     /// <summary>Warns users who have begun to protect a cluster that is still open.</summary>
-    private static void WarnIfOpen(BrokerCore broker, BrokerOptions options, Serilog.Core.Logger log)
+    private static void WarnIfOpen(BrokerCore broker, BrokerOptions options, Logger log)
     {
         var isProtected = options.Tls.ClientAuth != TlsClientAuth.None
             || options.Get(BrokerFlags.MetricsAuthentication) != MetricsAuth.None;
@@ -145,7 +150,7 @@ public static class BrokerCommand
         long heapBytes,
         MemoryPlan memory,
         Listener[] listeners,
-        Serilog.Core.Logger log,
+        Logger log,
         CancellationToken signalled)
     {
         var heap = new StartHeap(heapBytes);
@@ -153,7 +158,8 @@ public static class BrokerCommand
         try
         {
             // Do not wait for a cancelled start to end: it leaves nothing to clean up.
-            var starting = Broker.StartAsync(options, memory, listeners, log, TimeProvider.System, heap.Expect, signalled);
+            var starting =
+                Broker.StartAsync(options, memory, listeners, log, TimeProvider.System, heap.Expect, signalled);
             return await starting.WaitAsync(signalled).ConfigureAwait(false);
         }
         finally
@@ -163,7 +169,8 @@ public static class BrokerCommand
     }
 
     // Another broker on this machine may have the default port. The broker then runs without metrics.
-    private static MetricsListener? StartMetrics(BrokerOptions options, ServerTls? tls, BrokerMetrics metrics, Serilog.Core.Logger log)
+    private static MetricsListener? StartMetrics(
+        BrokerOptions options, ServerTls? tls, BrokerMetrics metrics, Logger log)
     {
         if (options.Get(BrokerFlags.MetricsListenerUrl) is not { } address)
         {
@@ -191,22 +198,22 @@ public static class BrokerCommand
         }
     }
 
-    private static HttpPort? StartRegistry(BrokerOptions options, ServerTls? tls, BrokerMetrics metrics, Serilog.Core.Logger log)
+    private static HttpPort? StartRegistry(BrokerOptions options, ServerTls? tls, BrokerMetrics metrics, Logger log)
     {
         if (options.Get(BrokerFlags.SchemaRegistryListenerUrl) is not { } address)
         {
             return null;
         }
 
-        var port = new HttpPort(
-            address, "--schema-registry-listener-url", tls, options.Get(BrokerFlags.MaxConnectionsPerIp), log, TimeProvider.System);
+        var perAddress = options.Get(BrokerFlags.MaxConnectionsPerIp);
+        var port = new HttpPort(address, "--schema-registry-listener-url", tls, perAddress, log, TimeProvider.System);
         var site = new RegistrySite(() => metrics.Broker, options, port.IsLoopback);
         port.Start(_ => site);
         log.Information("Schema registry on {RegistryListener}, at {RegistryUrl:l}", port.Address.Url, port.Address.Browsed);
         return port;
     }
 
-    private static async Task StopAsync(KafkaListeners listeners, Broker broker, Serilog.Core.Logger log)
+    private static async Task StopAsync(KafkaListeners listeners, Broker broker, Logger log)
     {
         var stopping = StopInOrderAsync(listeners, broker);
         try
@@ -236,7 +243,7 @@ public static class BrokerCommand
     private static async Task UntilAsync(Task cluster, CancellationToken signalled)
     {
         var stop = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
-        using var registration = signalled.UnsafeRegister(static state => ((TaskCompletionSource)state!).TrySetResult(), stop);
+        using var registration = signalled.UnsafeRegister(_ => stop.TrySetResult(), null);
         await (await Task.WhenAny(stop.Task, cluster).ConfigureAwait(false)).ConfigureAwait(false);
     }
 

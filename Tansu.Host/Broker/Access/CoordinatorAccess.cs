@@ -1,4 +1,3 @@
-using Tansu.Adapters.Stores;
 using Tansu.Codec;
 using Tansu.Engine;
 using Tansu.Host.Core;
@@ -34,13 +33,9 @@ internal abstract class CoordinatorAccess(BrokerCore broker) : BrokerAccess(brok
             await Task.WhenAll(shards.Select(shard => shard.Groups.CatchUpAsync(Settings.CatchUpTimeout)));
             return ErrorCode.None;
         }
-        catch (Exception failure) when (IsStoreAway(failure))
+        catch (Exception failure) when (Errors.IsStoreAway(failure))
         {
             return NotNow;
         }
     }
-
-    /// <summary>Whether a failure means that the store does not answer.</summary>
-    public static bool IsStoreAway(Exception failure) =>
-        failure is TimeoutException or StoreRefusedException or StoreUnavailableException;
 }

@@ -67,7 +67,7 @@ internal static class CoordinatorCalls
         {
             return await ask();
         }
-        catch (Exception failure) when (CoordinatorAccess.IsStoreAway(failure))
+        catch (Exception failure) when (Errors.IsStoreAway(failure))
         {
             return CoordinatorAccess.NotNow;
         }

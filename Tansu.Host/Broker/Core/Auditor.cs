@@ -1,5 +1,5 @@
-using Tansu.Adapters.Stores;
 using Tansu.Domain;
+using Tansu.Host.Requests;
 using Tansu.Log;
 
 namespace Tansu.Host.Core;
@@ -44,7 +44,7 @@ internal static class Auditor
                     CatalogCommand.NewRecordChanges(actor, changes, begunAtMs), broker.Settings.CatchUpTimeout);
             }
         }
-        catch (Exception failure) when (failure is TimeoutException or StoreUnavailableException or StoreRefusedException or EntryTooLargeException)
+        catch (Exception failure) when (Errors.IsStoreAway(failure) || failure is EntryTooLargeException)
         {
             broker.Log.Warning("The audit trail may lack the last change of {Principal:l}, since the store has not taken it", actor.ActingPrincipal);
         }

@@ -92,7 +92,8 @@ internal sealed class BrokerCore(Cluster cluster, BrokerSettings settings, ILogg
     {
         get
         {
-            var topics = cluster.Catalog.TopicsByName.Values.Where(static topic => !InternalTopics.IsInternal(topic.Name));
+            var topics = cluster.Catalog.TopicsByName.Values
+                .Where(static topic => !InternalTopics.IsInternal(topic.Name));
             topics = cluster.Shards.Any(static shard => !shard.Replica.Current.State.Groups.IsEmpty)
                 ? topics.Append(cluster.InternalTopics.ConsumerOffsets)
                 : topics;
@@ -169,7 +170,8 @@ internal sealed class BrokerCore(Cluster cluster, BrokerSettings settings, ILogg
     public TopicSettings ConfigsOf(Topic topic)
     {
         var catalog = cluster.Catalog;
-        if (_settings.TryGetValue(topic, out var settings) && ReferenceEquals(settings.Defaults, catalog.DefaultConfigs))
+        if (_settings.TryGetValue(topic, out var settings)
+            && ReferenceEquals(settings.Defaults, catalog.DefaultConfigs))
         {
             return settings;
         }

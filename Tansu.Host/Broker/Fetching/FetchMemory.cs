@@ -1,6 +1,5 @@
 using Tansu.Adapters.Memory;
 using Tansu.Adapters.Threads;
-using Tansu.Engine.Reading;
 
 namespace Tansu.Host.Fetching;
 

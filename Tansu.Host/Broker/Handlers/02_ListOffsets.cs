@@ -2,7 +2,6 @@ using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Codec.Records;
 using Tansu.Domain;
-using Tansu.Engine;
 using Tansu.Engine.Reading;
 using Tansu.Host.Access;
 using Tansu.Host.Fetching;

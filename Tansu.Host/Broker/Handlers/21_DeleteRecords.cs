@@ -1,4 +1,3 @@
-using Tansu.Adapters.Stores;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
@@ -132,7 +131,7 @@ internal sealed class DeleteRecordsHandler(TopicAccess broker) : Handler<DeleteR
                 }
             }
         }
-        catch (Exception failure) when (failure is TimeoutException or StoreRefusedException or StoreUnavailableException)
+        catch (Exception failure) when (Errors.IsStoreAway(failure))
         {
             foreach (var (_, result) in part)
             {

@@ -1,4 +1,3 @@
-using Tansu.Adapters.Stores;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
@@ -76,7 +75,7 @@ internal sealed class InitProducerIdHandler(TransactionAccess broker) : Handler<
         {
             return new InitProducerIdResponse { ProducerId = await broker.NextProducerIdAsync(context), ProducerEpoch = 0 };
         }
-        catch (Exception failure) when (failure is TimeoutException or StoreRefusedException or StoreUnavailableException)
+        catch (Exception failure) when (Errors.IsStoreAway(failure))
         {
             // COORDINATOR_NOT_AVAILABLE would not do: a client without a transactional id has no coordinator to look
             // for.

@@ -1,7 +1,6 @@
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
-using Tansu.Engine;
 using Tansu.Host.Access;
 using Tansu.Host.Requests;
 

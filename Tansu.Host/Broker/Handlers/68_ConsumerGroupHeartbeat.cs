@@ -51,7 +51,7 @@ internal sealed class ConsumerGroupHeartbeatHandler(GroupAccess groupAccess, Sub
         {
             return Check(context, request) ?? await AskAsync(context, request, shard, known.ProgressEntry);
         }
-        catch (Exception failure) when (CoordinatorAccess.IsStoreAway(failure))
+        catch (Exception failure) when (Errors.IsStoreAway(failure))
         {
             return Refuse(CoordinatorAccess.NotNow, (failure as StateFullException)?.Message);
         }

@@ -72,7 +72,7 @@ internal sealed class StreamsGroupHeartbeatHandler(GroupAccess groupAccess, Subs
                 ? await AnswerAsync(context, request, answered.streams, shard, cancellationToken)
                 : Refuse(((GroupReply.GroupRefused)reply).refusal);
         }
-        catch (Exception failure) when (CoordinatorAccess.IsStoreAway(failure))
+        catch (Exception failure) when (Errors.IsStoreAway(failure))
         {
             return Refuse(CoordinatorAccess.NotNow, (failure as StateFullException)?.Message);
         }

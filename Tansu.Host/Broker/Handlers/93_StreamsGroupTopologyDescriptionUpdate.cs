@@ -46,7 +46,7 @@ internal sealed class StreamsGroupTopologyDescriptionUpdateHandler(GroupAccess g
         {
             return Answer(ErrorCode.StreamsTopologyDescriptionUpdateFailed, failure.Message);
         }
-        catch (Exception failure) when (CoordinatorAccess.IsStoreAway(failure))
+        catch (Exception failure) when (Errors.IsStoreAway(failure))
         {
             return Answer(CoordinatorAccess.NotNow, null);
         }

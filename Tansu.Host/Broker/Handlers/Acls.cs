@@ -3,7 +3,6 @@ using Tansu.Codec;
 using Tansu.Domain;
 using Tansu.Host.Access;
 using Tansu.Host.Requests;
-using Tansu.Log;
 
 namespace Tansu.Host.Handlers;
 

@@ -1,5 +1,4 @@
 using Tansu.Adapters.Memory;
-using Tansu.Engine.Reading;
 using Tansu.Engine.Work;
 using Tansu.Host.Memory;
 using Tansu.Host.Requests;

@@ -3,7 +3,6 @@ using Tansu.Codec;
 using Tansu.CommandLine;
 using Tansu.Domain;
 using Tansu.Host.Core;
-using Tansu.Host.Network;
 using Tansu.Host.Requests;
 
 namespace Tansu.Host.Http;
@@ -30,7 +29,6 @@ internal sealed class HttpLogin(MetricsAuth auth, BrokerMetrics metrics)
     /// <returns>The refusal; null if the client may read the page.</returns>
     public async ValueTask<HttpAnswer?> RefuseAsync(HttpRequest request, CancellationToken cancellationToken)
     {
-        var client = request.Client;
         var isMetrics = request.Path == "/metrics";
         if (auth == MetricsAuth.None || (auth == MetricsAuth.Metrics && !isMetrics))
         {
@@ -58,8 +56,8 @@ internal sealed class HttpLogin(MetricsAuth auth, BrokerMetrics metrics)
             return Read(request) is null ? NoLogin : WrongLogin;
         }
 
-        var connection = new ConnectionInfo(0, client.ToString(), "", cancellationToken) { Principal = principal, Address = client.Address };
-        return broker.Authorizer.Allows(new RequestContext(connection, 0, 0, null), Operation.Describe, ResourceType.Cluster, null)
+        var context = RequestContext.OfHttp(principal, request.Client.Address);
+        return broker.Authorizer.Allows(context, Operation.Describe, ResourceType.Cluster, null)
             ? null
             : new HttpAnswer("403 Forbidden", $"{principal} needs an ACL for Describe on the cluster: tansu acl create {principal} --operation describe --cluster\n");
     }

@@ -1,5 +1,4 @@
 using Tansu.Adapters.Memory;
-using Tansu.Engine.Reading;
 using Tansu.Engine.Work;
 
 namespace Tansu.Host.Memory;

@@ -1,7 +1,6 @@
 using System.Net;
 using Tansu.Adapters.Memory;
 using Tansu.Codec;
-using Tansu.Engine.Reading;
 
 namespace Tansu.Host.Network;
 

@@ -1,4 +1,3 @@
-using Tansu.Adapters.Stores;
 using Tansu.Adapters.Threads;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
@@ -96,7 +95,7 @@ internal sealed class CopyPlan(TopicAccess broker, RequestContext context, bool 
                 (answer.ErrorCode, answer.ErrorMessage) = (Errors.Of(reply.refusal!), Errors.Describe(reply.refusal!));
             }
         }
-        catch (Exception failure) when (failure is TimeoutException or StoreRefusedException or StoreUnavailableException)
+        catch (Exception failure) when (Errors.IsStoreAway(failure))
         {
             // The outcome is unknown, so the store may still read the batches in this request's frame.
             context.AbandonFrame();

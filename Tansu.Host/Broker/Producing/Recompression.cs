@@ -1,6 +1,5 @@
 using Tansu.Adapters.Memory;
 using Tansu.Codec.Records;
-using Tansu.Engine.Reading;
 using Tansu.Host.Requests;
 
 namespace Tansu.Host.Producing;

@@ -1,3 +1,4 @@
+using Tansu.Adapters.Stores;
 using Tansu.Codec;
 using Tansu.Codec.Records;
 using Tansu.Domain;
@@ -9,6 +10,10 @@ internal static class Errors
 {
     /// <summary>The explanation of THROTTLING_QUOTA_EXCEEDED.</summary>
     public const string QuotaExceeded = "The throttling quota has been exceeded.";
+
+    /// <summary>Whether a failure means that the store does not answer.</summary>
+    public static bool IsStoreAway(Exception failure) =>
+        failure is TimeoutException or StoreRefusedException or StoreUnavailableException;
 
     /// <summary>The error code of a refusal.</summary>
     public static ErrorCode Of(Refusal refusal) => refusal.Tag switch

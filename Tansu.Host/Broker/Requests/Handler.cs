@@ -2,7 +2,6 @@ using System.Diagnostics;
 using Tansu.Adapters.Memory;
 using Tansu.Adapters.Stores;
 using Tansu.Codec;
-using Tansu.Engine.Reading;
 using Tansu.Host.Network;
 
 namespace Tansu.Host.Requests;

@@ -1,7 +1,6 @@
 using System.Text;
 using Tansu.Adapters.Memory;
 using Tansu.Codec;
-using Tansu.Engine.Reading;
 
 namespace Tansu.Host.Requests;
 

@@ -1,3 +1,4 @@
+using System.Net;
 using Tansu.Codec;
 using Tansu.Host.Network;
 using Tansu.Host.Quotas;
@@ -27,6 +28,10 @@ internal sealed class RequestContext
         CorrelationId = correlationId;
         ClientId = clientId;
     }
+
+    /// <summary>Creates the context in which the authorizer judges the sender of an HTTP request.</summary>
+    public static RequestContext OfHttp(string principal, IPAddress address) => new(
+        new ConnectionInfo(0, "", "", CancellationToken.None) { Principal = principal, Address = address }, 0, 0, null);
 
     /// <summary>The timestamp at which the request began to arrive; null if it is not known.</summary>
     public long? ArrivedAt => _frame?.ArrivedAt;

@@ -3,7 +3,6 @@ using Serilog;
 using Serilog.Events;
 using Tansu.Adapters.Memory;
 using Tansu.Codec;
-using Tansu.Engine.Reading;
 using Tansu.Host.Network;
 using Tansu.Host.Quotas;
 

@@ -1,10 +1,10 @@
 using System.Text.Json;
 using Serilog.Events;
-using Tansu.Adapters.Stores;
 using Tansu.Domain.Schemas;
 using Tansu.Engine.Schemas;
 using Tansu.Host.Core;
 using Tansu.Host.Http;
+using Tansu.Host.Requests;
 using Tansu.Log;
 using Tansu.Schemas;
 
@@ -59,7 +59,7 @@ internal static class RegistryApi
         {
             return RegistryAnswer.Error(StoreFailed, "The broker's memory is full. Delete subjects permanently, or raise --memory-limit.");
         }
-        catch (Exception failure) when (failure is TimeoutException or StoreUnavailableException or StoreRefusedException)
+        catch (Exception failure) when (Errors.IsStoreAway(failure))
         {
             // A store's own words may name its user or access key, so only the log gets them.
             broker.Refusals.Write(LogEventLevel.Warning, "The schema registry fails to {Method:l}: {Reason:l}", call.Method, failure.Message);

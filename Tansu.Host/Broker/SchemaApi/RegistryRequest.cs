@@ -62,10 +62,12 @@ internal sealed class RegistryRequest
             && Access.MayRead(pair.Key));
     }
 
-    public async Task<(SchemaContent Content, string Text)> TextAsync(RegistryState state, string subject, SubjectVersion version)
+    public async Task<(SchemaContent Content, string Text)> TextAsync(
+        RegistryState state, string subject, SubjectVersion version)
     {
         var content = await Schemas.ContentAsync(state, version.SchemaGuid);
-        return content.Format is "PROTOBUF" && "serialized".Equals(Call.Value("format"), StringComparison.OrdinalIgnoreCase)
+        return content.Format is "PROTOBUF"
+            && "serialized".Equals(Call.Value("format"), StringComparison.OrdinalIgnoreCase)
             ? (content, (await Schemas.ParsedAsync(state, subject, version)).Schema.SerializedText)
             : (content, content.Text);
     }

@@ -3,7 +3,6 @@ using System.Text.Json;
 using Tansu.Codec.Text;
 using Tansu.Domain;
 using Tansu.Domain.Schemas;
-using Tansu.Engine.Schemas;
 using Tansu.Engine.Work;
 
 namespace Tansu.Host.SchemaApi;
@@ -56,10 +55,13 @@ internal sealed class SchemaRoutes(RegistryRequest asked)
     private async Task<(RegistryState State, IEnumerable<Use> Uses)> FindAsync(
         string name, Func<RegistryState, string, IEnumerable<Use>> find, RegistryState? state = null)
     {
-        IEnumerable<Use> Allowed(RegistryState known) => find(known, name).Where(use => asked.Access.MayRead(use.Subject));
+        IEnumerable<Use> Allowed(RegistryState known) =>
+            find(known, name).Where(use => asked.Access.MayRead(use.Subject));
         state = state is not null && Allowed(state).Any() ? state : await asked.Schemas.ReadAsync();
         return Allowed(state).Any() ? (state, Allowed(state))
-            : throw (find(state, name).Any() ? asked.Access.Refusal(Operation.Describe, "a topic with this schema") : RegistryRequest.SchemaNotFound(name));
+            : throw (find(state, name).Any()
+                ? asked.Access.Refusal(Operation.Describe, "a topic with this schema")
+                : RegistryRequest.SchemaNotFound(name));
     }
 
     public async Task<RegistryAnswer> GetByIdAsync(string id, bool isBare)
@@ -116,7 +118,8 @@ internal sealed class SchemaRoutes(RegistryRequest asked)
 
     public async Task<RegistryAnswer> ListIdsAsync(string guid)
     {
-        var ids = (await FindAsync(guid, UsesOfGuid)).Uses.Select(static use => (Context: SubjectName.contextOf(use.Subject), use.Version.Id));
+        var ids = (await FindAsync(guid, UsesOfGuid)).Uses
+            .Select(static use => (Context: SubjectName.contextOf(use.Subject), use.Version.Id));
         return RegistryAnswer.List(ids.Distinct(), static (json, one) =>
         {
             json.WriteStartObject();
@@ -139,7 +142,8 @@ internal sealed class SchemaRoutes(RegistryRequest asked)
         // Read some texts at once, since each may cost a round trip to the store.
         foreach (var some in asked.Call.Page(uses, UsualListLength).Chunk(4))
         {
-            var contents = await Task.WhenAll(some.Select(use => asked.Schemas.ContentAsync(state, use.version.SchemaGuid).AsTask()));
+            var contents = await Task.WhenAll(
+                some.Select(use => asked.Schemas.ContentAsync(state, use.version.SchemaGuid).AsTask()));
             foreach (var ((subject, version), content) in some.Zip(contents))
             {
                 json.WriteStartObject();
@@ -149,7 +153,8 @@ internal sealed class SchemaRoutes(RegistryRequest asked)
 
             if (json.BytesCommitted + json.BytesPending > MaxListBytes)
             {
-                return RegistryAnswer.Error(413, $"The list has more than {MaxListBytes >> 20} MiB. Ask for a part, with offset and limit.");
+                return RegistryAnswer.Error(
+                    413, $"The list has more than {MaxListBytes >> 20} MiB. Ask for a part, with offset and limit.");
             }
         }
 

@@ -32,7 +32,8 @@ internal sealed class SettingRoutes(RegistryRequest asked)
         if (scope is not "" && own.IsEmpty && !asked.Call.Is("defaultToGlobal"))
         {
             throw asked.Call.Method is "DELETE" ? RegistryRequest.SubjectNotFound(scope) : new RegistryException(
-                RegistryError.ConfigNotFound, $"Subject '{scope}' does not have subject-level compatibility configured");
+                RegistryError.ConfigNotFound,
+                $"Subject '{scope}' does not have subject-level compatibility configured");
         }
 
         if (asked.Call.Method is "DELETE" && !own.IsEmpty)
@@ -40,7 +41,8 @@ internal sealed class SettingRoutes(RegistryRequest asked)
             await asked.SubmitAsync(RegistryCommand.NewResetConfig(scope));
         }
 
-        var shown = asked.Call.Is("defaultToGlobal") ? config : own.Add("compatibilityLevel", config["compatibilityLevel"]);
+        var shown = asked.Call.Is("defaultToGlobal") ? config
+            : own.Add("compatibilityLevel", config["compatibilityLevel"]);
         return RegistryJson.Of(shown, "compatibilityLevel");
     }
 
@@ -50,8 +52,8 @@ internal sealed class SettingRoutes(RegistryRequest asked)
         if (asked.Call.Method is "PUT")
         {
             var mode = RegistryJson.ReadMode(asked.Call);
-            await asked.SubmitAsync(
-                RegistryCommand.NewSetMode(scope, FSharpValueOption<RegistryMode>.NewValueSome(mode), asked.Call.Is("force")));
+            var set = FSharpValueOption<RegistryMode>.NewValueSome(mode);
+            await asked.SubmitAsync(RegistryCommand.NewSetMode(scope, set, asked.Call.Is("force")));
             return RegistryJson.Of(mode);
         }
 
@@ -65,7 +67,8 @@ internal sealed class SettingRoutes(RegistryRequest asked)
 
         if (asked.Call.Method is "DELETE" && hasOwn)
         {
-            await asked.SubmitAsync(RegistryCommand.NewSetMode(scope, FSharpValueOption<RegistryMode>.ValueNone, false));
+            await asked.SubmitAsync(
+                RegistryCommand.NewSetMode(scope, FSharpValueOption<RegistryMode>.ValueNone, false));
         }
 
         return RegistryJson.Of(Registry.mode(scope, state));
@@ -85,6 +88,7 @@ internal sealed class SettingRoutes(RegistryRequest asked)
         asked.Access.Require(Operation.AlterConfigs, scope);
         return Registry.context(scope, await asked.Schemas.ReadAsync()).Guids.IsEmpty
             ? new RegistryAnswer(204, [])
-            : throw new RegistryException(RegistryError.ContextNotEmpty, "The context is not empty: delete its subjects permanently.");
+            : throw new RegistryException(
+                RegistryError.ContextNotEmpty, "The context is not empty: delete its subjects permanently.");
     }
 }

@@ -1,7 +1,6 @@
 using Tansu.Domain;
 using Tansu.Domain.Schemas;
 using Tansu.Engine.Schemas;
-using Tansu.Host.Network;
 using Tansu.Host.Requests;
 
 namespace Tansu.Host.SchemaApi;
@@ -12,8 +11,7 @@ namespace Tansu.Host.SchemaApi;
 /// </summary>
 internal sealed class SubjectAccess(IAuthorizer authorizer, Requester sender)
 {
-    private readonly RequestContext _context = new(
-        new ConnectionInfo(0, "", "", CancellationToken.None) { Principal = sender.Principal, Address = sender.Address }, 0, 0, null);
+    private readonly RequestContext _context = RequestContext.OfHttp(sender.Principal, sender.Address);
 
     /// <summary>Whether the client may do this in a scope.</summary>
     public bool Allows(Operation operation, string scope) => SubjectName.isSubject(scope)

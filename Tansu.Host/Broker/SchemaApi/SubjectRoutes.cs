@@ -43,7 +43,9 @@ internal sealed class SubjectRoutes(RegistryRequest asked)
     private SchemaRequest ReadSchema(string subject)
     {
         var request = RegistryJson.ReadSchema(asked.Call);
-        Array.ForEach(request.References, reference => asked.Access.Require(Operation.Describe, SubjectName.ofReference(subject, reference)));
+        Array.ForEach(
+            request.References,
+            reference => asked.Access.Require(Operation.Describe, SubjectName.ofReference(subject, reference)));
         return request;
     }
 
@@ -58,7 +60,8 @@ internal sealed class SubjectRoutes(RegistryRequest asked)
         var versions = Registry.versions(subject, asked.Call.Is("deleted") || asked.Call.Is("deletedOnly"), state);
         return versions.Length == 0
             ? throw RegistryRequest.SubjectNotFound(subject)
-            : RegistryAnswer.List(asked.Call.Page(versions.Where(one => asked.IsListed(one.IsDeleted)).Select(static one => one.Number)));
+            : RegistryAnswer.List(asked.Call.Page(
+                versions.Where(one => asked.IsListed(one.IsDeleted)).Select(static one => one.Number)));
     }
 
     public async Task<RegistryAnswer> GetVersionAsync(string name, string version, bool isBare)
@@ -76,7 +79,8 @@ internal sealed class SubjectRoutes(RegistryRequest asked)
     public async Task<RegistryAnswer> ListReferringAsync(string name, string version)
     {
         var (state, subject) = await ReadAsync(name, Operation.Describe);
-        var referring = Registry.referring(subject, [VersionOf(state, subject, version, withDeleted: true).Number], state);
+        var number = VersionOf(state, subject, version, withDeleted: true).Number;
+        var referring = Registry.referring(subject, [number], state);
         return RegistryAnswer.List(asked.Call.Page(
             referring.Where(static use => !use.Item2.IsDeleted).Select(static use => use.Item2.Id).Distinct().Order()));
     }
@@ -88,7 +92,8 @@ internal sealed class SubjectRoutes(RegistryRequest asked)
         foreach (var version in Enumerable.Reverse(versions))
         {
             var metadata = (await asked.Schemas.ContentAsync(state, version.SchemaGuid)).Metadata;
-            if (asked.Call.Values("key").Zip(asked.Call.Values("value")).All(pair => DataContract.PropertyOf(metadata, pair.First) == pair.Second))
+            if (asked.Call.Values("key").Zip(asked.Call.Values("value"))
+                .All(pair => DataContract.PropertyOf(metadata, pair.First) == pair.Second))
             {
                 return await AnswerAsync(state, subject, version);
             }
@@ -145,7 +150,9 @@ internal sealed class SubjectRoutes(RegistryRequest asked)
         var deleted = state.Subjects.ContainsKey(subject)
             ? ((RegistryReply.RegistryChanged)await asked.SubmitAsync(command)).deleted
             : throw RegistryRequest.SubjectNotFound(subject);
-        return version is null ? RegistryAnswer.List(deleted) : RegistryAnswer.Of(json => json.WriteNumberValue(deleted[0]));
+        return version is null
+            ? RegistryAnswer.List(deleted)
+            : RegistryAnswer.Of(json => json.WriteNumberValue(deleted[0]));
     }
 
     /// <summary>Any valid schema is compatible with the latest version of a subject that has none.</summary>

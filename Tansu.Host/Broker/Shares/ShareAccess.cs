@@ -2,7 +2,6 @@ using Tansu.Codec;
 using Tansu.Domain;
 using Tansu.Engine;
 using Tansu.Engine.Groups;
-using Tansu.Engine.Shares;
 using Tansu.Host.Access;
 using Tansu.Host.Core;
 using Tansu.Host.Requests;

@@ -113,12 +113,8 @@ internal sealed class LakeCatalogSite(BrokerCore broker, LakeConnection lake) : 
             return Error(401, "NotAuthorizedException", "Authenticate as at the Kafka port: by password (HTTP Basic), token or certificate.");
         }
 
-        var connection = new ConnectionInfo(0, "", "", cancellationToken)
-        {
-            Principal = principal ?? ConnectionInfo.Anonymous,
-            Address = request.Client.Address,
-        };
-        var (context, catalog) = (new RequestContext(connection, 0, 0, null), broker.Cluster.Catalog);
+        var context = RequestContext.OfHttp(principal ?? ConnectionInfo.Anonymous, request.Client.Address);
+        var catalog = broker.Cluster.Catalog;
         var topics =
             from topic in TableHealth.TopicsOf(catalog)
             where LakeRules.formatOf(topic.Configs) == "iceberg"

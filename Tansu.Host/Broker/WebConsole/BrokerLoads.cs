@@ -1,4 +1,3 @@
-using Tansu.Adapters.Links;
 using Tansu.Adapters.Threads;
 using Tansu.CommandLine;
 using Tansu.Host.Core;

@@ -3,7 +3,6 @@ using System.Buffers.Binary;
 using System.Runtime.CompilerServices;
 using Tansu.Adapters.Memory;
 using Tansu.Codec;
-using Tansu.Engine.Reading;
 
 namespace Tansu.Host.Network;
 

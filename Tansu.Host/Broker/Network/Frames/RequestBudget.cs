@@ -1,5 +1,4 @@
 using Tansu.Adapters.Memory;
-using Tansu.Engine.Reading;
 
 namespace Tansu.Host.Network;
 
