@@ -3,7 +3,6 @@ using Tansu.Adapters.Lake;
 using Tansu.Adapters.Links;
 using Tansu.Adapters.Stores;
 using Tansu.Domain;
-using Tansu.Engine.Nodes;
 using Tansu.Engine.Restoring;
 using Tansu.Log;
 
