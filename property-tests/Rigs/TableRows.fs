@@ -14,7 +14,7 @@ let read (files: ILakeFiles) (name: string) (format: TableFormat) : JsonObject l
 
     let opening =
         match format with
-        | TableFormat.Iceberg -> Iceberg.IcebergLog.OpenAsync(folder, null, none)
+        | TableFormat.Iceberg -> Iceberg.IcebergLog.OpenAsync(folder, Iceberg.IcebergFiles folder, none)
         | TableFormat.Delta -> Delta.DeltaLog(folder).OpenAsync none
         | _ -> Delta.PlainLog(folder).OpenAsync none
 
