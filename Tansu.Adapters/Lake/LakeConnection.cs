@@ -34,7 +34,6 @@ public sealed class LakeConnection : IAsyncDisposable
     public static LakeConnection Open(
         string url, IEnumerable<string> storeUrls, RestCatalogSettings? catalog, StoreOptions options)
     {
-        ArgumentNullException.ThrowIfNull(options);
         var lake = PlaceOf(url);
         foreach (var store in storeUrls.Select(PlaceOf))
         {

@@ -50,8 +50,6 @@ public sealed class Peers : IDisposable
     /// <param name="onNotice">Receives one line if brokers cannot be linked. Must not throw.</param>
     public Peers(ILinkNetwork network, Guid id, string dialect, TimeProvider timeProvider, Action<string>? onNotice)
     {
-        ArgumentNullException.ThrowIfNull(network);
-        ArgumentNullException.ThrowIfNull(timeProvider);
         (_network, _timeProvider) = (network, timeProvider);
         _protocol = $"{typeof(Peers).Assembly.GetName().Version}/{MessagesVersion}/{dialect}";
         Self = new PeerCard(id, network.Address, -1, null);
@@ -117,7 +115,6 @@ public sealed class Peers : IDisposable
     public Task<ReadOnlyMemory<byte>> CallAsync(
         Peer peer, string service, ReadOnlyMemory<byte> request, TimeSpan timeout)
     {
-        ArgumentNullException.ThrowIfNull(peer);
         return peer.CallAsync(service, request, timeout, _timeProvider);
     }
 

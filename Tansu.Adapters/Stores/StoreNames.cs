@@ -20,7 +20,6 @@ internal static class StoreNames
     /// <exception cref="ArgumentException">The name is not allowed.</exception>
     public static void CheckLog(string name)
     {
-        ArgumentNullException.ThrowIfNull(name);
         if (name.Length is 0 or > LogNameChars || !char.IsAsciiLetterLower(name[0]) || name.AsSpan().ContainsAnyExcept(LogChars))
         {
             throw new ArgumentException(
@@ -32,7 +31,6 @@ internal static class StoreNames
     /// <exception cref="ArgumentException">The name is not allowed.</exception>
     public static void CheckBlob(string name)
     {
-        ArgumentNullException.ThrowIfNull(name);
         if (!IsBlob(name))
         {
             throw new ArgumentException(

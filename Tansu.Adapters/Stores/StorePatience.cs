@@ -39,7 +39,6 @@ public sealed class StorePatience(TimeSpan limit, Action<string>? onTrouble, Tim
     /// <exception cref="StoreUnavailableException">The step has failed for too long.</exception>
     public async Task<T> RunAsync<T>(Func<Task<T>> step, CancellationToken cancellationToken)
     {
-        ArgumentNullException.ThrowIfNull(step);
         var begun = timeProvider.GetTimestamp();
         var backoff = new Backoff(FirstWait, LongestWait, timeProvider, Random.Shared);
         while (true)

@@ -18,7 +18,6 @@ public static class StoreUrl
     /// <param name="timeProvider">The clock.</param>
     public static StorePatience PatienceWith(string url, TimeSpan limit, Action<string>? onTrouble, TimeProvider timeProvider)
     {
-        ArgumentNullException.ThrowIfNull(url);
         var isLocal = url.StartsWith("file:", StringComparison.Ordinal)
             || url.StartsWith("memory:", StringComparison.Ordinal)
             || url.StartsWith("null:", StringComparison.Ordinal);
@@ -43,8 +42,6 @@ public static class StoreUrl
     /// </exception>
     public static async Task<IStore> OpenAsync(string url, StoreOptions options, CancellationToken cancellationToken)
     {
-        ArgumentNullException.ThrowIfNull(url);
-        ArgumentNullException.ThrowIfNull(options);
         var separator = url.IndexOf("://", StringComparison.Ordinal);
         if (separator < 0)
         {
@@ -95,7 +92,6 @@ public static class StoreUrl
     /// <summary>Returns the directory that the URL of a file store names; null for any other URL.</summary>
     public static string? DirectoryOf(string url)
     {
-        ArgumentNullException.ThrowIfNull(url);
         return url.Split("://", 2) is ["file", var rest] ? LocalPaths.OfUrl(rest) : null;
     }
 }

@@ -58,8 +58,6 @@ public static class StoreVerifier
     public static async Task VerifyRestartAsync(
         IStore store, StorePatience patience, CancellationToken cancellationToken)
     {
-        ArgumentNullException.ThrowIfNull(store);
-        ArgumentNullException.ThrowIfNull(patience);
         if (store.Limits.Forgets)
         {
             return;
@@ -125,8 +123,6 @@ public static class StoreVerifier
         StorePatience patience,
         CancellationToken cancellationToken)
     {
-        ArgumentNullException.ThrowIfNull(store);
-        ArgumentNullException.ThrowIfNull(patience);
         var name = ScratchName();
         var scratch = store as IScratchLogs;
         var log = scratch?.OpenScratch(name) ?? await store.OpenLogAsync(name, cancellationToken).ConfigureAwait(false);

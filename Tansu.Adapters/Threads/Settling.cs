@@ -11,7 +11,6 @@ public static class Settling
     /// </summary>
     public static ConfiguredTaskAwaitable Settled(this Task task)
     {
-        ArgumentNullException.ThrowIfNull(task);
         return task.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext);
     }
 }

@@ -8,8 +8,6 @@ public static class MetadataWriter
     /// <summary>Writes topics one after the other, into memory that belongs to the garbage collector.</summary>
     public static ReadOnlySequence<byte> WriteTopics(IEnumerable<MetadataResponse.MetadataResponseTopic> topics, short version)
     {
-        ArgumentNullException.ThrowIfNull(topics);
-
         // The writer is not disposed, so its chunks never return to the pool.
         var writer = new KafkaWriter();
         foreach (var topic in topics)
@@ -23,8 +21,6 @@ public static class MetadataWriter
     /// <summary>Writes a response with a number of written topics before its own. Their bytes are not copied.</summary>
     public static void Write(KafkaWriter writer, MetadataResponse response, ReadOnlySequence<byte> topics, int count, short version)
     {
-        ArgumentNullException.ThrowIfNull(writer);
-        ArgumentNullException.ThrowIfNull(response);
         var flexible = version >= MetadataResponse.FirstFlexibleVersion;
         if (version >= 3)
         {

@@ -160,7 +160,6 @@ public sealed partial class KafkaWriter
     /// </summary>
     public void EndTag(uint tag, KafkaWriter value)
     {
-        ArgumentNullException.ThrowIfNull(value);
         WriteTag(tag, value.Length);
         foreach (var part in value.Payload())
         {

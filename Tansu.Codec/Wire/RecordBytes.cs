@@ -27,7 +27,6 @@ public readonly struct RecordBytes
     /// <exception cref="OverflowException">All pieces together are longer than a frame can be.</exception>
     public RecordBytes(ReadOnlyMemory<byte>[] slices, int count)
     {
-        ArgumentNullException.ThrowIfNull(slices);
         ArgumentOutOfRangeException.ThrowIfNegative(count);
         ArgumentOutOfRangeException.ThrowIfGreaterThan(count, slices.Length);
         var length = 0;

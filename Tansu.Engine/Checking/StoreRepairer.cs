@@ -33,7 +33,6 @@ public sealed class StoreRepairer(Func<StoreOptions, Task<IStore>> openAsync, St
         IEnumerable<Finding> findings, Action<Finding, bool> onDone, CancellationToken cancellationToken)
     {
         findings = [.. findings];
-        ArgumentNullException.ThrowIfNull(onDone);
         await using var opened = new CheckedStore(
             await patience.RunAsync(() => openAsync(StoreOptions.Default), cancellationToken), patience);
 

@@ -54,7 +54,6 @@ public sealed class ClusterCopy : IAsyncDisposable
     /// <summary>Reads the moment and looks at the target. Changes nothing.</summary>
     public static async Task<ClusterCopy> PlanAsync(CopyRequest request, CancellationToken cancellationToken)
     {
-        ArgumentNullException.ThrowIfNull(request);
         var source = await request.Patience.RunAsync(
             () => SourceStore.OpenAsync(request.FromUrl, request.FromDataUrl, request.Open, cancellationToken),
             cancellationToken);

@@ -43,7 +43,6 @@ public sealed class GroupCoordinator
     /// <param name="options">Clock and time limits.</param>
     public GroupCoordinator(ShardReplica replica, GroupCoordinatorOptions options)
     {
-        ArgumentNullException.ThrowIfNull(options);
         _replica = replica;
         _options = options;
         _timer = new GroupTimer(options);
@@ -109,7 +108,6 @@ public sealed class GroupCoordinator
     /// <exception cref="OperationCanceledException">The member no longer waits, or the broker stops.</exception>
     public async Task<GroupReply> JoinAsync(string groupId, GroupJoin join, TimeSpan timeout, CancellationToken cancellationToken)
     {
-        ArgumentNullException.ThrowIfNull(join);
         var reply = await AskAsync(groupId, GroupCommand.NewJoin(join), timeout);
         if (reply is not GroupReply.JoinAwaits awaits)
         {
@@ -142,7 +140,6 @@ public sealed class GroupCoordinator
     /// <exception cref="OperationCanceledException">The member no longer waits, or the broker stops.</exception>
     public async Task<SyncProgress> SyncAsync(string groupId, GroupSync sync, TimeSpan timeout, CancellationToken cancellationToken)
     {
-        ArgumentNullException.ThrowIfNull(sync);
         using var alive = Hold(groupId, sync.MemberId, isInLog: false);
         if (GroupModule.syncProgress(sync, Known(groupId)).IsSyncFailed)
         {
@@ -193,7 +190,6 @@ public sealed class GroupCoordinator
     public async Task<GroupReply> HeartbeatAsync(
         string groupId, string memberId, Func<Group, GroupHeartbeat> judge, TimeSpan timeout)
     {
-        ArgumentNullException.ThrowIfNull(judge);
         await HearAsync(groupId, memberId, timeout);
         var judged = judge(Known(groupId));
         if (judged is GroupHeartbeat.Answered answered)

@@ -54,7 +54,6 @@ public sealed class DataStoreKeeper
     /// <summary>Returns the refusal of new records for a shard, and reports it; null if the shard takes them.</summary>
     public StateFullException? Judge(ClusterShard shard)
     {
-        ArgumentNullException.ThrowIfNull(shard);
         if (!_backlogs.TryGetValue(shard.Index, out var backlog) || backlog.Bytes <= ShareBytes)
         {
             return null;

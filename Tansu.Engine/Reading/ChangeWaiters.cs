@@ -60,7 +60,6 @@ public class ChangeWaiters<TKey>
     /// <summary>Wakes all requests that wait for a matching key.</summary>
     protected void WakeWhere(Predicate<TKey> hasChanged)
     {
-        ArgumentNullException.ThrowIfNull(hasChanged);
         lock (_lock)
         {
             foreach (var (key, listening) in _waiters)

@@ -80,7 +80,6 @@ public sealed class RecordCache(long capacityBytes)
     /// <param name="bytes">The block's bytes.</param>
     public bool TryGet(CacheKey key, RecordLease lease, out ReadOnlyMemory<byte> bytes)
     {
-        ArgumentNullException.ThrowIfNull(lease);
         lock (_lock)
         {
             if (!_blocks.TryGetValue(key, out var block))
@@ -111,7 +110,6 @@ public sealed class RecordCache(long capacityBytes)
     /// </summary>
     public void Add(CacheKey key, byte[] bytes)
     {
-        ArgumentNullException.ThrowIfNull(bytes);
         if (!Accepts(bytes.Length))
         {
             return;

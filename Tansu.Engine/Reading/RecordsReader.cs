@@ -75,7 +75,6 @@ public sealed class RecordsReader(int shard, IEventLog log, IBlobStore blobs, Re
         bool atLeastOneBatch,
         CancellationToken cancellationToken)
     {
-        ArgumentNullException.ThrowIfNull(partition);
         using var lease = new RecordLease();
         var records = await ReadAsync(partition, offset, partition.HighWatermark, new ReadLimits(maxBytes, atLeastOneBatch), lease, cancellationToken);
         return new RecordBytes(records.Joined().ToArray());

@@ -33,7 +33,6 @@ public sealed class SmallChunks
     /// <summary>Notes a chunk that the fetch is going to read.</summary>
     public void Add(RecordsReader reader, Chunk chunk)
     {
-        ArgumentNullException.ThrowIfNull(reader);
         if (chunk.Length > MaxChunkBytes || _ranges.Count == MaxRanges)
         {
             return;

@@ -50,8 +50,6 @@ public sealed class ZoneReads
     /// <summary>Begins to serve the other brokers.</summary>
     public ZoneReads(Peers peers, RecordCache cache, IBlobStore blobs, TimeProvider timeProvider)
     {
-        ArgumentNullException.ThrowIfNull(peers);
-        ArgumentNullException.ThrowIfNull(cache);
         (_peers, _cache, _blobs, _timeProvider) = (peers, cache, blobs, timeProvider);
         _ranges = new ByteBudget(Math.Max(1, cache.CapacityBytes / 8));
         _creditBytes = cache.CapacityBytes;
@@ -64,7 +62,6 @@ public sealed class ZoneReads
     /// <summary>Notes the lengths of an entry's payload and data objects, which only its events tell.</summary>
     public void Note(int shard, long entryNumber, IReadOnlyList<ShardEvent> events)
     {
-        ArgumentNullException.ThrowIfNull(events);
         lock (_lock)
         {
             for (var index = 0; index < events.Count; index++)

@@ -130,7 +130,6 @@ public sealed class ClusterHistory
         Action<string> onStep,
         CancellationToken cancellationToken)
     {
-        ArgumentNullException.ThrowIfNull(onStep);
         await _catalog.CatchUpAsync(_options.StoreTimeout);
         if (FormatLevel.require(HistoryRules.Level, "Restoring a topic", _catalog.State.Level)
             is { IsSome: true, Value: Refusal.FormatLevelTooLow low })

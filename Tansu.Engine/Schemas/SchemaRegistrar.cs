@@ -52,7 +52,6 @@ public sealed class SchemaRegistrar(SchemaRegistry registry, TimeProvider clock,
     public async Task<(SubjectVersion Version, RegistryState State)> RegisterAsync(
         string subject, SchemaRequest request, Func<AuditedChange[], Task>? auditAsync = null)
     {
-        ArgumentNullException.ThrowIfNull(request);
         var begun = clock.GetTimestamp();
         while (true)
         {
@@ -90,8 +89,6 @@ public sealed class SchemaRegistrar(SchemaRegistry registry, TimeProvider clock,
     /// <summary>Finds the newest version of a subject that has a schema; null if there is none.</summary>
     public async Task<SubjectVersion?> LookUpAsync(RegistryState state, string subject, SchemaRequest request, bool withDeleted)
     {
-        ArgumentNullException.ThrowIfNull(state);
-        ArgumentNullException.ThrowIfNull(request);
         var draft = await DraftAsync(state, subject, request, withDeleted);
         return await FindSameAsync(state, subject, request, draft, withDeleted, isLookup: true);
     }
@@ -103,7 +100,6 @@ public sealed class SchemaRegistrar(SchemaRegistry registry, TimeProvider clock,
     /// <param name="only">The version to compare with; null for those that a registration would compare with.</param>
     public async Task<List<string>> CheckAsync(RegistryState state, string subject, SchemaRequest request, SubjectVersion? only)
     {
-        ArgumentNullException.ThrowIfNull(request);
         return await ProblemsAsync(state, subject, await DraftAsync(state, subject, request, isAsSent: false), only);
     }
 

@@ -118,7 +118,6 @@ public sealed class SchemaRegistry : IAsyncDisposable
     /// <summary>Gets the text and the other parts of a schema that a state has.</summary>
     public async ValueTask<SchemaContent> ContentAsync(RegistryState state, Guid schemaGuid)
     {
-        ArgumentNullException.ThrowIfNull(state);
         var reading = _log!.ContentAsync(schemaGuid, state.Schemas[schemaGuid].Entry, _stopping.Token);
         var content = reading.IsCompleted ? await reading : await InTimeAsync(reading.AsTask());
 
@@ -133,8 +132,6 @@ public sealed class SchemaRegistry : IAsyncDisposable
     /// <exception cref="SchemaException">The stored schema cannot be parsed any more.</exception>
     public ValueTask<RegisteredSchema> ParsedAsync(RegistryState state, string subject, SubjectVersion version)
     {
-        ArgumentNullException.ThrowIfNull(state);
-        ArgumentNullException.ThrowIfNull(version);
         return ParsedAsync(state, SubjectName.contextOf(subject), version.Id, version.SchemaGuid);
     }
 

@@ -24,7 +24,6 @@ public sealed class ShareCoordinator
     /// <summary>Makes the coordinator of a broker.</summary>
     public ShareCoordinator(ShareOptions options)
     {
-        ArgumentNullException.ThrowIfNull(options);
         (_options, _isGone, _awaitedMs) = (options, options.IsGone, AwaitedMs);
         _table = new ShareLockTable(options);
         _links = options.Peers is { } peers ? new ShareLinks(peers, _table) : null;
@@ -46,7 +45,6 @@ public sealed class ShareCoordinator
     /// <summary>Asks the partition's holder. Only a request for records makes this broker the holder.</summary>
     public async Task<ShareAnswer> AskAsync(ShareAsk ask)
     {
-        ArgumentNullException.ThrowIfNull(ask);
         if (Find(ask.GroupId, ask.Partition) is not { } partition)
         {
             return ShareAnswer.Of(ShareOutcome.NotHolder);

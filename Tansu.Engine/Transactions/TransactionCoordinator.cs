@@ -37,8 +37,6 @@ public sealed class TransactionCoordinator
         Func<TimeSpan, ValueTask<long>> nextProducerId,
         TransactionCoordinatorOptions options)
     {
-        ArgumentNullException.ThrowIfNull(shards);
-        ArgumentNullException.ThrowIfNull(options);
         _shards = shards;
         _nextProducerId = nextProducerId;
         _options = options;

@@ -48,7 +48,6 @@ public sealed class WorkBudget
     /// <exception cref="WorkBusyException">The work has got no turn in time, and has changed nothing.</exception>
     public async ValueTask<T> RunAsync<T>(Func<ValueTask<T>> work, CancellationToken cancellationToken)
     {
-        ArgumentNullException.ThrowIfNull(work);
         long wantedBytes;
         try
         {

@@ -41,7 +41,6 @@ public static class BrokerCommand
     /// on.</returns>
     public static async Task<int> RunAsync(BrokerOptions options, string version, long startedAt)
     {
-        ArgumentNullException.ThrowIfNull(options);
         var log = Logging.Create(options.Get(BrokerFlags.LoggingLevel));
         await using var _ = log.ConfigureAwait(false);
         using var signalled = new CancellationTokenSource();

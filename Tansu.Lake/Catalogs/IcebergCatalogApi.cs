@@ -39,7 +39,6 @@ public static class IcebergCatalogApi
         RestCatalog? catalog,
         CancellationToken cancellationToken)
     {
-        ArgumentNullException.ThrowIfNull(path);
         var target = path.Split('?', 2);
         var hasParent = target is [_, var query]
             && query.Split('&').Any(pair => pair.Split('=') is ["parent", not ""]);

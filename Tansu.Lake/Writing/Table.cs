@@ -67,7 +67,6 @@ public sealed class Table
         RestCatalog? catalog,
         CancellationToken cancellationToken)
     {
-        ArgumentNullException.ThrowIfNull(settings);
         return new(
             await OpenLogAsync(new(files, settings.Name), settings.Format, catalog, cancellationToken),
             settings,

@@ -27,7 +27,6 @@ public static class MemoryCost
     /// <summary>The memory for parsing the text of a schema or of a reference, and for printing it.</summary>
     public static long OfSchema(string format, string text)
     {
-        ArgumentNullException.ThrowIfNull(text);
         long Count(char sign) => text.AsSpan().Count(sign);
         return (8L * text.Length) + (format != "PROTOBUF"
             ? 100 * (1 + Count(',') + Count(':') + (2 * (Count('[') + Count('{'))))

@@ -19,8 +19,6 @@ public static class SchemaFormats
     /// <exception cref="SchemaException">The schema is invalid or beyond a limit.</exception>
     public static Schema Parse(string format, string text, IReadOnlyList<(string Name, string Text)> references)
     {
-        ArgumentNullException.ThrowIfNull(text);
-        ArgumentNullException.ThrowIfNull(references);
         return format switch
         {
             _ when text.Length > Schema.MaxLength => throw new SchemaException(

@@ -89,7 +89,6 @@ internal sealed class FileBlobs(FileStoreContext context, string root) : IBlobSt
         string prefix,
         [EnumeratorCancellation] CancellationToken cancellationToken)
     {
-        ArgumentNullException.ThrowIfNull(prefix);
         var found = await context.SharedIo
             .RunAsync(
                 $"Listing {root}",

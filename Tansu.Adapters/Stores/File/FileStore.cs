@@ -77,7 +77,6 @@ public sealed class FileStore : IStore
         CancellationToken cancellationToken)
     {
         ArgumentException.ThrowIfNullOrEmpty(directory);
-        ArgumentNullException.ThrowIfNull(options);
         var context = new FileStoreContext(Path.TrimEndingDirectorySeparator(Path.GetFullPath(directory)), options, disk);
         try
         {

@@ -18,8 +18,6 @@ public sealed class MemoryStore : IStore
     /// <param name="options">The store's options. Only the clock matters here.</param>
     public MemoryStore(MemorySpace space, StoreOptions options)
     {
-        ArgumentNullException.ThrowIfNull(space);
-        ArgumentNullException.ThrowIfNull(options);
         _space = space;
         Blobs = new MemoryBlobs(space.Blobs, options.TimeProvider);
     }

@@ -41,7 +41,6 @@ public static class DataObjectName
     /// <param name="timeMs">The time.</param>
     public static bool TryGetTime(string logName, string name, out long timeMs)
     {
-        ArgumentNullException.ThrowIfNull(name);
         var prefix = Prefix(logName);
         timeMs = 0;
         return name.StartsWith(prefix, StringComparison.Ordinal)

@@ -96,7 +96,6 @@ internal sealed class PostgresBlobs(PostgresConnections connections) : IBlobStor
         string prefix,
         [EnumeratorCancellation] CancellationToken cancellationToken)
     {
-        ArgumentNullException.ThrowIfNull(prefix);
         if (prefix.AsSpan().ContainsAnyExcept(PrefixChars))
         {
             // No name has such a beginning.

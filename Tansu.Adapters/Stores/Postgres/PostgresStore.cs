@@ -60,7 +60,6 @@ public sealed class PostgresStore : IStore, ILogSignal
     public static async Task<PostgresStore> OpenAsync(string url, StoreOptions options, CancellationToken cancellationToken)
     {
         ArgumentException.ThrowIfNullOrEmpty(url);
-        ArgumentNullException.ThrowIfNull(options);
         cancellationToken.ThrowIfCancellationRequested();
         var settings = PostgresUrl.Parse(url);
         using var limit = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
@@ -135,7 +134,6 @@ public sealed class PostgresStore : IStore, ILogSignal
     /// <inheritdoc/>
     public IDisposable Subscribe(Action<string> onAppended, Func<int>? linked = null)
     {
-        ArgumentNullException.ThrowIfNull(onAppended);
         _announcer.Linked = linked;
         return _listener.Subscribe(onAppended);
     }

@@ -95,7 +95,6 @@ public sealed class S3Store : IStore, IScratchLogs
     /// <exception cref="StoreUnavailableException">The endpoint does not answer now.</exception>
     public static Task<S3Store> OpenAzureAsync(string place, StoreOptions options, CancellationToken cancellationToken)
     {
-        ArgumentNullException.ThrowIfNull(place);
         return OpenAsync(AzureSettings.Parse(place, Environment.GetEnvironmentVariable), options, wrap: null, cancellationToken);
     }
 
@@ -106,7 +105,6 @@ public sealed class S3Store : IStore, IScratchLogs
         Func<HttpMessageHandler, HttpMessageHandler>? wrap,
         CancellationToken cancellationToken)
     {
-        ArgumentNullException.ThrowIfNull(bucketAndPrefix);
         return OpenAsync(S3Settings.Parse(bucketAndPrefix, environment), options, wrap, cancellationToken);
     }
 
@@ -116,7 +114,6 @@ public sealed class S3Store : IStore, IScratchLogs
         Func<HttpMessageHandler, HttpMessageHandler>? wrap,
         CancellationToken cancellationToken)
     {
-        ArgumentNullException.ThrowIfNull(options);
         var client = new S3Client(place, options, wrap);
         var store = new S3Store(client, options);
         try

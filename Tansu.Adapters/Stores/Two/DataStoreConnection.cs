@@ -38,7 +38,6 @@ public sealed class DataStoreConnection(Func<CancellationToken, Task<IStore>> op
     /// <exception cref="StoreRefusedException">The store refuses. The message names the flag.</exception>
     public static async Task<IStore> OpenAsync(string url, StoreOptions options, CancellationToken cancellationToken)
     {
-        ArgumentNullException.ThrowIfNull(options);
         try
         {
             return await StoreUrl.OpenAsync(url, options with { MayBeEmpty = true }, cancellationToken);

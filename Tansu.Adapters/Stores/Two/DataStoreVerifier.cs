@@ -13,7 +13,6 @@ public static class DataStoreVerifier
     /// <exception cref="StoreUnavailableException">The store did not answer, so the check has no result.</exception>
     public static async Task VerifyAsync(IStore store, int rounds, StorePatience patience, CancellationToken cancellationToken)
     {
-        ArgumentNullException.ThrowIfNull(patience);
         for (var round = 0; round < rounds; round++)
         {
             await patience.DoAsync(() => VerifyOnceAsync(store, cancellationToken), cancellationToken);

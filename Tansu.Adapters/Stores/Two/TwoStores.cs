@@ -18,8 +18,6 @@ public sealed class TwoStores : IStore, ILogSignal
     /// <param name="largePayloadBytes">The least length of a payload that goes to the data store at once.</param>
     public TwoStores(IStore first, DataStoreConnection data, int largePayloadBytes = LargePayloadBytes)
     {
-        ArgumentNullException.ThrowIfNull(first);
-        ArgumentNullException.ThrowIfNull(data);
         (First, Data) = (first, data);
         PayloadBlobs = new LargePayloadBlobs(first.Blobs, data, data.Clock, largePayloadBytes);
         Blobs = new TwoStoreBlobs(first.Blobs, data);

@@ -34,7 +34,6 @@ public static class Compression
         IBufferWriter<byte> output,
         SnappyFraming snappyFraming = SnappyFraming.Xerial)
     {
-        ArgumentNullException.ThrowIfNull(output);
         switch (codec)
         {
             case CompressionCodec.None:

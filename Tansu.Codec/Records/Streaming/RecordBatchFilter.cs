@@ -14,7 +14,6 @@ public static class RecordBatchFilter
     /// <exception cref="RecordFormatException">The new batch is too long.</exception>
     public static byte[] Keep(ReadOnlyMemory<byte> batch, BitArray isKept, long? deleteHorizonMs, long maxBytes)
     {
-        ArgumentNullException.ThrowIfNull(isKept);
         return Write(batch, isKept, firstOffset: null, deleteHorizonMs, maxBytes);
     }
 

@@ -42,8 +42,6 @@ public sealed class BatchCleaner
     /// <exception cref="RecordFormatException">The batch is damaged. Some of its records may be in the map.</exception>
     public static bool Index(ReadOnlyMemory<byte> batch, KeyOffsets newestOffsets, CleaningRule rule, out long indexedTo)
     {
-        ArgumentNullException.ThrowIfNull(newestOffsets);
-        ArgumentNullException.ThrowIfNull(rule);
         var header = CheckBatch(batch.Span);
         indexedTo = header.LastOffset + 1;
         if (header.IsControl || IsAborted(header, rule))
@@ -78,8 +76,6 @@ public sealed class BatchCleaner
     /// </exception>
     public CleanedBatch Clean(ReadOnlyMemory<byte> batch, KeyOffsets newestOffsets, CleaningRule rule)
     {
-        ArgumentNullException.ThrowIfNull(newestOffsets);
-        ArgumentNullException.ThrowIfNull(rule);
         var header = CheckBatch(batch.Span);
         if (header.IsControl)
         {

@@ -14,7 +14,6 @@ public static class MergeLinks
     /// <param name="stopping">Abandons the jobs.</param>
     public static void Serve(Peers peers, Func<int, Compactor?> compactorOf, CancellationToken stopping)
     {
-        ArgumentNullException.ThrowIfNull(peers);
         peers.Serve(Service, async (_, message) =>
             compactorOf(BinaryPrimitives.ReadInt32BigEndian(message.Span)) is { } compactor
                 ? await compactor.HelpAsync(message[sizeof(int)..], stopping)
@@ -24,7 +23,6 @@ public static class MergeLinks
     /// <summary>The brokers that are linked now, as helpers for a shard. Each has this time for a job.</summary>
     public static IReadOnlyList<IMergeHelper> HelpersOf(Peers peers, int shard, TimeSpan timeout)
     {
-        ArgumentNullException.ThrowIfNull(peers);
         return [.. peers.Linked.Select(peer => new LinkedHelper(peers, peer, shard, timeout))];
     }
 

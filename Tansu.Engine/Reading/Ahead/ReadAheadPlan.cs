@@ -63,7 +63,6 @@ public sealed class ReadAheadPlan
     public static async ValueTask StartAsync(
         IReadOnlyList<ReadPosition> positions, long responseBytes, CancellationToken cancellationToken)
     {
-        ArgumentNullException.ThrowIfNull(positions);
         if (positions.Count == 0)
         {
             return;

@@ -31,7 +31,6 @@ internal sealed partial class ApiVersionsHandler(Func<(string ClusterId, int Nod
     /// <summary>Sets the served APIs. The caller does so once, when all handlers exist.</summary>
     public void Describe(ApiTable apis)
     {
-        ArgumentNullException.ThrowIfNull(apis);
         _served = [.. apis.All.Select(Describe)];
     }
 
@@ -39,8 +38,6 @@ internal sealed partial class ApiVersionsHandler(Func<(string ClusterId, int Nod
     public override ValueTask<ApiVersionsResponse?> HandleAsync(
         RequestContext context, ApiVersionsRequest request, CancellationToken cancellationToken)
     {
-        ArgumentNullException.ThrowIfNull(context);
-        ArgumentNullException.ThrowIfNull(request);
         var error = Check(context.Version, request);
         var (level, shards) = (Level(), ShardCount());
         var response = error == ErrorCode.None

@@ -12,7 +12,6 @@ internal static class HandlerList
     /// <summary>Creates all handlers of a broker.</summary>
     public static ApiTable Create(BrokerCore broker)
     {
-        ArgumentNullException.ThrowIfNull(broker);
         var access = new BrokerAccess(broker);
         var topics = new TopicAccess(broker);
         var records = new RecordAccess(broker);

@@ -80,9 +80,6 @@ public sealed class KafkaListener : IAsyncDisposable
     /// <inheritdoc cref="Bind(Listener, NetworkOptions, NetworkResources, ILogger)"/>
     public static KafkaListener Bind(Endpoint endpoint, NetworkOptions options, ILogger log)
     {
-        ArgumentNullException.ThrowIfNull(endpoint);
-        ArgumentNullException.ThrowIfNull(options);
-        ArgumentNullException.ThrowIfNull(log);
         var socket = ListenSocket.Bind(endpoint, options.Backlog, Flag);
         return new KafkaListener(socket, Listener.Unnamed(ListenerProtocol.Tcp, endpoint), options, new NetworkResources(options), log)
         {
@@ -98,7 +95,6 @@ public sealed class KafkaListener : IAsyncDisposable
     /// <summary>Begins to accept connections. To be called once.</summary>
     public void Start(IRequestProcessor processor)
     {
-        ArgumentNullException.ThrowIfNull(processor);
         _resources.StartThreads();
         _accepting = AcceptAllAsync(processor);
     }

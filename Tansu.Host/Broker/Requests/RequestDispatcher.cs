@@ -43,8 +43,6 @@ internal sealed class RequestDispatcher(ApiTable apis, ILogger log) : IRequestPr
     public ValueTask<Reply?> ProcessAsync(
         ConnectionInfo connection, FrameBuffer frame, CancellationToken cancellationToken)
     {
-        ArgumentNullException.ThrowIfNull(connection);
-        ArgumentNullException.ThrowIfNull(frame);
         if (connection.Login is { SendsTokens: true })
         {
             return Logins.AnswerTokenAsync(connection, frame.Memory, cancellationToken);

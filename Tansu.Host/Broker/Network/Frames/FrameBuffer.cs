@@ -67,7 +67,6 @@ public sealed class FrameBuffer : IDisposable
     /// <summary>Waits for that memory with a rank among the waiters (<see cref="ByteBudget"/>).</summary>
     public static async ValueTask<FrameBuffer> RentAsync(RequestBudget budget, int length, int rank, CancellationToken cancellationToken)
     {
-        ArgumentNullException.ThrowIfNull(budget);
         var bytes = Math.Min(length, FirstBytes);
         await FirstOf(budget, length).HoldAsync(bytes, rank, cancellationToken).ConfigureAwait(false);
         try

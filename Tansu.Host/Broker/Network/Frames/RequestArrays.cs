@@ -77,7 +77,6 @@ public sealed class RequestArrays(long maxUnusedBytes)
     /// <summary>Gives an array back. Its last user calls this once.</summary>
     public void Return(byte[] array)
     {
-        ArgumentNullException.ThrowIfNull(array);
         if (array.Length <= MaxSharedBytes)
         {
             ArrayPool<byte>.Shared.Return(array);

@@ -21,7 +21,6 @@ public sealed class RequestBudget
     /// <summary>Creates unused budgets.</summary>
     public RequestBudget(NetworkOptions options)
     {
-        ArgumentNullException.ThrowIfNull(options);
         Small = new ByteBudget(options.MaxSmallRequestBytes);
         Beginnings = new ByteBudget(options.MaxBeginningBytes);
         Large = new ByteBudget(options.MaxLargeRequestBytes);

@@ -16,7 +16,6 @@ internal static class DistinguishedName
     /// <summary>Formats a name, its last part first.</summary>
     public static string Of(X500DistinguishedName name)
     {
-        ArgumentNullException.ThrowIfNull(name);
         var parts = new List<string>();
         var sequence = new AsnReader(name.RawData, AsnEncodingRules.BER).ReadSequence();
         while (sequence.HasData)

@@ -24,7 +24,6 @@ internal sealed class PrincipalMapping
     /// <exception cref="TlsFileException">A rule is malformed.</exception>
     public static PrincipalMapping Parse(string rules)
     {
-        ArgumentNullException.ThrowIfNull(rules);
         var parsed = new List<Rule>();
         for (var rest = rules.Trim(); rest.Length > 0;)
         {

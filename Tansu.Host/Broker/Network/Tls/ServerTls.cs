@@ -38,10 +38,6 @@ public sealed class ServerTls : IDisposable
     /// <exception cref="ListenException">The options or the files cannot be used.</exception>
     public static ServerTls? From(TlsOptions options, IEnumerable<string> hosts, ILogger log, TimeProvider timeProvider)
     {
-        ArgumentNullException.ThrowIfNull(options);
-        ArgumentNullException.ThrowIfNull(hosts);
-        ArgumentNullException.ThrowIfNull(log);
-        ArgumentNullException.ThrowIfNull(timeProvider);
         if (options.Certificate is null && options.SelfSigned is null)
         {
             return null;
