@@ -112,12 +112,7 @@ internal sealed class LogListener(
             };
             using var limit = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
             limit.CancelAfter(connections.RequestTimeout);
-            var command = connection.Command($"LISTEN {LogAnnouncer.ChannelName}");
-            await using (command.ConfigureAwait(false))
-            {
-                await command.ExecuteNonQueryAsync(limit.Token).ConfigureAwait(false);
-            }
-
+            await connection.Command($"LISTEN {LogAnnouncer.ChannelName}").RunAsync(limit.Token).ConfigureAwait(false);
             announcer.ListenerProcessId = await connection.ScalarAsync(LogAnnouncer.BeListener, limit.Token).ConfigureAwait(false) as int? ?? 0;
             onConnected();
             foreach (var name in openLogNames())

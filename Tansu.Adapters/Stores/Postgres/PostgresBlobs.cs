@@ -50,7 +50,7 @@ internal sealed class PostgresBlobs(PostgresConnections connections) : IBlobStor
         await connections.RunAsync(
             $"Storing object {name}",
             memory.Length,
-            (connection, token) => ExecuteAsync(connection.Command(Put, Parameter(name), Parameter(memory)), token),
+            (connection, token) => connection.Command(Put, Parameter(name), Parameter(memory)).RunAsync(token),
             cancellationToken).ConfigureAwait(false);
     }
 
@@ -87,7 +87,7 @@ internal sealed class PostgresBlobs(PostgresConnections connections) : IBlobStor
             await connections.RunAsync(
                 "Deleting objects",
                 0,
-                (connection, token) => ExecuteAsync(connection.Command(Delete, Parameter(string.Join(',', some))), token),
+                (connection, token) => connection.Command(Delete, Parameter(string.Join(',', some))).RunAsync(token),
                 cancellationToken).ConfigureAwait(false);
         }
     }
@@ -124,14 +124,6 @@ internal sealed class PostgresBlobs(PostgresConnections connections) : IBlobStor
             }
 
             from = page[^1].Name + Lowest;
-        }
-    }
-
-    private static async Task<int> ExecuteAsync(NpgsqlCommand command, CancellationToken cancellationToken)
-    {
-        await using (command.ConfigureAwait(false))
-        {
-            return await command.ExecuteNonQueryAsync(cancellationToken).ConfigureAwait(false);
         }
     }
 

@@ -37,6 +37,15 @@ internal static class PostgresCommands
         return command;
     }
 
+    /// <summary>Runs a command and disposes it. Returns the number of rows that it has changed.</summary>
+    public static async Task<int> RunAsync(this NpgsqlCommand command, CancellationToken cancellationToken)
+    {
+        using (command)
+        {
+            return await command.ExecuteNonQueryAsync(cancellationToken).ConfigureAwait(false);
+        }
+    }
+
     /// <summary>Runs a statement. Returns the first column of its first row, or null if there is no row.</summary>
     public static async Task<object?> ScalarAsync(
         this NpgsqlConnection connection,
@@ -44,11 +53,8 @@ internal static class PostgresCommands
         CancellationToken cancellationToken,
         params NpgsqlParameter[] parameters)
     {
-        var command = connection.Command(statement, parameters);
-        await using (command.ConfigureAwait(false))
-        {
-            return await command.ExecuteScalarAsync(cancellationToken).ConfigureAwait(false);
-        }
+        using var command = connection.Command(statement, parameters);
+        return await command.ExecuteScalarAsync(cancellationToken).ConfigureAwait(false);
     }
 
     public static NpgsqlParameter Parameter(long value) =>

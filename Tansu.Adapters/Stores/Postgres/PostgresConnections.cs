@@ -309,28 +309,25 @@ internal sealed class PostgresConnections : IAsyncDisposable
     /// </remarks>
     private async Task CheckAsync(PostgresServer server, NpgsqlConnection connection)
     {
-        var command = connection.Command("SELECT version, pg_is_in_recovery(), pg_backend_pid() FROM tansu_schema");
-        await using (command.ConfigureAwait(false))
+        using var command = connection.Command("SELECT version, pg_is_in_recovery(), pg_backend_pid() FROM tansu_schema");
+        command.CommandTimeout = CheckSeconds;
+        var row = await command.ExecuteReaderAsync().ConfigureAwait(false);
+        await using (row.ConfigureAwait(false))
         {
-            command.CommandTimeout = CheckSeconds;
-            var row = await command.ExecuteReaderAsync().ConfigureAwait(false);
-            await using (row.ConfigureAwait(false))
+            var version = await row.ReadAsync().ConfigureAwait(false) ? row.GetInt32(0) : 0;
+            PostgresSchema.CheckVersion(Description, version);
+            if (row.GetBoolean(1))
             {
-                var version = await row.ReadAsync().ConfigureAwait(false) ? row.GetInt32(0) : 0;
-                PostgresSchema.CheckVersion(Description, version);
-                if (row.GetBoolean(1))
-                {
-                    throw new StoreUnavailableException($"{Description} is a standby that cannot be written to");
-                }
+                throw new StoreUnavailableException($"{Description} is a standby that cannot be written to");
+            }
 
-                // In a shared session, another client may have prepared another statement under the same name, which
-                // would then run.
-                if (!server.Found.SharesSessions
-                    && PostgresFound.AreSessionsShared(_settings, server.Found.Host, connection, row.GetInt32(2)))
-                {
-                    Use(server.Found with { SharesSessions = true });
-                    throw new StoreUnavailableException($"{Description} is behind a pooler now");
-                }
+            // In a shared session, another client may have prepared another statement under the same name, which
+            // would then run.
+            if (!server.Found.SharesSessions
+                && PostgresFound.AreSessionsShared(_settings, server.Found.Host, connection, row.GetInt32(2)))
+            {
+                Use(server.Found with { SharesSessions = true });
+                throw new StoreUnavailableException($"{Description} is behind a pooler now");
             }
         }
     }

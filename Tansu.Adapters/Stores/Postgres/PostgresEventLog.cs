@@ -111,12 +111,7 @@ internal sealed class PostgresEventLog(
                         };
                     }
 
-                    var command = connection.Command(Create, Parameter(name));
-                    await using (command.ConfigureAwait(false))
-                    {
-                        await command.ExecuteNonQueryAsync(token).ConfigureAwait(false);
-                    }
-
+                    await connection.Command(Create, Parameter(name)).RunAsync(token).ConfigureAwait(false);
                     id = await FindAsync(connection, connections.Description, name, token).ConfigureAwait(false)
                         ?? throw StoreMarks.Lost(
                             $"{connections.Description}: log {name} is missing from table tansu_log", 0);
@@ -151,19 +146,16 @@ internal sealed class PostgresEventLog(
             var connection = await connections.OpenAsync(work).ConfigureAwait(false);
             await using (connection.ConfigureAwait(false))
             {
-                var command = connection.Command(
+                using var command = connection.Command(
                     Append,
                     Parameter(id),
                     Parameter(number),
                     Parameter(headBytes.Memory),
                     Parameter(payloadBytes.Memory));
-                await using (command.ConfigureAwait(false))
+                isSent = true;
+                if (await command.ExecuteNonQueryAsync(work.Token).ConfigureAwait(false) == 0)
                 {
-                    isSent = true;
-                    if (await command.ExecuteNonQueryAsync(work.Token).ConfigureAwait(false) == 0)
-                    {
-                        return AppendOutcome.Conflict;
-                    }
+                    return AppendOutcome.Conflict;
                 }
             }
         }
@@ -251,14 +243,8 @@ internal sealed class PostgresEventLog(
         while (await connections.RunAsync(
             $"Trimming log {name}",
             TrimEntriesAtOnce * (long)HeadBytesAtOnce / 16,
-            async (connection, token) =>
-            {
-                var command = connection.Command(Trim, Parameter(id), Parameter(below), Parameter(TrimEntriesAtOnce));
-                await using (command.ConfigureAwait(false))
-                {
-                    return await command.ExecuteNonQueryAsync(token).ConfigureAwait(false);
-                }
-            },
+            (connection, token) =>
+                connection.Command(Trim, Parameter(id), Parameter(below), Parameter(TrimEntriesAtOnce)).RunAsync(token),
             cancellationToken).ConfigureAwait(false) > 0)
         {
         }
@@ -308,26 +294,23 @@ internal sealed class PostgresEventLog(
         string name,
         CancellationToken cancellationToken)
     {
-        var command = connection.Command(Find, Parameter(name));
-        await using (command.ConfigureAwait(false))
+        using var command = connection.Command(Find, Parameter(name));
+        var row = await command.ExecuteReaderAsync(cancellationToken).ConfigureAwait(false);
+        await using (row.ConfigureAwait(false))
         {
-            var row = await command.ExecuteReaderAsync(cancellationToken).ConfigureAwait(false);
-            await using (row.ConfigureAwait(false))
+            if (!await row.ReadAsync(cancellationToken).ConfigureAwait(false))
             {
-                if (!await row.ReadAsync(cancellationToken).ConfigureAwait(false))
-                {
-                    return null;
-                }
-
-                var tail = row.GetInt64(1);
-                if ((!row.IsDBNull(2) && row.GetInt64(2) != tail) || (!row.IsDBNull(3) && row.GetInt64(3) > tail))
-                {
-                    throw new StoreRefusedException(
-                        $"{store}: log {name} is damaged: by table tansu_log it ends with entry {tail}, which tansu_entry or tansu_snapshot contradicts. Restore the database from a backup.");
-                }
-
-                return row.GetInt32(0);
+                return null;
             }
+
+            var tail = row.GetInt64(1);
+            if ((!row.IsDBNull(2) && row.GetInt64(2) != tail) || (!row.IsDBNull(3) && row.GetInt64(3) > tail))
+            {
+                throw new StoreRefusedException(
+                    $"{store}: log {name} is damaged: by table tansu_log it ends with entry {tail}, which tansu_entry or tansu_snapshot contradicts. Restore the database from a backup.");
+            }
+
+            return row.GetInt32(0);
         }
     }
 
@@ -351,45 +334,42 @@ internal sealed class PostgresEventLog(
     {
         // Read this before the statement runs, so that the statement sees at least as much.
         var end = Volatile.Read(ref _end);
-        var command = connection.Command(Heads, Parameter(id), Parameter(after), Parameter(maxEntries), Parameter(HeadBytesAtOnce));
-        await using (command.ConfigureAwait(false))
+        using var command = connection.Command(Heads, Parameter(id), Parameter(after), Parameter(maxEntries), Parameter(HeadBytesAtOnce));
+        var row = await command.ExecuteReaderAsync(cancellationToken).ConfigureAwait(false);
+        await using (row.ConfigureAwait(false))
         {
-            var row = await command.ExecuteReaderAsync(cancellationToken).ConfigureAwait(false);
-            await using (row.ConfigureAwait(false))
+            var heads = new List<EntryHead>();
+            long? tail = null;
+            while (await row.ReadAsync(cancellationToken).ConfigureAwait(false))
             {
-                var heads = new List<EntryHead>();
-                long? tail = null;
-                while (await row.ReadAsync(cancellationToken).ConfigureAwait(false))
+                tail = row.GetInt64(0);
+                if (!row.IsDBNull(1))
                 {
-                    tail = row.GetInt64(0);
-                    if (!row.IsDBNull(1))
-                    {
-                        heads.Add(new EntryHead(row.GetInt64(1), row.GetFieldValue<byte[]>(2), row.GetInt32(3)));
-                    }
+                    heads.Add(new EntryHead(row.GetInt64(1), row.GetFieldValue<byte[]>(2), row.GetInt32(3)));
                 }
-
-                if (tail is null)
-                {
-                    throw new StoreRefusedException(
-                        $"{connections.Description}: log {name} has disappeared from table tansu_log. Restore the database from a backup.");
-                }
-
-                if (tail < end)
-                {
-                    throw new StoreRefusedException(
-                        $"{connections.Description}: log {name} ends with entry {tail}, but this broker has seen entry {end}: the server has lost commits, by a failover "
-                        + "to a standby that was behind or by restoring a backup. Stop all brokers, then start them again: they go on with what is there.");
-                }
-
-                NoteSeen(tail.Value);
-
-                // Stop before a row that was lost. The next read begins there, and reports it.
-                List<EntryHead> whole = [.. heads.TakeWhile((head, index) => head.Number == after + 1 + index)];
-                var isEnd = whole.Count > 0 && whole[^1].Number >= tail;
-                return after < tail && whole.Count == 0
-                    ? throw new EntryMissingException(name, after + 1)
-                    : new EntryHeads(whole, isEnd) { IsCutShort = whole.Count < heads.Count };
             }
+
+            if (tail is null)
+            {
+                throw new StoreRefusedException(
+                    $"{connections.Description}: log {name} has disappeared from table tansu_log. Restore the database from a backup.");
+            }
+
+            if (tail < end)
+            {
+                throw new StoreRefusedException(
+                    $"{connections.Description}: log {name} ends with entry {tail}, but this broker has seen entry {end}: the server has lost commits, by a failover "
+                    + "to a standby that was behind or by restoring a backup. Stop all brokers, then start them again: they go on with what is there.");
+            }
+
+            NoteSeen(tail.Value);
+
+            // Stop before a row that was lost. The next read begins there, and reports it.
+            List<EntryHead> whole = [.. heads.TakeWhile((head, index) => head.Number == after + 1 + index)];
+            var isEnd = whole.Count > 0 && whole[^1].Number >= tail;
+            return after < tail && whole.Count == 0
+                ? throw new EntryMissingException(name, after + 1)
+                : new EntryHeads(whole, isEnd) { IsCutShort = whole.Count < heads.Count };
         }
     }
 }

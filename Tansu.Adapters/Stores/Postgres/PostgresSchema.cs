@@ -161,41 +161,38 @@ internal static class PostgresSchema
         CancellationToken cancellationToken)
     {
         var store = settings.Description;
-        var command = connection.Command(Find);
-        await using (command.ConfigureAwait(false))
+        using var command = connection.Command(Find);
+        var row = await command.ExecuteReaderAsync(cancellationToken).ConfigureAwait(false);
+        await using (row.ConfigureAwait(false))
         {
-            var row = await command.ExecuteReaderAsync(cancellationToken).ConfigureAwait(false);
-            await using (row.ConfigureAwait(false))
+            await row.ReadAsync(cancellationToken).ConfigureAwait(false);
+            // Neon's servers keep nothing on their own disks. Its safekeepers, the standby walproposer, do.
+            if (row.GetString(2) == "off" && row.GetString(1) != "walproposer")
             {
-                await row.ReadAsync(cancellationToken).ConfigureAwait(false);
-                // Neon's servers keep nothing on their own disks. Its safekeepers, the standby walproposer, do.
-                if (row.GetString(2) == "off" && row.GetString(1) != "walproposer")
-                {
-                    notice?.Invoke($"{store} runs with fsync=off: a crash of its machine loses acknowledged records");
-                }
-
-                if (row.GetBoolean(3))
-                {
-                    throw new StoreRefusedException($"{store} is a standby that cannot be written to: name the primary server.");
-                }
-
-                if (row.GetString(4) == "on")
-                {
-                    throw new StoreRefusedException(
-                        $"{store} has default_transaction_read_only=on, so that nothing can be written: set it to off for the server, the database and the role.");
-                }
-
-                var sharesSessions = PostgresFound.AreSessionsShared(settings, host, connection, row.GetInt32(5));
-                if (sharesSessions)
-                {
-                    CheckSearchPath(settings, row.GetString(6));
-                    notice?.Invoke(
-                        $"{store} is behind a pooler, and a direct connection is quicker: without sessions of its own this broker prepares no statements and finds other brokers' appends by looking. "
-                        + "If the pooler is in session mode, add pgbouncer=false to the storage engine's URL");
-                }
-
-                return (row.GetBoolean(0), sharesSessions);
+                notice?.Invoke($"{store} runs with fsync=off: a crash of its machine loses acknowledged records");
             }
+
+            if (row.GetBoolean(3))
+            {
+                throw new StoreRefusedException($"{store} is a standby that cannot be written to: name the primary server.");
+            }
+
+            if (row.GetString(4) == "on")
+            {
+                throw new StoreRefusedException(
+                    $"{store} has default_transaction_read_only=on, so that nothing can be written: set it to off for the server, the database and the role.");
+            }
+
+            var sharesSessions = PostgresFound.AreSessionsShared(settings, host, connection, row.GetInt32(5));
+            if (sharesSessions)
+            {
+                CheckSearchPath(settings, row.GetString(6));
+                notice?.Invoke(
+                    $"{store} is behind a pooler, and a direct connection is quicker: without sessions of its own this broker prepares no statements and finds other brokers' appends by looking. "
+                    + "If the pooler is in session mode, add pgbouncer=false to the storage engine's URL");
+            }
+
+            return (row.GetBoolean(0), sharesSessions);
         }
     }
 
@@ -241,33 +238,24 @@ internal static class PostgresSchema
         var transaction = await connection.BeginTransactionAsync(IsolationLevel.ReadCommitted, cancellationToken).ConfigureAwait(false);
         await using (transaction.ConfigureAwait(false))
         {
-            await ExecuteAsync(connection, Begin, cancellationToken).ConfigureAwait(false);
+            await connection.Command(Begin).RunAsync(cancellationToken).ConfigureAwait(false);
 
             // Another broker may have created the tables first. Do not use to_regclass again: within a transaction it
             // remembers missing tables.
             const string Exists = "SELECT EXISTS (SELECT FROM pg_class WHERE relname = 'tansu_schema' AND pg_table_is_visible(oid))";
             if (await connection.ScalarAsync(Exists, cancellationToken).ConfigureAwait(false) is false)
             {
-                await ExecuteAsync(connection, CreateVersion1, cancellationToken).ConfigureAwait(false);
+                await connection.Command(CreateVersion1).RunAsync(cancellationToken).ConfigureAwait(false);
             }
 
             // Revoke in the same transaction, so that new tables are never open. Only the owner may revoke.
             const string Owned = FindExposure + " AND pg_has_role(relowner, 'USAGE')";
             if (await connection.ScalarAsync(Owned, cancellationToken).ConfigureAwait(false) is string revoke)
             {
-                await ExecuteAsync(connection, revoke, cancellationToken).ConfigureAwait(false);
+                await connection.Command(revoke).RunAsync(cancellationToken).ConfigureAwait(false);
             }
 
             await transaction.CommitAsync(cancellationToken).ConfigureAwait(false);
-        }
-    }
-
-    private static async Task ExecuteAsync(NpgsqlConnection connection, string statement, CancellationToken cancellationToken)
-    {
-        var command = connection.Command(statement);
-        await using (command.ConfigureAwait(false))
-        {
-            await command.ExecuteNonQueryAsync(cancellationToken).ConfigureAwait(false);
         }
     }
 }

@@ -76,20 +76,12 @@ internal sealed class PostgresSnapshots(PostgresConnections connections, string 
             Parameter(number),
             Parameter((long)Crc32C.Compute(content.Span)),
             Parameter(content));
-        await using (save.ConfigureAwait(false))
+        if (await save.RunAsync(cancellationToken).ConfigureAwait(false) == 0)
         {
-            if (await save.ExecuteNonQueryAsync(cancellationToken).ConfigureAwait(false) == 0)
-            {
-                return false;
-            }
+            return false;
         }
 
-        var dropOld = connection.Command(DropOld, Parameter(id));
-        await using (dropOld.ConfigureAwait(false))
-        {
-            await dropOld.ExecuteNonQueryAsync(cancellationToken).ConfigureAwait(false);
-        }
-
+        await connection.Command(DropOld, Parameter(id)).RunAsync(cancellationToken).ConfigureAwait(false);
         return true;
     }
 
@@ -98,20 +90,17 @@ internal sealed class PostgresSnapshots(PostgresConnections connections, string 
         long belowNumber,
         CancellationToken cancellationToken)
     {
-        var command = connection.Command(Load, Parameter(id), Parameter(belowNumber));
-        await using (command.ConfigureAwait(false))
+        using var command = connection.Command(Load, Parameter(id), Parameter(belowNumber));
+        var row = await command.ExecuteReaderAsync(cancellationToken).ConfigureAwait(false);
+        await using (row.ConfigureAwait(false))
         {
-            var row = await command.ExecuteReaderAsync(cancellationToken).ConfigureAwait(false);
-            await using (row.ConfigureAwait(false))
+            if (!await row.ReadAsync(cancellationToken).ConfigureAwait(false))
             {
-                if (!await row.ReadAsync(cancellationToken).ConfigureAwait(false))
-                {
-                    return (null, true);
-                }
-
-                var content = row.GetFieldValue<byte[]>(2);
-                return (new Snapshot(row.GetInt64(0), content), Crc32C.Compute(content) == row.GetInt64(1));
+                return (null, true);
             }
+
+            var content = row.GetFieldValue<byte[]>(2);
+            return (new Snapshot(row.GetInt64(0), content), Crc32C.Compute(content) == row.GetInt64(1));
         }
     }
 }

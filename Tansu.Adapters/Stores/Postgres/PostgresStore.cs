@@ -187,11 +187,7 @@ public sealed class PostgresStore : IStore, ILogSignal
         var command = connection.Command(
             $"INSERT INTO tansu_cluster (content) SELECT $1 WHERE {PostgresCommands.Durably} ON CONFLICT DO NOTHING",
             PostgresCommands.Parameter(proposed));
-        await using (command.ConfigureAwait(false))
-        {
-            await command.ExecuteNonQueryAsync(cancellationToken).ConfigureAwait(false);
-        }
-
+        await command.RunAsync(cancellationToken).ConfigureAwait(false);
         return await ReadClusterAsync(connection, cancellationToken).ConfigureAwait(false)
             ?? throw new StoreUnavailableException("The cluster's first object was deleted while it was created.");
     }
