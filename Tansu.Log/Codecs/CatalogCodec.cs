@@ -309,24 +309,19 @@ public sealed class CatalogCodec(CatalogSettings settings) : ILogCodec<CatalogSt
     /// <inheritdoc/>
     public void WriteState(KafkaWriter writer, CatalogState state)
     {
-        var topics = new List<CatalogSnapshot.Topic>(state.TopicsById.Count + state.TopicsBeingRemoved.Count);
-        foreach (var topic in state.TopicsById.Values)
+        CatalogSnapshot.Topic[] topics =
+        [
+            .. state.TopicsById.Values.Select(topic => ToStored(topic, state.Level, beingRemoved: false)),
+            .. state.TopicsBeingRemoved.Values.Select(topic => ToStored(topic, state.Level, beingRemoved: true)),
+        ];
+        Array.Sort(topics, static (left, right) => left.TopicId.CompareTo(right.TopicId));
+        var nodes = Maps.ToArray(state.Nodes, static (id, node) => new CatalogSnapshot.Node
         {
-            topics.Add(ToStored(topic, state.Level, beingRemoved: false));
-        }
-
-        foreach (var topic in state.TopicsBeingRemoved.Values)
-        {
-            topics.Add(ToStored(topic, state.Level, beingRemoved: true));
-        }
-
-        topics.Sort(static (left, right) => left.TopicId.CompareTo(right.TopicId));
-        var nodes = new List<CatalogSnapshot.Node>(state.Nodes.Count);
-        foreach (var (id, node) in state.Nodes)
-        {
-            nodes.Add(new CatalogSnapshot.Node { NodeId = id, Host = node.Host, Port = node.Port, LeaseUntilMs = node.LeaseUntilMs });
-        }
-
+            NodeId = id,
+            Host = node.Host,
+            Port = node.Port,
+            LeaseUntilMs = node.LeaseUntilMs,
+        });
         var owners = new List<CatalogSnapshot.Owner>();
         using var events = new KafkaWriter();
         foreach (var setting in Catalog.settingEvents(state))
@@ -344,8 +339,8 @@ public sealed class CatalogCodec(CatalogSettings settings) : ILogCodec<CatalogSt
 
         EventFrame.WriteVersioned(writer, state.Level, new CatalogSnapshot
         {
-            Topics = [.. topics],
-            Nodes = [.. nodes],
+            Topics = topics,
+            Nodes = nodes,
             NextProducerId = state.NextProducerId,
             NextFirstShard = state.NextFirstShard,
             Owners = [.. owners],
@@ -372,14 +367,9 @@ public sealed class CatalogCodec(CatalogSettings settings) : ILogCodec<CatalogSt
                 ToMap(topic.Configs, static config => (config.Name, config.Value)),
                 topic.CreatedAtMs,
                 spreads: []);
-            if (topic.BeingRemoved)
-            {
-                state = Catalog.restoreTopicBeingRemoved(created, state);
-            }
-            else
-            {
-                state = Catalog.evolve(settings, state, CatalogEvent.NewTopicCreated(created));
-            }
+            state = topic.BeingRemoved
+                ? Catalog.restoreTopicBeingRemoved(created, state)
+                : Catalog.evolve(settings, state, CatalogEvent.NewTopicCreated(created));
         }
 
         foreach (var node in stored.Nodes)

@@ -1,3 +1,4 @@
+using System.Collections.Immutable;
 using Microsoft.FSharp.Collections;
 
 namespace Tansu.Log;
@@ -18,4 +19,20 @@ internal static class Maps
 
     public static TStored[] ToArray<TKey, TValue, TStored>(FSharpMap<TKey, TValue> map, Func<TKey, TValue, TStored> make) =>
         [.. map.Select(pair => make(pair.Key, pair.Value))];
+
+    /// <summary>Converts the items and sorts them, so that equal states give equal bytes.</summary>
+    public static TStored[] Sorted<TKey, TValue, TStored>(
+        ImmutableDictionary<TKey, TValue> items, Func<TKey, TValue, TStored> make, Comparison<TStored> order)
+        where TKey : notnull
+    {
+        TStored[] stored = items.IsEmpty ? [] : new TStored[items.Count];
+        var index = 0;
+        foreach (var (key, value) in items)
+        {
+            stored[index++] = make(key, value);
+        }
+
+        Array.Sort(stored, order);
+        return stored;
+    }
 }

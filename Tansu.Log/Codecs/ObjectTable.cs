@@ -7,7 +7,7 @@ namespace Tansu.Log;
 /// </summary>
 internal sealed class ObjectTable
 {
-    private readonly Dictionary<string, int> _indexes = [];
+    private readonly OrderedDictionary<string, int> _indexes = [];
 
     public int IndexOf(string name)
     {
@@ -20,16 +20,7 @@ internal sealed class ObjectTable
         return index;
     }
 
-    public string[] Names()
-    {
-        var names = new string[_indexes.Count];
-        foreach (var (name, index) in _indexes)
-        {
-            names[index] = name;
-        }
-
-        return names;
-    }
+    public string[] Names() => [.. _indexes.Keys];
 
     /// <summary>The name at an index.</summary>
     /// <exception cref="KafkaFormatException">The index is out of range.</exception>

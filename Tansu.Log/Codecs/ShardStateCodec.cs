@@ -18,13 +18,10 @@ internal static class ShardStateCodec
             AddNames(partition, objects);
         }
 
-        var removed = new List<ShardSnapshot.RemovedTopic>(state.RemovedTopics.Count);
-        foreach (var (topicId, removedAtMs) in state.RemovedTopics)
-        {
-            removed.Add(new ShardSnapshot.RemovedTopic { TopicId = topicId.Value, RemovedAtMs = removedAtMs });
-        }
-
-        removed.Sort(static (left, right) => left.TopicId.CompareTo(right.TopicId));
+        var removed = Maps.Sorted(
+            state.RemovedTopics,
+            static (topicId, atMs) => new ShardSnapshot.RemovedTopic { TopicId = topicId.Value, RemovedAtMs = atMs },
+            static (left, right) => left.TopicId.CompareTo(right.TopicId));
         var deadPages = ToStored(state.DeadPages, objects);
 
         // The remaining objects occur only in index pages.
@@ -51,7 +48,7 @@ internal static class ShardStateCodec
             CompactorAtMs = claim.AtMs,
             Partitions = new Converted<KeyValuePair<TopicPartition, Partition>, ShardSnapshot.Partition>(
                 partitions, item => ToStored(item.Key, item.Value, objects)),
-            RemovedTopics = [.. removed],
+            RemovedTopics = removed,
             ObjectsCollectedBeforeMs = state.ObjectsCollectedBeforeMs,
             Groups = GroupStateCodec.ToStored(state.Groups),
             Transactions = TransactionStateCodec.ToStored(state.Transactions),
@@ -95,25 +92,14 @@ internal static class ShardStateCodec
             }
         }
 
-        var garbage = ImmutableDictionary.CreateBuilder<string, long>();
-        foreach (var item in stored.Garbage)
-        {
-            garbage.Add(item.Name, item.SinceMs);
-        }
-
-        var removed = ImmutableDictionary.CreateBuilder<TopicId, long>();
-        foreach (var topic in stored.RemovedTopics)
-        {
-            removed.Add(TopicId.NewTopicId(topic.TopicId), topic.RemovedAtMs);
-        }
-
         return new ShardState(
             partitions,
-            removed.ToImmutable(),
+            stored.RemovedTopics.ToImmutableDictionary(
+                static topic => TopicId.NewTopicId(topic.TopicId), static topic => topic.RemovedAtMs),
             groups,
             stored.ObjectsCollectedBeforeMs,
             references.ToImmutable(),
-            garbage.ToImmutable(),
+            stored.Garbage.ToImmutableDictionary(static item => item.Name, static item => item.SinceMs),
             FromStored(stored.DeadPages, stored.DataObjects),
             LedgerCodec.FromSnapshot(stored),
             stored.CompactorAtMs == 0
@@ -175,13 +161,10 @@ internal static class ShardStateCodec
 
     private static ShardSnapshot.Partition ToStored(TopicPartition key, Partition partition, ObjectTable objects)
     {
-        var producers = new List<ShardSnapshot.Producer>(partition.Producers.Count);
-        foreach (var (producerId, producer) in partition.Producers)
-        {
-            producers.Add(ToStored(producerId, producer));
-        }
-
-        producers.Sort(static (left, right) => left.ProducerId.CompareTo(right.ProducerId));
+        var producers = Maps.Sorted(
+            partition.Producers,
+            static (producerId, producer) => ToStored(producerId, producer),
+            static (left, right) => left.ProducerId.CompareTo(right.ProducerId));
         return new ShardSnapshot.Partition
         {
             TopicId = key.TopicId.Value,
@@ -190,7 +173,7 @@ internal static class ShardStateCodec
             HighWatermark = partition.HighWatermark,
             Pages = ToStored(partition.Pages, objects),
             Chunks = new Converted<Chunk, ShardSnapshot.Chunk>(partition.Chunks, chunk => ToStored(chunk, objects)),
-            Producers = [.. producers],
+            Producers = producers,
             CleanedToOffset = partition.CleanedToOffset,
             OpenTransactions = TransactionStateCodec.ToStored(partition.OpenTransactions),
             AbortedTransactions = TransactionStateCodec.ToStored(partition.AbortedTransactions),

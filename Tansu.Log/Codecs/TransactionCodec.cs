@@ -56,21 +56,14 @@ internal static class TransactionCodec
                     NextProducerId = prepared.prepared.NextProducerId,
                 });
                 break;
-            default:
-                if (value.IsTransactionCompleted)
-                {
-                    Write(writer, level, EventType.TransactionCompleted, new TransactionCompletedEvent { TransactionalId = transactionalId });
-                }
-                else if (value.IsTransactionalIdExpired)
-                {
-                    Write(writer, level, EventType.TransactionalIdExpired, new TransactionalIdExpiredEvent { TransactionalId = transactionalId });
-                }
-                else
-                {
-                    throw new InvalidOperationException($"no stored form for transaction event {value.Tag}");
-                }
-
+            case { IsTransactionCompleted: true }:
+                Write(writer, level, EventType.TransactionCompleted, new TransactionCompletedEvent { TransactionalId = transactionalId });
                 break;
+            case { IsTransactionalIdExpired: true }:
+                Write(writer, level, EventType.TransactionalIdExpired, new TransactionalIdExpiredEvent { TransactionalId = transactionalId });
+                break;
+            default:
+                throw new InvalidOperationException($"no stored form for transaction event {value.Tag}");
         }
     }
 
@@ -90,14 +83,14 @@ internal static class TransactionCodec
             IsCommit = marker.IsCommit,
         });
 
-    /// <summary>Writes a group's event about a transaction; false if the event is not about one.</summary>
-    public static bool TryWriteGroupEvent(KafkaWriter writer, int level, string groupId, GroupEvent value)
+    /// <summary>Writes a group's event about a transaction.</summary>
+    public static void WriteGroupEvent(KafkaWriter writer, int level, string groupId, GroupEvent value)
     {
         switch (value)
         {
             case GroupEvent.PendingOffsetsCommitted committed:
                 Write(writer, level, EventType.PendingOffsetsCommitted, ToStored(groupId, committed));
-                return true;
+                break;
             case GroupEvent.PendingOffsetsEnded ended:
                 Write(writer, level, EventType.PendingOffsetsEnded, new GroupPendingOffsetsEndedEvent
                 {
@@ -107,16 +100,16 @@ internal static class TransactionCodec
                     Number = ended.number,
                     IsCommit = ended.isCommit,
                 });
-                return true;
+                break;
             case GroupEvent.GroupProducersForgotten forgotten:
                 Write(writer, level, EventType.GroupProducersForgotten, new GroupProducersForgottenEvent
                 {
                     GroupId = groupId,
                     ProducerIds = forgotten.producerIds,
                 });
-                return true;
+                break;
             default:
-                return false;
+                throw new InvalidOperationException($"no stored form for group event {value.Tag}");
         }
     }
 

@@ -11,37 +11,25 @@ namespace Tansu.Log;
 /// </summary>
 internal static class TransactionStateCodec
 {
-    public static ShardSnapshot.Transaction[] ToStored(ImmutableDictionary<string, Transaction> transactions)
-    {
-        var stored = new List<ShardSnapshot.Transaction>(transactions.Count);
-        foreach (var (transactionalId, transaction) in transactions)
-        {
-            stored.Add(ToStored(transactionalId, transaction));
-        }
-
-        stored.Sort(static (left, right) => string.CompareOrdinal(left.TransactionalId, right.TransactionalId));
-        return [.. stored];
-    }
+    public static ShardSnapshot.Transaction[] ToStored(ImmutableDictionary<string, Transaction> transactions) =>
+        Maps.Sorted(
+            transactions,
+            static (transactionalId, transaction) => ToStored(transactionalId, transaction),
+            static (left, right) => string.CompareOrdinal(left.TransactionalId, right.TransactionalId));
 
     public static ImmutableDictionary<string, Transaction> FromStored(ShardSnapshot.Transaction[] stored) =>
         HashTree.Of(Array.ConvertAll(stored, static transaction => KeyValuePair.Create(transaction.TransactionalId, FromStored(transaction))));
 
-    public static ShardSnapshot.OpenTransaction[] ToStored(ImmutableDictionary<long, OpenTransaction> transactions)
-    {
-        var stored = new List<ShardSnapshot.OpenTransaction>(transactions.Count);
-        foreach (var (producerId, transaction) in transactions)
-        {
-            stored.Add(new ShardSnapshot.OpenTransaction
+    public static ShardSnapshot.OpenTransaction[] ToStored(ImmutableDictionary<long, OpenTransaction> transactions) =>
+        Maps.Sorted(
+            transactions,
+            static (producerId, transaction) => new ShardSnapshot.OpenTransaction
             {
                 ProducerId = producerId,
                 FirstOffset = transaction.FirstOffset,
                 Number = transaction.Number,
-            });
-        }
-
-        stored.Sort(static (left, right) => left.ProducerId.CompareTo(right.ProducerId));
-        return [.. stored];
-    }
+            },
+            static (left, right) => left.ProducerId.CompareTo(right.ProducerId));
 
     public static ImmutableDictionary<long, OpenTransaction> FromStored(ShardSnapshot.OpenTransaction[] stored) =>
         HashTree.Of(Array.ConvertAll(
@@ -70,12 +58,10 @@ internal static class TransactionStateCodec
         stored,
         static aborted => new AbortedTransaction(aborted.ProducerId, aborted.FirstOffset, aborted.LastOffset, aborted.LastStableOffset))];
 
-    public static ShardSnapshot.GroupTransaction[] ToStored(ImmutableDictionary<long, GroupTransaction> transactions)
-    {
-        var stored = new List<ShardSnapshot.GroupTransaction>(transactions.Count);
-        foreach (var (producerId, transaction) in transactions)
-        {
-            stored.Add(new ShardSnapshot.GroupTransaction
+    public static ShardSnapshot.GroupTransaction[] ToStored(ImmutableDictionary<long, GroupTransaction> transactions) =>
+        Maps.Sorted(
+            transactions,
+            static (producerId, transaction) => new ShardSnapshot.GroupTransaction
             {
                 ProducerId = producerId,
                 ProducerEpoch = transaction.Epoch,
@@ -83,12 +69,8 @@ internal static class TransactionStateCodec
                 Number = transaction.Number,
                 LastTimeMs = transaction.LastTimeMs,
                 Offsets = GroupStateCodec.ToStored(transaction.Offsets),
-            });
-        }
-
-        stored.Sort(static (left, right) => left.ProducerId.CompareTo(right.ProducerId));
-        return [.. stored];
-    }
+            },
+            static (left, right) => left.ProducerId.CompareTo(right.ProducerId));
 
     public static ImmutableDictionary<long, GroupTransaction> FromStored(ShardSnapshot.GroupTransaction[] stored) =>
         HashTree.Of(Array.ConvertAll(stored, static transaction => KeyValuePair.Create(
@@ -102,22 +84,15 @@ internal static class TransactionStateCodec
 
     private static ShardSnapshot.Transaction ToStored(string transactionalId, Transaction transaction)
     {
-        var partitions = new List<ShardSnapshot.TransactionPartition>(transaction.Partitions.Count);
-        foreach (var (partition, shard) in transaction.Partitions)
-        {
-            partitions.Add(new ShardSnapshot.TransactionPartition
+        var partitions = Maps.Sorted(
+            transaction.Partitions,
+            static (partition, shard) => new ShardSnapshot.TransactionPartition
             {
                 TopicId = partition.TopicId.Value,
                 Partition = partition.Partition,
                 Shard = shard,
-            });
-        }
-
-        partitions.Sort(static (left, right) =>
-        {
-            var byTopic = left.TopicId.CompareTo(right.TopicId);
-            return byTopic != 0 ? byTopic : left.Partition.CompareTo(right.Partition);
-        });
+            },
+            static (left, right) => (left.TopicId, left.Partition).CompareTo((right.TopicId, right.Partition)));
         return new ShardSnapshot.Transaction
         {
             TransactionalId = transactionalId,
@@ -132,7 +107,7 @@ internal static class TransactionStateCodec
             StartTimeMs = transaction.StartTimeMs,
             LastUpdateMs = transaction.LastUpdateMs,
             Number = transaction.Number,
-            Partitions = [.. partitions],
+            Partitions = partitions,
             Groups =
             [
                 .. transaction.Groups.OrderBy(static placed => placed.Key, StringComparer.Ordinal)

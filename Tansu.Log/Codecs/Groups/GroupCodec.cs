@@ -102,18 +102,11 @@ internal static class GroupCodec
             case GroupEvent.ShareChanged share:
                 ShareCodec.WriteEvent(writer, level, groupId, share.change);
                 break;
-            default:
-                if (TransactionCodec.TryWriteGroupEvent(writer, level, groupId, value))
-                {
-                    break;
-                }
-
-                if (!value.IsGroupDeleted)
-                {
-                    throw new InvalidOperationException($"no stored form for group event {value.Tag}");
-                }
-
+            case { IsGroupDeleted: true }:
                 Write(writer, level, EventType.GroupDeleted, new GroupDeletedEvent { GroupId = groupId });
+                break;
+            default:
+                TransactionCodec.WriteGroupEvent(writer, level, groupId, value);
                 break;
         }
     }

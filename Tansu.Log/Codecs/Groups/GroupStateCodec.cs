@@ -130,12 +130,10 @@ internal static class GroupStateCodec
             new CommittedOffset(offset.Offset, offset.LeaderEpoch, offset.Metadata, offset.CommitTimeMs))));
 
     /// <summary>Converts offsets to their stored form, ordered by partition.</summary>
-    public static ShardSnapshot.GroupOffset[] ToStored(ImmutableDictionary<TopicPartition, CommittedOffset> offsets)
-    {
-        var stored = new List<ShardSnapshot.GroupOffset>(offsets.Count);
-        foreach (var (partition, offset) in offsets)
-        {
-            stored.Add(new ShardSnapshot.GroupOffset
+    public static ShardSnapshot.GroupOffset[] ToStored(ImmutableDictionary<TopicPartition, CommittedOffset> offsets) =>
+        Maps.Sorted(
+            offsets,
+            static (partition, offset) => new ShardSnapshot.GroupOffset
             {
                 TopicId = partition.TopicId.Value,
                 Partition = partition.Partition,
@@ -143,14 +141,6 @@ internal static class GroupStateCodec
                 LeaderEpoch = offset.LeaderEpoch,
                 Metadata = offset.Metadata,
                 CommitTimeMs = offset.CommitTimeMs,
-            });
-        }
-
-        stored.Sort(static (left, right) =>
-        {
-            var byTopic = left.TopicId.CompareTo(right.TopicId);
-            return byTopic != 0 ? byTopic : left.Partition.CompareTo(right.Partition);
-        });
-        return [.. stored];
-    }
+            },
+            static (left, right) => (left.TopicId, left.Partition).CompareTo((right.TopicId, right.Partition)));
 }
