@@ -116,15 +116,6 @@ public ref partial struct KafkaReader
         var marker => throw Malformed($"a nullable struct starts with {marker} instead of 1 or -1"),
     };
 
-    /// <summary>Throws if a struct is null in a version that does not allow it.</summary>
-    public readonly void RequireStruct(bool present)
-    {
-        if (!present)
-        {
-            throw Malformed("a struct is null");
-        }
-    }
-
     /// <summary>Reads the number of tagged fields (KIP-482).</summary>
     public int ReadTagCount()
     {

@@ -8,20 +8,13 @@ namespace Tansu.Engine.Transactions;
 /// Hands out producer ids from blocks that the catalog has reserved for this broker. The rest of a block is lost when
 /// the broker ends, because ids are plentiful and writes are not.
 /// </summary>
-public sealed class ProducerIdSource
+public sealed class ProducerIdSource(
+    Replica<CatalogState, CatalogCommand, CatalogEvent, CatalogReply> catalog, int blockSize)
 {
-    private readonly Replica<CatalogState, CatalogCommand, CatalogEvent, CatalogReply> _catalog;
-    private readonly int _blockSize;
     private readonly Lock _lock = new();
     private Task _reserving = Task.CompletedTask;
     private long _next;
     private long _end;
-
-    internal ProducerIdSource(Replica<CatalogState, CatalogCommand, CatalogEvent, CatalogReply> catalog, int blockSize)
-    {
-        _catalog = catalog;
-        _blockSize = blockSize;
-    }
 
     /// <summary>Returns a producer id that nobody else has or will get.</summary>
     /// <exception cref="TimeoutException">A new block was needed, and the store did not answer in time.</exception>
@@ -47,8 +40,8 @@ public sealed class ProducerIdSource
 
     private async Task ReserveAsync(TimeSpan timeout)
     {
-        var command = CatalogCommand.NewAllocateProducerIds(_blockSize);
-        var block = (CatalogReply.ProducerIdBlock)await _catalog.SubmitAsync(command, Payload.None, timeout);
+        var command = CatalogCommand.NewAllocateProducerIds(blockSize);
+        var block = (CatalogReply.ProducerIdBlock)await catalog.SubmitAsync(command, Payload.None, timeout);
         lock (_lock)
         {
             Invariant.Require(_next == _end, "a block of producer ids is used up before the next one comes");

@@ -1,17 +1,10 @@
 namespace Tansu.Adapters.Stores;
 
 /// <summary>The store does not have the object, or the object ends before the requested range does.</summary>
-public sealed class BlobMissingException : Exception
+/// <param name="name">The object's name.</param>
+/// <param name="message">A line that says what is missing.</param>
+public sealed class BlobMissingException(string name, string message) : Exception(message)
 {
-    /// <summary>Creates the exception.</summary>
-    /// <param name="name">The object's name.</param>
-    /// <param name="message">A line that says what is missing.</param>
-    public BlobMissingException(string name, string message)
-        : base(message)
-    {
-        Name = name;
-    }
-
     /// <summary>The object's name.</summary>
-    public string Name { get; }
+    public string Name { get; } = name;
 }

@@ -5,16 +5,11 @@ namespace Tansu.Adapters.Stores;
 /// URL.
 /// </summary>
 /// <remarks>The message is a single line that names the problem and the remedy. It never contains secrets.</remarks>
-public sealed class StoreRefusedException : Exception
+/// <param name="message">A line that names the problem and the remedy.</param>
+/// <param name="innerException">The driver's own error, if any.</param>
+public sealed class StoreRefusedException(string message, Exception? innerException = null)
+    : Exception(message, innerException)
 {
-    /// <summary>Creates the exception.</summary>
-    /// <param name="message">A line that names the problem and the remedy.</param>
-    /// <param name="innerException">The driver's own error, if any.</param>
-    public StoreRefusedException(string message, Exception? innerException = null)
-        : base(message, innerException)
-    {
-    }
-
     /// <summary>Whether stored bytes are not those that were written.</summary>
     public bool IsDamage { get; init; }
 

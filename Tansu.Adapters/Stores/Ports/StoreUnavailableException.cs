@@ -7,16 +7,11 @@ namespace Tansu.Adapters.Stores;
 /// <remarks>
 /// When <see cref="IEventLog.TryAppendAsync"/> throws this exception, the entry was certainly not created.
 /// </remarks>
-public class StoreUnavailableException : Exception
+/// <param name="message">A line that says what failed, and why.</param>
+/// <param name="innerException">The driver's own error, if any.</param>
+public class StoreUnavailableException(string message, Exception? innerException = null)
+    : Exception(message, innerException)
 {
-    /// <summary>Creates the exception.</summary>
-    /// <param name="message">A line that says what failed, and why.</param>
-    /// <param name="innerException">The driver's own error, if any.</param>
-    public StoreUnavailableException(string message, Exception? innerException = null)
-        : base(message, innerException)
-    {
-    }
-
     /// <summary>
     /// Whether the store wrote nothing for want of room (a full disk, a quota). An operator must make room first, so a
     /// broker refuses its clients instead of keeping them waiting.

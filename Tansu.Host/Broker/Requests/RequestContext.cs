@@ -6,35 +6,25 @@ using Tansu.Host.Quotas;
 namespace Tansu.Host.Requests;
 
 /// <summary>A request without its content: its client, its connection and its version.</summary>
-internal sealed class RequestContext
+/// <param name="connection">The client's connection.</param>
+/// <param name="version">The version of the API.</param>
+/// <param name="correlationId">The client's number for the request.</param>
+/// <param name="clientId">The client's <c>client.id</c>.</param>
+/// <param name="frame">The memory of a request that came from a socket.</param>
+internal sealed class RequestContext(
+    ConnectionInfo connection, short version, int correlationId, string? clientId, FrameBuffer? frame = null)
 {
-    private readonly FrameBuffer? _frame;
     private List<IDisposable>? _borrowed;
 
     /// <summary>Lets the next request start, after this one has waited for memory.</summary>
     private TaskCompletionSource? _passed;
-
-    /// <summary>Creates the context of one request.</summary>
-    /// <param name="connection">The client's connection.</param>
-    /// <param name="version">The version of the API.</param>
-    /// <param name="correlationId">The client's number for the request.</param>
-    /// <param name="clientId">The client's <c>client.id</c>.</param>
-    /// <param name="frame">The memory of a request that came from a socket.</param>
-    public RequestContext(ConnectionInfo connection, short version, int correlationId, string? clientId, FrameBuffer? frame = null)
-    {
-        _frame = frame;
-        Connection = connection;
-        Version = version;
-        CorrelationId = correlationId;
-        ClientId = clientId;
-    }
 
     /// <summary>Creates the context in which the authorizer judges the sender of an HTTP request.</summary>
     public static RequestContext OfHttp(string principal, IPAddress address) => new(
         new ConnectionInfo(0, "", "", CancellationToken.None) { Principal = principal, Address = address }, 0, 0, null);
 
     /// <summary>The timestamp at which the request began to arrive; null if it is not known.</summary>
-    public long? ArrivedAt => _frame?.ArrivedAt;
+    public long? ArrivedAt => frame?.ArrivedAt;
 
     /// <summary>The log of slow requests; null if they are not logged.</summary>
     public SlowRequestLog? SlowRequests { get; init; }
@@ -64,22 +54,22 @@ internal sealed class RequestContext
     public ClientQuotas? Quotas { get; init; }
 
     /// <summary>The length of the request in bytes; 0 if it did not come from a socket.</summary>
-    public int Length => _frame?.OutlinedLength ?? _frame?.Length ?? 0;
+    public int Length => frame?.OutlinedLength ?? frame?.Length ?? 0;
 
     /// <summary>Whether the request is too large, and has come without its records.</summary>
-    public bool IsOutline => _frame?.OutlinedLength is not null;
+    public bool IsOutline => frame?.OutlinedLength is not null;
 
     /// <summary>The client's connection, which knows the listener and whether the broker is stopping.</summary>
-    public ConnectionInfo Connection { get; }
+    public ConnectionInfo Connection { get; } = connection;
 
     /// <summary>The version of request and response.</summary>
-    public short Version { get; }
+    public short Version { get; } = version;
 
     /// <summary>The client's number for the request.</summary>
-    public int CorrelationId { get; }
+    public int CorrelationId { get; } = correlationId;
 
     /// <summary>The client's <c>client.id</c>; null if it has none.</summary>
-    public string? ClientId { get; }
+    public string? ClientId { get; } = clientId;
 
     /// <summary>
     /// Cancelled when the broker stops: a long poll then answers with the records that there are. The handler's own
@@ -165,7 +155,7 @@ internal sealed class RequestContext
     }
 
     /// <summary>Leaves the request's memory to the garbage collector, because the store may still read it.</summary>
-    public void AbandonFrame() => _frame?.Abandon();
+    public void AbandonFrame() => frame?.Abandon();
 
     /// <summary>
     /// Keeps something until the reply has been sent, such as memory that the response refers to. It is then disposed,
