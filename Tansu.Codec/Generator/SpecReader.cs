@@ -92,16 +92,8 @@ internal sealed class SpecReader
         _structs[index] = new StructSpec(name, about, versions, isValue, ReadFields(json, versions));
     }
 
-    private List<FieldSpec> ReadFields(JsonElement json, VersionRange owner)
-    {
-        var fields = new List<FieldSpec>();
-        foreach (var field in json.GetProperty("fields").EnumerateArray())
-        {
-            fields.Add(ReadField(field, owner));
-        }
-
-        return fields;
-    }
+    private List<FieldSpec> ReadFields(JsonElement json, VersionRange owner) =>
+        [.. json.GetProperty("fields").EnumerateArray().Select(field => ReadField(field, owner))];
 
     private FieldSpec ReadField(JsonElement json, VersionRange owner)
     {

@@ -111,14 +111,6 @@ internal sealed class DescribedGroup(GroupDescription group, GroupOffset[] offse
     }
 
     // Example: orders:0,2 clicks:1
-    private static string AssignmentText(GroupMember member)
-    {
-        var texts = new List<string>();
-        foreach (var (topic, partitions) in ByTopic(member))
-        {
-            texts.Add($"{topic}:{string.Join(',', partitions)}");
-        }
-
-        return string.Join(' ', texts);
-    }
+    private static string AssignmentText(GroupMember member) =>
+        string.Join(' ', ByTopic(member).Select(static topic => $"{topic.Key}:{string.Join(',', topic.Value)}"));
 }

@@ -74,12 +74,7 @@ internal sealed class FileBlobs(FileStoreContext context, string root) : IBlobSt
 
     public async ValueTask DeleteAsync(IReadOnlyList<string> names, CancellationToken cancellationToken)
     {
-        var paths = new string[names.Count];
-        for (var i = 0; i < paths.Length; i++)
-        {
-            paths[i] = PathOf(names[i]);
-        }
-
+        var paths = names.Select(PathOf).ToArray();
         await context.SharedIo
             .RunAsync($"Deleting objects in {root}", () => Delete(paths, cancellationToken), cancellationToken)
             .ConfigureAwait(false);

@@ -33,16 +33,13 @@ internal sealed class FindCoordinatorHandler(ClusterAccess broker) : Handler<Fin
                 : new FindCoordinatorResponse { ErrorCode = error, NodeId = -1, Port = -1 };
         }
 
-        var coordinators = new FindCoordinatorResponse.Coordinator[request.CoordinatorKeys.Length];
-        for (var index = 0; index < coordinators.Length; index++)
+        var coordinators = Array.ConvertAll(request.CoordinatorKeys, key =>
         {
-            var key = request.CoordinatorKeys[index];
             var (node, error) = Find(context, nodes, request.KeyType, key);
-            coordinators[index] = node is not null
+            return node is not null
                 ? new FindCoordinatorResponse.Coordinator { Key = key, NodeId = node.Id, Host = node.Host, Port = node.Port }
                 : new FindCoordinatorResponse.Coordinator { Key = key, ErrorCode = error, NodeId = -1, Port = -1 };
-        }
-
+        });
         return new FindCoordinatorResponse { Coordinators = coordinators };
     }
 

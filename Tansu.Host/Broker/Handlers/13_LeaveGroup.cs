@@ -44,17 +44,12 @@ internal sealed class LeaveGroupHandler(GroupAccess broker) : Handler<LeaveGroup
             return new LeaveGroupResponse { ErrorCode = Groups.ErrorOf(left.refusals[0]) };
         }
 
-        var members = new LeaveGroupResponse.MemberResponse[leaving.Length];
-        for (var index = 0; index < members.Length; index++)
+        var members = leaving.Zip(left.refusals, static (member, refusal) => new LeaveGroupResponse.MemberResponse
         {
-            members[index] = new LeaveGroupResponse.MemberResponse
-            {
-                MemberId = leaving[index].MemberId,
-                GroupInstanceId = leaving[index].InstanceId,
-                ErrorCode = Groups.ErrorOf(left.refusals[index]),
-            };
-        }
-
-        return new LeaveGroupResponse { Members = members };
+            MemberId = member.MemberId,
+            GroupInstanceId = member.InstanceId,
+            ErrorCode = Groups.ErrorOf(refusal),
+        });
+        return new LeaveGroupResponse { Members = [.. members] };
     }
 }

@@ -26,13 +26,8 @@ internal sealed class DeleteRecordsHandler(TopicAccess broker) : Handler<DeleteR
             from topic in request.Topics
             from partition in topic.Partitions
             select (topic.Name, partition.PartitionIndex));
-        var topics = new DeleteRecordsResponse.DeleteRecordsTopicResult[request.Topics.Length];
         var perShard = new Dictionary<ClusterShard, List<(RecordsToDelete Wanted, DeleteRecordsResponse.DeleteRecordsPartitionResult Result)>>();
-        for (var index = 0; index < topics.Length; index++)
-        {
-            topics[index] = Plan(context, request.Topics[index], perShard);
-        }
-
+        var topics = Array.ConvertAll(request.Topics, topic => Plan(context, topic, perShard));
         var timeout = broker.AdminTimeout(request.TimeoutMs);
         var asked = perShard.SelectMany(static part => part.Value, static (part, item) =>
             (item.Result, item.Wanted.BeforeOffset, Start: part.Key.Partition(item.Wanted.Partition).LogStartOffset)).ToDictionary(static one => one.Result);
@@ -71,29 +66,16 @@ internal sealed class DeleteRecordsHandler(TopicAccess broker) : Handler<DeleteR
             {
                 PartitionIndex = partition.PartitionIndex,
                 LowWatermark = NoLowWatermark,
+                ErrorCode = topic is null ? error
+                    : !topic.Has(partition.PartitionIndex) ? ErrorCode.UnknownTopicOrPartition
+                    : InternalTopics.IsInternal(topic.Name) ? ErrorCode.InvalidTopicException
+
+                    // A topic that is only compacted keeps the last record of each key, so Kafka also refuses this.
+                    : !broker.ConfigsOf(topic).DeletesRecords ? ErrorCode.PolicyViolation
+                    : ErrorCode.None,
             };
-            if (topic is null)
+            if (topic is null || partitions[index].ErrorCode != ErrorCode.None)
             {
-                partitions[index].ErrorCode = error;
-                continue;
-            }
-
-            if (!topic.Has(partition.PartitionIndex))
-            {
-                partitions[index].ErrorCode = ErrorCode.UnknownTopicOrPartition;
-                continue;
-            }
-
-            if (InternalTopics.IsInternal(topic.Name))
-            {
-                partitions[index].ErrorCode = ErrorCode.InvalidTopicException;
-                continue;
-            }
-
-            if (!broker.ConfigsOf(topic).DeletesRecords)
-            {
-                // A topic that is only compacted keeps the last record of each key, so Kafka also refuses this.
-                partitions[index].ErrorCode = ErrorCode.PolicyViolation;
                 continue;
             }
 

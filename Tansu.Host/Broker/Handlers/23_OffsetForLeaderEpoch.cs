@@ -28,20 +28,15 @@ internal sealed class OffsetForLeaderEpochHandler(TopicAccess broker) : Handler<
             from topic in request.Topics
             from partition in topic.Partitions
             select (topic.Topic, partition.Partition));
-        var topics = new OffsetForLeaderEpochResponse.OffsetForLeaderTopicResult[request.Topics.Length];
-        for (var index = 0; index < topics.Length; index++)
+        var topics = Array.ConvertAll(request.Topics, wanted =>
         {
-            var wanted = request.Topics[index];
             var (topic, error) = broker.FindTopic(context, Operation.Describe, wanted.Topic);
-            var partitions = new OffsetForLeaderEpochResponse.EpochEndOffset[wanted.Partitions.Length];
-            for (var place = 0; place < partitions.Length; place++)
+            return new OffsetForLeaderEpochResponse.OffsetForLeaderTopicResult
             {
-                partitions[place] = Answer(topic, error, wanted.Partitions[place], isKnown);
-            }
-
-            topics[index] = new OffsetForLeaderEpochResponse.OffsetForLeaderTopicResult { Topic = wanted.Topic, Partitions = partitions };
-        }
-
+                Topic = wanted.Topic,
+                Partitions = Array.ConvertAll(wanted.Partitions, partition => Answer(topic, error, partition, isKnown)),
+            };
+        });
         return new OffsetForLeaderEpochResponse { Topics = topics };
     }
 

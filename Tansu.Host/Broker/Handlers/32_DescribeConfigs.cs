@@ -33,15 +33,13 @@ internal sealed class DescribeConfigsHandler(
         await topicAccess.Messages.HoldResponseAsync(
             context, request.Resources.SelectMany(resource => Describe(context, request, resource).Configs).Select(BytesOf), cancellationToken);
 
-        var results = new DescribeConfigsResponse.DescribeConfigsResult[request.Resources.Length];
-        for (var index = 0; index < results.Length; index++)
+        var results = Array.ConvertAll(request.Resources, resource =>
         {
-            var resource = request.Resources[index];
-            results[index] = Describe(context, request, resource);
-            results[index].ResourceType = resource.ResourceType;
-            results[index].ResourceName = resource.ResourceName;
-        }
-
+            var result = Describe(context, request, resource);
+            result.ResourceType = resource.ResourceType;
+            result.ResourceName = resource.ResourceName;
+            return result;
+        });
         return new DescribeConfigsResponse { Results = results };
     }
 

@@ -56,12 +56,7 @@ internal sealed class ClientCertificates : IDisposable
             return _auth == TlsClientAuth.Required ? "the client has shown no certificate, which --tls-client-auth requires" : null;
         }
 
-        if (errors == SslPolicyErrors.None)
-        {
-            return null;
-        }
-
-        if (IsFromIntermediate(chain, errors))
+        if (errors == SslPolicyErrors.None || IsFromIntermediate(chain, errors))
         {
             return null;
         }

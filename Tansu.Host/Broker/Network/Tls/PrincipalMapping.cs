@@ -55,18 +55,8 @@ internal sealed class PrincipalMapping
     }
 
     /// <summary>Returns the name for a subject; null if no rule matches.</summary>
-    public string? NameOf(string subject)
-    {
-        foreach (var rule in _rules)
-        {
-            if (rule.Apply(subject) is { } name)
-            {
-                return name;
-            }
-        }
-
-        return null;
-    }
+    public string? NameOf(string subject) =>
+        _rules.Select(rule => rule.Apply(subject)).FirstOrDefault(static name => name is not null);
 
     private static TlsFileException Malformed(string reason, Exception? error = null) =>
         new($"--tls-principal-mapping-rules: {reason}; expected DEFAULT or RULE:pattern/replacement/, separated by commas", error);
