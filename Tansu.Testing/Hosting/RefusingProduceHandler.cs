@@ -21,12 +21,12 @@ internal sealed class RefusingProduceHandler(Handler<ProduceRequest, ProduceResp
         };
 
     /// <inheritdoc/>
-    public override ValueTask<ProduceResponse?> HandleAsync(RequestContext context, ProduceRequest request, CancellationToken cancellationToken)
+    public override ValueTask<ProduceResponse?> HandleAsync(RequestContext context, ProduceRequest request)
     {
         var error = faults.WriteError;
         if (error == ErrorCode.None || context.Connection.Listener == BrokerSetup.ControlListener)
         {
-            return real.HandleAsync(context, request, cancellationToken);
+            return real.HandleAsync(context, request);
         }
 
         if (request.Acks == 0)

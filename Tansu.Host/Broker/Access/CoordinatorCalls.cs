@@ -83,16 +83,15 @@ internal static class CoordinatorCalls
     /// </summary>
     public static async ValueTask<ErrorCode> GuardWaitAsync(
         this RequestContext context,
-        Func<CancellationToken, Task<ErrorCode>> ask,
-        CancellationToken cancellationToken)
+        Func<CancellationToken, Task<ErrorCode>> ask)
     {
-        using var both = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken, context.Stopping);
+        using var both = CancellationTokenSource.CreateLinkedTokenSource(context.ClientGone, context.Stopping);
         var begun = Stopwatch.GetTimestamp();
         try
         {
             return await GuardAsync(() => ask(both.Token));
         }
-        catch (OperationCanceledException) when (!cancellationToken.IsCancellationRequested)
+        catch (OperationCanceledException) when (!context.ClientGone.IsCancellationRequested)
         {
             return CoordinatorAccess.NotNow;
         }

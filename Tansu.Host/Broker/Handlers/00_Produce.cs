@@ -37,8 +37,7 @@ internal sealed class ProduceHandler(RecordAccess recordAccess, TransactionAcces
 
     public override ValueTask<ProduceResponse?> HandleAsync(
         RequestContext context,
-        ProduceRequest request,
-        CancellationToken cancellationToken)
+        ProduceRequest request)
     {
         // The client is held back from here on, so that its next requests do not take up memory.
         context.Use(context.Quotas?.Produced, context.Length);
@@ -58,7 +57,7 @@ internal sealed class ProduceHandler(RecordAccess recordAccess, TransactionAcces
         var plan = mustWait ? null : Judge(context, request);
         return plan is { MustEnterTransaction: false, MustRecompress: false, MustCheckSchemas: false }
             ? AppendAsync(context, request, plan, submitted: null)
-            : AskAndAppendAsync(context, request, plan, cancellationToken);
+            : AskAndAppendAsync(context, request, plan);
     }
 
     /// <summary>
@@ -68,7 +67,7 @@ internal sealed class ProduceHandler(RecordAccess recordAccess, TransactionAcces
     /// first.
     /// </summary>
     private ValueTask<ProduceResponse?> AskAndAppendAsync(
-        RequestContext context, ProduceRequest request, ProducePlan? plan, CancellationToken cancellationToken) =>
+        RequestContext context, ProduceRequest request, ProducePlan? plan) =>
         context.HoldFollowingAsync(async submitted =>
         {
             if (plan is null)
@@ -81,7 +80,7 @@ internal sealed class ProduceHandler(RecordAccess recordAccess, TransactionAcces
             await plan.CheckSchemasAsync(TimeoutOf(request) / 2);
 
             // With acks=0 a client may leave at once, and its records still count.
-            var gone = request.Acks == 0 ? CancellationToken.None : cancellationToken;
+            var gone = request.Acks == 0 ? CancellationToken.None : context.ClientGone;
             using var recompressed = plan.MustRecompress ? await plan.RecompressAsync(gone) : null;
             await plan.EnterTransactionAsync(TimeoutOf(request));
 

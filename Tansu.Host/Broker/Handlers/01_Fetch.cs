@@ -51,8 +51,7 @@ internal sealed class FetchHandler(RecordAccess broker, ClusterAccess clusterAcc
 
     public override async ValueTask<FetchResponse?> HandleAsync(
         RequestContext context,
-        FetchRequest request,
-        CancellationToken cancellationToken)
+        FetchRequest request)
     {
         var (error, scope) = FetchScope.Open(_sessions, request, context.Version >= FirstVersionWithTopicIds);
         if (scope is null)
@@ -86,7 +85,7 @@ internal sealed class FetchHandler(RecordAccess broker, ClusterAccess clusterAcc
                 {
                     var wanted = TimeSpan.FromMilliseconds(request.MaxWaitMs);
                     var longest = reader.IsOfInternalTopics ? NextLook : LongestWait;
-                    await WaitAsync(context, reader, wanted < longest ? wanted : longest, cancellationToken);
+                    await WaitAsync(context, reader, wanted < longest ? wanted : longest);
 
                     // The client may have lost its permission during the wait.
                     await broker.RenewConfigsAndAclsAsync();
@@ -101,9 +100,9 @@ internal sealed class FetchHandler(RecordAccess broker, ClusterAccess clusterAcc
             // Hold the memory for reading until the client has taken the reply.
             var memory = new FetchMemory(broker.FetchBudget);
             context.DisposeAfterReply(memory);
-            await memory.TryHoldAsync(reader.BytesToHold(), MemoryPatience, broker.TimeProvider, context.Stopping, cancellationToken);
+            await memory.TryHoldAsync(reader.BytesToHold(), MemoryPatience, broker.TimeProvider, context.Stopping, context.ClientGone);
             context.DisposeAfterReply(reader.Lease);
-            return await reader.ReadAsync(memory.HeldBytes, cancellationToken);
+            return await reader.ReadAsync(memory.HeldBytes, context.ClientGone);
         }
         finally
         {
@@ -111,11 +110,11 @@ internal sealed class FetchHandler(RecordAccess broker, ClusterAccess clusterAcc
         }
     }
 
-    private async ValueTask WaitAsync(RequestContext context, FetchReader reader, TimeSpan maxWait, CancellationToken cancellationToken)
+    private async ValueTask WaitAsync(RequestContext context, FetchReader reader, TimeSpan maxWait)
     {
         using var waiter = broker.Waiters.Register(reader.Listened(), isBrief: true);
         using var following = Following.Of(reader.Shards());
-        using var ended = CancellationTokenSource.CreateLinkedTokenSource(context.Stopping, cancellationToken);
+        using var ended = CancellationTokenSource.CreateLinkedTokenSource(context.Stopping, context.ClientGone);
         var begun = broker.TimeProvider.GetTimestamp();
         var waitingSince = Stopwatch.GetTimestamp();
         while (true)
@@ -141,7 +140,7 @@ internal sealed class FetchHandler(RecordAccess broker, ClusterAccess clusterAcc
         context.Clock?.AddIntendedWait(waitingSince);
 
         // A stopping broker answers with the records that there are. A client that has gone needs no reply.
-        cancellationToken.ThrowIfCancellationRequested();
+        context.ClientGone.ThrowIfCancellationRequested();
     }
 
     /// <summary>Follows what other brokers append to some shards.</summary>

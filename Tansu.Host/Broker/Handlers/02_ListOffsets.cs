@@ -26,8 +26,7 @@ internal sealed class ListOffsetsHandler(TopicAccess broker) : Handler<ListOffse
 
     public override async ValueTask<ListOffsetsResponse?> HandleAsync(
         RequestContext context,
-        ListOffsetsRequest request,
-        CancellationToken cancellationToken)
+        ListOffsetsRequest request)
     {
         if (Array.Exists(request.Topics, topic => !broker.Knows(topic.Name, topic.Partitions, static partition => partition.PartitionIndex)))
         {
@@ -49,7 +48,7 @@ internal sealed class ListOffsetsHandler(TopicAccess broker) : Handler<ListOffse
         var topics = new ListOffsetsResponse.ListOffsetsTopicResponse[request.Topics.Length];
         for (var index = 0; index < topics.Length; index++)
         {
-            topics[index] = await AnswerTopicAsync(context, request, request.Topics[index], asked, isKnown, cancellationToken);
+            topics[index] = await AnswerTopicAsync(context, request, request.Topics[index], asked, isKnown);
         }
 
         return new ListOffsetsResponse { Topics = topics };
@@ -60,8 +59,7 @@ internal sealed class ListOffsetsHandler(TopicAccess broker) : Handler<ListOffse
         ListOffsetsRequest request,
         ListOffsetsRequest.ListOffsetsTopic wanted,
         Dictionary<(string Topic, int Partition), int> asked,
-        bool isKnown,
-        CancellationToken cancellationToken)
+        bool isKnown)
     {
         var (topic, error) = broker.FindTopic(context, Operation.Describe, wanted.Name);
         var partitions = new ListOffsetsResponse.ListOffsetsPartitionResponse[wanted.Partitions.Length];
@@ -93,7 +91,7 @@ internal sealed class ListOffsetsHandler(TopicAccess broker) : Handler<ListOffse
             }
             else
             {
-                await FillAsync(context.Version, request.IsolationLevel, topic, partition, answer, cancellationToken);
+                await FillAsync(context.Version, request.IsolationLevel, topic, partition, answer, context.ClientGone);
             }
         }
 

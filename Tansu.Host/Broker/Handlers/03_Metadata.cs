@@ -25,8 +25,7 @@ internal sealed class MetadataHandler(TopicAccess topicAccess, ClusterAccess clu
 
     public override async ValueTask<MetadataResponse?> HandleAsync(
         RequestContext context,
-        MetadataRequest request,
-        CancellationToken cancellationToken)
+        MetadataRequest request)
     {
         await topicAccess.RenewCatalogAsync();
         var nodes = clusterAccess.NodesFor(context);

@@ -21,8 +21,7 @@ internal sealed class OffsetCommitHandler(GroupAccess groupAccess, TopicAccess t
 
     public override async ValueTask<OffsetCommitResponse?> HandleAsync(
         RequestContext context,
-        OffsetCommitRequest request,
-        CancellationToken cancellationToken)
+        OffsetCommitRequest request)
     {
         var byId = context.Version >= FirstVersionWithTopicIds;
         var isKnown = Array.TrueForAll(

@@ -20,8 +20,7 @@ internal sealed class OffsetFetchHandler(GroupAccess groupAccess, TopicAccess to
 
     public override async ValueTask<OffsetFetchResponse?> HandleAsync(
         RequestContext context,
-        OffsetFetchRequest request,
-        CancellationToken cancellationToken)
+        OffsetFetchRequest request)
     {
         var wanted = context.Version >= FirstVersionWithManyGroups ? request.Groups : [OnlyGroup(request)];
         var byId = context.Version >= FirstVersionWithTopicIds;
@@ -33,7 +32,7 @@ internal sealed class OffsetFetchHandler(GroupAccess groupAccess, TopicAccess to
         // The new reader of a partition must see the last commit of the previous one, which another broker may have
         // taken.
         var error = await groupAccess.CatchUpCoordinatorsAsync(wanted.Select(static group => group.GroupId));
-        await groupAccess.Messages.HoldResponseAsync(context, wanted.SelectMany(group => BytesOf(context, byId, group)), cancellationToken);
+        await groupAccess.Messages.HoldResponseAsync(context, wanted.SelectMany(group => BytesOf(context, byId, group)));
         if (error == ErrorCode.None && Array.Exists(wanted, group => HasUnknownTopics(context, group)))
         {
             await topicAccess.CatchUpCatalogAsync();

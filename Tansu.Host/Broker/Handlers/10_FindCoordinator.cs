@@ -20,8 +20,7 @@ internal sealed class FindCoordinatorHandler(ClusterAccess broker) : Handler<Fin
 
     public override async ValueTask<FindCoordinatorResponse?> HandleAsync(
         RequestContext context,
-        FindCoordinatorRequest request,
-        CancellationToken cancellationToken)
+        FindCoordinatorRequest request)
     {
         await broker.RenewCatalogAsync();
         var nodes = broker.NodesFor(context);

@@ -20,8 +20,7 @@ internal sealed class JoinGroupHandler(GroupAccess broker) : Handler<JoinGroupRe
 
     public override async ValueTask<JoinGroupResponse?> HandleAsync(
         RequestContext context,
-        JoinGroupRequest request,
-        CancellationToken cancellationToken)
+        JoinGroupRequest request)
     {
         broker.Messages.CheckGroupData(context);
         var (shard, denied) = broker.FindGroup(context, Operation.Read, request.GroupId);
@@ -48,8 +47,7 @@ internal sealed class JoinGroupHandler(GroupAccess broker) : Handler<JoinGroupRe
                     _ => Refuse(context, ErrorCode.UnknownServerError, request.MemberId),
                 };
                 return ErrorCode.None;
-            },
-            cancellationToken);
+            });
         return response ?? Refuse(context, error, request.MemberId);
     }
 

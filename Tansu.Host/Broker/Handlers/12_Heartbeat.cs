@@ -10,8 +10,7 @@ internal sealed class HeartbeatHandler(GroupAccess broker) : Handler<HeartbeatRe
 {
     public override async ValueTask<HeartbeatResponse?> HandleAsync(
         RequestContext context,
-        HeartbeatRequest request,
-        CancellationToken cancellationToken)
+        HeartbeatRequest request)
     {
         var (shard, denied) = broker.FindGroup(context, Operation.Read, request.GroupId);
         if (shard is not null && request.GroupId.Length == 0)

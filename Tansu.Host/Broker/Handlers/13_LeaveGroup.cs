@@ -16,8 +16,7 @@ internal sealed class LeaveGroupHandler(GroupAccess broker) : Handler<LeaveGroup
 
     public override async ValueTask<LeaveGroupResponse?> HandleAsync(
         RequestContext context,
-        LeaveGroupRequest request,
-        CancellationToken cancellationToken)
+        LeaveGroupRequest request)
     {
         if (broker.Check(context, Operation.Read, ResourceType.Group, request.GroupId) is var denied and not ErrorCode.None)
         {

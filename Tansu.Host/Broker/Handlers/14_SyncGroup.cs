@@ -16,8 +16,7 @@ internal sealed class SyncGroupHandler(GroupAccess broker) : Handler<SyncGroupRe
 
     public override async ValueTask<SyncGroupResponse?> HandleAsync(
         RequestContext context,
-        SyncGroupRequest request,
-        CancellationToken cancellationToken)
+        SyncGroupRequest request)
     {
         broker.Messages.CheckGroupData(context);
 
@@ -62,8 +61,7 @@ internal sealed class SyncGroupHandler(GroupAccess broker) : Handler<SyncGroupRe
                     _ => new SyncGroupResponse { ErrorCode = ErrorCode.UnknownServerError },
                 };
                 return ErrorCode.None;
-            },
-            cancellationToken);
+            });
         return response ?? new SyncGroupResponse { ErrorCode = error };
     }
 }

@@ -16,11 +16,10 @@ internal sealed class DescribeGroupsHandler(GroupAccess broker) : Handler<Descri
 
     public override async ValueTask<DescribeGroupsResponse?> HandleAsync(
         RequestContext context,
-        DescribeGroupsRequest request,
-        CancellationToken cancellationToken)
+        DescribeGroupsRequest request)
     {
         var error = await broker.CatchUpCoordinatorsAsync(request.Groups);
-        await broker.Messages.HoldResponseAsync(context, request.Groups.Select(groupId => BytesOf(Describe(context, request, groupId, error))), cancellationToken);
+        await broker.Messages.HoldResponseAsync(context, request.Groups.Select(groupId => BytesOf(Describe(context, request, groupId, error))));
         return new DescribeGroupsResponse { Groups = Array.ConvertAll(request.Groups, groupId => Describe(context, request, groupId, error)) };
     }
 

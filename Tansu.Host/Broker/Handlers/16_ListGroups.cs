@@ -14,8 +14,7 @@ internal sealed class ListGroupsHandler(GroupAccess broker) : Handler<ListGroups
 {
     public override async ValueTask<ListGroupsResponse?> HandleAsync(
         RequestContext context,
-        ListGroupsRequest request,
-        CancellationToken cancellationToken)
+        ListGroupsRequest request)
     {
         var shards = broker.CoordinatedShards(context);
         var error = await broker.CatchUpCoordinatorsAsync(shards);
@@ -28,8 +27,7 @@ internal sealed class ListGroupsHandler(GroupAccess broker) : Handler<ListGroups
         await broker.Messages.HoldResponseAsync(
             context,
             shards.SelectMany(shard => broker.GroupsOf(context, Operation.Describe, shard))
-                .Select(static group => MessageBudget.ItemBytes + MessageBudget.BytesOf(group.Key)),
-            cancellationToken);
+                .Select(static group => MessageBudget.ItemBytes + MessageBudget.BytesOf(group.Key)));
         var states = request.StatesFilter.ToHashSet(StringComparer.OrdinalIgnoreCase);
         var types = request.TypesFilter.ToHashSet(StringComparer.OrdinalIgnoreCase);
         foreach (var shard in shards)

@@ -13,6 +13,5 @@ internal sealed class SaslHandshakeHandler(Authenticator logins) : Handler<SaslH
 {
     public override async ValueTask<SaslHandshakeResponse?> HandleAsync(
         RequestContext context,
-        SaslHandshakeRequest request,
-        CancellationToken cancellationToken) => await logins.HandshakeAsync(context, request.Mechanism, cancellationToken);
+        SaslHandshakeRequest request) => await logins.HandshakeAsync(context, request.Mechanism, context.ClientGone);
 }

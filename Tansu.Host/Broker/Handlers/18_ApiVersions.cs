@@ -35,8 +35,7 @@ internal sealed partial class ApiVersionsHandler(Func<(string ClusterId, int Nod
     }
 
     /// <inheritdoc/>
-    public override ValueTask<ApiVersionsResponse?> HandleAsync(
-        RequestContext context, ApiVersionsRequest request, CancellationToken cancellationToken)
+    public override ValueTask<ApiVersionsResponse?> HandleAsync(RequestContext context, ApiVersionsRequest request)
     {
         var error = Check(context.Version, request);
         var (level, shards) = (Level(), ShardCount());

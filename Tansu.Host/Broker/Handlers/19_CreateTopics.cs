@@ -23,8 +23,7 @@ internal sealed class CreateTopicsHandler(TopicAccess topicAccess, ClusterAccess
 
     public override async ValueTask<CreateTopicsResponse?> HandleAsync(
         RequestContext context,
-        CreateTopicsRequest request,
-        CancellationToken cancellationToken)
+        CreateTopicsRequest request)
     {
         var results = new CreateTopicsResponse.CreatableTopicResult[request.Topics.Length];
         var sound = new List<(int Index, NewTopic Topic)>();

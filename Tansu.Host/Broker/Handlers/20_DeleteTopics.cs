@@ -18,8 +18,7 @@ internal sealed class DeleteTopicsHandler(TopicAccess broker) : Handler<DeleteTo
 
     public override async ValueTask<DeleteTopicsResponse?> HandleAsync(
         RequestContext context,
-        DeleteTopicsRequest request,
-        CancellationToken cancellationToken)
+        DeleteTopicsRequest request)
     {
         var wanted = context.Version >= FirstVersionWithIds
             ? request.Topics

@@ -19,8 +19,7 @@ internal sealed class DeleteRecordsHandler(TopicAccess broker) : Handler<DeleteR
 
     public override async ValueTask<DeleteRecordsResponse?> HandleAsync(
         RequestContext context,
-        DeleteRecordsRequest request,
-        CancellationToken cancellationToken)
+        DeleteRecordsRequest request)
     {
         await broker.CatchUpCatalogForAsync(
             from topic in request.Topics

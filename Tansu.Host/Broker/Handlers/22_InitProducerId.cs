@@ -17,8 +17,7 @@ internal sealed class InitProducerIdHandler(TransactionAccess broker) : Handler<
 
     public override async ValueTask<InitProducerIdResponse?> HandleAsync(
         RequestContext context,
-        InitProducerIdRequest request,
-        CancellationToken cancellationToken)
+        InitProducerIdRequest request)
     {
         return request.TransactionalId is { } transactionalId
             ? await InitializeAsync(context, request, transactionalId)

@@ -15,8 +15,7 @@ internal sealed class OffsetForLeaderEpochHandler(TopicAccess broker) : Handler<
 {
     public override async ValueTask<OffsetForLeaderEpochResponse?> HandleAsync(
         RequestContext context,
-        OffsetForLeaderEpochRequest request,
-        CancellationToken cancellationToken)
+        OffsetForLeaderEpochRequest request)
     {
         if (Array.Exists(request.Topics, topic => !broker.Knows(topic.Topic, topic.Partitions, static partition => partition.Partition)))
         {

@@ -23,8 +23,7 @@ internal sealed class AddPartitionsToTxnHandler(
 
     public override async ValueTask<AddPartitionsToTxnResponse?> HandleAsync(
         RequestContext context,
-        AddPartitionsToTxnRequest request,
-        CancellationToken cancellationToken)
+        AddPartitionsToTxnRequest request)
     {
         var isOne = context.Version < FirstVersionWithManyTransactions;
 

@@ -17,8 +17,7 @@ internal sealed class AddOffsetsToTxnHandler(GroupAccess groupAccess, Transactio
 
     public override async ValueTask<AddOffsetsToTxnResponse?> HandleAsync(
         RequestContext context,
-        AddOffsetsToTxnRequest request,
-        CancellationToken cancellationToken)
+        AddOffsetsToTxnRequest request)
     {
         var (coordinator, denied) = transactionAccess.FindTransaction(context, Operation.Write, request.TransactionalId);
         if (coordinator is null)

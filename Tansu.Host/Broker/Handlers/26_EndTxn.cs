@@ -18,8 +18,7 @@ internal sealed class EndTxnHandler(TransactionAccess broker) : Handler<EndTxnRe
 
     public override async ValueTask<EndTxnResponse?> HandleAsync(
         RequestContext context,
-        EndTxnRequest request,
-        CancellationToken cancellationToken)
+        EndTxnRequest request)
     {
         var (coordinator, denied) = broker.FindTransaction(context, Operation.Write, request.TransactionalId);
         if (coordinator is null)

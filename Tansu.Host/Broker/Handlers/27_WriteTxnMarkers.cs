@@ -16,8 +16,7 @@ internal sealed class WriteTxnMarkersHandler(ClusterAccess access) : Handler<Wri
 {
     public override async ValueTask<WriteTxnMarkersResponse?> HandleAsync(
         RequestContext context,
-        WriteTxnMarkersRequest request,
-        CancellationToken cancellationToken)
+        WriteTxnMarkersRequest request)
     {
         var (broker, error) = access.EnterCluster(context, Operation.Alter);
         if (broker is not null)

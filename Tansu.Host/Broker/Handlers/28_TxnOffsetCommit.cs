@@ -22,8 +22,7 @@ internal sealed class TxnOffsetCommitHandler(
 
     public override async ValueTask<TxnOffsetCommitResponse?> HandleAsync(
         RequestContext context,
-        TxnOffsetCommitRequest request,
-        CancellationToken cancellationToken)
+        TxnOffsetCommitRequest request)
     {
         var byId = context.Version >= FirstVersionWithTopicIds;
         if (Check(context, request) is var denied and not ErrorCode.None)

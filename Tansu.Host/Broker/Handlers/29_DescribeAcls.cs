@@ -13,8 +13,7 @@ internal sealed class DescribeAclsHandler(ClusterAccess access) : Handler<Descri
 {
     public override async ValueTask<DescribeAclsResponse?> HandleAsync(
         RequestContext context,
-        DescribeAclsRequest request,
-        CancellationToken cancellationToken)
+        DescribeAclsRequest request)
     {
         var (broker, denied) = access.EnterCluster(context, Operation.Describe);
         if (broker is null)
@@ -37,7 +36,7 @@ internal sealed class DescribeAclsHandler(ClusterAccess access) : Handler<Descri
 
         // Tools read back what they have written, perhaps through another broker.
         await broker.CatchUpCatalogAsync();
-        await access.Messages.HoldResponseAsync(context, [Matching().Sum(Acls.BytesOf)], cancellationToken);
+        await access.Messages.HoldResponseAsync(context, [Matching().Sum(Acls.BytesOf)]);
         return new DescribeAclsResponse
         {
             Resources = [.. Matching()

@@ -14,8 +14,7 @@ internal sealed class CreateAclsHandler(ClusterAccess access) : Handler<CreateAc
 {
     public override async ValueTask<CreateAclsResponse?> HandleAsync(
         RequestContext context,
-        CreateAclsRequest request,
-        CancellationToken cancellationToken)
+        CreateAclsRequest request)
     {
         if (access.Check(context, Operation.Alter, ResourceType.Cluster, name: null) is var denied and not ErrorCode.None)
         {

@@ -14,8 +14,7 @@ internal sealed class DeleteAclsHandler(ClusterAccess access) : Handler<DeleteAc
 {
     public override async ValueTask<DeleteAclsResponse?> HandleAsync(
         RequestContext context,
-        DeleteAclsRequest request,
-        CancellationToken cancellationToken)
+        DeleteAclsRequest request)
     {
         var (broker, denied) = access.EnterCluster(context, Operation.Alter);
         if (broker is null)
@@ -29,7 +28,7 @@ internal sealed class DeleteAclsHandler(ClusterAccess access) : Handler<DeleteAc
         // Another broker may have added permissions that pass.
         await broker.CatchUpCatalogAsync();
         var all = Security.acls(broker.Cluster.Catalog.Security);
-        await access.Messages.HoldResponseAsync(context, request.Filters.SelectMany(filter => Find(all, filter).Acls).Select(Acls.BytesOf), cancellationToken);
+        await access.Messages.HoldResponseAsync(context, request.Filters.SelectMany(filter => Find(all, filter).Acls).Select(Acls.BytesOf));
         var found = Array.ConvertAll(request.Filters, filter => Find(all, filter));
         var results = await Acls.ChangeAsync(access, context, [.. found.SelectMany(static one => one.Acls).Distinct()], SecurityCommand.NewRemoveAcls);
         return new DeleteAclsResponse

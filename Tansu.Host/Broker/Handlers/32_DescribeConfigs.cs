@@ -20,10 +20,9 @@ internal sealed class DescribeConfigsHandler(
 {
     public override async ValueTask<DescribeConfigsResponse?> HandleAsync(
         RequestContext context,
-        DescribeConfigsRequest request,
-        CancellationToken cancellationToken)
+        DescribeConfigsRequest request)
     {
-        if (await operations.TryDescribeAsync(context, request, cancellationToken) is { } answer)
+        if (await operations.TryDescribeAsync(context, request) is { } answer)
         {
             return answer;
         }
@@ -31,7 +30,7 @@ internal sealed class DescribeConfigsHandler(
         // Tools read back what they have written, perhaps through another broker.
         await topicAccess.CatchUpCatalogAsync();
         await topicAccess.Messages.HoldResponseAsync(
-            context, request.Resources.SelectMany(resource => Describe(context, request, resource).Configs).Select(BytesOf), cancellationToken);
+            context, request.Resources.SelectMany(resource => Describe(context, request, resource).Configs).Select(BytesOf));
 
         var results = Array.ConvertAll(request.Resources, resource =>
         {

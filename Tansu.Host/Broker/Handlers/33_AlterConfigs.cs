@@ -13,8 +13,7 @@ internal sealed class AlterConfigsHandler(ClusterAccess broker) : Handler<AlterC
 {
     public override async ValueTask<AlterConfigsResponse?> HandleAsync(
         RequestContext context,
-        AlterConfigsRequest request,
-        CancellationToken cancellationToken)
+        AlterConfigsRequest request)
     {
         AlteredResource[] resources = [.. request.Resources.Select(static resource => new AlteredResource(
             resource.ResourceType,

@@ -14,8 +14,7 @@ internal sealed class AlterReplicaLogDirsHandler(ClusterAccess access) : Handler
 {
     public override async ValueTask<AlterReplicaLogDirsResponse?> HandleAsync(
         RequestContext context,
-        AlterReplicaLogDirsRequest request,
-        CancellationToken cancellationToken)
+        AlterReplicaLogDirsRequest request)
     {
         var (broker, denied) = access.EnterCluster(context, Operation.Alter);
         await access.CatchUpCatalogForAsync(

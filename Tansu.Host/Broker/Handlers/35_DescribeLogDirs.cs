@@ -15,8 +15,7 @@ internal sealed class DescribeLogDirsHandler(ClusterAccess clusterAccess, TopicA
 {
     public override async ValueTask<DescribeLogDirsResponse?> HandleAsync(
         RequestContext context,
-        DescribeLogDirsRequest request,
-        CancellationToken cancellationToken)
+        DescribeLogDirsRequest request)
     {
         var (broker, denied) = clusterAccess.EnterCluster(context, Operation.Describe);
         if (broker is null)
@@ -37,7 +36,7 @@ internal sealed class DescribeLogDirsHandler(ClusterAccess clusterAccess, TopicA
         IEnumerable<(Topic? Topic, IEnumerable<int> Partitions)> wanted = request.Topics is null
             ? broker.Cluster.Catalog.TopicsByName.Values.Select(static topic => ((Topic?)topic, Enumerable.Range(0, topic.PartitionCount)))
             : request.Topics.Select(topic => (broker.FindTopic(false, default, topic.Topic), topic.Partitions.AsEnumerable()));
-        await clusterAccess.Messages.HoldResponseAsync(context, wanted.Select(static one => (1L + one.Partitions.Count()) * MessageBudget.ItemBytes), cancellationToken);
+        await clusterAccess.Messages.HoldResponseAsync(context, wanted.Select(static one => (1L + one.Partitions.Count()) * MessageBudget.ItemBytes));
         var leaders = new PartitionLeaders(topicAccess, clusterAccess.RolesFor(context));
         var topics = new List<DescribeLogDirsResponse.DescribeLogDirsTopic>();
         foreach (var (topic, partitions) in wanted)

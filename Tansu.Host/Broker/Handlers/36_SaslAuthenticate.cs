@@ -22,6 +22,5 @@ internal sealed class SaslAuthenticateHandler(Authenticator logins)
 
     public override async ValueTask<SaslAuthenticateResponse?> HandleAsync(
         RequestContext context,
-        SaslAuthenticateRequest request,
-        CancellationToken cancellationToken) => await logins.AuthenticateAsync(context, request.AuthBytes, cancellationToken);
+        SaslAuthenticateRequest request) => await logins.AuthenticateAsync(context, request.AuthBytes, context.ClientGone);
 }

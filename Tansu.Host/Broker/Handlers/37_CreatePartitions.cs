@@ -15,8 +15,7 @@ internal sealed class CreatePartitionsHandler(TopicAccess topicAccess, ClusterAc
 
     public override async ValueTask<CreatePartitionsResponse?> HandleAsync(
         RequestContext context,
-        CreatePartitionsRequest request,
-        CancellationToken cancellationToken)
+        CreatePartitionsRequest request)
     {
         var results = new CreatePartitionsResponse.CreatePartitionsTopicResult[request.Topics.Length];
         var sound = new List<(int Index, PartitionsToAdd Wanted)>();

@@ -11,8 +11,7 @@ internal sealed class CreateDelegationTokenHandler : Handler<CreateDelegationTok
 {
     public override ValueTask<CreateDelegationTokenResponse?> HandleAsync(
         RequestContext context,
-        CreateDelegationTokenRequest request,
-        CancellationToken cancellationToken) => new(new CreateDelegationTokenResponse
+        CreateDelegationTokenRequest request) => new(new CreateDelegationTokenResponse
         {
             ErrorCode = ErrorCode.DelegationTokenRequestNotAllowed,
             PrincipalType = string.IsNullOrEmpty(request.OwnerPrincipalName) ? "User" : request.OwnerPrincipalType ?? "",

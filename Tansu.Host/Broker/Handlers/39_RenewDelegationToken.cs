@@ -9,6 +9,5 @@ internal sealed class RenewDelegationTokenHandler : Handler<RenewDelegationToken
 {
     public override ValueTask<RenewDelegationTokenResponse?> HandleAsync(
         RequestContext context,
-        RenewDelegationTokenRequest request,
-        CancellationToken cancellationToken) => new(new RenewDelegationTokenResponse { ErrorCode = ErrorCode.DelegationTokenRequestNotAllowed });
+        RenewDelegationTokenRequest request) => new(new RenewDelegationTokenResponse { ErrorCode = ErrorCode.DelegationTokenRequestNotAllowed });
 }

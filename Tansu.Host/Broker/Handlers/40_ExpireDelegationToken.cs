@@ -11,6 +11,5 @@ internal sealed class ExpireDelegationTokenHandler : Handler<ExpireDelegationTok
 {
     public override ValueTask<ExpireDelegationTokenResponse?> HandleAsync(
         RequestContext context,
-        ExpireDelegationTokenRequest request,
-        CancellationToken cancellationToken) => new(new ExpireDelegationTokenResponse { ErrorCode = ErrorCode.DelegationTokenRequestNotAllowed });
+        ExpireDelegationTokenRequest request) => new(new ExpireDelegationTokenResponse { ErrorCode = ErrorCode.DelegationTokenRequestNotAllowed });
 }

@@ -11,6 +11,5 @@ internal sealed class DescribeDelegationTokenHandler : Handler<DescribeDelegatio
 {
     public override ValueTask<DescribeDelegationTokenResponse?> HandleAsync(
         RequestContext context,
-        DescribeDelegationTokenRequest request,
-        CancellationToken cancellationToken) => new(new DescribeDelegationTokenResponse { ErrorCode = ErrorCode.DelegationTokenRequestNotAllowed });
+        DescribeDelegationTokenRequest request) => new(new DescribeDelegationTokenResponse { ErrorCode = ErrorCode.DelegationTokenRequestNotAllowed });
 }

@@ -14,8 +14,7 @@ internal sealed class DeleteGroupsHandler(GroupAccess broker) : Handler<DeleteGr
 {
     public override async ValueTask<DeleteGroupsResponse?> HandleAsync(
         RequestContext context,
-        DeleteGroupsRequest request,
-        CancellationToken cancellationToken)
+        DeleteGroupsRequest request)
     {
         var begunAtMs = broker.NowMs;
         var results = await SideBySide.RunAsync(request.GroupsNames, async groupId => new DeleteGroupsResponse.DeletableGroupResult

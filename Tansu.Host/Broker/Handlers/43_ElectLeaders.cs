@@ -16,8 +16,7 @@ internal sealed class ElectLeadersHandler(ClusterAccess access) : Handler<ElectL
 
     public override async ValueTask<ElectLeadersResponse?> HandleAsync(
         RequestContext context,
-        ElectLeadersRequest request,
-        CancellationToken cancellationToken)
+        ElectLeadersRequest request)
     {
         if (request.ElectionType is < 0 or > Unclean)
         {
@@ -43,7 +42,7 @@ internal sealed class ElectLeadersHandler(ClusterAccess access) : Handler<ElectL
         if (request.TopicPartitions is null)
         {
             var names = broker.Cluster.Catalog.TopicsByName.Keys;
-            await access.Messages.HoldResponseAsync(context, names.Select(MessageBudget.ItemOf), cancellationToken);
+            await access.Messages.HoldResponseAsync(context, names.Select(MessageBudget.ItemOf));
 
             // A response about all partitions leaves out those that need no election.
             return new ElectLeadersResponse

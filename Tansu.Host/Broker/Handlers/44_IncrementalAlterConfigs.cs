@@ -15,10 +15,9 @@ internal sealed class IncrementalAlterConfigsHandler(ClusterAccess broker, Opera
 {
     public override async ValueTask<IncrementalAlterConfigsResponse?> HandleAsync(
         RequestContext context,
-        IncrementalAlterConfigsRequest request,
-        CancellationToken cancellationToken)
+        IncrementalAlterConfigsRequest request)
     {
-        if (await operations.TryStartAsync(context, request, cancellationToken) is { } answer)
+        if (await operations.TryStartAsync(context, request) is { } answer)
         {
             return answer;
         }

@@ -18,8 +18,7 @@ internal sealed class AlterPartitionReassignmentsHandler(ClusterAccess access)
 {
     public override async ValueTask<AlterPartitionReassignmentsResponse?> HandleAsync(
         RequestContext context,
-        AlterPartitionReassignmentsRequest request,
-        CancellationToken cancellationToken)
+        AlterPartitionReassignmentsRequest request)
     {
         var (broker, denied) = access.EnterCluster(context, Operation.Alter);
         if (broker is null)

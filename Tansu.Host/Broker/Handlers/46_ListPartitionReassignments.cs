@@ -10,8 +10,7 @@ internal sealed class ListPartitionReassignmentsHandler(BrokerAccess access)
 {
     public override ValueTask<ListPartitionReassignmentsResponse?> HandleAsync(
         RequestContext context,
-        ListPartitionReassignmentsRequest request,
-        CancellationToken cancellationToken) => new(new ListPartitionReassignmentsResponse
+        ListPartitionReassignmentsRequest request) => new(new ListPartitionReassignmentsResponse
         {
             ErrorCode = access.Check(context, Operation.Describe, ResourceType.Cluster, name: null),
         });

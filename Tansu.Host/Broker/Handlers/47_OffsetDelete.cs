@@ -12,8 +12,7 @@ internal sealed class OffsetDeleteHandler(GroupAccess groupAccess, TopicAccess t
 {
     public override async ValueTask<OffsetDeleteResponse?> HandleAsync(
         RequestContext context,
-        OffsetDeleteRequest request,
-        CancellationToken cancellationToken)
+        OffsetDeleteRequest request)
     {
         var begunAtMs = groupAccess.NowMs;
         if (groupAccess.Check(context, Operation.Delete, ResourceType.Group, request.GroupId) is var denied and not ErrorCode.None)

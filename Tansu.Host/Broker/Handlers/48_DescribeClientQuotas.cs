@@ -15,8 +15,7 @@ internal sealed class DescribeClientQuotasHandler(ClusterAccess broker) : Handle
 
     public override async ValueTask<DescribeClientQuotasResponse?> HandleAsync(
         RequestContext context,
-        DescribeClientQuotasRequest request,
-        CancellationToken cancellationToken)
+        DescribeClientQuotasRequest request)
     {
         if (broker.Check(context, Operation.DescribeConfigs, ResourceType.Cluster, null) is var denied and not ErrorCode.None)
         {
@@ -40,7 +39,7 @@ internal sealed class DescribeClientQuotasHandler(ClusterAccess broker) : Handle
         var partBytes = matching.SelectMany(static entry => ClientQuota.partsOf(entry.Key))
             .Select(static part =>
                 (2 * MessageBudget.ItemBytes) + MessageBudget.ItemOf((part.Value as QuotaName.OneName)?.name));
-        await broker.Messages.HoldResponseAsync(context, partBytes, cancellationToken);
+        await broker.Messages.HoldResponseAsync(context, partBytes);
         return new DescribeClientQuotasResponse
         {
             Entries = [.. matching

@@ -15,8 +15,7 @@ internal sealed class AlterClientQuotasHandler(ClusterAccess broker) : Handler<A
 {
     public override async ValueTask<AlterClientQuotasResponse?> HandleAsync(
         RequestContext context,
-        AlterClientQuotasRequest request,
-        CancellationToken cancellationToken)
+        AlterClientQuotasRequest request)
     {
         var denied = broker.Check(context, Operation.AlterConfigs, ResourceType.Cluster, null);
         var entities = request.Entries.GroupBy(

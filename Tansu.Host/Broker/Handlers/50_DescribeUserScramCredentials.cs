@@ -15,8 +15,7 @@ internal sealed class DescribeUserScramCredentialsHandler(ClusterAccess broker)
 {
     public override async ValueTask<DescribeUserScramCredentialsResponse?> HandleAsync(
         RequestContext context,
-        DescribeUserScramCredentialsRequest request,
-        CancellationToken cancellationToken)
+        DescribeUserScramCredentialsRequest request)
     {
         if (broker.Check(context, Operation.Describe, ResourceType.Cluster, null) is var denied and not ErrorCode.None)
         {
@@ -28,8 +27,7 @@ internal sealed class DescribeUserScramCredentialsHandler(ClusterAccess broker)
         {
             await broker.Messages.HoldResponseAsync(
                 context,
-                broker.Logins.Users.All.Select(static user => 2 * MessageBudget.ItemOf(user.Name)),
-                cancellationToken);
+                broker.Logins.Users.All.Select(static user => 2 * MessageBudget.ItemOf(user.Name)));
         }
 
         return new DescribeUserScramCredentialsResponse

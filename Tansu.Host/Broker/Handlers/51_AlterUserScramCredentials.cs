@@ -21,8 +21,7 @@ internal sealed class AlterUserScramCredentialsHandler(ClusterAccess broker)
 
     public override async ValueTask<AlterUserScramCredentialsResponse?> HandleAsync(
         RequestContext context,
-        AlterUserScramCredentialsRequest request,
-        CancellationToken cancellationToken)
+        AlterUserScramCredentialsRequest request)
     {
         var denied = broker.Check(context, Operation.Alter, ResourceType.Cluster, null);
         var deletions = request.Deletions.Select(static deletion => new Change(deletion.Name, deletion.Mechanism, null));

@@ -19,8 +19,7 @@ internal sealed class UpdateFeaturesHandler(ClusterAccess access) : Handler<Upda
 
     public override async ValueTask<UpdateFeaturesResponse?> HandleAsync(
         RequestContext context,
-        UpdateFeaturesRequest request,
-        CancellationToken cancellationToken)
+        UpdateFeaturesRequest request)
     {
         var (broker, denied) = access.EnterCluster(context, Operation.Alter);
         var result = broker is null ? new AlteredResult(denied, null) : await UpdateAsync(context, broker, request);

@@ -16,8 +16,7 @@ internal sealed class DescribeClusterHandler(ClusterAccess broker) : Handler<Des
 
     public override async ValueTask<DescribeClusterResponse?> HandleAsync(
         RequestContext context,
-        DescribeClusterRequest request,
-        CancellationToken cancellationToken)
+        DescribeClusterRequest request)
     {
         await broker.RenewCatalogAsync();
         var nodes = broker.NodesFor(context);

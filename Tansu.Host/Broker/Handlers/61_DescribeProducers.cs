@@ -14,8 +14,7 @@ internal sealed class DescribeProducersHandler(RecordAccess broker) : Handler<De
 {
     public override async ValueTask<DescribeProducersResponse?> HandleAsync(
         RequestContext context,
-        DescribeProducersRequest request,
-        CancellationToken cancellationToken)
+        DescribeProducersRequest request)
     {
         await broker.CatchUpCatalogForAsync(
             from topic in request.Topics
@@ -32,8 +31,7 @@ internal sealed class DescribeProducersHandler(RecordAccess broker) : Handler<De
             from wanted in request.Topics
             let found = broker.FindTopic(context, Operation.Read, wanted.Name)
             from partition in wanted.PartitionIndexes
-            select Describe(found.Topic, found.Error, partition, isKnown).ActiveProducers.LongLength * MessageBudget.ItemBytes,
-            cancellationToken);
+            select Describe(found.Topic, found.Error, partition, isKnown).ActiveProducers.LongLength * MessageBudget.ItemBytes);
         var topics = new DescribeProducersResponse.TopicResponse[request.Topics.Length];
         for (var index = 0; index < topics.Length; index++)
         {

@@ -12,15 +12,13 @@ internal sealed class DescribeTransactionsHandler(TransactionAccess transactionA
 {
     public override async ValueTask<DescribeTransactionsResponse?> HandleAsync(
         RequestContext context,
-        DescribeTransactionsRequest request,
-        CancellationToken cancellationToken)
+        DescribeTransactionsRequest request)
     {
         var error = await transactionAccess.CatchUpCoordinatorsAsync(request.TransactionalIds);
         await transactionAccess.Messages.HoldResponseAsync(
             context,
             request.TransactionalIds.SelectMany(transactionalId => Describe(context, transactionalId, error).Topics)
-                .Select(static topic => (1L + topic.Partitions.Length) * MessageBudget.ItemBytes),
-            cancellationToken);
+                .Select(static topic => (1L + topic.Partitions.Length) * MessageBudget.ItemBytes));
         if (error == ErrorCode.None && Array.Exists(request.TransactionalIds, transactionalId => HasUnknownTopics(context, transactionalId)))
         {
             await topicAccess.CatchUpCatalogAsync();

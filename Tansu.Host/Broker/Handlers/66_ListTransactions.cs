@@ -18,8 +18,7 @@ internal sealed class ListTransactionsHandler(TransactionAccess broker) : Handle
 
     public override async ValueTask<ListTransactionsResponse?> HandleAsync(
         RequestContext context,
-        ListTransactionsRequest request,
-        CancellationToken cancellationToken)
+        ListTransactionsRequest request)
     {
         var shards = broker.CoordinatedShards(context);
         var error = await broker.CatchUpCoordinatorsAsync(shards);
@@ -32,8 +31,7 @@ internal sealed class ListTransactionsHandler(TransactionAccess broker) : Handle
         await broker.Messages.HoldResponseAsync(
             context,
             shards.SelectMany(shard => broker.TransactionsOf(context, Operation.Describe, shard))
-                .Select(static transaction => MessageBudget.ItemBytes + MessageBudget.BytesOf(transaction.Key)),
-            cancellationToken);
+                .Select(static transaction => MessageBudget.ItemBytes + MessageBudget.BytesOf(transaction.Key)));
 
         Pattern? pattern = null;
         if (!string.IsNullOrEmpty(request.TransactionalIdPattern))

@@ -21,8 +21,7 @@ internal sealed class ConsumerGroupHeartbeatHandler(GroupAccess groupAccess, Sub
 
     public override async ValueTask<ConsumerGroupHeartbeatResponse?> HandleAsync(
         RequestContext context,
-        ConsumerGroupHeartbeatRequest request,
-        CancellationToken cancellationToken)
+        ConsumerGroupHeartbeatRequest request)
     {
         groupAccess.Messages.CheckGroupData(context);
         var (shard, denied) = groupAccess.FindGroup(context, Operation.Read, request.GroupId);

@@ -16,11 +16,10 @@ internal sealed class ConsumerGroupDescribeHandler(GroupAccess groupAccess, Topi
 {
     public override async ValueTask<ConsumerGroupDescribeResponse?> HandleAsync(
         RequestContext context,
-        ConsumerGroupDescribeRequest request,
-        CancellationToken cancellationToken)
+        ConsumerGroupDescribeRequest request)
     {
         var error = await groupAccess.CatchUpCoordinatorsAsync(request.GroupIds);
-        await groupAccess.Messages.HoldResponseAsync(context, request.GroupIds.SelectMany(groupId => BytesOf(context, groupId)), cancellationToken);
+        await groupAccess.Messages.HoldResponseAsync(context, request.GroupIds.SelectMany(groupId => BytesOf(context, groupId)));
         return new ConsumerGroupDescribeResponse { Groups = Array.ConvertAll(request.GroupIds, groupId => Describe(context, request, groupId, error)) };
     }
 

@@ -11,8 +11,7 @@ internal sealed class GetTelemetrySubscriptionsHandler(BrokerAccess broker)
 {
     public override ValueTask<GetTelemetrySubscriptionsResponse?> HandleAsync(
         RequestContext context,
-        GetTelemetrySubscriptionsRequest request,
-        CancellationToken cancellationToken) => new(new GetTelemetrySubscriptionsResponse
+        GetTelemetrySubscriptionsRequest request) => new(new GetTelemetrySubscriptionsResponse
         {
             ClientInstanceId = request.ClientInstanceId == Guid.Empty ? Guid.NewGuid() : request.ClientInstanceId,
             AcceptedCompressionTypes =

@@ -17,8 +17,7 @@ internal sealed class PushTelemetryHandler(BrokerAccess broker) : Handler<PushTe
 
     public override ValueTask<PushTelemetryResponse?> HandleAsync(
         RequestContext context,
-        PushTelemetryRequest request,
-        CancellationToken cancellationToken) => new(new PushTelemetryResponse { ErrorCode = Judge(request) });
+        PushTelemetryRequest request) => new(new PushTelemetryResponse { ErrorCode = Judge(request) });
 
     private ErrorCode Judge(PushTelemetryRequest request)
     {

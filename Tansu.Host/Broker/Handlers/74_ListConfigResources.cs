@@ -18,8 +18,7 @@ internal sealed class ListConfigResourcesHandler(ClusterAccess broker) : Handler
 
     public override async ValueTask<ListConfigResourcesResponse?> HandleAsync(
         RequestContext context,
-        ListConfigResourcesRequest request,
-        CancellationToken cancellationToken)
+        ListConfigResourcesRequest request)
     {
         var (whole, denied) = broker.EnterCluster(context, Operation.DescribeConfigs);
         if (whole is null)
@@ -40,7 +39,7 @@ internal sealed class ListConfigResourcesHandler(ClusterAccess broker) : Handler
         await broker.CatchUpCatalogAsync();
         var types = request.ResourceTypes.Length == 0 ? AllTypes : request.ResourceTypes;
         var names = types.Distinct().SelectMany(type => NamesOf(whole, (ConfigResourceType)type));
-        await broker.Messages.HoldResponseAsync(context, names.Select(MessageBudget.ItemOf), cancellationToken);
+        await broker.Messages.HoldResponseAsync(context, names.Select(MessageBudget.ItemOf));
         return new ListConfigResourcesResponse
         {
             ConfigResources = [.. types.Distinct().SelectMany(type => NamesOf(whole, (ConfigResourceType)type).Select(name =>

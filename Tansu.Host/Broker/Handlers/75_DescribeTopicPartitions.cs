@@ -16,8 +16,7 @@ internal sealed class DescribeTopicPartitionsHandler(TopicAccess topicAccess, Cl
 {
     public override async ValueTask<DescribeTopicPartitionsResponse?> HandleAsync(
         RequestContext context,
-        DescribeTopicPartitionsRequest request,
-        CancellationToken cancellationToken)
+        DescribeTopicPartitionsRequest request)
     {
         await topicAccess.RenewCatalogAsync();
         if (Array.Exists(request.Topics, topic => !topicAccess.Knows(byId: false, default, topic.Name)))

@@ -13,8 +13,7 @@ internal sealed class ShareGroupHeartbeatHandler(ShareAccess broker, GroupAccess
 {
     public override async ValueTask<ShareGroupHeartbeatResponse?> HandleAsync(
         RequestContext context,
-        ShareGroupHeartbeatRequest request,
-        CancellationToken cancellationToken)
+        ShareGroupHeartbeatRequest request)
     {
         var error = Judge(context, request);
         if (error.Code != ErrorCode.None || groups.FindGroup(context, Operation.Read, request.GroupId).Shard is not { } shard)

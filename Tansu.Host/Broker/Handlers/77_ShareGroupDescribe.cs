@@ -12,12 +12,11 @@ internal sealed class ShareGroupDescribeHandler(GroupAccess broker) : Handler<Sh
 {
     public override async ValueTask<ShareGroupDescribeResponse?> HandleAsync(
         RequestContext context,
-        ShareGroupDescribeRequest request,
-        CancellationToken cancellationToken)
+        ShareGroupDescribeRequest request)
     {
         var error = await broker.CatchUpCoordinatorsAsync(request.GroupIds);
         await broker.Messages.HoldResponseAsync(
-            context, request.GroupIds.Select(groupId => BytesOf(Describe(context, request, groupId, error))), cancellationToken);
+            context, request.GroupIds.Select(groupId => BytesOf(Describe(context, request, groupId, error))));
         return new ShareGroupDescribeResponse { Groups = Array.ConvertAll(request.GroupIds, groupId => Describe(context, request, groupId, error)) };
     }
 

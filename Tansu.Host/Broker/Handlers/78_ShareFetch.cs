@@ -15,8 +15,7 @@ internal sealed class ShareFetchHandler(ShareAccess broker, RecordAccess records
 {
     public override async ValueTask<ShareFetchResponse?> HandleAsync(
         RequestContext context,
-        ShareFetchRequest request,
-        CancellationToken cancellationToken)
+        ShareFetchRequest request)
     {
         var askedAt = broker.TimeProvider.GetTimestamp();
         PartitionAcknowledgements[] named =
@@ -30,7 +29,7 @@ internal sealed class ShareFetchHandler(ShareAccess broker, RecordAccess records
             Array.ConvertAll(named, static one => one.Partition),
             [.. request.ForgottenTopicsData.SelectMany(
                 static topic => topic.Partitions, static (topic, index) => new TopicPartition(TopicId.NewTopicId(topic.TopicId), index))],
-            cancellationToken);
+            context.ClientGone);
         if (session is null)
         {
             return new ShareFetchResponse { ErrorCode = error.Code, ErrorMessage = error.Message };
@@ -59,7 +58,7 @@ internal sealed class ShareFetchHandler(ShareAccess broker, RecordAccess records
         }
         else if (request.MaxRecords > 0)
         {
-            await new ShareFetcher(broker, records, context, session, request, AnswerOf).FetchAsync(askedAt, cancellationToken);
+            await new ShareFetcher(broker, records, context, session, request, AnswerOf).FetchAsync(askedAt, context.ClientGone);
         }
 
         return new ShareFetchResponse

@@ -11,12 +11,11 @@ internal sealed class ShareAcknowledgeHandler(ShareAccess broker) : Handler<Shar
 {
     public override async ValueTask<ShareAcknowledgeResponse?> HandleAsync(
         RequestContext context,
-        ShareAcknowledgeRequest request,
-        CancellationToken cancellationToken)
+        ShareAcknowledgeRequest request)
     {
         var (session, error) = broker.JudgeMember(context, request.GroupId, request.MemberId) is { Code: not ErrorCode.None } refused ? (null, refused)
             : request.ShareSessionEpoch == ShareSessions.FirstEpoch ? (null, new ShareError(ErrorCode.InvalidShareSessionEpoch))
-            : broker.Enter((request.GroupId, request.MemberId, request.ShareSessionEpoch), [], [], cancellationToken);
+            : broker.Enter((request.GroupId, request.MemberId, request.ShareSessionEpoch), [], [], context.ClientGone);
         if (session is null)
         {
             return new ShareAcknowledgeResponse { ErrorCode = error.Code, ErrorMessage = error.Message };

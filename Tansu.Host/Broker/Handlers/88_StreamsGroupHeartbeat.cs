@@ -28,8 +28,7 @@ internal sealed class StreamsGroupHeartbeatHandler(GroupAccess groupAccess, Subs
 
     public override async ValueTask<StreamsGroupHeartbeatResponse?> HandleAsync(
         RequestContext context,
-        StreamsGroupHeartbeatRequest request,
-        CancellationToken cancellationToken)
+        StreamsGroupHeartbeatRequest request)
     {
         groupAccess.Messages.CheckGroupData(context);
         var (shard, denied) = groupAccess.FindGroup(context, Operation.Read, request.GroupId);
@@ -69,7 +68,7 @@ internal sealed class StreamsGroupHeartbeatHandler(GroupAccess groupAccess, Subs
                     groupAccess.Settings.Groups, shard.Replica.NowMs, ToHeartbeat(context, request, topology, group, knownEntry), group),
                 groupAccess.Settings.CoordinatorTimeout);
             return reply is GroupReply.StreamsAnswered answered
-                ? await AnswerAsync(context, request, answered.streams, shard, cancellationToken)
+                ? await AnswerAsync(context, request, answered.streams, shard)
                 : Refuse(((GroupReply.GroupRefused)reply).refusal);
         }
         catch (Exception failure) when (Errors.IsStoreAway(failure))
@@ -174,7 +173,7 @@ internal sealed class StreamsGroupHeartbeatHandler(GroupAccess groupAccess, Subs
     }
 
     private async Task<StreamsGroupHeartbeatResponse> AnswerAsync(
-        RequestContext context, StreamsGroupHeartbeatRequest request, StreamsReply reply, ClusterShard shard, CancellationToken cancellationToken)
+        RequestContext context, StreamsGroupHeartbeatRequest request, StreamsReply reply, ClusterShard shard)
     {
         var response = new StreamsGroupHeartbeatResponse { MemberId = request.MemberId, MemberEpoch = reply.Epoch };
         if (reply.Epoch < 0)
@@ -220,7 +219,7 @@ internal sealed class StreamsGroupHeartbeatHandler(GroupAccess groupAccess, Subs
         response.EndpointInformationEpoch = StreamsState.endpointEpoch(group);
         if (response.EndpointInformationEpoch != request.EndpointInformationEpoch)
         {
-            await groupAccess.Messages.HoldResponseAsync(context, EndpointsOf(group).Select(BytesOf), cancellationToken);
+            await groupAccess.Messages.HoldResponseAsync(context, EndpointsOf(group).Select(BytesOf));
             response.PartitionsByUserEndpoint = [.. EndpointsOf(group)];
         }
 

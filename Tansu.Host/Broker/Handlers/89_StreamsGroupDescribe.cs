@@ -24,11 +24,10 @@ internal sealed class StreamsGroupDescribeHandler(GroupAccess groupAccess, Topic
 
     public override async ValueTask<StreamsGroupDescribeResponse?> HandleAsync(
         RequestContext context,
-        StreamsGroupDescribeRequest request,
-        CancellationToken cancellationToken)
+        StreamsGroupDescribeRequest request)
     {
         var error = await groupAccess.CatchUpCoordinatorsAsync(request.GroupIds);
-        await groupAccess.Messages.HoldResponseAsync(context, request.GroupIds.Select(groupId => BytesOf(context, request, groupId)), cancellationToken);
+        await groupAccess.Messages.HoldResponseAsync(context, request.GroupIds.Select(groupId => BytesOf(context, request, groupId)));
         return new StreamsGroupDescribeResponse { Groups = Array.ConvertAll(request.GroupIds, groupId => Describe(context, request, groupId, error)) };
     }
 

@@ -12,15 +12,13 @@ internal sealed class DescribeShareGroupOffsetsHandler(GroupAccess groups, Topic
 {
     public override async ValueTask<DescribeShareGroupOffsetsResponse?> HandleAsync(
         RequestContext context,
-        DescribeShareGroupOffsetsRequest request,
-        CancellationToken cancellationToken)
+        DescribeShareGroupOffsetsRequest request)
     {
         var error = await groups.CatchUpCoordinatorsAsync(request.Groups.Select(static group => group.GroupId));
         await topics.RenewCatalogAsync();
         await groups.Messages.HoldResponseAsync(
             context,
-            request.Groups.Select(group => Wanted(context, group).Sum(static topic => (long)topic.Partitions.Length * MessageBudget.ItemBytes)),
-            cancellationToken);
+            request.Groups.Select(group => Wanted(context, group).Sum(static topic => (long)topic.Partitions.Length * MessageBudget.ItemBytes)));
         await topics.CatchUpAsync(request.Groups.SelectMany(group => Wanted(context, group))
             .SelectMany(static topic => topic.Partitions, static (topic, index) => (topic.TopicName, index)));
         return new DescribeShareGroupOffsetsResponse

@@ -13,8 +13,7 @@ internal sealed class AlterShareGroupOffsetsHandler(GroupAccess groups, TopicAcc
 {
     public override async ValueTask<AlterShareGroupOffsetsResponse?> HandleAsync(
         RequestContext context,
-        AlterShareGroupOffsetsRequest request,
-        CancellationToken cancellationToken)
+        AlterShareGroupOffsetsRequest request)
     {
         var (shard, denied) = groups.FindGroup(context, Operation.Read, request.GroupId);
         if (shard is null || request.GroupId.Length == 0)

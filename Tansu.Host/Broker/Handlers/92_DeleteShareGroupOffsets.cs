@@ -13,8 +13,7 @@ internal sealed class DeleteShareGroupOffsetsHandler(GroupAccess groups, TopicAc
 {
     public override async ValueTask<DeleteShareGroupOffsetsResponse?> HandleAsync(
         RequestContext context,
-        DeleteShareGroupOffsetsRequest request,
-        CancellationToken cancellationToken)
+        DeleteShareGroupOffsetsRequest request)
     {
         var (shard, denied) = groups.FindGroup(context, Operation.Delete, request.GroupId);
         if (shard is null || request.GroupId.Length == 0)

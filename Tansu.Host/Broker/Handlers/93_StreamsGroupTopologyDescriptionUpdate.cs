@@ -18,8 +18,7 @@ internal sealed class StreamsGroupTopologyDescriptionUpdateHandler(GroupAccess g
 
     public override async ValueTask<StreamsGroupTopologyDescriptionUpdateResponse?> HandleAsync(
         RequestContext context,
-        StreamsGroupTopologyDescriptionUpdateRequest request,
-        CancellationToken cancellationToken)
+        StreamsGroupTopologyDescriptionUpdateRequest request)
     {
         var (shard, denied) = groupAccess.FindGroup(context, Operation.Read, request.GroupId);
         if (shard is null)

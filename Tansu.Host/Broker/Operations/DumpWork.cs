@@ -26,8 +26,7 @@ internal sealed class DumpWork
     private ReadDump? _next;
 
     /// <summary>Reads a page, within the memory for responses.</summary>
-    public static async Task<DumpPage> ReadAsync(
-        BrokerCore broker, RequestContext context, ReadDump dump, CancellationToken cancellationToken)
+    public static async Task<DumpPage> ReadAsync(BrokerCore broker, RequestContext context, ReadDump dump)
     {
         if (dump is { From: < 0 } or { Count: < 0 } or { Part: < 0 })
         {
@@ -50,10 +49,9 @@ internal sealed class DumpWork
                 ErrorCode.ResourceNotFound,
                 $"there is no such log: try catalog,{(cluster.Catalog.HasSchemaLog ? " schemas," : "")} "
                 + $"or shard-0 to shard-{cluster.Shards.Count - 1}");
-            await broker.Messages.HoldResponseAsync(
-                context, [Math.Max(limitBytes / 4, snapshotBytes)], cancellationToken);
+            await broker.Messages.HoldResponseAsync(context, [Math.Max(limitBytes / 4, snapshotBytes)]);
             using var deadline = new CancellationTokenSource(broker.Settings.AdminTimeout, broker.TimeProvider);
-            using var either = CancellationTokenSource.CreateLinkedTokenSource(deadline.Token, cancellationToken);
+            using var either = CancellationTokenSource.CreateLinkedTokenSource(deadline.Token, context.ClientGone);
             var newest = cluster.Logs.First(status => status.Name == dump.Log).EntryNumber;
             var page = new DumpWork();
             await (dump.Snapshots
@@ -65,7 +63,7 @@ internal sealed class DumpWork
         {
             throw OperationRefusal.Of(ErrorCode.OffsetOutOfRange, missing.Message);
         }
-        catch (Exception failure) when (!cancellationToken.IsCancellationRequested && failure
+        catch (Exception failure) when (!context.ClientGone.IsCancellationRequested && failure
             is StoreUnavailableException or StoreRefusedException or TimeoutException or OperationCanceledException)
         {
             // A store's own words may name its user or access key, so only the log gets them.

@@ -12,7 +12,7 @@ internal sealed class OperationRequests(ClusterAccess access, TopicAccess topics
 {
     /// <summary>Answers an operation, or tells how far a change is; null if the request has no operation.</summary>
     public async Task<DescribeConfigsResponse?> TryDescribeAsync(
-        RequestContext context, DescribeConfigsRequest request, CancellationToken cancellationToken)
+        RequestContext context, DescribeConfigsRequest request)
     {
         if (request.Resources is not [{ ResourceType: >= FormsOf020.DumpType and <= OperationForm.OperationType } one])
         {
@@ -22,7 +22,7 @@ internal sealed class OperationRequests(ClusterAccess access, TopicAccess topics
         // The tool of 0.2.0 starts its changes with DescribeConfigs too.
         var isOld = one.ResourceType != OperationForm.OperationType;
         var (answer, error) = await AnswerAsync(
-            new OperationService(access, topics, context, mayStartChange: isOld, cancellationToken),
+            new OperationService(access, topics, context, mayStartChange: isOld),
             () => isOld ? FormsOf020.CallOf(one) : OperationForm.CallOf(one.ResourceName, one.ConfigurationKeys));
         var result = new DescribeConfigsResponse.DescribeConfigsResult
         {
@@ -37,7 +37,7 @@ internal sealed class OperationRequests(ClusterAccess access, TopicAccess topics
 
     /// <summary>Starts an operation that changes the cluster; null if the request has none.</summary>
     public async Task<IncrementalAlterConfigsResponse?> TryStartAsync(
-        RequestContext context, IncrementalAlterConfigsRequest request, CancellationToken cancellationToken)
+        RequestContext context, IncrementalAlterConfigsRequest request)
     {
         if (request is not { ValidateOnly: false, Resources: [{ ResourceType: OperationForm.OperationType } one] })
         {
@@ -45,7 +45,7 @@ internal sealed class OperationRequests(ClusterAccess access, TopicAccess topics
         }
 
         var (_, error) = await AnswerAsync(
-            new OperationService(access, topics, context, mayStartChange: true, cancellationToken),
+            new OperationService(access, topics, context, mayStartChange: true),
             () => OperationForm.CallOf(one.ResourceName, [.. one.Configs.Select(static item => item.Value ?? "")])
                 is { Operation.Changes: true } call ? call : throw new FormatException("the operation is no change"));
         var result = new IncrementalAlterConfigsResponse.AlterConfigsResourceResponse

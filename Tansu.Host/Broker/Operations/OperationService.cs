@@ -18,13 +18,11 @@ namespace Tansu.Host.Operations;
 /// <param name="topics">The topics.</param>
 /// <param name="context">The request.</param>
 /// <param name="mayStartChange">Whether the request may start a change. Otherwise it can only follow one.</param>
-/// <param name="cancellationToken">Ends the waiting. A job goes on.</param>
 internal sealed class OperationService(
     ClusterAccess access,
     TopicAccess topics,
     RequestContext context,
-    bool mayStartChange,
-    CancellationToken cancellationToken)
+    bool mayStartChange)
 {
     /// <summary>The memory of a record of the audit trail in a response, without its texts.</summary>
     private const int AuditRecordBytes = 600;
@@ -43,7 +41,7 @@ internal sealed class OperationService(
         return call.Operation switch
         {
             ReadDump dump =>
-                new(await DumpWork.ReadAsync(Enter(Operation.Alter, "a dump"), context, dump, cancellationToken)),
+                new(await DumpWork.ReadAsync(Enter(Operation.Alter, "a dump"), context, dump)),
             ReadAudit audit => new(await ReadAuditAsync(Enter(Operation.DescribeConfigs, "the audit trail"), audit)),
             ListTables => new(await ListTablesAsync()),
             PlanErasure => new(await EraseWork.PlanAsync(Enter(Operation.Alter, "an erasure"))),
@@ -75,11 +73,11 @@ internal sealed class OperationService(
         }
 
         // Looking at the holds adds new forks to the trail. If the store fails, a later look does.
-        await ((Task)broker.Cluster.History.Holds.ListAsync(cancellationToken))
-            .WaitAsync(access.Settings.CatchUpTimeout, access.TimeProvider, cancellationToken)
+        await ((Task)broker.Cluster.History.Holds.ListAsync(context.ClientGone))
+            .WaitAsync(access.Settings.CatchUpTimeout, access.TimeProvider, context.ClientGone)
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         AuditRecord[] records = [.. Audit.all(broker.Cluster.Catalog.Trail).TakeLast(audit.Count)];
-        await access.Messages.HoldResponseAsync(context, records.Select(BytesOf), cancellationToken);
+        await access.Messages.HoldResponseAsync(context, records.Select(BytesOf));
         return Array.ConvertAll(records, static one => new AuditReport(
             one.ChangedAtMs,
             one.Actor.ActingPrincipal,
@@ -95,7 +93,7 @@ internal sealed class OperationService(
     private async Task<TableStatus[]> ListTablesAsync()
     {
         var tables = await topics.TablesAsync(context, Operation.DescribeConfigs);
-        await access.Messages.HoldResponseAsync(context, tables.Select(static _ => TableBytes), cancellationToken);
+        await access.Messages.HoldResponseAsync(context, tables.Select(static _ => TableBytes));
         return Array.ConvertAll(tables, static table => new TableStatus(
             table.Topic.Name,
             table.Config.LakeFormat,
@@ -146,7 +144,7 @@ internal sealed class OperationService(
 
     private async Task<OperationAnswer> FollowAsync(OperationCall call, BrokerCore broker, OperationJob job)
     {
-        await ((Task)job.Report).WaitAsync(job.Kind.Patience, access.TimeProvider, cancellationToken)
+        await ((Task)job.Report).WaitAsync(job.Kind.Patience, access.TimeProvider, context.ClientGone)
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         if (!job.Report.IsCompleted)
         {
@@ -167,8 +165,7 @@ internal sealed class OperationService(
         var report = await job.Report;
         await access.Messages.HoldResponseAsync(
             context,
-            (report as object[] ?? [report]).Select(static part => MessageBudget.ItemOf(OperationJson.Write(part))),
-            cancellationToken);
+            (report as object[] ?? [report]).Select(static part => MessageBudget.ItemOf(OperationJson.Write(part))));
         return new(report);
     }
 

@@ -100,8 +100,7 @@ internal abstract class Handler
     internal abstract bool IsFlexible(short version);
 
     /// <summary>Reads the request, has it handled, and writes the response. Null if there is no reply.</summary>
-    internal abstract ValueTask<Reply?> ProcessAsync(
-        RequestContext context, ref KafkaReader reader, CancellationToken cancellationToken);
+    internal abstract ValueTask<Reply?> ProcessAsync(RequestContext context, ref KafkaReader reader);
 }
 
 /// <summary>
@@ -138,26 +137,22 @@ internal abstract class Handler<TRequest, TResponse> : Handler
     /// </summary>
     /// <param name="context">The version, the client and the connection.</param>
     /// <param name="request">The request. Its bytes and records are valid until the reply has been sent.</param>
-    /// <param name="cancellationToken">Cancelled when the client no longer waits for the reply: waits end, but commits
-    /// go on.</param>
     /// <returns>The response; null if the client asked for none.</returns>
     /// <exception cref="KafkaFormatException">The request is malformed and its API has no error code for that: the
     /// connection is closed.</exception>
-    public abstract ValueTask<TResponse?> HandleAsync(
-        RequestContext context, TRequest request, CancellationToken cancellationToken);
+    public abstract ValueTask<TResponse?> HandleAsync(RequestContext context, TRequest request);
 
     internal sealed override bool IsFlexible(short version) => version >= TRequest.FirstFlexibleVersion;
 
-    internal sealed override ValueTask<Reply?> ProcessAsync(
-        RequestContext context, ref KafkaReader reader, CancellationToken cancellationToken)
+    internal sealed override ValueTask<Reply?> ProcessAsync(RequestContext context, ref KafkaReader reader)
     {
         if (context.Messages is not { } messages)
         {
-            return RespondAsync(context, TRequest.Read(ref reader, context.Version), cancellationToken);
+            return RespondAsync(context, TRequest.Read(ref reader, context.Version));
         }
 
         // The earlier request may have been given up while it waited for memory. This one must not take effect then.
-        cancellationToken.ThrowIfCancellationRequested();
+        context.ClientGone.ThrowIfCancellationRequested();
         var request = TryRead(reader, context.Version, MessageBudget.NarrowBytes, out var costBytes);
         if (request is null)
         {
@@ -173,13 +168,13 @@ internal abstract class Handler<TRequest, TResponse> : Handler
             var budget = messages.For(ApiKey, costBytes);
             if (!budget.TryHold(costBytes))
             {
-                return RespondLaterAsync(context, reader.Rest, budget, costBytes, cancellationToken);
+                return RespondLaterAsync(context, reader.Rest, budget, costBytes);
             }
 
             context.RequestMemory = new HeldMemory(budget, costBytes);
         }
 
-        return RespondAsync(context, request, cancellationToken);
+        return RespondAsync(context, request);
     }
 
     /// <summary>Writes a response with its header.</summary>
@@ -248,14 +243,14 @@ internal abstract class Handler<TRequest, TResponse> : Handler
 
     /// <summary>Waits for memory with only the request's bytes, and then reads them again.</summary>
     private ValueTask<Reply?> RespondLaterAsync(
-        RequestContext context, ReadOnlyMemory<byte> body, ByteBudget budget, long costBytes, CancellationToken cancellationToken) =>
-        context.StartWithMemoryAsync(HeldMemory.TakeAsync(budget, costBytes, cancellationToken), () =>
+        RequestContext context, ReadOnlyMemory<byte> body, ByteBudget budget, long costBytes) =>
+        context.StartWithMemoryAsync(HeldMemory.TakeAsync(budget, costBytes, context.ClientGone), () =>
         {
             var reader = new KafkaReader(body);
-            return RespondAsync(context, TRequest.Read(ref reader, context.Version), cancellationToken);
+            return RespondAsync(context, TRequest.Read(ref reader, context.Version));
         });
 
-    private async ValueTask<Reply?> RespondAsync(RequestContext context, TRequest request, CancellationToken cancellationToken)
+    private async ValueTask<Reply?> RespondAsync(RequestContext context, TRequest request)
     {
         var begun = Stopwatch.GetTimestamp();
         var clock = new RequestClock(this, context);
@@ -273,7 +268,7 @@ internal abstract class Handler<TRequest, TResponse> : Handler
                 await renew();
             }
 
-            var handling = HandleAsync(context, request, cancellationToken);
+            var handling = HandleAsync(context, request);
             clock.Wait();
             var response = await handling;
             clock.Ready();

@@ -80,9 +80,8 @@ internal sealed class MessageBudget(long limitBytes)
     /// </summary>
     /// <param name="context">The request.</param>
     /// <param name="partBytes">The memory of each part. Counting ends at the limit, and so takes bounded time.</param>
-    /// <param name="cancellationToken">Ends the wait.</param>
     /// <exception cref="KafkaFormatException">The response is above the limit.</exception>
-    public async ValueTask HoldResponseAsync(RequestContext context, IEnumerable<long> partBytes, CancellationToken cancellationToken)
+    public async ValueTask HoldResponseAsync(RequestContext context, IEnumerable<long> partBytes)
     {
         long bytes = 0;
         var parts = 0;
@@ -97,7 +96,7 @@ internal sealed class MessageBudget(long limitBytes)
 
         if (bytes > FreeBytes)
         {
-            context.ResponseMemory = await HoldResponseAsync(bytes, cancellationToken);
+            context.ResponseMemory = await HoldResponseAsync(bytes, context.ClientGone);
             context.DisposeAfterReply(context.ResponseMemory);
         }
     }

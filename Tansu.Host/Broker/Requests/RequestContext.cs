@@ -71,10 +71,10 @@ internal sealed class RequestContext(
     /// <summary>The client's <c>client.id</c>; null if it has none.</summary>
     public string? ClientId { get; } = clientId;
 
-    /// <summary>
-    /// Cancelled when the broker stops: a long poll then answers with the records that there are. The handler's own
-    /// token says instead that the client has gone.
-    /// </summary>
+    /// <summary>Cancelled when the client no longer waits for the reply: waits end, but commits go on.</summary>
+    public CancellationToken ClientGone { get; init; }
+
+    /// <summary>Cancelled when the broker stops: a long poll then answers with the records that there are.</summary>
     public CancellationToken Stopping => Connection.Stopping;
 
     /// <summary>

@@ -80,13 +80,14 @@ internal sealed class RequestDispatcher(ApiTable apis, ILogger log) : IRequestPr
 
         var context = new RequestContext(connection, version, correlationId, clientId, frame)
         {
+            ClientGone = cancellationToken,
             SlowRequests = SlowRequests,
             Messages = apis.Messages,
 
             // As in Kafka, requests before a login count for no quota. Strangers could otherwise hold others back.
             Quotas = Quotas is null || connection.Login is { IsDone: false } ? null : connection.QuotasOf(Quotas, clientId),
         };
-        return handler.ProcessAsync(context, ref reader, cancellationToken);
+        return handler.ProcessAsync(context, ref reader);
     }
 
     private ILoginGate Logins => apis.TryFind(ApiKeys.SaslAuthenticate, out var handler) && handler is ILoginGate gate

@@ -58,12 +58,16 @@ internal sealed class LocalConnection(BrokerCore broker, RequestDispatcher dispa
     private async Task<OperationAnswer> AnswerAsync(OperationCall call, CancellationToken cancellationToken)
     {
         var access = new ClusterAccess(broker);
-        var context = new RequestContext(user, 0, 0, ClientId) { Permissions = ApiPermissions.For("DescribeConfigs") };
+        var context = new RequestContext(user, 0, 0, ClientId)
+        {
+            ClientGone = cancellationToken,
+            Permissions = ApiPermissions.For("DescribeConfigs"),
+        };
         try
         {
             await WaitAsync(access.RenewConfigsAndAclsAsync());
             var startedAt = Stopwatch.GetTimestamp();
-            var answering = new OperationService(access, new(broker), context, mayStartChange: true, cancellationToken)
+            var answering = new OperationService(access, new(broker), context, mayStartChange: true)
                 .AnswerAsync(call);
             var computed = Stopwatch.GetElapsedTime(startedAt);
             context.Use(user.QuotasOf(broker.Quotas, ClientId)?.RequestTime, computed.TotalSeconds * 100);

@@ -119,7 +119,7 @@ let tests =
                         )
 
                     let context = RequestContext(connection, 5s, 77, "client")
-                    let! response = handler.HandleAsync(context, request, CancellationToken.None)
+                    let! response = handler.HandleAsync(context, request)
                     Expect.equal response.ErrorCode expected $"{clusterId}, {nodeId}"
             })
 
