@@ -30,27 +30,23 @@ internal sealed unsafe class NativeBlock : MemoryManager<byte>
     /// <summary>The length, in bytes.</summary>
     public int Length => _length;
 
-    /// <inheritdoc/>
     public override Span<byte> GetSpan()
     {
         ObjectDisposedException.ThrowIf(_start is null, this);
         return new Span<byte>(_start, _length);
     }
 
-    /// <inheritdoc/>
     public override MemoryHandle Pin(int elementIndex = 0)
     {
         ObjectDisposedException.ThrowIf(_start is null, this);
         return new MemoryHandle(_start + elementIndex);
     }
 
-    /// <inheritdoc/>
     public override void Unpin()
     {
         // Native memory never moves.
     }
 
-    /// <inheritdoc/>
     protected override void Dispose(bool disposing)
     {
         if (_start is not null)

@@ -127,7 +127,6 @@ internal sealed class ClassicMember(ClientOptions options, string groupId, strin
         _memberId = "";
     }
 
-    /// <inheritdoc/>
     public ValueTask DisposeAsync() => _client.DisposeAsync();
 
     private static bool IsFenced(ErrorCode code) => code is ErrorCode.RebalanceInProgress or ErrorCode.IllegalGeneration

@@ -37,7 +37,6 @@ internal sealed class FetchedBatches(IDisposable? reply) : IDisposable
     /// <summary>The time that the broker took, in ticks of <see cref="System.Diagnostics.Stopwatch"/>.</summary>
     public long Ticks { get; set; }
 
-    /// <inheritdoc/>
     public void Dispose() => reply?.Dispose();
 }
 

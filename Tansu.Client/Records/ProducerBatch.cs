@@ -42,6 +42,5 @@ internal sealed class ProducerBatch(CompressionCodec codec) : IDisposable
     /// <summary>The bytes of the batch, once it is sealed.</summary>
     public ReadOnlyMemory<byte> Sealed { get; set; }
 
-    /// <inheritdoc/>
     public void Dispose() => Writer.Dispose();
 }

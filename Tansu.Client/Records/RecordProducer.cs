@@ -109,7 +109,6 @@ internal sealed partial class RecordProducer : IAsyncDisposable
         _window.Release(_options.InFlight);
     }
 
-    /// <inheritdoc/>
     public async ValueTask DisposeAsync()
     {
         await _stop.CancelAsync();

@@ -79,10 +79,8 @@ internal abstract class SaslExchange
 /// <summary>PLAIN (RFC 4616): the broker gets the password.</summary>
 internal sealed class PlainExchange(string user, string password) : SaslExchange
 {
-    /// <inheritdoc/>
     public override byte[] First() => Encoding.UTF8.GetBytes($"\0{user}\0{password}");
 
-    /// <inheritdoc/>
     public override byte[]? Next(ReadOnlySpan<byte> message) => null;
 }
 
@@ -91,11 +89,9 @@ internal sealed class TokenExchange(string token) : SaslExchange
 {
     private const char Separator = '\u0001';
 
-    /// <inheritdoc/>
     public override byte[] First() => Encoding.UTF8.GetBytes($"n,,{Separator}auth=Bearer {token}{Separator}{Separator}");
 
     // A broker that refuses the token first says why, and sends the error when the client has confirmed that.
-    /// <inheritdoc/>
     public override byte[]? Next(ReadOnlySpan<byte> message) => message.IsEmpty ? null : [(byte)Separator];
 }
 

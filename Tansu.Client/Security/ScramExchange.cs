@@ -40,10 +40,8 @@ internal sealed class ScramExchange : SaslExchange
         _firstBare = $"n={user},r={nonce}{(login.IsDelegationToken ? ",tokenauth=true" : "")}";
     }
 
-    /// <inheritdoc/>
     public override byte[] First() => Encoding.UTF8.GetBytes(NoChannelBinding + _firstBare);
 
-    /// <inheritdoc/>
     public override byte[]? Next(ReadOnlySpan<byte> message)
     {
         var text = Encoding.UTF8.GetString(message);

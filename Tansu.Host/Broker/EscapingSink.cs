@@ -15,7 +15,6 @@ internal sealed class EscapingSink(ILogEventSink next) : ILogEventSink
 {
     private static readonly MessageTemplateTextFormatter Message = new("{Message:lj}", CultureInfo.InvariantCulture);
 
-    /// <inheritdoc/>
     public void Emit(LogEvent logEvent)
     {
         using var message = new StringWriter(CultureInfo.InvariantCulture);

@@ -24,17 +24,14 @@ internal sealed class OutputBuffer(Stream output) : IBufferWriter<byte>
     /// <summary>Whether there are enough bytes for a write.</summary>
     public bool HasEnough => _length >= EnoughBytes;
 
-    /// <inheritdoc/>
     public void Advance(int count) => _length += count;
 
-    /// <inheritdoc/>
     public Memory<byte> GetMemory(int sizeHint = 0)
     {
         Reserve(Math.Max(1, sizeHint));
         return _buffer.AsMemory(_length);
     }
 
-    /// <inheritdoc/>
     public Span<byte> GetSpan(int sizeHint = 0)
     {
         Reserve(Math.Max(1, sizeHint));

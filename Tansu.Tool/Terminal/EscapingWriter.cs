@@ -8,24 +8,17 @@ namespace Tansu.Tool.Terminal;
 /// </summary>
 internal sealed class EscapingWriter(TextWriter inner) : TextWriter(inner.FormatProvider)
 {
-    /// <inheritdoc/>
     public override Encoding Encoding => inner.Encoding;
 
-    /// <inheritdoc/>
     public override void Write(char value) => Write(value.ToString());
 
-    /// <inheritdoc/>
     public override void Write(char[] buffer, int index, int count) => Write(new string(buffer, index, count));
 
-    /// <inheritdoc/>
     public override void Write(string? value) => inner.Write(ControlCharacters.EscapeLines(value ?? ""));
 
-    /// <inheritdoc/>
     public override void WriteLine() => inner.WriteLine();
 
-    /// <inheritdoc/>
     public override void WriteLine(string? value) => inner.WriteLine(ControlCharacters.EscapeLine(value ?? ""));
 
-    /// <inheritdoc/>
     public override void Flush() => inner.Flush();
 }

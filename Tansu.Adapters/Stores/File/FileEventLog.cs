@@ -24,7 +24,6 @@ internal sealed class FileEventLog(
     private readonly string _appending = $"Appending to log {files.Name} in {files.Directory}";
     private int _disposed;
 
-    /// <inheritdoc/>
     public string Name => files.Name;
 
     /// <summary>Whether the log has closed its files. Only then may they be opened again.</summary>
@@ -32,7 +31,6 @@ internal sealed class FileEventLog(
 
     private bool IsDisposed => Volatile.Read(ref _disposed) != 0;
 
-    /// <inheritdoc/>
     public ValueTask<AppendOutcome> TryAppendAsync(
         long number,
         ReadOnlySequence<byte> head,
@@ -65,7 +63,6 @@ internal sealed class FileEventLog(
         }
     }
 
-    /// <inheritdoc/>
     public async ValueTask<EntryHeads> ReadHeadsAsync(
         long after,
         int maxEntries,
@@ -112,7 +109,6 @@ internal sealed class FileEventLog(
         }
     }
 
-    /// <inheritdoc/>
     public async ValueTask ReadPayloadAsync(
         long number,
         int position,
@@ -151,7 +147,6 @@ internal sealed class FileEventLog(
         }
     }
 
-    /// <inheritdoc/>
     public async ValueTask SaveSnapshotAsync(
         long number,
         ReadOnlySequence<byte> content,
@@ -165,7 +160,6 @@ internal sealed class FileEventLog(
             .ConfigureAwait(false);
     }
 
-    /// <inheritdoc/>
     public ValueTask<Snapshot?> LoadSnapshotAsync(long belowNumber, CancellationToken cancellationToken)
     {
         ObjectDisposedException.ThrowIf(IsDisposed, this);
@@ -175,7 +169,6 @@ internal sealed class FileEventLog(
             cancellationToken));
     }
 
-    /// <inheritdoc/>
     public async ValueTask TrimAsync(long below, CancellationToken cancellationToken)
     {
         ObjectDisposedException.ThrowIf(IsDisposed, this);
@@ -184,7 +177,6 @@ internal sealed class FileEventLog(
             .ConfigureAwait(false);
     }
 
-    /// <inheritdoc/>
     public async ValueTask<long> SealAsync(long below, CancellationToken cancellationToken)
     {
         ObjectDisposedException.ThrowIf(IsDisposed, this);
@@ -193,14 +185,12 @@ internal sealed class FileEventLog(
             .ConfigureAwait(false);
     }
 
-    /// <inheritdoc/>
     public async ValueTask<bool> EraseAsync(long below, bool isUrgent, CancellationToken cancellationToken)
     {
         await TrimAsync(below, cancellationToken).ConfigureAwait(false);
         return files.FirstNumber >= below;
     }
 
-    /// <inheritdoc/>
     public async ValueTask DisposeAsync()
     {
         if (Interlocked.Exchange(ref _disposed, 1) != 0)

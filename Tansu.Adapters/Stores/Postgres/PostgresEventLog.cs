@@ -80,7 +80,6 @@ internal sealed class PostgresEventLog(
     private long _end;
     private int _disposed;
 
-    /// <inheritdoc/>
     public string Name => name;
 
     /// <summary>Whether the log must be opened again before it can be used.</summary>
@@ -121,7 +120,6 @@ internal sealed class PostgresEventLog(
             },
             CancellationToken.None);
 
-    /// <inheritdoc/>
     public async ValueTask<AppendOutcome> TryAppendAsync(
         long number,
         ReadOnlySequence<byte> head,
@@ -175,7 +173,6 @@ internal sealed class PostgresEventLog(
         return AppendOutcome.Appended;
     }
 
-    /// <inheritdoc/>
     public async ValueTask<EntryHeads> ReadHeadsAsync(
         long after,
         int maxEntries,
@@ -191,7 +188,6 @@ internal sealed class PostgresEventLog(
             cancellationToken).ConfigureAwait(false);
     }
 
-    /// <inheritdoc/>
     public async ValueTask ReadPayloadAsync(
         long number,
         int position,
@@ -218,7 +214,6 @@ internal sealed class PostgresEventLog(
         ArgumentOutOfRangeException.ThrowIfGreaterThan(position, length - destination.Length);
     }
 
-    /// <inheritdoc/>
     public async ValueTask SaveSnapshotAsync(
         long number,
         ReadOnlySequence<byte> content,
@@ -229,14 +224,12 @@ internal sealed class PostgresEventLog(
         await _snapshots.SaveAsync(number, content, cancellationToken).ConfigureAwait(false);
     }
 
-    /// <inheritdoc/>
     public async ValueTask<Snapshot?> LoadSnapshotAsync(long belowNumber, CancellationToken cancellationToken)
     {
         ObjectDisposedException.ThrowIf(IsDisposed, this);
         return await _snapshots.LoadAsync(belowNumber, cancellationToken).ConfigureAwait(false);
     }
 
-    /// <inheritdoc/>
     public async ValueTask TrimAsync(long below, CancellationToken cancellationToken)
     {
         ObjectDisposedException.ThrowIf(IsDisposed, this);
@@ -250,7 +243,6 @@ internal sealed class PostgresEventLog(
         }
     }
 
-    /// <inheritdoc/>
     public ValueTask DisposeAsync()
     {
         Volatile.Write(ref _disposed, 1);

@@ -59,7 +59,6 @@ internal sealed class PostgresServer : IAsyncDisposable
             driver.KeepAlive = keepAliveSeconds;
         }).Build();
 
-    /// <inheritdoc/>
     public async ValueTask DisposeAsync()
     {
         await Pool.DisposeAsync().ConfigureAwait(false);

@@ -13,7 +13,6 @@ namespace Tansu.Adapters.Stores;
 /// <param name="Port">The port, which is also part of the name of a Unix socket.</param>
 internal readonly record struct PostgresHost(string Name, string? Address, int Port)
 {
-    /// <inheritdoc/>
     public override string ToString() => Name.Contains(':') && !Name.StartsWith('/') ? $"[{Name}]:{Port}" : $"{Name}:{Port}";
 }
 

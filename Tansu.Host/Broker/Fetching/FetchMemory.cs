@@ -47,7 +47,6 @@ internal sealed class FetchMemory(ByteBudget budget) : IDisposable
         HeldBytes = wanted;
     }
 
-    /// <inheritdoc/>
     public void Dispose()
     {
         budget.Release(HeldBytes);

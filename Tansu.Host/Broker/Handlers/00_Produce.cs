@@ -32,7 +32,6 @@ internal sealed class ProduceHandler(RecordAccess recordAccess, TransactionAcces
     /// </summary>
     public override short LowestAdvertisedVersion => 0;
 
-    /// <inheritdoc/>
     public override bool IsPipelined => true;
 
     public override ValueTask<ProduceResponse?> HandleAsync(

@@ -16,7 +16,6 @@ internal sealed class OffsetCommitHandler(GroupAccess groupAccess, TopicAccess t
     private const short FirstVersionWithTopicIds = 10;
     private const short FirstVersionWithGroupIdNotFound = 9;
 
-    /// <inheritdoc/>
     public override bool IsPipelined => true;
 
     public override async ValueTask<OffsetCommitResponse?> HandleAsync(

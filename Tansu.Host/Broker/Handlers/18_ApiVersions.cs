@@ -34,7 +34,6 @@ internal sealed partial class ApiVersionsHandler(Func<(string ClusterId, int Nod
         _served = [.. apis.All.Select(Describe)];
     }
 
-    /// <inheritdoc/>
     public override ValueTask<ApiVersionsResponse?> HandleAsync(RequestContext context, ApiVersionsRequest request)
     {
         var error = Check(context.Version, request);
@@ -69,7 +68,6 @@ internal sealed partial class ApiVersionsHandler(Func<(string ClusterId, int Nod
         return new ValueTask<ApiVersionsResponse?>(response);
     }
 
-    /// <inheritdoc/>
     public Reply? RefuseVersion(int correlationId)
     {
         var refusal = new ApiVersionsResponse { ErrorCode = ErrorCode.UnsupportedVersion, ApiKeys = [Describe(this)] };

@@ -12,10 +12,8 @@ namespace Tansu.Host.Handlers;
 internal sealed class SaslAuthenticateHandler(Authenticator logins)
     : Handler<SaslAuthenticateRequest, SaslAuthenticateResponse>, ILoginGate
 {
-    /// <inheritdoc/>
     public void Require(ClientLogin login, Handler handler) => logins.Require(login, handler);
 
-    /// <inheritdoc/>
     public ValueTask<Reply?> AnswerTokenAsync(
         ConnectionInfo connection, ReadOnlyMemory<byte> message, CancellationToken cancellationToken) =>
         logins.AnswerTokenAsync(connection, message, cancellationToken);

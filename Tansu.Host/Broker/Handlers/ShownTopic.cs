@@ -54,9 +54,7 @@ internal readonly record struct ShownTopic(Topic Topic, int Operations)
         };
     }
 
-    /// <inheritdoc/>
     public bool Equals(ShownTopic other) => ReferenceEquals(Topic, other.Topic) && Operations == other.Operations;
 
-    /// <inheritdoc/>
     public override int GetHashCode() => RuntimeHelpers.GetHashCode(Topic);
 }

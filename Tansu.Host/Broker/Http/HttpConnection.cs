@@ -43,16 +43,12 @@ internal sealed class HttpConnection(Socket socket, TimeProvider timeProvider) :
     /// <summary>The principal of the client's certificate; null if it has shown none.</summary>
     public string? Principal { get; private set; }
 
-    /// <inheritdoc/>
     public override string ConnectionId { get; set; } = "";
 
-    /// <inheritdoc/>
     public override IFeatureCollection Features { get; } = new FeatureCollection();
 
-    /// <inheritdoc/>
     public override IDictionary<object, object?> Items { get; set; } = new ConnectionItems();
 
-    /// <inheritdoc/>
     public override IDuplexPipe Transport { get; set; } = null!;
 
     /// <summary>Finds a client's address as ACLs have it, never an IPv4 address in the form of IPv6.</summary>
@@ -104,7 +100,6 @@ internal sealed class HttpConnection(Socket socket, TimeProvider timeProvider) :
     /// <summary>Moves the deadline.</summary>
     public void CloseAfter(TimeSpan time) => _deadline.CancelAfter(time);
 
-    /// <inheritdoc/>
     public override void Abort(ConnectionAbortedException abortReason) => _ = _deadline.CancelAsync();
 
     /// <summary>Notes that Kestrel has finished with the connection.</summary>

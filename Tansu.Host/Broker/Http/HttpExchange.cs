@@ -88,7 +88,6 @@ internal sealed class HttpExchange(HttpMemory? memory, HttpConnection connection
     /// <summary>Watches the sending of the answer, until the result is disposed.</summary>
     public IDisposable? WatchSending(HttpAnswer answer) => Watch(_answerMemory, answer.Body.Length);
 
-    /// <inheritdoc/>
     public void Dispose()
     {
         _bodyMemory?.Dispose();

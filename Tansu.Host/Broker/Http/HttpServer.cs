@@ -79,15 +79,12 @@ internal sealed class HttpServer : IHttpApplication<IFeatureCollection>, IAsyncD
         _kestrel.Dispose();
     }
 
-    /// <inheritdoc/>
     public IFeatureCollection CreateContext(IFeatureCollection contextFeatures) => contextFeatures;
 
-    /// <inheritdoc/>
     public void DisposeContext(IFeatureCollection context, Exception? exception)
     {
     }
 
-    /// <inheritdoc/>
     public async Task ProcessRequestAsync(IFeatureCollection context)
     {
         var connection = context.GetRequiredFeature<HttpConnection>();

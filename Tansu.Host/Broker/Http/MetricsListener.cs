@@ -40,25 +40,20 @@ internal sealed class MetricsListener : IHttpSite, IAsyncDisposable
     /// <summary>The routes of metrics and health checks.</summary>
     public static HttpRoutes Routes { get; } = new("GET /metrics /health /health/live /health/ready");
 
-    /// <inheritdoc/>
     public HttpMemory? Memory => _metrics.Broker?.HttpMemory;
 
     /// <inheritdoc cref="HttpPort.Address"/>
     public HttpAddress Address => _port.Address;
 
-    /// <inheritdoc/>
     public TimeSpan Timeout => TimeSpan.Zero;
 
     /// <summary>Serves further sites from now on, such as the console. Null ones are left out.</summary>
     public void Serve(params IHttpSite?[] sites) => _sites = [.. sites.OfType<IHttpSite>()];
 
-    /// <inheritdoc/>
     public bool Has(string path) => Routes.All.Contains($"GET {path}");
 
-    /// <inheritdoc/>
     public HttpAnswer Refuse(bool isBusy, string message) => new("503 Service Unavailable", $"{message}\n");
 
-    /// <inheritdoc/>
     public async Task<HttpAnswer> AnswerAsync(HttpRequest request, CancellationToken cancellationToken)
     {
         if (!Has(request.Path))

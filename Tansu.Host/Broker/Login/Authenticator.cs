@@ -185,7 +185,6 @@ internal sealed class Authenticator : IDisposable
         return null;
     }
 
-    /// <inheritdoc/>
     public void Dispose()
     {
         _sessions.Dispose();

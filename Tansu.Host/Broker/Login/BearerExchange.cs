@@ -18,10 +18,8 @@ internal sealed class BearerExchange(TokenSettings settings, TokenKeySource sour
     private const string Scheme = "auth=Bearer ";
     private const int MaxMessageBytes = 64 * 1024;
 
-    /// <inheritdoc/>
     public string Mechanism => Name;
 
-    /// <inheritdoc/>
     public async ValueTask<LoginStep> AnswerAsync(ReadOnlyMemory<byte> message, CancellationToken cancellationToken)
     {
         // The message is `n,a=user,` and then fields, each after a byte of value 1. Its end has two of these bytes.

@@ -74,6 +74,5 @@ internal sealed class PasswordChecks(int places, int maxWaiting = PasswordChecks
         return true;
     }
 
-    /// <inheritdoc/>
     public void Dispose() => _places.Dispose();
 }

@@ -13,10 +13,8 @@ internal sealed class PlainExchange(UserDirectory users, PasswordChecks checks) 
 
     private const int MaxMessageBytes = 4096;
 
-    /// <inheritdoc/>
     public string Mechanism => Name;
 
-    /// <inheritdoc/>
     public async ValueTask<LoginStep> AnswerAsync(ReadOnlyMemory<byte> message, CancellationToken cancellationToken)
     {
         if (message.Length > MaxMessageBytes)

@@ -18,13 +18,11 @@ internal sealed class ScramExchange(ScramMechanism mechanism, UserDirectory user
 
     private First? _first;
 
-    /// <inheritdoc/>
     public string Mechanism => mechanism.Name;
 
     /// <summary>Whether the client's first message, which names the user, is still to come.</summary>
     public bool IsAtStart => _first is null;
 
-    /// <inheritdoc/>
     public ValueTask<LoginStep> AnswerAsync(ReadOnlyMemory<byte> message, CancellationToken cancellationToken)
     {
         if (message.Length > MaxMessageBytes)

@@ -77,7 +77,6 @@ internal sealed class TokenKeySource(Uri url, ILogger log, TimeProvider timeProv
         return _keys;
     }
 
-    /// <inheritdoc/>
     public void Dispose() => _http?.Dispose();
 
     private async Task ReadAsync()

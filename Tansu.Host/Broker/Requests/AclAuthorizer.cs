@@ -52,20 +52,17 @@ internal sealed class AclAuthorizer(AclSettings settings, Func<CatalogState> cat
     /// <summary>Gets a warning when a change, at any broker, lets everybody in where ACLs kept clients out.</summary>
     public Action<string>? OnOpened { get; init; }
 
-    /// <inheritdoc/>
     public bool IsOpenToAll => Current().IsOpen;
 
     /// <summary>Whether nobody may do anything, since there are no super users and no permissions.</summary>
     public bool IsClosedToAll => settings.SuperUsers.IsEmpty && Current() is { IsOpen: false, HasAcls: false };
 
-    /// <inheritdoc/>
     public bool Allows(RequestContext context, Operation operation, ResourceType type, string? name)
     {
         var current = Current();
         return current.IsOpen || current.For(RequesterOf(context)).Allows(operation, type, name ?? AclModule.ClusterName);
     }
 
-    /// <inheritdoc/>
     public bool AllowsSome(RequestContext context, Operation operation, ResourceType type)
     {
         var current = Current();

@@ -11,6 +11,5 @@ internal sealed class ErrorTally : IErrorCounter
     /// <summary>The error codes that have occurred, with their counts.</summary>
     public IEnumerable<KeyValuePair<ErrorCode, long>> All => _counts;
 
-    /// <inheritdoc/>
     public void Count(ErrorCode error) => _counts.AddOrUpdate(error, 1, static (_, before) => before + 1);
 }

@@ -28,6 +28,5 @@ internal sealed class HeldMemory(ByteBudget budget, long bytes) : IDisposable
         }
     }
 
-    /// <inheritdoc/>
     public void Dispose() => ShrinkTo(0);
 }

@@ -25,9 +25,7 @@ internal interface IAuthorizer
 /// <summary>Lets every client do everything.</summary>
 internal sealed class AllowEverything : IAuthorizer
 {
-    /// <inheritdoc/>
     public bool Allows(RequestContext context, Operation operation, ResourceType type, string? name) => true;
 
-    /// <inheritdoc/>
     public bool AllowsSome(RequestContext context, Operation operation, ResourceType type) => true;
 }

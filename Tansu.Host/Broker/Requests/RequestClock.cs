@@ -37,7 +37,6 @@ internal sealed class RequestClock(Handler handler, RequestContext context) : IR
     /// <summary>Ends the measurement of a request without a reply.</summary>
     public void EndWithoutReply() => OnSent(_readyAt, _readyAt);
 
-    /// <inheritdoc/>
     public void OnSent(long begunAt, long sentAt)
     {
         var times = new RequestTimes(

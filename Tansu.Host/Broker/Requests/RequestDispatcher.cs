@@ -24,22 +24,16 @@ internal sealed class RequestDispatcher(ApiTable apis, ILogger log) : IRequestPr
     /// <summary>The quotas of clients; null for none.</summary>
     public QuotaManager? Quotas { get; init; }
 
-    /// <inheritdoc/>
     public bool TakesOutlines => true;
 
-    /// <inheritdoc/>
     public bool IsShortOfMemory => ReplyBudget is { HasWaiters: true } || apis.Messages is { HasWaiters: true };
 
-    /// <inheritdoc/>
     public TimeSpan Admit(IPAddress address) => Quotas?.Admit(address) ?? TimeSpan.Zero;
 
-    /// <inheritdoc/>
     public void Recognize(short apiKey, short version) => Find(apiKey, version);
 
-    /// <inheritdoc/>
     public bool IsPipelined(short apiKey) => apis.TryFind(apiKey, out var handler) && handler.IsPipelined;
 
-    /// <inheritdoc/>
     public ValueTask<Reply?> ProcessAsync(
         ConnectionInfo connection, FrameBuffer frame, CancellationToken cancellationToken)
     {

@@ -20,16 +20,12 @@ internal sealed class RegistrySite(Func<BrokerCore?> brokerOf, BrokerOptions opt
 
     private const int Unauthorized = 401;
 
-    /// <inheritdoc/>
     public TimeSpan Timeout => TimeSpan.FromSeconds(60);
 
-    /// <inheritdoc/>
     public HttpMemory? Memory => brokerOf()?.HttpMemory;
 
-    /// <inheritdoc/>
     public bool Has(string path) => true;
 
-    /// <inheritdoc/>
     public async Task<HttpAnswer> AnswerAsync(HttpRequest request, CancellationToken cancellationToken)
     {
         try
@@ -42,7 +38,6 @@ internal sealed class RegistrySite(Func<BrokerCore?> brokerOf, BrokerOptions opt
         }
     }
 
-    /// <inheritdoc/>
     public HttpAnswer Refuse(bool isBusy, string message) => Of(RegistryAnswer.Error(isBusy ? 429 : 413, message));
 
     private static HttpAnswer Of(RegistryAnswer answer) => new($"{answer.Status}", answer.Body)

@@ -44,16 +44,12 @@ internal sealed class LakeCatalogSite(BrokerCore broker, LakeConnection lake) : 
            select string.Join('/', parts.Select(static part => part.StartsWith('{') ? "*" : part)),
     ]);
 
-    /// <inheritdoc/>
     public HttpMemory Memory => broker.HttpMemory;
 
-    /// <inheritdoc/>
     public TimeSpan Timeout => TimeSpan.FromSeconds(30);
 
-    /// <inheritdoc/>
     public bool Has(string path) => path.StartsWith(Root + "/", StringComparison.Ordinal);
 
-    /// <inheritdoc/>
     public async Task<HttpAnswer> AnswerAsync(HttpRequest request, CancellationToken cancellationToken)
     {
         try
@@ -77,7 +73,6 @@ internal sealed class LakeCatalogSite(BrokerCore broker, LakeConnection lake) : 
         }
     }
 
-    /// <inheritdoc/>
     public HttpAnswer Refuse(bool isBusy, string message) =>
         Error(503, isBusy ? "SlowDownException" : "ServiceUnavailableException", message);
 

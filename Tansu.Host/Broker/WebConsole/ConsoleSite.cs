@@ -63,17 +63,13 @@ internal sealed class ConsoleSite : IHttpSite, IDisposable
         "GET PATCH /api/quotas",
         "POST DELETE /api/login");
 
-    /// <inheritdoc/>
     public HttpMemory Memory => _broker.HttpMemory;
 
-    /// <inheritdoc/>
     public TimeSpan Timeout { get; } = TimeSpan.FromSeconds(12);
 
-    /// <inheritdoc/>
     public bool Has(string path) =>
         path == "/" || path.StartsWith("/console/", StringComparison.Ordinal) || IsOfApi(path);
 
-    /// <inheritdoc/>
     public async Task<HttpAnswer> AnswerAsync(HttpRequest request, CancellationToken cancellationToken)
     {
         if (!IsOfApi(request.Path))
@@ -125,7 +121,6 @@ internal sealed class ConsoleSite : IHttpSite, IDisposable
         }
     }
 
-    /// <inheritdoc/>
     public HttpAnswer Refuse(bool isBusy, string message) =>
         JsonAnswer.Failure(isBusy ? ConsoleException.TooMany : ConsoleException.Refused, message);
 

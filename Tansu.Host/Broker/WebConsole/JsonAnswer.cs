@@ -63,7 +63,6 @@ internal sealed class JsonAnswer : IDisposable
         };
     }
 
-    /// <inheritdoc/>
     public void Dispose()
     {
         Json.Dispose();

@@ -20,7 +20,6 @@ internal sealed class RecentWarnings : ILogEventSink
     /// <summary>The last warnings of this process.</summary>
     public static RecentWarnings OfProcess { get; } = new();
 
-    /// <inheritdoc/>
     public void Emit(LogEvent logEvent)
     {
         var text = ControlCharacters.EscapeLine(logEvent.RenderMessage(CultureInfo.InvariantCulture));

@@ -69,7 +69,6 @@ internal sealed class UnlinkedFile : IDisposable
         }
     }
 
-    /// <inheritdoc/>
     public void Dispose() => _handle?.Dispose();
 
     private static SafeFileHandle? TryOpen(string path)

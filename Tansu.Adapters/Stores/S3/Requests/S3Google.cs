@@ -27,7 +27,6 @@ internal sealed class S3Google(HttpMessageHandler inner, AWSCredentials credenti
     /// <summary>Begins the ETag that stands for a generation.</summary>
     private const string Generation = "generation-";
 
-    /// <inheritdoc/>
     protected override async Task<HttpResponseMessage> SendAsync(HttpRequestMessage request, CancellationToken cancellationToken)
     {
         if (request.Method == HttpMethod.Put && TakeGeneration(request.Headers) is { } generation)

@@ -9,10 +9,8 @@ namespace Tansu.Adapters.Stores;
 /// <param name="advice">The remedy.</param>
 internal sealed class S3NamedCredentials(AWSCredentials found, string failure, string advice) : AWSCredentials
 {
-    /// <inheritdoc/>
     public override DateTime? Expiration => found.Expiration;
 
-    /// <inheritdoc/>
     public override ImmutableCredentials GetCredentials()
     {
         try
@@ -25,7 +23,6 @@ internal sealed class S3NamedCredentials(AWSCredentials found, string failure, s
         }
     }
 
-    /// <inheritdoc/>
     public override async Task<ImmutableCredentials> GetCredentialsAsync()
     {
         try

@@ -215,7 +215,6 @@ internal sealed class FrameReader : IDisposable
         }
     }
 
-    /// <inheritdoc/>
     public void Dispose()
     {
         _start = _end;

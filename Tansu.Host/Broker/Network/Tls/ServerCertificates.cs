@@ -38,7 +38,6 @@ internal sealed class ServerCertificates : IDisposable
         return loaded[0];
     }
 
-    /// <inheritdoc/>
     public void Dispose() => _files.Dispose();
 
     private static bool Matches(ServerCertificate certificate, string serverName)

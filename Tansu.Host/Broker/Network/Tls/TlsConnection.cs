@@ -64,7 +64,6 @@ internal sealed class TlsConnection : IReceiver, IDisposable
         }
     }
 
-    /// <inheritdoc/>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
     public async ValueTask WaitAsync()
     {
@@ -78,7 +77,6 @@ internal sealed class TlsConnection : IReceiver, IDisposable
         }
     }
 
-    /// <inheritdoc/>
     public bool TryReceive(Span<byte> destination, out int received)
     {
         try
@@ -176,7 +174,6 @@ internal sealed class TlsConnection : IReceiver, IDisposable
     /// <inheritdoc cref="TlsTransport.IsNextAnAlert"/>
     public bool IsNextAnAlert => _transport.IsNextAnAlert();
 
-    /// <inheritdoc/>
     public void Dispose() => _stream.Dispose();
 
     private ValueTask<SslServerAuthenticationOptions> Choose(SslStream stream, SslClientHelloInfo hello, object? state, CancellationToken cancellationToken)

@@ -55,7 +55,6 @@ internal sealed class WatchedFiles<T> : IDisposable
     /// <summary>The contents of the newest files that could be used.</summary>
     public T Loaded => _loaded;
 
-    /// <inheritdoc/>
     public void Dispose() => _timer.Dispose();
 
     private void Look()
