@@ -23,13 +23,31 @@ internal sealed class MessageClass(MessageSpec message, bool isEvent = false)
         {
             _text.Line();
             _text.Summary(one.About);
-            _text.Open(one.IsValue ? $"public record struct {one.Name}" : $"public sealed class {one.Name}");
+            var shared = one.Interface is null ? "" : $" : {one.Interface}";
+            _text.Open($"public {(one.IsValue ? "record struct" : "sealed class")} {one.Name}{shared}");
             EmitMembers(one.Name, one.Versions, one.Fields, isMessage: false, isValue: one.IsValue);
             _text.Close();
         }
 
         _text.Close();
         return _text.ToString();
+    }
+
+    /// <summary>Writes the interface of a struct, so that one method converts it in all messages.</summary>
+    public static string EmitInterface(StructSpec one, string @namespace)
+    {
+        var text = new SourceText();
+        SourceFile.Head(text, @namespace);
+        text.Summary("The fields that several stored messages have in the same form.");
+        text.Open($"public interface {one.Interface}");
+        foreach (var field in one.Fields)
+        {
+            text.Summary(field.About);
+            text.Line($"{Types.Property(field)} {field.Name} {{ get; set; }}");
+        }
+
+        text.Close();
+        return text.ToString();
     }
 
     private string VersionsSentence()

@@ -45,6 +45,10 @@ static SortedDictionary<string, string> Generate(string specDirectory)
     foreach (var message in stored)
     {
         files.Add($"Storage/{message.Name}.cs", new MessageClass(message, isEvent: message.Name.EndsWith("Event", StringComparison.Ordinal)).Emit());
+        foreach (var one in message.Structs.Where(static one => one.Interface is not null))
+        {
+            files.TryAdd($"Storage/{one.Interface}.cs", MessageClass.EmitInterface(one, message.Namespace));
+        }
     }
 
     files.Add(ApiTable.FileName, ApiTable.Emit(messages));

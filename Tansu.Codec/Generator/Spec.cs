@@ -61,7 +61,11 @@ internal sealed record FieldSpec(string Name, string About, FieldKind Kind, bool
 }
 
 /// <summary>A struct in a message; a class in C#, unless it is a value.</summary>
-internal sealed record StructSpec(string Name, string About, VersionRange Versions, bool IsValue, IReadOnlyList<FieldSpec> Fields);
+internal sealed record StructSpec(string Name, string About, VersionRange Versions, bool IsValue, IReadOnlyList<FieldSpec> Fields)
+{
+    /// <summary>The interface that structs with the same fields in several messages share, or null.</summary>
+    public string? Interface { get; init; }
+}
 
 /// <summary>The change that a version brought.</summary>
 internal sealed record VersionNote(int Version, string About);

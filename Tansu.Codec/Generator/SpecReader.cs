@@ -9,7 +9,7 @@ internal sealed class SpecReader
         ["apiKey", "type", "name", "about", "versionNotes", "validVersions", "formatLevels", "flexibleVersions", "fields", "commonStructs"];
 
     private static readonly string[] KnownFieldKeys =
-        ["name", "type", "about", "versions", "nullableVersions", "taggedVersions", "tag", "default", "flexibleVersions", "enum", "streamed", "handedOver", "fields"];
+        ["name", "type", "about", "versions", "nullableVersions", "taggedVersions", "tag", "default", "flexibleVersions", "enum", "streamed", "handedOver", "interface", "fields"];
 
     private readonly string _file;
     private readonly List<StructSpec> _structs = [];
@@ -89,7 +89,7 @@ internal sealed class SpecReader
         // Reserve the place, so that structs keep the order of the file, outer before inner.
         var index = _structs.Count;
         _structs.Add(new StructSpec(name, about, versions, isValue, []));
-        _structs[index] = new StructSpec(name, about, versions, isValue, ReadFields(json, versions));
+        _structs[index] = _structs[index] with { Fields = ReadFields(json, versions), Interface = Optional(json, "interface") };
     }
 
     private List<FieldSpec> ReadFields(JsonElement json, VersionRange owner) =>

@@ -20,20 +20,7 @@ internal static class CompactionCodec
             LastOffset = replaced.LastOffset,
             CleanedToOffset = replaced.CleanedToOffset,
             MarkersRemovedBelow = replaced.MarkersRemovedBelow,
-            Pages = Array.ConvertAll(replaced.Pages, page => new ChunksReplacedEvent.Page
-            {
-                BaseOffset = page.BaseOffset,
-                LastOffset = page.LastOffset,
-                Object = objects.IndexOf(page.ObjectName),
-                Position = page.Position,
-                Length = page.Length,
-                ChunkCount = page.ChunkCount,
-                RecordBytes = page.RecordBytes,
-                MaxTimestampMs = page.MaxTimestampMs,
-                Depth = page.Depth,
-                OldestObjectMs = page.OldestObjectMs,
-                NewestObjectMs = page.NewestObjectMs,
-            }),
+            Pages = Array.ConvertAll(replaced.Pages, page => ToStored<ChunksReplacedEvent.Page>(page, objects)),
             Chunks = Array.ConvertAll(replaced.Chunks, chunk => new ChunksReplacedEvent.Chunk
             {
                 BaseOffset = chunk.BaseOffset,
@@ -57,18 +44,7 @@ internal static class CompactionCodec
         ShardCodec.Key(stored.TopicId, stored.Partition),
         stored.FirstOffset,
         stored.LastOffset,
-        Array.ConvertAll(stored.Pages, page => new IndexPage(
-            page.BaseOffset,
-            page.LastOffset,
-            ObjectTable.NameOf(stored.Objects, page.Object),
-            page.Position,
-            page.Length,
-            page.ChunkCount,
-            page.RecordBytes,
-            page.MaxTimestampMs,
-            page.Depth,
-            page.OldestObjectMs,
-            page.NewestObjectMs)),
+        Array.ConvertAll(stored.Pages, page => FromStored(page, stored.Objects)),
         Array.ConvertAll(stored.Chunks, chunk => new Chunk(
             chunk.BaseOffset,
             chunk.LastOffset,
@@ -95,7 +71,16 @@ internal static class CompactionCodec
             Objects = objects.Names(),
         };
 
-        PageFreedEvent.FreedPage Stored(IndexPage page) => new()
+        PageFreedEvent.FreedPage Stored(IndexPage page) => ToStored<PageFreedEvent.FreedPage>(page, objects);
+    }
+
+    public static PageToFree FromStored(PageFreedEvent stored) => new(
+        FromStored(stored.Page, stored.Objects),
+        Array.ConvertAll(stored.References, one => (ObjectTable.NameOf(stored.Objects, one.Object), one.Count)),
+        Array.ConvertAll(stored.Listed, page => FromStored(page, stored.Objects)));
+
+    public static TStored ToStored<TStored>(IndexPage page, ObjectTable objects)
+        where TStored : IStoredPage, new() => new()
         {
             BaseOffset = page.BaseOffset,
             LastOffset = page.LastOffset,
@@ -109,47 +94,25 @@ internal static class CompactionCodec
             OldestObjectMs = page.OldestObjectMs,
             NewestObjectMs = page.NewestObjectMs,
         };
-    }
 
-    public static PageToFree FromStored(PageFreedEvent stored)
-    {
-        return new PageToFree(
-            Page(stored.Page),
-            Array.ConvertAll(stored.References, one => (ObjectTable.NameOf(stored.Objects, one.Object), one.Count)),
-            Array.ConvertAll(stored.Listed, Page));
-
-        IndexPage Page(PageFreedEvent.FreedPage page) => new(
-            page.BaseOffset,
-            page.LastOffset,
-            ObjectTable.NameOf(stored.Objects, page.Object),
-            page.Position,
-            page.Length,
-            page.ChunkCount,
-            page.RecordBytes,
-            page.MaxTimestampMs,
-            page.Depth,
-            page.OldestObjectMs,
-            page.NewestObjectMs);
-    }
+    public static IndexPage FromStored(IStoredPage page, string[] objects) => new(
+        page.BaseOffset,
+        page.LastOffset,
+        ObjectTable.NameOf(objects, page.Object),
+        page.Position,
+        page.Length,
+        page.ChunkCount,
+        page.RecordBytes,
+        page.MaxTimestampMs,
+        page.Depth,
+        page.OldestObjectMs,
+        page.NewestObjectMs);
 
     /// <summary>Encodes a branch, which lists these pages. A CRC-32C follows the message.</summary>
     public static byte[] EncodeBranch(IndexPage[] pages)
     {
         var objects = new ObjectTable();
-        var stored = Array.ConvertAll(pages, page => new IndexBranchContent.Page
-        {
-            BaseOffset = page.BaseOffset,
-            LastOffset = page.LastOffset,
-            Object = objects.IndexOf(page.ObjectName),
-            Position = page.Position,
-            Length = page.Length,
-            ChunkCount = page.ChunkCount,
-            RecordBytes = page.RecordBytes,
-            MaxTimestampMs = page.MaxTimestampMs,
-            Depth = page.Depth,
-            OldestObjectMs = page.OldestObjectMs,
-            NewestObjectMs = page.NewestObjectMs,
-        });
+        var stored = Array.ConvertAll(pages, page => ToStored<IndexBranchContent.Page>(page, objects));
         return WithChecksum(LedgerModule.Level, new IndexBranchContent { Objects = objects.Names(), Pages = stored });
     }
 
@@ -158,18 +121,7 @@ internal static class CompactionCodec
     public static IndexPage[] DecodeBranch(ReadOnlyMemory<byte> bytes)
     {
         var content = ReadChecked<IndexBranchContent>(bytes);
-        return Array.ConvertAll(content.Pages, page => new IndexPage(
-            page.BaseOffset,
-            page.LastOffset,
-            ObjectTable.NameOf(content.Objects, page.Object),
-            page.Position,
-            page.Length,
-            page.ChunkCount,
-            page.RecordBytes,
-            page.MaxTimestampMs,
-            page.Depth,
-            page.OldestObjectMs,
-            page.NewestObjectMs));
+        return Array.ConvertAll(content.Pages, page => FromStored(page, content.Objects));
     }
 
     /// <summary>

@@ -11,8 +11,8 @@ internal static class LedgerCodec
 {
     public static LedgerChangedEvent ToStored(LedgerChange change) => new()
     {
-        OldParts = Array.ConvertAll(change.OldParts, ToStored),
-        NewParts = Array.ConvertAll(change.NewParts, ToStored),
+        OldParts = Array.ConvertAll(change.OldParts, ToStored<LedgerChangedEvent.Part>),
+        NewParts = Array.ConvertAll(change.NewParts, ToStored<LedgerChangedEvent.Part>),
         Filed = Array.ConvertAll(
             change.Filed, static one => new LedgerChangedEvent.Reference { Name = one.Item1, Count = one.Item2 }),
         ListedMs = change.ListedMs,
@@ -25,29 +25,10 @@ internal static class LedgerCodec
         stored.ListedMs);
 
     public static ShardSnapshot.LedgerPart[] ToSnapshot(Ledger ledger) =>
-        Array.ConvertAll(ledger.Parts, static part => new ShardSnapshot.LedgerPart
-        {
-            FromMs = part.FromMs,
-            Name = part.ObjectName,
-            Length = part.Length,
-            Checksum = part.Checksum,
-            NeededCount = part.NeededCount,
-            GarbageCount = part.GarbageCount,
-            GarbageSinceMs = part.GarbageSinceMs,
-            IsErased = part.IsErased,
-        });
+        Array.ConvertAll(ledger.Parts, ToStored<ShardSnapshot.LedgerPart>);
 
-    public static Ledger FromSnapshot(ShardSnapshot stored) => new(
-        Array.ConvertAll(stored.LedgerParts, static part => new LedgerPart(
-            part.FromMs,
-            part.Name,
-            part.Length,
-            part.Checksum,
-            part.NeededCount,
-            part.GarbageCount,
-            part.GarbageSinceMs,
-            part.IsErased)),
-        stored.ListedBeforeMs);
+    public static Ledger FromSnapshot(ShardSnapshot stored) =>
+        new(Array.ConvertAll(stored.LedgerParts, FromStored), stored.ListedBeforeMs);
 
     /// <summary>Makes a part with these rows, which are ordered by key.</summary>
     public static (LedgerPart Part, byte[] Bytes) Encode(string objectName, long fromMs, LedgerRow[] rows)
@@ -100,19 +81,20 @@ internal static class LedgerCodec
         return rows;
     }
 
-    private static LedgerChangedEvent.Part ToStored(LedgerPart part) => new()
-    {
-        FromMs = part.FromMs,
-        Name = part.ObjectName,
-        Length = part.Length,
-        Checksum = part.Checksum,
-        NeededCount = part.NeededCount,
-        GarbageCount = part.GarbageCount,
-        GarbageSinceMs = part.GarbageSinceMs,
-        IsErased = part.IsErased,
-    };
+    private static TStored ToStored<TStored>(LedgerPart part)
+        where TStored : IStoredLedgerPart, new() => new()
+        {
+            FromMs = part.FromMs,
+            Name = part.ObjectName,
+            Length = part.Length,
+            Checksum = part.Checksum,
+            NeededCount = part.NeededCount,
+            GarbageCount = part.GarbageCount,
+            GarbageSinceMs = part.GarbageSinceMs,
+            IsErased = part.IsErased,
+        };
 
-    private static LedgerPart FromStored(LedgerChangedEvent.Part part) => new(
+    private static LedgerPart FromStored(IStoredLedgerPart part) => new(
         part.FromMs,
         part.Name,
         part.Length,

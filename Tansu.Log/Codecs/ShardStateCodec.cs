@@ -230,53 +230,11 @@ internal static class ShardStateCodec
         return new Producer(stored.ProducerEpoch, batches, 0, stored.LastTimeMs, stored.EndedTransaction);
     }
 
-    private static ShardSnapshot.Page[] ToStored(ImmutableList<IndexPage> pages, ObjectTable objects)
-    {
-        var stored = new ShardSnapshot.Page[pages.Count];
-        var index = 0;
-        foreach (var page in pages)
-        {
-            stored[index++] = new ShardSnapshot.Page
-            {
-                BaseOffset = page.BaseOffset,
-                LastOffset = page.LastOffset,
-                Object = objects.IndexOf(page.ObjectName),
-                Position = page.Position,
-                Length = page.Length,
-                ChunkCount = page.ChunkCount,
-                RecordBytes = page.RecordBytes,
-                MaxTimestampMs = page.MaxTimestampMs,
-                Depth = page.Depth,
-                OldestObjectMs = page.OldestObjectMs,
-                NewestObjectMs = page.NewestObjectMs,
-            };
-        }
+    private static ShardSnapshot.Page[] ToStored(ImmutableList<IndexPage> pages, ObjectTable objects) =>
+        [.. pages.Select(page => CompactionCodec.ToStored<ShardSnapshot.Page>(page, objects))];
 
-        return stored;
-    }
-
-    private static ImmutableList<IndexPage> FromStored(ShardSnapshot.Page[] stored, string[] objects)
-    {
-        var pages = new IndexPage[stored.Length];
-        for (var index = 0; index < pages.Length; index++)
-        {
-            var page = stored[index];
-            pages[index] = new IndexPage(
-                page.BaseOffset,
-                page.LastOffset,
-                ObjectTable.NameOf(objects, page.Object),
-                page.Position,
-                page.Length,
-                page.ChunkCount,
-                page.RecordBytes,
-                page.MaxTimestampMs,
-                page.Depth,
-                page.OldestObjectMs,
-                page.NewestObjectMs);
-        }
-
-        return [.. pages];
-    }
+    private static ImmutableList<IndexPage> FromStored(ShardSnapshot.Page[] stored, string[] objects) =>
+        [.. Array.ConvertAll(stored, page => CompactionCodec.FromStored(page, objects))];
 
     private static ChunkSource Source(ShardSnapshot.Chunk chunk, string[] objects) => chunk.DataObjectIndex < 0
         ? ChunkSource.NewInlineEntry(chunk.EntryNumber)

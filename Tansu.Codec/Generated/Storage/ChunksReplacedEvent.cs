@@ -216,7 +216,7 @@ public sealed class ChunksReplacedEvent : IStoredMessage<ChunksReplacedEvent>, I
     }
 
     /// <summary>The new pages.</summary>
-    public sealed class Page
+    public sealed class Page : IStoredPage
     {
         /// <summary>Offset of the first record.</summary>
         public long BaseOffset { get; set; }

@@ -92,7 +92,7 @@ public sealed class IndexBranchContent : IStoredMessage<IndexBranchContent>
     }
 
     /// <summary>The pages, ordered by offset.</summary>
-    public sealed class Page
+    public sealed class Page : IStoredPage
     {
         /// <summary>Offset of the first record.</summary>
         public long BaseOffset { get; set; }

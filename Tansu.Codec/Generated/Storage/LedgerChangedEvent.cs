@@ -155,7 +155,7 @@ public sealed class LedgerChangedEvent : IStoredMessage<LedgerChangedEvent>, IDe
     }
 
     /// <summary>A part of the ledger.</summary>
-    public sealed class Part
+    public sealed class Part : IStoredLedgerPart
     {
         /// <summary>The start of the range of times, in milliseconds since 1970.</summary>
         public long FromMs { get; set; }

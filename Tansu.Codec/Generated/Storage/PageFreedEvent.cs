@@ -162,7 +162,7 @@ public sealed class PageFreedEvent : IStoredMessage<PageFreedEvent>, IDescribed
     }
 
     /// <summary>An index page.</summary>
-    public sealed class FreedPage
+    public sealed class FreedPage : IStoredPage
     {
         /// <summary>Offset of the first record.</summary>
         public long BaseOffset { get; set; }

@@ -398,7 +398,7 @@ public sealed class ShardSnapshot : IStoredMessage<ShardSnapshot>
     }
 
     /// <summary>An index page: the place of a list of chunks.</summary>
-    public sealed class Page
+    public sealed class Page : IStoredPage
     {
         /// <summary>Offset of the first record.</summary>
         /// <remarks>In versions 3 to 6.</remarks>
@@ -1654,7 +1654,7 @@ public sealed class ShardSnapshot : IStoredMessage<ShardSnapshot>
     }
 
     /// <summary>The parts of the ledger, ordered by time.</summary>
-    public sealed class LedgerPart
+    public sealed class LedgerPart : IStoredLedgerPart
     {
         /// <summary>The start of the range of times, in milliseconds since 1970.</summary>
         /// <remarks>In versions 5 to 6.</remarks>
