@@ -26,6 +26,10 @@ internal sealed record KafkaError(ErrorCode Code, string Message)
         return string.IsNullOrEmpty(message) ? new KafkaError(code) : new KafkaError(code, message.TrimEnd('.'));
     }
 
+    /// <summary>Returns the first error among the results of a response; null for none.</summary>
+    public static KafkaError? First<T>(IEnumerable<T> results, Func<T, KafkaError?> errorOf) =>
+        results.Select(errorOf).FirstOrDefault(static error => error is not null);
+
     /// <summary>Throws if a response has an error.</summary>
     /// <exception cref="KafkaClientException">The response has an error.</exception>
     public static void ThrowIf(ErrorCode code, string? message = null)

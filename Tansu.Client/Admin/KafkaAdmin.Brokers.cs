@@ -20,7 +20,7 @@ internal sealed partial class KafkaAdmin
     /// <returns>Null if the broker does not tell them to this client, or not soon.</returns>
     public async Task<DescribeLogDirsResponse.DescribeLogDirsResult[]?> TryDescribeLogDirsAsync(int nodeId, CancellationToken cancellationToken)
     {
-        var response = await TryAskAsync<DescribeLogDirsRequest, DescribeLogDirsResponse>(nodeId, new() { Topics = null }, cancellationToken);
+        var response = await TryAskAsync(nodeId, new DescribeLogDirsRequest { Topics = null }, cancellationToken);
         return response is { Results.Length: > 0 } ? response.Results : null;
     }
 
@@ -29,7 +29,7 @@ internal sealed partial class KafkaAdmin
     public async Task<BrokerFeatures> FeaturesAsync(int nodeId, CancellationToken cancellationToken)
     {
         var request = new ApiVersionsRequest { ClientSoftwareName = "tansu", ClientSoftwareVersion = client.Options.SoftwareVersion };
-        var response = await AskOnceAsync<ApiVersionsRequest, ApiVersionsResponse>(nodeId, request, cancellationToken);
+        var response = await AskOnceAsync(nodeId, request, cancellationToken);
         return new BrokerFeatures(
             Highest("metadata.version"),
             InForce(BrokerFeatures.FormatLevelName),
@@ -42,17 +42,17 @@ internal sealed partial class KafkaAdmin
 
     /// <summary>Has a broker raise the level of a feature of the cluster.</summary>
     /// <exception cref="KafkaClientException">The broker refuses, or does not answer.</exception>
-    public Task RaiseFeatureAsync(int nodeId, string feature, int level, bool validateOnly, CancellationToken cancellationToken) => client.RetryAsync(
-        async token =>
-        {
-            var update = new UpdateFeaturesRequest.FeatureUpdateKey { Feature = feature, MaxVersionLevel = (short)level };
-            var request = new UpdateFeaturesRequest { FeatureUpdates = [update], ValidateOnly = validateOnly };
-            var connection = await client.NodeAsync(nodeId, token);
-            var response = await connection.AskAsync<UpdateFeaturesRequest, UpdateFeaturesResponse>(request, connection.VersionOf<UpdateFeaturesRequest>(), token);
-            KafkaError.ThrowIf(response.ErrorCode, response.ErrorMessage);
-            return response;
-        },
-        cancellationToken);
+    public Task RaiseFeatureAsync(
+        int nodeId, string feature, int level, bool validateOnly, CancellationToken cancellationToken) =>
+        client.AskAsync(
+            token => client.NodeAsync(nodeId, token),
+            new UpdateFeaturesRequest
+            {
+                FeatureUpdates = [new() { Feature = feature, MaxVersionLevel = (short)level }],
+                ValidateOnly = validateOnly,
+            },
+            response => KafkaError.Of(response.ErrorCode, response.ErrorMessage),
+            cancellationToken);
 
     /// <summary>Finds the version of Tansu that a broker runs; null if it tells none.</summary>
     public Task<string?> TansuVersionAsync(int nodeId, CancellationToken cancellationToken) =>
@@ -64,7 +64,7 @@ internal sealed partial class KafkaAdmin
     public async Task<string?> TryBrokerConfigAsync(int nodeId, string name, CancellationToken cancellationToken)
     {
         var request = ConfigRequest((sbyte)ConfigResourceType.Broker, nodeId.ToString(CultureInfo.InvariantCulture), name);
-        var response = await TryAskAsync<DescribeConfigsRequest, DescribeConfigsResponse>(nodeId, request, cancellationToken);
+        var response = await TryAskAsync(nodeId, request, cancellationToken);
         return response is { Results: [{ Configs: [var config] }] } && config.Name == name ? config.Value : null;
     }
 
@@ -100,13 +100,14 @@ internal sealed partial class KafkaAdmin
     }
 
     // A list is useful without its details, so a broker that fails must neither end nor stall the command.
-    private async Task<TResponse?> TryAskAsync<TRequest, TResponse>(int nodeId, TRequest request, CancellationToken cancellationToken)
-        where TRequest : class, IMessage<TRequest>
+    private async Task<TResponse?> TryAskAsync<TRequest, TResponse>(
+        int nodeId, IRequest<TRequest, TResponse> request, CancellationToken cancellationToken)
+        where TRequest : IRequest<TRequest, TResponse>
         where TResponse : class, IMessage<TResponse>
     {
         try
         {
-            return await AskOnceAsync<TRequest, TResponse>(nodeId, request, cancellationToken);
+            return await AskOnceAsync(nodeId, request, cancellationToken);
         }
         catch (KafkaClientException)
         {
@@ -114,8 +115,9 @@ internal sealed partial class KafkaAdmin
         }
     }
 
-    private async Task<TResponse> AskOnceAsync<TRequest, TResponse>(int nodeId, TRequest request, CancellationToken cancellationToken)
-        where TRequest : class, IMessage<TRequest>
+    private async Task<TResponse> AskOnceAsync<TRequest, TResponse>(
+        int nodeId, IRequest<TRequest, TResponse> request, CancellationToken cancellationToken)
+        where TRequest : IRequest<TRequest, TResponse>
         where TResponse : class, IMessage<TResponse>
     {
         var timeout = client.Options.Timeout / DetailShare;
@@ -124,7 +126,7 @@ internal sealed partial class KafkaAdmin
         try
         {
             var connection = await client.NodeAsync(nodeId, either.Token);
-            return await connection.AskAsync<TRequest, TResponse>(request, connection.VersionOf<TRequest>(), either.Token);
+            return await connection.AskAsync(request, either.Token);
         }
         catch (OperationCanceledException) when (!cancellationToken.IsCancellationRequested)
         {

@@ -14,34 +14,16 @@ internal sealed partial class KafkaAdmin
     /// <param name="resource">The type of the owner.</param>
     /// <param name="name">A topic, a group, the id of a broker, or the empty string for all brokers.</param>
     /// <param name="cancellationToken">Cancels the operation.</param>
-    public Task<DescribeConfigsResponse.DescribeConfigsResourceResult[]> DescribeConfigsAsync(
+    public async Task<DescribeConfigsResponse.DescribeConfigsResourceResult[]> DescribeConfigsAsync(
         ConfigResourceType resource, string name, CancellationToken cancellationToken)
     {
-        return client.RetryAsync(DescribeAsync, cancellationToken);
-
-        async Task<DescribeConfigsResponse.DescribeConfigsResourceResult[]> DescribeAsync(CancellationToken token)
+        var request = new DescribeConfigsRequest
         {
-            var connection = await OwnerAsync(resource, name, token);
-            var request = new DescribeConfigsRequest
-            {
-                IncludeSynonyms = true,
-                IncludeDocumentation = true,
-                Resources =
-                [
-                    new DescribeConfigsRequest.DescribeConfigsResource
-                    {
-                        ResourceType = (sbyte)resource,
-                        ResourceName = name,
-                        ConfigurationKeys = null,
-                    },
-                ],
-            };
-            var version = connection.VersionOf<DescribeConfigsRequest>();
-            var response = await connection.AskAsync<DescribeConfigsRequest, DescribeConfigsResponse>(request, version, token);
-            var result = Only(response.Results);
-            KafkaError.ThrowIf(result.ErrorCode, result.ErrorMessage);
-            return result.Configs;
-        }
+            IncludeSynonyms = true,
+            IncludeDocumentation = true,
+            Resources = [new() { ResourceType = (sbyte)resource, ResourceName = name, ConfigurationKeys = null }],
+        };
+        return (await DescribeAsync(OwnerOf(resource, name), request, cancellationToken)).Configs;
     }
 
     /// <summary>Sets and deletes configurations, all of them or none.</summary>
@@ -73,42 +55,30 @@ internal sealed partial class KafkaAdmin
                 },
             ],
         };
-        return client.RetryAsync(AlterAsync, cancellationToken);
+        return client.AskAsync(OwnerOf(resource, name), request, ErrorOf, cancellationToken);
 
-        async Task<bool> AlterAsync(CancellationToken token)
-        {
-            var connection = await OwnerAsync(resource, name, token);
-            var version = connection.VersionOf<IncrementalAlterConfigsRequest>();
-            var response = await connection.AskAsync<IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse>(
-                request, version, token);
-            var result = Only(response.Responses);
-            KafkaError.ThrowIf(result.ErrorCode, result.ErrorMessage);
-            return true;
-        }
+        static KafkaError? ErrorOf(IncrementalAlterConfigsResponse response) =>
+            KafkaError.Of(Only(response.Responses).ErrorCode, response.Responses[0].ErrorMessage);
     }
 
     /// <summary>Asks any broker for one key of a resource.</summary>
     public Task<DescribeConfigsResponse.DescribeConfigsResult> DescribeKeyAsync(
-        sbyte resourceType, string name, string key, CancellationToken cancellationToken)
-    {
-        return client.RetryAsync(DescribeAsync, cancellationToken);
-
-        async Task<DescribeConfigsResponse.DescribeConfigsResult> DescribeAsync(CancellationToken token)
-        {
-            var connection = await client.AnyAsync(token);
-            var response = await connection.AskAsync<DescribeConfigsRequest, DescribeConfigsResponse>(
-                ConfigRequest(resourceType, name, key), connection.VersionOf<DescribeConfigsRequest>(), token);
-            var result = Only(response.Results);
-            KafkaError.ThrowIf(result.ErrorCode, result.ErrorMessage);
-            return result;
-        }
-    }
+        sbyte resourceType, string name, string key, CancellationToken cancellationToken) =>
+        DescribeAsync(client.AnyAsync, ConfigRequest(resourceType, name, key), cancellationToken);
 
     private static DescribeConfigsRequest ConfigRequest(sbyte resourceType, string name, string key) =>
         new() { Resources = [new() { ResourceType = resourceType, ResourceName = name, ConfigurationKeys = [key] }] };
 
-    private Task<KafkaConnection> OwnerAsync(ConfigResourceType resource, string name, CancellationToken cancellationToken) =>
-        resource == ConfigResourceType.Broker && int.TryParse(name, NumberStyles.None, CultureInfo.InvariantCulture, out var id)
-            ? client.NodeAsync(id, cancellationToken)
-            : client.AnyAsync(cancellationToken);
+    private async Task<DescribeConfigsResponse.DescribeConfigsResult> DescribeAsync(
+        Route route, DescribeConfigsRequest request, CancellationToken cancellationToken) => (await client.AskAsync(
+        route,
+        request,
+        response => KafkaError.Of(Only(response.Results).ErrorCode, response.Results[0].ErrorMessage),
+        cancellationToken)).Results[0];
+
+    private Route OwnerOf(ConfigResourceType resource, string name) => token =>
+        resource == ConfigResourceType.Broker
+        && int.TryParse(name, NumberStyles.None, CultureInfo.InvariantCulture, out var id)
+            ? client.NodeAsync(id, token)
+            : client.AnyAsync(token);
 }

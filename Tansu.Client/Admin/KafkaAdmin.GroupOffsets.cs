@@ -1,5 +1,6 @@
 using Tansu.Codec;
 using Tansu.Codec.Messages;
+using Offsets = System.Collections.Generic.Dictionary<Tansu.Client.TopicPartition, Tansu.Client.CommittedOffset>;
 
 namespace Tansu.Client;
 
@@ -26,10 +27,10 @@ internal sealed partial class KafkaAdmin
             var connection = await client.CoordinatorAsync(CoordinatorType.Group, groupId, token);
             var version = connection.VersionOf<OffsetFetchRequest>(LastWithTopicNames);
             var request = version >= FirstWithGroups
-                ? new OffsetFetchRequest { Groups = [new OffsetFetchRequest.OffsetFetchRequestGroup { GroupId = groupId, Topics = null }] }
+                ? new OffsetFetchRequest { Groups = [new() { GroupId = groupId, Topics = null }] }
                 : new OffsetFetchRequest { GroupId = groupId, Topics = null };
             request.RequireStable = requireStable && version >= FirstWithStableOffsets;
-            var response = await connection.AskAsync<OffsetFetchRequest, OffsetFetchResponse>(request, version, token);
+            var response = await connection.AskAsync(request, token, version);
             try
             {
                 return version >= FirstWithGroups ? CommittedOf(Only(response.Groups)) : CommittedOf(response);
@@ -48,118 +49,87 @@ internal sealed partial class KafkaAdmin
 
     /// <summary>Commits offsets with their metadata, but no leader epochs, for a group that has no members.</summary>
     public Task<Outcome<TopicPartition>[]> CommitWithMetadataAsync(
-        string groupId, IReadOnlyDictionary<TopicPartition, CommittedOffset> offsets, CancellationToken cancellationToken)
-    {
-        return ForEachAsync<TopicPartition>([.. offsets.Keys], AskAsync, cancellationToken);
+        string groupId, IReadOnlyDictionary<TopicPartition, CommittedOffset> offsets, CancellationToken token) =>
+        ForEachAsync(
+            offsets.Keys.ToArray(),
+            client.Coordinator(CoordinatorType.Group, groupId),
+            left => new OffsetCommitRequest { GroupId = groupId, Topics = Commits(left, one => offsets[one]) },
+            (_, response) => response.Topics.SelectMany(topic => topic.Partitions, (topic, answer) =>
+                OutcomeOf(new TopicPartition(topic.Name, answer.PartitionIndex), answer.ErrorCode)),
+            token,
+            LastWithTopicNames);
 
-        async Task<Outcome<TopicPartition>[]> AskAsync(TopicPartition[] left, CancellationToken token)
+    /// <summary>Makes the topics of an OffsetCommit request, without leader epochs.</summary>
+    public static OffsetCommitRequest.OffsetCommitRequestTopic[] Commits(
+        IEnumerable<TopicPartition> partitions, Func<TopicPartition, CommittedOffset> offsetOf) =>
+        ByTopic(partitions, (topic, ofTopic) => new OffsetCommitRequest.OffsetCommitRequestTopic
         {
-            var connection = await client.CoordinatorAsync(CoordinatorType.Group, groupId, token);
-            var version = connection.VersionOf<OffsetCommitRequest>(LastWithTopicNames);
-            var request = new OffsetCommitRequest
+            Name = topic,
+            Partitions = Array.ConvertAll(ofTopic, one => new OffsetCommitRequest.OffsetCommitRequestPartition
             {
-                GroupId = groupId,
-                Topics = ByTopic(left, (topic, partitions) => new OffsetCommitRequest.OffsetCommitRequestTopic
-                {
-                    Name = topic,
-                    Partitions = Array.ConvertAll(partitions, partition => new OffsetCommitRequest.OffsetCommitRequestPartition
-                    {
-                        PartitionIndex = partition.Partition,
-                        CommittedOffset = offsets[partition].Offset,
-                        CommittedMetadata = offsets[partition].Metadata,
-                    }),
-                }),
-            };
-            var response = await connection.AskAsync<OffsetCommitRequest, OffsetCommitResponse>(request, version, token);
-            var answers = new List<Outcome<TopicPartition>>();
-            foreach (var topic in response.Topics)
-            {
-                foreach (var answer in topic.Partitions)
-                {
-                    answers.Add(new(new TopicPartition(topic.Name, answer.PartitionIndex), KafkaError.Of(answer.ErrorCode)));
-                }
-            }
-
-            return [.. answers];
-        }
-    }
+                PartitionIndex = one.Partition,
+                CommittedOffset = offsetOf(one).Offset,
+                CommittedMetadata = offsetOf(one).Metadata,
+            }),
+        });
 
     /// <summary>Deletes a group's committed offsets. The group must not be subscribed to their topics.</summary>
     public Task<Outcome<TopicPartition>[]> DeleteOffsetsAsync(
-        string groupId, TopicPartition[] partitions, CancellationToken cancellationToken)
-    {
-        return ForEachAsync(partitions, AskAsync, cancellationToken);
-
-        async Task<Outcome<TopicPartition>[]> AskAsync(TopicPartition[] left, CancellationToken token)
+        string groupId, TopicPartition[] partitions, CancellationToken cancellationToken) => ForEachAsync(
+        partitions,
+        client.Coordinator(CoordinatorType.Group, groupId),
+        left => new OffsetDeleteRequest
         {
-            var connection = await client.CoordinatorAsync(CoordinatorType.Group, groupId, token);
-            var request = new OffsetDeleteRequest
+            GroupId = groupId,
+            Topics = ByTopic(left, (topic, ofTopic) => new OffsetDeleteRequest.OffsetDeleteRequestTopic
             {
-                GroupId = groupId,
-                Topics = ByTopic(left, (topic, partitions) => new OffsetDeleteRequest.OffsetDeleteRequestTopic
-                {
-                    Name = topic,
-                    Partitions = Array.ConvertAll(partitions, partition =>
-                        new OffsetDeleteRequest.OffsetDeleteRequestPartition { PartitionIndex = partition.Partition }),
-                }),
-            };
-            var version = connection.VersionOf<OffsetDeleteRequest>();
-            var response = await connection.AskAsync<OffsetDeleteRequest, OffsetDeleteResponse>(request, version, token);
+                Name = topic,
+                Partitions = Array.ConvertAll(ofTopic, partition =>
+                    new OffsetDeleteRequest.OffsetDeleteRequestPartition { PartitionIndex = partition.Partition }),
+            }),
+        },
+        (_, response) =>
+        {
             KafkaError.ThrowIf(response.ErrorCode);
-            var answers = new List<Outcome<TopicPartition>>();
-            foreach (var topic in response.Topics)
+            return response.Topics.SelectMany(topic => topic.Partitions, (topic, answer) =>
+                OutcomeOf(new TopicPartition(topic.Name, answer.PartitionIndex), answer.ErrorCode));
+        },
+        cancellationToken);
+
+    // A group that does not exist has no committed offsets, which is not an error here.
+    private static Offsets CommittedOf(OffsetFetchResponse.OffsetFetchResponseGroup group) => OffsetsOf(
+        KafkaError.Of(group.ErrorCode == ErrorCode.GroupIdNotFound ? ErrorCode.None : group.ErrorCode),
+        group.Topics.SelectMany(topic => topic.Partitions, (topic, one) => new OffsetAnswer(
+            new(topic.Name, one.PartitionIndex),
+            KafkaError.Of(one.ErrorCode),
+            new(one.CommittedOffset, one.CommittedLeaderEpoch, one.Metadata ?? ""))));
+
+    private static Offsets CommittedOf(OffsetFetchResponse response) => OffsetsOf(
+        KafkaError.Of(response.ErrorCode),
+        response.Topics.SelectMany(topic => topic.Partitions, (topic, one) => new OffsetAnswer(
+            new(topic.Name, one.PartitionIndex),
+            KafkaError.Of(one.ErrorCode),
+            new(one.CommittedOffset, one.CommittedLeaderEpoch, one.Metadata ?? ""))));
+
+    private static Offsets OffsetsOf(KafkaError? groupError, IEnumerable<OffsetAnswer> answers)
+    {
+        var offsets = groupError is null ? new Offsets() : throw new KafkaClientException(groupError);
+        foreach (var (partition, error, offset) in answers)
+        {
+            if (error is not null)
             {
-                foreach (var answer in topic.Partitions)
-                {
-                    answers.Add(new(new TopicPartition(topic.Name, answer.PartitionIndex), KafkaError.Of(answer.ErrorCode)));
-                }
+                throw new KafkaClientException(error);
             }
 
-            return [.. answers];
-        }
-    }
-
-    private static Dictionary<TopicPartition, CommittedOffset> CommittedOf(OffsetFetchResponse.OffsetFetchResponseGroup group)
-    {
-        // A group that does not exist has no committed offsets, which is not an error here.
-        KafkaError.ThrowIf(group.ErrorCode == ErrorCode.GroupIdNotFound ? ErrorCode.None : group.ErrorCode);
-        var committed = new Dictionary<TopicPartition, CommittedOffset>();
-        foreach (var topic in group.Topics)
-        {
-            foreach (var answer in topic.Partitions)
+            // An offset of -1 means that nothing is committed.
+            if (offset.Offset >= 0)
             {
-                KafkaError.ThrowIf(answer.ErrorCode);
-                var offset = new CommittedOffset(answer.CommittedOffset, answer.CommittedLeaderEpoch, answer.Metadata ?? "");
-                Add(committed, topic.Name, answer.PartitionIndex, offset);
-            }
-        }
-
-        return committed;
-    }
-
-    private static Dictionary<TopicPartition, CommittedOffset> CommittedOf(OffsetFetchResponse response)
-    {
-        KafkaError.ThrowIf(response.ErrorCode);
-        var committed = new Dictionary<TopicPartition, CommittedOffset>();
-        foreach (var topic in response.Topics)
-        {
-            foreach (var answer in topic.Partitions)
-            {
-                KafkaError.ThrowIf(answer.ErrorCode);
-                var offset = new CommittedOffset(answer.CommittedOffset, answer.CommittedLeaderEpoch, answer.Metadata ?? "");
-                Add(committed, topic.Name, answer.PartitionIndex, offset);
+                offsets[partition] = offset;
             }
         }
 
-        return committed;
+        return offsets;
     }
 
-    // An offset of -1 means that nothing is committed.
-    private static void Add(Dictionary<TopicPartition, CommittedOffset> committed, string topic, int partition, CommittedOffset offset)
-    {
-        if (offset.Offset >= 0)
-        {
-            committed[new TopicPartition(topic, partition)] = offset;
-        }
-    }
+    private sealed record OffsetAnswer(TopicPartition Partition, KafkaError? Error, CommittedOffset Offset);
 }

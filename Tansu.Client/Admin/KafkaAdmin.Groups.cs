@@ -71,9 +71,8 @@ internal sealed partial class KafkaAdmin
             {
                 var connection = await client.CoordinatorAsync(CoordinatorType.Group, groupId, token);
                 var request = new DeleteGroupsRequest { GroupsNames = [groupId] };
-                var version = connection.VersionOf<DeleteGroupsRequest>();
-                var response = await connection.AskAsync<DeleteGroupsRequest, DeleteGroupsResponse>(request, version, token);
-                answers.Add(new Outcome<string>(groupId, KafkaError.Of(Only(response.Results).ErrorCode)));
+                var response = await connection.AskAsync(request, token);
+                answers.Add(OutcomeOf(groupId, Only(response.Results).ErrorCode));
             }
 
             return [.. answers];
@@ -91,7 +90,7 @@ internal sealed partial class KafkaAdmin
         }
 
         var request = new ListGroupsRequest { StatesFilter = states, TypesFilter = types };
-        var response = await connection.AskAsync<ListGroupsRequest, ListGroupsResponse>(request, version, cancellationToken);
+        var response = await connection.AskAsync(request, cancellationToken, version);
         KafkaError.ThrowIf(response.ErrorCode);
         return response.Groups;
     }
@@ -106,8 +105,7 @@ internal sealed partial class KafkaAdmin
         }
 
         var request = new ConsumerGroupDescribeRequest { GroupIds = [groupId] };
-        var response = await connection.AskAsync<ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse>(
-            request, version, cancellationToken);
+        var response = await connection.AskAsync(request, cancellationToken, version);
         var group = Only(response.Groups);
         if (group.ErrorCode is ErrorCode.GroupIdNotFound or ErrorCode.UnsupportedVersion)
         {
@@ -120,31 +118,17 @@ internal sealed partial class KafkaAdmin
             member.InstanceId,
             member.ClientId,
             member.ClientHost,
-            PartitionsOf(member.Assignment)));
+            [.. member.Assignment.TopicPartitions.SelectMany(
+                topic => topic.Partitions, (topic, partition) => new TopicPartition(topic.TopicName, partition))]));
         return new GroupDescription(
             groupId, ConsumerType, group.GroupState, "consumer", group.AssignorName, connection.Address, members);
-    }
-
-    private static List<TopicPartition> PartitionsOf(ConsumerGroupDescribeResponse.Assignment assignment)
-    {
-        var partitions = new List<TopicPartition>();
-        foreach (var topic in assignment.TopicPartitions)
-        {
-            foreach (var partition in topic.Partitions)
-            {
-                partitions.Add(new TopicPartition(topic.TopicName, partition));
-            }
-        }
-
-        return partitions;
     }
 
     private static async Task<GroupDescription> DescribeClassicGroupAsync(
         KafkaConnection connection, string groupId, CancellationToken cancellationToken)
     {
         var request = new DescribeGroupsRequest { Groups = [groupId] };
-        var version = connection.VersionOf<DescribeGroupsRequest>();
-        var response = await connection.AskAsync<DescribeGroupsRequest, DescribeGroupsResponse>(request, version, cancellationToken);
+        var response = await connection.AskAsync(request, cancellationToken);
         var group = Only(response.Groups);
         KafkaError.ThrowIf(group.ErrorCode, group.ErrorMessage);
         // Before version 6 a broker reports a missing group as dead.

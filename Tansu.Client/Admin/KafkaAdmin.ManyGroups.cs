@@ -54,8 +54,7 @@ internal sealed partial class KafkaAdmin
         KafkaConnection connection, IEnumerable<string> ids, Dictionary<string, Offsets> found, CancellationToken token)
     {
         var groups = ids.Select(id => new DescribeShareGroupOffsetsRequest.Group { GroupId = id, Topics = null });
-        var response = await connection.AskAsync<DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsResponse>(
-            new() { Groups = [.. groups] }, connection.VersionOf<DescribeShareGroupOffsetsRequest>(), token);
+        var response = await connection.AskAsync(new DescribeShareGroupOffsetsRequest { Groups = [.. groups] }, token);
         Array.ForEach(response.Groups, group => TryAdd(found, group.GroupId, () => StartOffsetsOf(group)));
     }
 
@@ -63,8 +62,8 @@ internal sealed partial class KafkaAdmin
         KafkaConnection connection, IEnumerable<string> ids, Dictionary<string, Offsets> found, CancellationToken token)
     {
         var groups = ids.Select(id => new OffsetFetchRequest.OffsetFetchRequestGroup { GroupId = id, Topics = null });
-        var response = await connection.AskAsync<OffsetFetchRequest, OffsetFetchResponse>(
-            new() { Groups = [.. groups] }, connection.VersionOf<OffsetFetchRequest>(LastWithTopicNames), token);
+        var request = new OffsetFetchRequest { Groups = [.. groups] };
+        var response = await connection.AskAsync(request, token, LastWithTopicNames);
         Array.ForEach(response.Groups, group => TryAdd(found, group.GroupId, () => CommittedOf(group)));
     }
 
@@ -79,8 +78,8 @@ internal sealed partial class KafkaAdmin
             return false;
         }
 
-        var coordinators = await any.AskAsync<FindCoordinatorRequest, FindCoordinatorResponse>(
-            new() { KeyType = (sbyte)CoordinatorType.Group, CoordinatorKeys = ids }, version, token);
+        var coordinators = await any.AskAsync(
+            new FindCoordinatorRequest { KeyType = (sbyte)CoordinatorType.Group, CoordinatorKeys = ids }, token);
         var known = coordinators.Coordinators.Where(static one => one.ErrorCode == ErrorCode.None);
         foreach (var ofNode in known.GroupBy(static one => one.NodeId, static one => one.Key))
         {

@@ -27,148 +27,104 @@ internal sealed partial class KafkaAdmin
     public async Task<IReadOnlyDictionary<TopicPartition, FoundOffset>> ListOffsetsAsync(
         IReadOnlyDictionary<TopicPartition, long> partitions, CancellationToken cancellationToken)
     {
-        var answered = new Dictionary<TopicPartition, FoundOffset>();
         var found = new Dictionary<TopicPartition, long>();
-        var outcomes = await ForEachAsync([.. partitions.Keys], AskAsync, cancellationToken);
-        foreach (var (partition, error) in outcomes)
-        {
-            answered[partition] = new FoundOffset(found.GetValueOrDefault(partition, -1), error);
-        }
+        var outcomes = await AskLeadersAsync<ListOffsetsRequest, ListOffsetsResponse>(
+            [.. partitions.Keys], RequestOf, OutcomesOf, cancellationToken);
+        return outcomes.ToDictionary(
+            one => one.Key, one => new FoundOffset(found.GetValueOrDefault(one.Key, -1), one.Error));
 
-        return answered;
-
-        async Task<Outcome<TopicPartition>[]> AskAsync(TopicPartition[] left, CancellationToken token)
-        {
-            var metadata = await client.MetadataAsync(ByTopic(left, (topic, _) => topic), token);
-            var answers = new List<Outcome<TopicPartition>>();
-            foreach (var ofLeader in LeadersOf(left, metadata, answers))
-            {
-                var connection = await client.NodeAsync(ofLeader.Key, token);
-                answers.AddRange(await ListOffsetsAsync(connection, ofLeader.Value, partitions, found, token));
-            }
-
-            return [.. answers];
-        }
-    }
-
-    /// <summary>Looks up the same kind of offset for several partitions.</summary>
-    public Task<IReadOnlyDictionary<TopicPartition, FoundOffset>> ListOffsetsAsync(
-        IEnumerable<TopicPartition> partitions, long timestamp, CancellationToken cancellationToken)
-    {
-        var timestamps = new Dictionary<TopicPartition, long>();
-        foreach (var partition in partitions)
-        {
-            timestamps[partition] = timestamp;
-        }
-
-        return ListOffsetsAsync(timestamps, cancellationToken);
-    }
-
-    /// <summary>Deletes the records of each partition before an offset.</summary>
-    public Task<Outcome<TopicPartition>[]> DeleteRecordsAsync(
-        IReadOnlyDictionary<TopicPartition, long> offsets, CancellationToken cancellationToken)
-    {
-        return ForEachAsync<TopicPartition>([.. offsets.Keys], AskAsync, cancellationToken);
-
-        async Task<Outcome<TopicPartition>[]> AskAsync(TopicPartition[] left, CancellationToken token)
-        {
-            var metadata = await client.MetadataAsync(ByTopic(left, (topic, _) => topic), token);
-            var answers = new List<Outcome<TopicPartition>>();
-            foreach (var (leader, led) in LeadersOf(left, metadata, answers))
-            {
-                var request = new DeleteRecordsRequest
-                {
-                    TimeoutMs = TimeoutMs,
-                    Topics = ByTopic(led, (topic, partitions) => new DeleteRecordsRequest.DeleteRecordsTopic
-                    {
-                        Name = topic,
-                        Partitions = Array.ConvertAll(partitions, partition =>
-                            new DeleteRecordsRequest.DeleteRecordsPartition { PartitionIndex = partition.Partition, Offset = offsets[partition] }),
-                    }),
-                };
-                var connection = await client.NodeAsync(leader, token);
-                var response = await connection.AskAsync<DeleteRecordsRequest, DeleteRecordsResponse>(
-                    request, connection.VersionOf<DeleteRecordsRequest>(), token);
-                foreach (var topic in response.Topics)
-                {
-                    foreach (var answer in topic.Partitions)
-                    {
-                        var reason = answer.ErrorCode == ErrorCode.PolicyViolation ? "the topic's cleanup.policy does not have delete" : null;
-                        answers.Add(new(new TopicPartition(topic.Name, answer.PartitionIndex), KafkaError.Of(answer.ErrorCode, reason)));
-                    }
-                }
-            }
-
-            return [.. answers];
-        }
-    }
-
-    /// <summary>Groups partitions by the id of the broker that leads them.</summary>
-    /// <param name="partitions">The partitions.</param>
-    /// <param name="metadata">The metadata with the leaders.</param>
-    /// <param name="failures">Gets the partitions without a leader.</param>
-    private static Dictionary<int, List<TopicPartition>> LeadersOf(
-        TopicPartition[] partitions, ClusterMetadata metadata, List<Outcome<TopicPartition>> failures)
-    {
-        var byLeader = new Dictionary<int, List<TopicPartition>>();
-        foreach (var partition in partitions)
-        {
-            try
-            {
-                var leader = metadata.LeaderOf(partition.Topic, partition.Partition);
-                if (!byLeader.TryGetValue(leader, out var led))
-                {
-                    byLeader.Add(leader, led = []);
-                }
-
-                led.Add(partition);
-            }
-            catch (KafkaClientException failure)
-            {
-                failures.Add(new Outcome<TopicPartition>(partition, failure.Error));
-            }
-        }
-
-        return byLeader;
-    }
-
-    private async Task<List<Outcome<TopicPartition>>> ListOffsetsAsync(
-        KafkaConnection connection,
-        List<TopicPartition> asked,
-        IReadOnlyDictionary<TopicPartition, long> timestamps,
-        Dictionary<TopicPartition, long> found,
-        CancellationToken cancellationToken)
-    {
-        var request = new ListOffsetsRequest
+        ListOffsetsRequest RequestOf(List<TopicPartition> led) => new()
         {
             ReplicaId = NoReplica,
             IsolationLevel = IsReadCommitted ? (sbyte)1 : (sbyte)0,
-            Topics = ByTopic(asked, (topic, partitions) => new ListOffsetsRequest.ListOffsetsTopic
+            Topics = ByTopic(led, (topic, ofTopic) => new ListOffsetsRequest.ListOffsetsTopic
             {
                 Name = topic,
-                Partitions = Array.ConvertAll(partitions, partition => new ListOffsetsRequest.ListOffsetsPartition
+                Partitions = Array.ConvertAll(ofTopic, partition => new ListOffsetsRequest.ListOffsetsPartition
                 {
                     PartitionIndex = partition.Partition,
-                    Timestamp = timestamps[partition],
+                    Timestamp = partitions[partition],
                 }),
             }),
         };
-        var version = connection.VersionOf<ListOffsetsRequest>();
-        var response = await connection.AskAsync<ListOffsetsRequest, ListOffsetsResponse>(request, version, cancellationToken);
-        var answers = new List<Outcome<TopicPartition>>();
-        foreach (var topic in response.Topics)
-        {
-            foreach (var answer in topic.Partitions)
+
+        IEnumerable<Outcome<TopicPartition>> OutcomesOf(ListOffsetsResponse response) =>
+            response.Topics.SelectMany(topic => topic.Partitions, (topic, answer) =>
             {
                 var partition = new TopicPartition(topic.Name, answer.PartitionIndex);
-                answers.Add(new Outcome<TopicPartition>(partition, KafkaError.Of(answer.ErrorCode)));
                 if (answer.ErrorCode == ErrorCode.None)
                 {
                     found[partition] = answer.Offset;
                 }
-            }
-        }
 
-        return answers;
+                return OutcomeOf(partition, answer.ErrorCode);
+            });
+    }
+
+    /// <summary>Looks up the same kind of offset for several partitions.</summary>
+    public Task<IReadOnlyDictionary<TopicPartition, FoundOffset>> ListOffsetsAsync(
+        IEnumerable<TopicPartition> partitions, long timestamp, CancellationToken cancellationToken) =>
+        ListOffsetsAsync(partitions.Distinct().ToDictionary(one => one, _ => timestamp), cancellationToken);
+
+    /// <summary>Deletes the records of each partition before an offset.</summary>
+    public Task<Outcome<TopicPartition>[]> DeleteRecordsAsync(
+        IReadOnlyDictionary<TopicPartition, long> offsets, CancellationToken cancellationToken) => AskLeadersAsync(
+        [.. offsets.Keys],
+        led => new DeleteRecordsRequest
+        {
+            TimeoutMs = TimeoutMs,
+            Topics = ByTopic(led, (topic, partitions) => new DeleteRecordsRequest.DeleteRecordsTopic
+            {
+                Name = topic,
+                Partitions = Array.ConvertAll(partitions, partition => new DeleteRecordsRequest.DeleteRecordsPartition
+                {
+                    PartitionIndex = partition.Partition,
+                    Offset = offsets[partition],
+                }),
+            }),
+        },
+        response => response.Topics.SelectMany(topic => topic.Partitions, (topic, answer) => OutcomeOf(
+            new TopicPartition(topic.Name, answer.PartitionIndex),
+            answer.ErrorCode,
+            answer.ErrorCode == ErrorCode.PolicyViolation ? "the topic's cleanup.policy does not have delete" : null)),
+        cancellationToken);
+
+    /// <summary>Sends each leader a request for its partitions. A partition without a leader gets an error.</summary>
+    private Task<Outcome<TopicPartition>[]> AskLeadersAsync<TRequest, TResponse>(
+        TopicPartition[] partitions,
+        RequestFor<List<TopicPartition>, TRequest, TResponse> requestFor,
+        Func<TResponse, IEnumerable<Outcome<TopicPartition>>> outcomesOf,
+        CancellationToken cancellationToken)
+        where TRequest : IRequest<TRequest, TResponse>
+        where TResponse : IMessage<TResponse>
+    {
+        return ForEachAsync(partitions, AskAsync, cancellationToken);
+
+        async Task<Outcome<TopicPartition>[]> AskAsync(TopicPartition[] left, CancellationToken token)
+        {
+            var metadata = await client.MetadataAsync(ByTopic(left, (topic, _) => topic), token);
+            var answers = new List<Outcome<TopicPartition>>();
+            var byLeader = new Dictionary<int, List<TopicPartition>>();
+            foreach (var partition in left)
+            {
+                try
+                {
+                    var leader = metadata.LeaderOf(partition.Topic, partition.Partition);
+                    (byLeader[leader] = byLeader.GetValueOrDefault(leader) ?? []).Add(partition);
+                }
+                catch (KafkaClientException failure)
+                {
+                    answers.Add(new(partition, failure.Error));
+                }
+            }
+
+            foreach (var (leader, led) in byLeader)
+            {
+                var connection = await client.NodeAsync(leader, token);
+                answers.AddRange(outcomesOf(await connection.AskAsync(requestFor(led), token)));
+            }
+
+            return [.. answers];
+        }
     }
 }

@@ -24,9 +24,8 @@ internal sealed partial class KafkaAdmin
         async Task<IReadOnlyDictionary<TopicPartition, CommittedOffset>> FetchAsync(CancellationToken token)
         {
             var request = new DescribeShareGroupOffsetsRequest { Groups = [new() { GroupId = groupId, Topics = null }] };
-            var reply = await AskCoordinatorAsync<DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsResponse>(
-                groupId, request, token);
-            return StartOffsetsOf(Only(reply.Groups));
+            var connection = await client.CoordinatorAsync(CoordinatorType.Group, groupId, token);
+            return StartOffsetsOf(Only((await connection.AskAsync(request, token)).Groups));
         }
     }
 
@@ -34,71 +33,56 @@ internal sealed partial class KafkaAdmin
     /// Sets start offsets of a share group that has no members. Creates the group if it does not exist.
     /// </summary>
     public Task<Outcome<TopicPartition>[]> SetShareOffsetsAsync(
-        string groupId, IReadOnlyDictionary<TopicPartition, long> offsets, CancellationToken cancellationToken)
-    {
-        return ForEachAsync<TopicPartition>([.. offsets.Keys], AskAsync, cancellationToken);
-
-        async Task<Outcome<TopicPartition>[]> AskAsync(TopicPartition[] left, CancellationToken token)
+        string groupId, IReadOnlyDictionary<TopicPartition, long> offsets, CancellationToken token) => ForEachAsync(
+        offsets.Keys.ToArray(),
+        client.Coordinator(CoordinatorType.Group, groupId),
+        left => new AlterShareGroupOffsetsRequest
         {
-            var request = new AlterShareGroupOffsetsRequest
+            GroupId = groupId,
+            Topics = ByTopic(left, (topic, partitions) => new AlterShareGroupOffsetsRequest.Topic
             {
-                GroupId = groupId,
-                Topics = ByTopic(left, (topic, partitions) => new AlterShareGroupOffsetsRequest.Topic
+                TopicName = topic,
+                Partitions = Array.ConvertAll(partitions, partition => new AlterShareGroupOffsetsRequest.Partition
                 {
-                    TopicName = topic,
-                    Partitions = Array.ConvertAll(partitions, partition =>
-                        new AlterShareGroupOffsetsRequest.Partition { PartitionIndex = partition.Partition, StartOffset = offsets[partition] }),
+                    PartitionIndex = partition.Partition,
+                    StartOffset = offsets[partition],
                 }),
-            };
-            var response = await AskCoordinatorAsync<AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse>(groupId, request, token);
-            return response.ErrorCode != ErrorCode.None
-                ? Array.ConvertAll(left, partition => new Outcome<TopicPartition>(partition, KafkaError.Of(response.ErrorCode, response.ErrorMessage)))
-                : [.. response.Responses.SelectMany(static topic => topic.Partitions, static (topic, answer) =>
-                    new Outcome<TopicPartition>(new TopicPartition(topic.TopicName, answer.PartitionIndex), KafkaError.Of(answer.ErrorCode)))];
-        }
-    }
+            }),
+        },
+        (left, response) => response.ErrorCode != ErrorCode.None
+            ? left.Select(partition => OutcomeOf(partition, response.ErrorCode, response.ErrorMessage))
+            : response.Responses.SelectMany(topic => topic.Partitions, (topic, answer) =>
+                OutcomeOf(new TopicPartition(topic.TopicName, answer.PartitionIndex), answer.ErrorCode)),
+        token);
 
     /// <summary>
     /// Deletes the progress of a share group without members, in the whole topics of these partitions.
     /// </summary>
     public Task<Outcome<TopicPartition>[]> DeleteShareOffsetsAsync(
-        string groupId, TopicPartition[] partitions, CancellationToken cancellationToken)
-    {
-        return ForEachAsync(partitions, AskAsync, cancellationToken);
-
-        async Task<Outcome<TopicPartition>[]> AskAsync(TopicPartition[] left, CancellationToken token)
+        string groupId, TopicPartition[] partitions, CancellationToken cancellationToken) => ForEachAsync(
+        partitions,
+        client.Coordinator(CoordinatorType.Group, groupId),
+        left => new DeleteShareGroupOffsetsRequest
         {
-            var request = new DeleteShareGroupOffsetsRequest
-            {
-                GroupId = groupId,
-                Topics = ByTopic(left, static (topic, _) => new DeleteShareGroupOffsetsRequest.Topic { TopicName = topic }),
-            };
-            var response = await AskCoordinatorAsync<DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsResponse>(groupId, request, token);
+            GroupId = groupId,
+            Topics = ByTopic(left, static (topic, _) => new DeleteShareGroupOffsetsRequest.Topic { TopicName = topic }),
+        },
+        (left, response) =>
+        {
             KafkaError.ThrowIf(response.ErrorCode, response.ErrorMessage);
-            return [.. response.Responses.SelectMany(
+            return response.Responses.SelectMany(
                 topic => left.Where(partition => partition.Topic == topic.TopicName),
-                static (topic, partition) => new Outcome<TopicPartition>(partition, KafkaError.Of(topic.ErrorCode, topic.ErrorMessage)))];
-        }
-    }
+                (topic, partition) => OutcomeOf(partition, topic.ErrorCode, topic.ErrorMessage));
+        },
+        cancellationToken);
 
     private static Dictionary<TopicPartition, CommittedOffset> StartOffsetsOf(
-        DescribeShareGroupOffsetsResponse.Group group)
-    {
-        KafkaError.ThrowIf(group.ErrorCode, group.ErrorMessage);
-        var offsets = new Dictionary<TopicPartition, CommittedOffset>();
-        foreach (var topic in group.Topics)
-        {
-            foreach (var answer in topic.Partitions)
-            {
-                KafkaError.ThrowIf(answer.ErrorCode, answer.ErrorMessage);
-                var lag = answer.Lag < 0 ? (long?)null : answer.Lag;
-                var offset = new CommittedOffset(answer.StartOffset, -1, "") { Lag = lag };
-                Add(offsets, topic.TopicName, answer.PartitionIndex, offset);
-            }
-        }
-
-        return offsets;
-    }
+        DescribeShareGroupOffsetsResponse.Group group) => OffsetsOf(
+        KafkaError.Of(group.ErrorCode, group.ErrorMessage),
+        group.Topics.SelectMany(topic => topic.Partitions, (topic, one) => new OffsetAnswer(
+            new(topic.TopicName, one.PartitionIndex),
+            KafkaError.Of(one.ErrorCode, one.ErrorMessage),
+            new(one.StartOffset, -1, "") { Lag = one.Lag < 0 ? null : one.Lag })));
 
     // Returns null if the broker does not know share groups.
     private static async Task<ShareGroupDescribeResponse.Group?> AskForShareGroupAsync(
@@ -109,8 +93,8 @@ internal sealed partial class KafkaAdmin
             return null;
         }
 
-        var group = Only((await connection.AskAsync<ShareGroupDescribeRequest, ShareGroupDescribeResponse>(
-            new ShareGroupDescribeRequest { GroupIds = [groupId] }, version, cancellationToken)).Groups);
+        var request = new ShareGroupDescribeRequest { GroupIds = [groupId] };
+        var group = Only((await connection.AskAsync(request, cancellationToken, version)).Groups);
         KafkaError.ThrowIf(KafkaError.IsRetriable(group.ErrorCode) ? group.ErrorCode : ErrorCode.None);
         return group;
     }
@@ -134,13 +118,5 @@ internal sealed partial class KafkaAdmin
             [.. member.Assignment.TopicPartitions.SelectMany(
                 static topic => topic.Partitions, static (topic, partition) => new TopicPartition(topic.TopicName, partition))]));
         return new GroupDescription(groupId, ShareType, group.GroupState, ShareType, group.AssignorName, connection.Address, members);
-    }
-
-    private async Task<TResponse> AskCoordinatorAsync<TRequest, TResponse>(string groupId, TRequest request, CancellationToken cancellationToken)
-        where TRequest : class, IMessage<TRequest>
-        where TResponse : class, IMessage<TResponse>
-    {
-        var connection = await client.CoordinatorAsync(CoordinatorType.Group, groupId, cancellationToken);
-        return await connection.AskAsync<TRequest, TResponse>(request, connection.VersionOf<TRequest>(), cancellationToken);
     }
 }

@@ -18,8 +18,8 @@ internal sealed partial class KafkaAdmin
             return null;
         }
 
-        var group = Only((await connection.AskAsync<StreamsGroupDescribeRequest, StreamsGroupDescribeResponse>(
-            new StreamsGroupDescribeRequest { GroupIds = [groupId] }, version, cancellationToken)).Groups);
+        var request = new StreamsGroupDescribeRequest { GroupIds = [groupId] };
+        var group = Only((await connection.AskAsync(request, cancellationToken, version)).Groups);
         if (group.ErrorCode is ErrorCode.GroupIdNotFound or ErrorCode.UnsupportedVersion)
         {
             return null;

@@ -29,9 +29,8 @@ internal sealed partial class KafkaAdmin
                     Array.FindAll(topics, topic => names.AsSpan().Contains(topic.Name)),
                     topic => version < FirstWithDefaults ? WithoutDefaults(topic) : topic),
             };
-            var response = await connection.AskAsync<CreateTopicsRequest, CreateTopicsResponse>(request, version, token);
-            return Array.ConvertAll(
-                response.Topics, topic => new Outcome<string>(topic.Name, KafkaError.Of(topic.ErrorCode, topic.ErrorMessage)));
+            var response = await connection.AskAsync(request, token, version);
+            return [.. response.Topics.Select(one => OutcomeOf(one.Name, one.ErrorCode, one.ErrorMessage))];
         }
     }
 
@@ -48,9 +47,8 @@ internal sealed partial class KafkaAdmin
                 ? new DeleteTopicsRequest { Topics = Array.ConvertAll(names, name => new DeleteTopicsRequest.DeleteTopicState { Name = name }) }
                 : new DeleteTopicsRequest { TopicNames = names };
             request.TimeoutMs = TimeoutMs;
-            var response = await connection.AskAsync<DeleteTopicsRequest, DeleteTopicsResponse>(request, version, token);
-            return Array.ConvertAll(
-                response.Responses, topic => new Outcome<string>(topic.Name ?? "", KafkaError.Of(topic.ErrorCode, topic.ErrorMessage)));
+            var response = await connection.AskAsync(request, token, version);
+            return [.. response.Responses.Select(one => OutcomeOf(one.Name ?? "", one.ErrorCode, one.ErrorMessage))];
         }
     }
 
@@ -59,25 +57,17 @@ internal sealed partial class KafkaAdmin
     /// <param name="count">The new total number of partitions of each topic.</param>
     /// <param name="cancellationToken">Cancels the operation.</param>
     public Task<Outcome<string>[]> CreatePartitionsAsync(
-        string[] topics, int count, CancellationToken cancellationToken)
-    {
-        return ForEachAsync(topics, AskAsync, cancellationToken);
-
-        async Task<Outcome<string>[]> AskAsync(string[] names, CancellationToken token)
+        string[] topics, int count, CancellationToken cancellationToken) => ForEachAsync(
+        topics,
+        client.ControllerAsync,
+        names => new CreatePartitionsRequest
         {
-            var connection = await client.ControllerAsync(token);
-            var request = new CreatePartitionsRequest
-            {
-                TimeoutMs = TimeoutMs,
-                Topics = Array.ConvertAll(
-                    names, name => new CreatePartitionsRequest.CreatePartitionsTopic { Name = name, Count = count, Assignments = null }),
-            };
-            var version = connection.VersionOf<CreatePartitionsRequest>();
-            var response = await connection.AskAsync<CreatePartitionsRequest, CreatePartitionsResponse>(request, version, token);
-            return Array.ConvertAll(
-                response.Results, topic => new Outcome<string>(topic.Name, KafkaError.Of(topic.ErrorCode, topic.ErrorMessage)));
-        }
-    }
+            TimeoutMs = TimeoutMs,
+            Topics = Array.ConvertAll(names, name =>
+                new CreatePartitionsRequest.CreatePartitionsTopic { Name = name, Count = count, Assignments = null }),
+        },
+        (_, response) => response.Results.Select(topic => OutcomeOf(topic.Name, topic.ErrorCode, topic.ErrorMessage)),
+        cancellationToken);
 
     private static CreateTopicsRequest.CreatableTopic WithoutDefaults(CreateTopicsRequest.CreatableTopic topic) => new()
     {

@@ -22,8 +22,7 @@ internal sealed partial class KafkaAdmin
             foreach (var nodeId in (await client.MetadataAsync([], token)).Nodes.Keys)
             {
                 var connection = await client.NodeAsync(nodeId, token);
-                var response = await connection.AskAsync<ListTransactionsRequest, ListTransactionsResponse>(
-                    new() { StateFilters = states }, connection.VersionOf<ListTransactionsRequest>(), token);
+                var response = await connection.AskAsync(new ListTransactionsRequest { StateFilters = states }, token);
                 KafkaError.ThrowIf(response.ErrorCode);
                 if (response.UnknownStateFilters is [var unknown, ..])
                 {
@@ -34,7 +33,8 @@ internal sealed partial class KafkaAdmin
                 foreach (var ids in response.TransactionStates.Select(listed => listed.TransactionalId).Chunk(TransactionsAtOnce))
                 {
                     // An id may have expired since it was listed.
-                    var described = await DescribeTransactionsAsync(connection, ids, token);
+                    var request = new DescribeTransactionsRequest { TransactionalIds = ids };
+                    var described = (await connection.AskAsync(request, token)).TransactionStates;
                     foreach (var transaction in described.Where(one => one.ErrorCode != ErrorCode.TransactionalIdNotFound))
                     {
                         KafkaError.ThrowIf(transaction.ErrorCode);
@@ -54,38 +54,23 @@ internal sealed partial class KafkaAdmin
     public async Task AbortTransactionAsync(string transactionalId, CancellationToken cancellationToken)
     {
         // Look first: InitProducerId would create a mistyped id, and fence a producer that holds nothing up.
-        var open = await client.RetryAsync(DescribeAsync, cancellationToken);
+        var coordinator = client.Coordinator(CoordinatorType.Transaction, transactionalId);
+        var open = (await client.AskAsync(
+            coordinator,
+            new DescribeTransactionsRequest { TransactionalIds = [transactionalId] },
+            response => KafkaError.Of(Only(response.TransactionStates).ErrorCode),
+            cancellationToken)).TransactionStates[0];
         if (open.TransactionState != "Ongoing")
         {
-            KafkaError.ThrowIf(ErrorCode.InvalidTxnState, $"no transaction is open, the state is {open.TransactionState}");
+            KafkaError.ThrowIf(
+                ErrorCode.InvalidTxnState, $"no transaction is open, the state is {open.TransactionState}");
         }
 
-        await client.RetryAsync(FenceAsync, cancellationToken);
-
-        async Task<DescribedTransaction> DescribeAsync(CancellationToken token)
+        var fence = new InitProducerIdRequest
         {
-            var connection = await client.CoordinatorAsync(CoordinatorType.Transaction, transactionalId, token);
-            var described = Only(await DescribeTransactionsAsync(connection, [transactionalId], token));
-            KafkaError.ThrowIf(described.ErrorCode);
-            return described;
-        }
-
-        async Task<bool> FenceAsync(CancellationToken token)
-        {
-            var connection = await client.CoordinatorAsync(CoordinatorType.Transaction, transactionalId, token);
-            var request = new InitProducerIdRequest { TransactionalId = transactionalId, TransactionTimeoutMs = open.TransactionTimeoutMs };
-            var response = await connection.AskAsync<InitProducerIdRequest, InitProducerIdResponse>(
-                request, connection.VersionOf<InitProducerIdRequest>(), token);
-            KafkaError.ThrowIf(response.ErrorCode);
-            return true;
-        }
-    }
-
-    private static async Task<DescribedTransaction[]> DescribeTransactionsAsync(
-        KafkaConnection connection, string[] transactionalIds, CancellationToken cancellationToken)
-    {
-        var response = await connection.AskAsync<DescribeTransactionsRequest, DescribeTransactionsResponse>(
-            new() { TransactionalIds = transactionalIds }, connection.VersionOf<DescribeTransactionsRequest>(), cancellationToken);
-        return response.TransactionStates;
+            TransactionalId = transactionalId,
+            TransactionTimeoutMs = open.TransactionTimeoutMs,
+        };
+        await client.AskAsync(coordinator, fence, response => KafkaError.Of(response.ErrorCode), cancellationToken);
     }
 }

@@ -1,6 +1,5 @@
 using System.Security.Cryptography;
 using System.Text;
-using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Upsertion = Tansu.Codec.Messages.AlterUserScramCredentialsRequest.ScramCredentialUpsertion;
 using User = Tansu.Codec.Messages.DescribeUserScramCredentialsResponse.DescribeUserScramCredentialsResult;
@@ -19,22 +18,14 @@ internal sealed partial class KafkaAdmin
     /// <summary>Describes users with their mechanisms.</summary>
     /// <param name="names">The users; empty for all.</param>
     /// <param name="cancellationToken">Cancels the operation.</param>
-    public Task<User[]> DescribeUsersAsync(string[] names, CancellationToken cancellationToken)
+    public async Task<User[]> DescribeUsersAsync(string[] names, CancellationToken cancellationToken)
     {
-        return client.RetryAsync(DescribeAsync, cancellationToken);
-
-        async Task<User[]> DescribeAsync(CancellationToken token)
-        {
-            var connection = await client.AnyAsync(token);
-            var request = new DescribeUserScramCredentialsRequest
-            {
-                Users = names.Length == 0 ? null : Array.ConvertAll(names, name => new DescribeUserScramCredentialsRequest.UserName { Name = name }),
-            };
-            var response = await connection.AskAsync<DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse>(
-                request, connection.VersionOf<DescribeUserScramCredentialsRequest>(), token);
-            KafkaError.ThrowIf(response.ErrorCode, response.ErrorMessage);
-            return response.Results;
-        }
+        var users = Array.ConvertAll(names, name => new DescribeUserScramCredentialsRequest.UserName { Name = name });
+        return (await client.AskAsync(
+            client.AnyAsync,
+            new DescribeUserScramCredentialsRequest { Users = names.Length == 0 ? null : users },
+            response => KafkaError.Of(response.ErrorCode, response.ErrorMessage),
+            cancellationToken)).Results;
     }
 
     /// <summary>
@@ -73,7 +64,7 @@ internal sealed partial class KafkaAdmin
     {
         var users = await DescribeUsersAsync(names, cancellationToken);
         var outcomes = users.ToDictionary(
-            static user => user.User, static user => new Outcome<string>(user.User, KafkaError.Of(user.ErrorCode, user.ErrorMessage)), StringComparer.Ordinal);
+            static user => user.User, static user => OutcomeOf(user.User, user.ErrorCode, user.ErrorMessage));
         foreach (var mechanism in ScramMechanisms)
         {
             var chosen = users.Where(user => user.CredentialInfos.Any(info => info.Mechanism == mechanism)).Select(static user => user.User).ToArray();
@@ -95,12 +86,8 @@ internal sealed partial class KafkaAdmin
         string[] names, Func<string[], AlterUserScramCredentialsRequest> requestFor, CancellationToken cancellationToken) =>
         ForEachAsync(
             names,
-            async (left, token) =>
-            {
-                var connection = await client.ControllerAsync(token);
-                var response = await connection.AskAsync<AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse>(
-                    requestFor(left), connection.VersionOf<AlterUserScramCredentialsRequest>(), token);
-                return Array.ConvertAll(response.Results, static user => new Outcome<string>(user.User, KafkaError.Of(user.ErrorCode, user.ErrorMessage)));
-            },
+            client.ControllerAsync,
+            left => requestFor(left),
+            (_, response) => response.Results.Select(user => OutcomeOf(user.User, user.ErrorCode, user.ErrorMessage)),
             cancellationToken);
 }

@@ -1,3 +1,5 @@
+using Tansu.Codec;
+
 namespace Tansu.Client;
 
 /// <summary>
@@ -6,6 +8,10 @@ namespace Tansu.Client;
 /// </summary>
 internal sealed partial class KafkaAdmin(KafkaClient client)
 {
+    private delegate IRequest<TRequest, TResponse> RequestFor<TKeys, TRequest, TResponse>(TKeys keys)
+        where TRequest : IRequest<TRequest, TResponse>
+        where TResponse : IMessage<TResponse>;
+
     private int TimeoutMs => (int)client.Options.Timeout.TotalMilliseconds;
 
     /// <summary>Sends a request for several keys, and repeats it for those that got a retriable error.</summary>
@@ -67,29 +73,28 @@ internal sealed partial class KafkaAdmin(KafkaClient client)
         }
     }
 
+    /// <summary>Does the same with requests that all go to one broker.</summary>
+    private Task<Outcome<TKey>[]> ForEachAsync<TKey, TRequest, TResponse>(
+        TKey[] keys,
+        Route route,
+        RequestFor<TKey[], TRequest, TResponse> requestFor,
+        Func<TKey[], TResponse, IEnumerable<Outcome<TKey>>> outcomesOf,
+        CancellationToken cancellationToken,
+        short highest = short.MaxValue)
+        where TKey : notnull
+        where TRequest : IRequest<TRequest, TResponse>
+        where TResponse : IMessage<TResponse> => ForEachAsync<TKey>(
+        keys,
+        async (left, token) =>
+            [.. outcomesOf(left, await (await route(token)).AskAsync(requestFor(left), token, highest))],
+        cancellationToken);
+
+    private static Outcome<TKey> OutcomeOf<TKey>(TKey key, ErrorCode code, string? message = null)
+        where TKey : notnull => new(key, KafkaError.Of(code, message));
+
     /// <summary>Groups partitions by their topics, as most requests need them.</summary>
     /// <param name="partitions">The partitions.</param>
     /// <param name="make">Makes the request's element for a topic and its partitions.</param>
-    public static T[] ByTopic<T>(IEnumerable<TopicPartition> partitions, Func<string, TopicPartition[], T> make)
-    {
-        var byTopic = new Dictionary<string, List<TopicPartition>>(StringComparer.Ordinal);
-        foreach (var partition in partitions)
-        {
-            if (!byTopic.TryGetValue(partition.Topic, out var ofTopic))
-            {
-                byTopic.Add(partition.Topic, ofTopic = []);
-            }
-
-            ofTopic.Add(partition);
-        }
-
-        var made = new T[byTopic.Count];
-        var count = 0;
-        foreach (var (topic, ofTopic) in byTopic)
-        {
-            made[count++] = make(topic, [.. ofTopic]);
-        }
-
-        return made;
-    }
+    public static T[] ByTopic<T>(IEnumerable<TopicPartition> partitions, Func<string, TopicPartition[], T> make) =>
+        [.. partitions.GroupBy(static partition => partition.Topic).Select(topic => make(topic.Key, [.. topic]))];
 }

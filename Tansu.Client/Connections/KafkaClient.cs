@@ -3,6 +3,9 @@ using Tansu.Codec.Messages;
 
 namespace Tansu.Client;
 
+/// <summary>Finds the broker for a request. Each retry asks again, because it often needs another broker.</summary>
+internal delegate Task<KafkaConnection> Route(CancellationToken cancellationToken);
+
 /// <summary>
 /// A client for any Kafka cluster. It keeps one connection to each broker that it needs, finds leaders, coordinators
 /// and the controller, and retries retriable errors. Safe for several tasks at once.
@@ -91,7 +94,7 @@ internal sealed class KafkaClient(ClientOptions options) : IAsyncDisposable
         var request = version >= firstWithKeys
             ? new FindCoordinatorRequest { KeyType = (sbyte)type, CoordinatorKeys = [key] }
             : new FindCoordinatorRequest { KeyType = (sbyte)type, Key = key };
-        var response = await connection.AskAsync<FindCoordinatorRequest, FindCoordinatorResponse>(request, version, cancellationToken);
+        var response = await connection.AskAsync(request, cancellationToken, version);
         if (version < firstWithKeys)
         {
             KafkaError.ThrowIf(response.ErrorCode, response.ErrorMessage);
@@ -156,7 +159,7 @@ internal sealed class KafkaClient(ClientOptions options) : IAsyncDisposable
                 : Array.ConvertAll(topics, name => new MetadataRequest.MetadataRequestTopic { Name = name }),
             AllowAutoTopicCreation = createsTopics,
         };
-        var response = await connection.AskAsync<MetadataRequest, MetadataResponse>(request, version, cancellationToken);
+        var response = await connection.AskAsync(request, cancellationToken, version);
         KafkaError.ThrowIf(response.ErrorCode);
         var metadata = new ClusterMetadata(response);
         if (metadata.Nodes.Count > 0)
@@ -206,6 +209,26 @@ internal sealed class KafkaClient(ClientOptions options) : IAsyncDisposable
             }
         }
     }
+
+    /// <summary>The route to the coordinator of a group or a transactional id.</summary>
+    public Route Coordinator(CoordinatorType type, string key) => token => CoordinatorAsync(type, key, token);
+
+    /// <summary>Sends a request, and repeats it as <see cref="RetryAsync"/> does.</summary>
+    /// <exception cref="KafkaClientException">The response has an error, or none has come.</exception>
+    public Task<TResponse> AskAsync<TRequest, TResponse>(
+        Route route,
+        IRequest<TRequest, TResponse> request,
+        Func<TResponse, KafkaError?> errorOf,
+        CancellationToken cancellationToken,
+        short highest = short.MaxValue)
+        where TRequest : IRequest<TRequest, TResponse>
+        where TResponse : IMessage<TResponse> => RetryAsync(
+        async token =>
+        {
+            var response = await (await route(token)).AskAsync(request, token, highest);
+            return errorOf(response) is { } error ? throw new KafkaClientException(error) : response;
+        },
+        cancellationToken);
 
     /// <summary>Closes all connections.</summary>
     public async ValueTask DisposeAsync()

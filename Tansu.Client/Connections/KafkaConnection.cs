@@ -9,7 +9,7 @@ namespace Tansu.Client;
 /// <summary>
 /// A connection to a broker. Several tasks may send requests at once, and while others wait: correlation ids match
 /// responses to requests. Requests are written in the order of the calls to
-/// <see cref="AskAsync{TRequest, TResponse}"/>. A request that times out closes the connection, because the position of
+/// <c>AskAsync</c>. A request that times out closes the connection, because the position of
 /// the next response is then unknown.
 /// </summary>
 internal sealed partial class KafkaConnection : IAsyncDisposable
@@ -109,6 +109,13 @@ internal sealed partial class KafkaConnection : IAsyncDisposable
         where TRequest : IMessage<TRequest>
         where TResponse : IMessage<TResponse> =>
         DecodeAsync<TResponse>(ExchangeAsync(Encode(request, version), cancellationToken), version);
+
+    /// <summary>Does the same in the highest version that the broker and the caller have.</summary>
+    public Task<TResponse> AskAsync<TRequest, TResponse>(
+        IRequest<TRequest, TResponse> request, CancellationToken cancellationToken, short highest = short.MaxValue)
+        where TRequest : IRequest<TRequest, TResponse>
+        where TResponse : IMessage<TResponse> =>
+        AskAsync<TRequest, TResponse>((TRequest)request, VersionOf<TRequest>(highest), cancellationToken);
 
     /// <summary>
     /// Sends a request and waits for its response in pooled memory. For large and frequent responses, such as those of

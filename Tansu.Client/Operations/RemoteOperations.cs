@@ -35,8 +35,8 @@ internal sealed class RemoteOperations(KafkaClient client)
     private static async Task<DescribeConfigsResponse.DescribeConfigsResult> DescribeAsync(
         KafkaConnection connection, Resource resource, CancellationToken cancellationToken)
     {
-        var response = await connection.AskAsync<DescribeConfigsRequest, DescribeConfigsResponse>(
-            new() { Resources = [resource] }, connection.VersionOf<DescribeConfigsRequest>(), cancellationToken);
+        var response = await connection.AskAsync(
+            new DescribeConfigsRequest { Resources = [resource] }, cancellationToken);
         return response.Results is [var result] ? result : throw new FormatException("the response has no result");
     }
 
@@ -49,8 +49,8 @@ internal sealed class RemoteOperations(KafkaClient client)
             ResourceName = resource.ResourceName,
             Configs = [new() { Name = "operation", Value = resource.ConfigurationKeys![0] }],
         };
-        var response = await connection.AskAsync<IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse>(
-            new() { Resources = [started] }, connection.VersionOf<IncrementalAlterConfigsRequest>(), cancellationToken);
+        var response = await connection.AskAsync(
+            new IncrementalAlterConfigsRequest { Resources = [started] }, cancellationToken);
         Array.ForEach(response.Responses, static result => KafkaError.ThrowIf(result.ErrorCode, result.ErrorMessage));
     }
 

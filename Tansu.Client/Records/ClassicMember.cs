@@ -57,8 +57,7 @@ internal sealed class ClassicMember(ClientOptions options, string groupId, strin
             {
                 var connection = await _client.CoordinatorAsync(CoordinatorType.Group, groupId, cancellationToken);
                 var request = new HeartbeatRequest { GroupId = groupId, GenerationId = _generation, MemberId = _memberId };
-                var response = await connection.AskAsync<HeartbeatRequest, HeartbeatResponse>(
-                    request, connection.VersionOf<HeartbeatRequest>(), cancellationToken);
+                var response = await connection.AskAsync(request, cancellationToken);
                 KafkaError.ThrowIf(response.ErrorCode);
             }
             catch (KafkaClientException failure) when (IsFenced(failure.Code))
@@ -84,18 +83,9 @@ internal sealed class ClassicMember(ClientOptions options, string groupId, strin
                 GroupId = groupId,
                 GenerationIdOrMemberEpoch = _generation,
                 MemberId = _memberId,
-                Topics = KafkaAdmin.ByTopic(offsets.Keys, (topic, partitions) => new OffsetCommitRequest.OffsetCommitRequestTopic
-                {
-                    Name = topic,
-                    Partitions = Array.ConvertAll(partitions, partition => new OffsetCommitRequest.OffsetCommitRequestPartition
-                    {
-                        PartitionIndex = partition.Partition,
-                        CommittedOffset = offsets[partition],
-                    }),
-                }),
+                Topics = KafkaAdmin.Commits(offsets.Keys, partition => new(offsets[partition], -1, "")),
             };
-            var response = await connection.AskAsync<OffsetCommitRequest, OffsetCommitResponse>(
-                request, connection.VersionOf<OffsetCommitRequest>(HighestCommit), token);
+            var response = await connection.AskAsync(request, token, HighestCommit);
             foreach (var answer in response.Topics.SelectMany(one => one.Partitions))
             {
                 if (IsFenced(answer.ErrorCode))
@@ -121,9 +111,9 @@ internal sealed class ClassicMember(ClientOptions options, string groupId, strin
         var connection = await _client.CoordinatorAsync(CoordinatorType.Group, groupId, cancellationToken);
         var version = connection.VersionOf<LeaveGroupRequest>();
         var request = version >= FirstLeaveOfSeveral
-            ? new LeaveGroupRequest { GroupId = groupId, Members = [new LeaveGroupRequest.MemberIdentity { MemberId = _memberId }] }
+            ? new LeaveGroupRequest { GroupId = groupId, Members = [new() { MemberId = _memberId }] }
             : new LeaveGroupRequest { GroupId = groupId, MemberId = _memberId };
-        await connection.AskAsync<LeaveGroupRequest, LeaveGroupResponse>(request, version, cancellationToken);
+        await connection.AskAsync(request, cancellationToken, version);
         _memberId = "";
     }
 
@@ -155,8 +145,7 @@ internal sealed class ClassicMember(ClientOptions options, string groupId, strin
             ProtocolName = ProtocolName,
             Assignments = assignments,
         };
-        var answer = await connection.AskAsync<SyncGroupRequest, SyncGroupResponse>(
-            sync, connection.VersionOf<SyncGroupRequest>(), cancellationToken);
+        var answer = await connection.AskAsync(sync, cancellationToken);
         KafkaError.ThrowIf(answer.ErrorCode);
         return ConsumerProtocol.ReadAssignment(answer.Assignment).Where(partition => subscribed.Contains(partition.Topic)).ToArray();
     }
@@ -170,10 +159,9 @@ internal sealed class ClassicMember(ClientOptions options, string groupId, strin
             RebalanceTimeoutMs = RebalanceTimeoutMs,
             MemberId = _memberId,
             ProtocolType = ProtocolType,
-            Protocols = [new JoinGroupRequest.JoinGroupRequestProtocol { Name = ProtocolName, Metadata = SubscriptionTo(subscribed) }],
+            Protocols = [new() { Name = ProtocolName, Metadata = SubscriptionTo(subscribed) }],
         };
-        return connection.AskAsync<JoinGroupRequest, JoinGroupResponse>(
-            request, connection.VersionOf<JoinGroupRequest>(), cancellationToken);
+        return connection.AskAsync(request, cancellationToken);
     }
 
     private async Task<SyncGroupRequest.SyncGroupRequestAssignment[]> AssignAsync(JoinGroupResponse joined, CancellationToken cancellationToken)

@@ -28,23 +28,18 @@ internal sealed partial class RecordProducer
             return;
         }
 
-        await _client.RetryAsync(
-            async token =>
+        await _client.AskAsync(
+            _client.Coordinator(CoordinatorType.Transaction, id),
+            new EndTxnRequest
             {
-                var connection = await _client.CoordinatorAsync(CoordinatorType.Transaction, id, token);
-                var request = new EndTxnRequest
-                {
-                    TransactionalId = id,
-                    ProducerId = _producerId,
-                    ProducerEpoch = _producerEpoch,
-                    Committed = isCommit,
-                };
-                var version = connection.VersionOf<EndTxnRequest>(HighestEndTransaction);
-                var response = await connection.AskAsync<EndTxnRequest, EndTxnResponse>(request, version, token);
-                KafkaError.ThrowIf(response.ErrorCode);
-                return true;
+                TransactionalId = id,
+                ProducerId = _producerId,
+                ProducerEpoch = _producerEpoch,
+                Committed = isCommit,
             },
-            cancellationToken);
+            response => KafkaError.Of(response.ErrorCode),
+            cancellationToken,
+            HighestEndTransaction);
         foreach (var lane in _lanes.Values)
         {
             lane.IsInTransaction = false;
@@ -53,44 +48,30 @@ internal sealed partial class RecordProducer
 
     private async Task InitializeAsync(CancellationToken cancellationToken)
     {
-        var response = await _client.RetryAsync(
-            async token =>
-            {
-                var connection = _options.TransactionalId is { } id
-                    ? await _client.CoordinatorAsync(CoordinatorType.Transaction, id, token)
-                    : await _client.AnyAsync(token);
-                var request = new InitProducerIdRequest { TransactionalId = _options.TransactionalId, TransactionTimeoutMs = TransactionTimeoutMs };
-                var version = connection.VersionOf<InitProducerIdRequest>();
-                var answer = await connection.AskAsync<InitProducerIdRequest, InitProducerIdResponse>(request, version, token);
-                KafkaError.ThrowIf(answer.ErrorCode);
-                return answer;
-            },
+        var id = _options.TransactionalId;
+        var response = await _client.AskAsync(
+            id is null ? _client.AnyAsync : _client.Coordinator(CoordinatorType.Transaction, id),
+            new InitProducerIdRequest { TransactionalId = id, TransactionTimeoutMs = TransactionTimeoutMs },
+            answer => KafkaError.Of(answer.ErrorCode),
             cancellationToken);
-        _producerId = response.ProducerId;
-        _producerEpoch = response.ProducerEpoch;
+        (_producerId, _producerEpoch) = (response.ProducerId, response.ProducerEpoch);
     }
 
-    private Task<bool> AddToTransactionAsync(int partition, CancellationToken cancellationToken) => _client.RetryAsync(
-        async token =>
-        {
-            var connection = await _client.CoordinatorAsync(CoordinatorType.Transaction, _options.TransactionalId!, token);
-            var request = new AddPartitionsToTxnRequest
+    private Task<AddPartitionsToTxnResponse> AddToTransactionAsync(int partition, CancellationToken token) =>
+        _client.AskAsync(
+            _client.Coordinator(CoordinatorType.Transaction, _options.TransactionalId!),
+            new AddPartitionsToTxnRequest
             {
                 V3AndBelowTransactionalId = _options.TransactionalId!,
                 V3AndBelowProducerId = _producerId,
                 V3AndBelowProducerEpoch = _producerEpoch,
-                V3AndBelowTopics = [new AddPartitionsToTxnRequest.AddPartitionsToTxnTopic { Name = _options.Topic, Partitions = [partition] }],
-            };
-            var version = connection.VersionOf<AddPartitionsToTxnRequest>(HighestAddPartitions);
-            var response = await connection.AskAsync<AddPartitionsToTxnRequest, AddPartitionsToTxnResponse>(request, version, token);
-            foreach (var result in response.ResultsByTopicV3AndBelow.SelectMany(topic => topic.ResultsByPartition))
-            {
-                KafkaError.ThrowIf(result.PartitionErrorCode == ErrorCode.UnknownTopicOrPartition
+                V3AndBelowTopics = [new() { Name = _options.Topic, Partitions = [partition] }],
+            },
+            response => KafkaError.First(
+                response.ResultsByTopicV3AndBelow.SelectMany(topic => topic.ResultsByPartition),
+                result => KafkaError.Of(result.PartitionErrorCode == ErrorCode.UnknownTopicOrPartition
                     ? ErrorCode.LeaderNotAvailable
-                    : result.PartitionErrorCode);
-            }
-
-            return true;
-        },
-        cancellationToken);
+                    : result.PartitionErrorCode)),
+            token,
+            HighestAddPartitions);
 }

@@ -12,7 +12,7 @@ namespace Tansu.Codec.Messages;
 /// <para>Version 3: Flexible.</para>
 /// <para>Version 4: New error: TRANSACTION_ABORTABLE (KIP-890).</para>
 /// </remarks>
-public sealed class AddOffsetsToTxnRequest : IMessage<AddOffsetsToTxnRequest>
+public sealed class AddOffsetsToTxnRequest : IRequest<AddOffsetsToTxnRequest, AddOffsetsToTxnResponse>
 {
     /// <inheritdoc/>
     public static short ApiKey => 25;

@@ -13,7 +13,7 @@ namespace Tansu.Codec.Messages;
 /// <para>Version 4: For brokers: several transactions at once, and checks only (KIP-890).</para>
 /// <para>Version 5: New error: TRANSACTION_ABORTABLE (KIP-890).</para>
 /// </remarks>
-public sealed class AddPartitionsToTxnRequest : IMessage<AddPartitionsToTxnRequest>
+public sealed class AddPartitionsToTxnRequest : IRequest<AddPartitionsToTxnRequest, AddPartitionsToTxnResponse>
 {
     /// <inheritdoc/>
     public static short ApiKey => 24;

@@ -10,7 +10,7 @@ namespace Tansu.Codec.Messages;
 /// <para>API key 49, versions 0 to 1, flexible from 1.</para>
 /// <para>Version 1: Flexible.</para>
 /// </remarks>
-public sealed class AlterClientQuotasRequest : IMessage<AlterClientQuotasRequest>
+public sealed class AlterClientQuotasRequest : IRequest<AlterClientQuotasRequest, AlterClientQuotasResponse>
 {
     /// <inheritdoc/>
     public static short ApiKey => 49;

@@ -10,7 +10,7 @@ namespace Tansu.Codec.Messages;
 /// <para>API key 33, versions 0 to 2, flexible from 2.</para>
 /// <para>Version 2: Flexible.</para>
 /// </remarks>
-public sealed class AlterConfigsRequest : IMessage<AlterConfigsRequest>
+public sealed class AlterConfigsRequest : IRequest<AlterConfigsRequest, AlterConfigsResponse>
 {
     /// <inheritdoc/>
     public static short ApiKey => 33;

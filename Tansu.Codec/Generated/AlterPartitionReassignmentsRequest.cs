@@ -10,7 +10,7 @@ namespace Tansu.Codec.Messages;
 /// <para>API key 45, versions 0 to 1, all flexible.</para>
 /// <para>Version 1: Whether the number of replicas may change (KIP-860).</para>
 /// </remarks>
-public sealed class AlterPartitionReassignmentsRequest : IMessage<AlterPartitionReassignmentsRequest>
+public sealed class AlterPartitionReassignmentsRequest : IRequest<AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse>
 {
     /// <inheritdoc/>
     public static short ApiKey => 45;

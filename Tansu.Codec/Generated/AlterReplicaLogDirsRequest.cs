@@ -10,7 +10,7 @@ namespace Tansu.Codec.Messages;
 /// <para>API key 34, versions 1 to 2, flexible from 2.</para>
 /// <para>Version 2: Flexible.</para>
 /// </remarks>
-public sealed class AlterReplicaLogDirsRequest : IMessage<AlterReplicaLogDirsRequest>
+public sealed class AlterReplicaLogDirsRequest : IRequest<AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse>
 {
     /// <inheritdoc/>
     public static short ApiKey => 34;

@@ -7,7 +7,7 @@ namespace Tansu.Codec.Messages;
 
 /// <summary>Sets the offsets from which a share group continues (KIP-932).</summary>
 /// <remarks>API key 91, versions 0, all flexible.</remarks>
-public sealed class AlterShareGroupOffsetsRequest : IMessage<AlterShareGroupOffsetsRequest>
+public sealed class AlterShareGroupOffsetsRequest : IRequest<AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse>
 {
     /// <inheritdoc/>
     public static short ApiKey => 91;

@@ -7,7 +7,7 @@ namespace Tansu.Codec.Messages;
 
 /// <summary>Changes SCRAM credentials.</summary>
 /// <remarks>API key 51, versions 0, all flexible.</remarks>
-public sealed class AlterUserScramCredentialsRequest : IMessage<AlterUserScramCredentialsRequest>
+public sealed class AlterUserScramCredentialsRequest : IRequest<AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse>
 {
     /// <inheritdoc/>
     public static short ApiKey => 51;

@@ -11,7 +11,7 @@ namespace Tansu.Codec.Messages;
 /// <para>Version 3: Flexible, except that the response header never is; the client names its software (KIP-511).</para>
 /// <para>Version 5: The cluster and broker that the client means to reach (KIP-1242).</para>
 /// </remarks>
-public sealed class ApiVersionsRequest : IMessage<ApiVersionsRequest>
+public sealed class ApiVersionsRequest : IRequest<ApiVersionsRequest, ApiVersionsResponse>
 {
     /// <inheritdoc/>
     public static short ApiKey => 18;

@@ -7,7 +7,7 @@ namespace Tansu.Codec.Messages;
 
 /// <summary>Asks for the state and members of consumer groups (KIP-848).</summary>
 /// <remarks>API key 69, versions 0 to 1, all flexible.</remarks>
-public sealed class ConsumerGroupDescribeRequest : IMessage<ConsumerGroupDescribeRequest>
+public sealed class ConsumerGroupDescribeRequest : IRequest<ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse>
 {
     /// <inheritdoc/>
     public static short ApiKey => 69;

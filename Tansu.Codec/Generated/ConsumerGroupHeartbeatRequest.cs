@@ -10,7 +10,7 @@ namespace Tansu.Codec.Messages;
 /// <para>API key 68, versions 0 to 1, all flexible.</para>
 /// <para>Version 1: Regular expressions; and member ids made by the client (KIP-1082).</para>
 /// </remarks>
-public sealed class ConsumerGroupHeartbeatRequest : IMessage<ConsumerGroupHeartbeatRequest>
+public sealed class ConsumerGroupHeartbeatRequest : IRequest<ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse>
 {
     /// <inheritdoc/>
     public static short ApiKey => 68;

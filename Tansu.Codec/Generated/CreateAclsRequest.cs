@@ -11,7 +11,7 @@ namespace Tansu.Codec.Messages;
 /// <para>Version 2: Flexible.</para>
 /// <para>Version 3: Rules about users (KIP-373).</para>
 /// </remarks>
-public sealed class CreateAclsRequest : IMessage<CreateAclsRequest>
+public sealed class CreateAclsRequest : IRequest<CreateAclsRequest, CreateAclsResponse>
 {
     /// <inheritdoc/>
     public static short ApiKey => 30;

@@ -11,7 +11,7 @@ namespace Tansu.Codec.Messages;
 /// <para>Version 2: Flexible.</para>
 /// <para>Version 3: Tokens for others (KIP-373).</para>
 /// </remarks>
-public sealed class CreateDelegationTokenRequest : IMessage<CreateDelegationTokenRequest>
+public sealed class CreateDelegationTokenRequest : IRequest<CreateDelegationTokenRequest, CreateDelegationTokenResponse>
 {
     /// <inheritdoc/>
     public static short ApiKey => 38;

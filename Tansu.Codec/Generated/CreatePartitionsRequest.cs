@@ -11,7 +11,7 @@ namespace Tansu.Codec.Messages;
 /// <para>Version 2: Flexible.</para>
 /// <para>Version 3: New error: THROTTLING_QUOTA_EXCEEDED (KIP-599).</para>
 /// </remarks>
-public sealed class CreatePartitionsRequest : IMessage<CreatePartitionsRequest>
+public sealed class CreatePartitionsRequest : IRequest<CreatePartitionsRequest, CreatePartitionsResponse>
 {
     /// <inheritdoc/>
     public static short ApiKey => 37;

@@ -12,7 +12,7 @@ namespace Tansu.Codec.Messages;
 /// <para>Version 5: Flexible.</para>
 /// <para>Version 6: New error: THROTTLING_QUOTA_EXCEEDED (KIP-599).</para>
 /// </remarks>
-public sealed class CreateTopicsRequest : IMessage<CreateTopicsRequest>
+public sealed class CreateTopicsRequest : IRequest<CreateTopicsRequest, CreateTopicsResponse>
 {
     /// <inheritdoc/>
     public static short ApiKey => 19;

@@ -11,7 +11,7 @@ namespace Tansu.Codec.Messages;
 /// <para>Version 2: Flexible.</para>
 /// <para>Version 3: Rules about users (KIP-373).</para>
 /// </remarks>
-public sealed class DeleteAclsRequest : IMessage<DeleteAclsRequest>
+public sealed class DeleteAclsRequest : IRequest<DeleteAclsRequest, DeleteAclsResponse>
 {
     /// <inheritdoc/>
     public static short ApiKey => 31;

@@ -10,7 +10,7 @@ namespace Tansu.Codec.Messages;
 /// <para>API key 42, versions 0 to 3, flexible from 2.</para>
 /// <para>Version 2: Flexible.</para>
 /// </remarks>
-public sealed class DeleteGroupsRequest : IMessage<DeleteGroupsRequest>
+public sealed class DeleteGroupsRequest : IRequest<DeleteGroupsRequest, DeleteGroupsResponse>
 {
     /// <inheritdoc/>
     public static short ApiKey => 42;

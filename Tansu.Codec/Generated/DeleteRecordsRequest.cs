@@ -10,7 +10,7 @@ namespace Tansu.Codec.Messages;
 /// <para>API key 21, versions 0 to 2, flexible from 2.</para>
 /// <para>Version 2: Flexible.</para>
 /// </remarks>
-public sealed class DeleteRecordsRequest : IMessage<DeleteRecordsRequest>
+public sealed class DeleteRecordsRequest : IRequest<DeleteRecordsRequest, DeleteRecordsResponse>
 {
     /// <inheritdoc/>
     public static short ApiKey => 21;

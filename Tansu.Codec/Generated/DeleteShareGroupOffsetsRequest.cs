@@ -7,7 +7,7 @@ namespace Tansu.Codec.Messages;
 
 /// <summary>Deletes a share group's offsets of topics (KIP-932).</summary>
 /// <remarks>API key 92, versions 0, all flexible.</remarks>
-public sealed class DeleteShareGroupOffsetsRequest : IMessage<DeleteShareGroupOffsetsRequest>
+public sealed class DeleteShareGroupOffsetsRequest : IRequest<DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsResponse>
 {
     /// <inheritdoc/>
     public static short ApiKey => 92;

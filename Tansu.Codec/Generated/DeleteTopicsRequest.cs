@@ -13,7 +13,7 @@ namespace Tansu.Codec.Messages;
 /// <para>Version 5: New error: THROTTLING_QUOTA_EXCEEDED (KIP-599).</para>
 /// <para>Version 6: Topics can be named by id (KIP-516).</para>
 /// </remarks>
-public sealed class DeleteTopicsRequest : IMessage<DeleteTopicsRequest>
+public sealed class DeleteTopicsRequest : IRequest<DeleteTopicsRequest, DeleteTopicsResponse>
 {
     /// <inheritdoc/>
     public static short ApiKey => 20;

@@ -11,7 +11,7 @@ namespace Tansu.Codec.Messages;
 /// <para>Version 2: Flexible.</para>
 /// <para>Version 3: Rules about users (KIP-373).</para>
 /// </remarks>
-public sealed class DescribeAclsRequest : IMessage<DescribeAclsRequest>
+public sealed class DescribeAclsRequest : IRequest<DescribeAclsRequest, DescribeAclsResponse>
 {
     /// <inheritdoc/>
     public static short ApiKey => 29;

@@ -10,7 +10,7 @@ namespace Tansu.Codec.Messages;
 /// <para>API key 48, versions 0 to 1, flexible from 1.</para>
 /// <para>Version 1: Flexible.</para>
 /// </remarks>
-public sealed class DescribeClientQuotasRequest : IMessage<DescribeClientQuotasRequest>
+public sealed class DescribeClientQuotasRequest : IRequest<DescribeClientQuotasRequest, DescribeClientQuotasResponse>
 {
     /// <inheritdoc/>
     public static short ApiKey => 48;

@@ -11,7 +11,7 @@ namespace Tansu.Codec.Messages;
 /// <para>Version 1: Controllers can be asked for (KIP-919).</para>
 /// <para>Version 2: Fenced brokers (KIP-1073).</para>
 /// </remarks>
-public sealed class DescribeClusterRequest : IMessage<DescribeClusterRequest>
+public sealed class DescribeClusterRequest : IRequest<DescribeClusterRequest, DescribeClusterResponse>
 {
     /// <inheritdoc/>
     public static short ApiKey => 60;

@@ -12,7 +12,7 @@ namespace Tansu.Codec.Messages;
 /// <para>Version 3: Types and documentation (KIP-569).</para>
 /// <para>Version 4: Flexible.</para>
 /// </remarks>
-public sealed class DescribeConfigsRequest : IMessage<DescribeConfigsRequest>
+public sealed class DescribeConfigsRequest : IRequest<DescribeConfigsRequest, DescribeConfigsResponse>
 {
     /// <inheritdoc/>
     public static short ApiKey => 32;

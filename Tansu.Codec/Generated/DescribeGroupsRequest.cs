@@ -11,7 +11,7 @@ namespace Tansu.Codec.Messages;
 /// <para>Version 3: Authorized operations (KIP-430).</para>
 /// <para>Version 5: Flexible.</para>
 /// </remarks>
-public sealed class DescribeGroupsRequest : IMessage<DescribeGroupsRequest>
+public sealed class DescribeGroupsRequest : IRequest<DescribeGroupsRequest, DescribeGroupsResponse>
 {
     /// <inheritdoc/>
     public static short ApiKey => 15;

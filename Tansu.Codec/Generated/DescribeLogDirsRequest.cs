@@ -10,7 +10,7 @@ namespace Tansu.Codec.Messages;
 /// <para>API key 35, versions 1 to 5, flexible from 2.</para>
 /// <para>Version 2: Flexible.</para>
 /// </remarks>
-public sealed class DescribeLogDirsRequest : IMessage<DescribeLogDirsRequest>
+public sealed class DescribeLogDirsRequest : IRequest<DescribeLogDirsRequest, DescribeLogDirsResponse>
 {
     /// <inheritdoc/>
     public static short ApiKey => 35;

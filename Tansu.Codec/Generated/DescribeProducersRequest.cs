@@ -7,7 +7,7 @@ namespace Tansu.Codec.Messages;
 
 /// <summary>Asks for the producers that a partition remembers.</summary>
 /// <remarks>API key 61, versions 0, all flexible.</remarks>
-public sealed class DescribeProducersRequest : IMessage<DescribeProducersRequest>
+public sealed class DescribeProducersRequest : IRequest<DescribeProducersRequest, DescribeProducersResponse>
 {
     /// <inheritdoc/>
     public static short ApiKey => 61;

@@ -7,7 +7,7 @@ namespace Tansu.Codec.Messages;
 
 /// <summary>Asks for the offsets from which share groups continue (KIP-932).</summary>
 /// <remarks>API key 90, versions 0 to 1, all flexible.</remarks>
-public sealed class DescribeShareGroupOffsetsRequest : IMessage<DescribeShareGroupOffsetsRequest>
+public sealed class DescribeShareGroupOffsetsRequest : IRequest<DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsResponse>
 {
     /// <inheritdoc/>
     public static short ApiKey => 90;

@@ -7,7 +7,7 @@ namespace Tansu.Codec.Messages;
 
 /// <summary>Asks for topics and partitions page by page (KIP-966).</summary>
 /// <remarks>API key 75, versions 0, all flexible.</remarks>
-public sealed class DescribeTopicPartitionsRequest : IMessage<DescribeTopicPartitionsRequest>
+public sealed class DescribeTopicPartitionsRequest : IRequest<DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse>
 {
     /// <inheritdoc/>
     public static short ApiKey => 75;

@@ -7,7 +7,7 @@ namespace Tansu.Codec.Messages;
 
 /// <summary>Asks for the state of transactional ids.</summary>
 /// <remarks>API key 65, versions 0, all flexible.</remarks>
-public sealed class DescribeTransactionsRequest : IMessage<DescribeTransactionsRequest>
+public sealed class DescribeTransactionsRequest : IRequest<DescribeTransactionsRequest, DescribeTransactionsResponse>
 {
     /// <inheritdoc/>
     public static short ApiKey => 65;

@@ -7,7 +7,7 @@ namespace Tansu.Codec.Messages;
 
 /// <summary>Asks for the SCRAM credentials of users.</summary>
 /// <remarks>API key 50, versions 0, all flexible.</remarks>
-public sealed class DescribeUserScramCredentialsRequest : IMessage<DescribeUserScramCredentialsRequest>
+public sealed class DescribeUserScramCredentialsRequest : IRequest<DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse>
 {
     /// <inheritdoc/>
     public static short ApiKey => 50;

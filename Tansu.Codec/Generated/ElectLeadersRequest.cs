@@ -11,7 +11,7 @@ namespace Tansu.Codec.Messages;
 /// <para>Version 1: Kinds of elections (KIP-460).</para>
 /// <para>Version 2: Flexible.</para>
 /// </remarks>
-public sealed class ElectLeadersRequest : IMessage<ElectLeadersRequest>
+public sealed class ElectLeadersRequest : IRequest<ElectLeadersRequest, ElectLeadersResponse>
 {
     /// <inheritdoc/>
     public static short ApiKey => 43;

@@ -13,7 +13,7 @@ namespace Tansu.Codec.Messages;
 /// <para>Version 4: New error: TRANSACTION_ABORTABLE (KIP-890).</para>
 /// <para>Version 5: Every end of a transaction raises the producer epoch.</para>
 /// </remarks>
-public sealed class EndTxnRequest : IMessage<EndTxnRequest>
+public sealed class EndTxnRequest : IRequest<EndTxnRequest, EndTxnResponse>
 {
     /// <inheritdoc/>
     public static short ApiKey => 26;

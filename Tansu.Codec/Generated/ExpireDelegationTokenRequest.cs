@@ -10,7 +10,7 @@ namespace Tansu.Codec.Messages;
 /// <para>API key 40, versions 1 to 2, flexible from 2.</para>
 /// <para>Version 2: Flexible.</para>
 /// </remarks>
-public sealed class ExpireDelegationTokenRequest : IMessage<ExpireDelegationTokenRequest>
+public sealed class ExpireDelegationTokenRequest : IRequest<ExpireDelegationTokenRequest, ExpireDelegationTokenResponse>
 {
     /// <inheritdoc/>
     public static short ApiKey => 40;

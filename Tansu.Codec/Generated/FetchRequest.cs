@@ -21,7 +21,7 @@ namespace Tansu.Codec.Messages;
 /// <para>Version 17: The follower's directory (KIP-853).</para>
 /// <para>Version 18: The follower's high watermark (KIP-1166).</para>
 /// </remarks>
-public sealed class FetchRequest : IMessage<FetchRequest>
+public sealed class FetchRequest : IRequest<FetchRequest, FetchResponse>
 {
     /// <inheritdoc/>
     public static short ApiKey => 1;

@@ -14,7 +14,7 @@ namespace Tansu.Codec.Messages;
 /// <para>Version 5: New error: TRANSACTION_ABORTABLE (KIP-890).</para>
 /// <para>Version 6: Share groups (KIP-932).</para>
 /// </remarks>
-public sealed class FindCoordinatorRequest : IMessage<FindCoordinatorRequest>
+public sealed class FindCoordinatorRequest : IRequest<FindCoordinatorRequest, FindCoordinatorResponse>
 {
     /// <inheritdoc/>
     public static short ApiKey => 10;

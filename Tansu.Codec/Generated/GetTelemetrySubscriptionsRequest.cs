@@ -7,7 +7,7 @@ namespace Tansu.Codec.Messages;
 
 /// <summary>Asks for the metrics that the broker wants from a client (KIP-714).</summary>
 /// <remarks>API key 71, versions 0, all flexible.</remarks>
-public sealed class GetTelemetrySubscriptionsRequest : IMessage<GetTelemetrySubscriptionsRequest>
+public sealed class GetTelemetrySubscriptionsRequest : IRequest<GetTelemetrySubscriptionsRequest, GetTelemetrySubscriptionsResponse>
 {
     /// <inheritdoc/>
     public static short ApiKey => 71;

@@ -11,7 +11,7 @@ namespace Tansu.Codec.Messages;
 /// <para>Version 3: Static members (KIP-345).</para>
 /// <para>Version 4: Flexible.</para>
 /// </remarks>
-public sealed class HeartbeatRequest : IMessage<HeartbeatRequest>
+public sealed class HeartbeatRequest : IRequest<HeartbeatRequest, HeartbeatResponse>
 {
     /// <inheritdoc/>
     public static short ApiKey => 12;

@@ -10,7 +10,7 @@ namespace Tansu.Codec.Messages;
 /// <para>API key 44, versions 0 to 1, flexible from 1.</para>
 /// <para>Version 1: Flexible.</para>
 /// </remarks>
-public sealed class IncrementalAlterConfigsRequest : IMessage<IncrementalAlterConfigsRequest>
+public sealed class IncrementalAlterConfigsRequest : IRequest<IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse>
 {
     /// <inheritdoc/>
     public static short ApiKey => 44;

@@ -14,7 +14,7 @@ namespace Tansu.Codec.Messages;
 /// <para>Version 5: New error: TRANSACTION_ABORTABLE (KIP-890).</para>
 /// <para>Version 6: Two-phase commit (KIP-939).</para>
 /// </remarks>
-public sealed class InitProducerIdRequest : IMessage<InitProducerIdRequest>
+public sealed class InitProducerIdRequest : IRequest<InitProducerIdRequest, InitProducerIdResponse>
 {
     /// <inheritdoc/>
     public static short ApiKey => 22;

@@ -14,7 +14,7 @@ namespace Tansu.Codec.Messages;
 /// <para>Version 6: Flexible.</para>
 /// <para>Version 8: A reason (KIP-800).</para>
 /// </remarks>
-public sealed class JoinGroupRequest : IMessage<JoinGroupRequest>
+public sealed class JoinGroupRequest : IRequest<JoinGroupRequest, JoinGroupResponse>
 {
     /// <inheritdoc/>
     public static short ApiKey => 11;

@@ -12,7 +12,7 @@ namespace Tansu.Codec.Messages;
 /// <para>Version 4: Flexible.</para>
 /// <para>Version 5: A reason (KIP-800).</para>
 /// </remarks>
-public sealed class LeaveGroupRequest : IMessage<LeaveGroupRequest>
+public sealed class LeaveGroupRequest : IRequest<LeaveGroupRequest, LeaveGroupResponse>
 {
     /// <inheritdoc/>
     public static short ApiKey => 13;

@@ -10,7 +10,7 @@ namespace Tansu.Codec.Messages;
 /// <para>API key 74, versions 0 to 1, all flexible.</para>
 /// <para>Version 1: Other types than client metrics (KIP-1142).</para>
 /// </remarks>
-public sealed class ListConfigResourcesRequest : IMessage<ListConfigResourcesRequest>
+public sealed class ListConfigResourcesRequest : IRequest<ListConfigResourcesRequest, ListConfigResourcesResponse>
 {
     /// <inheritdoc/>
     public static short ApiKey => 74;

@@ -12,7 +12,7 @@ namespace Tansu.Codec.Messages;
 /// <para>Version 4: States (KIP-518).</para>
 /// <para>Version 5: Types (KIP-848).</para>
 /// </remarks>
-public sealed class ListGroupsRequest : IMessage<ListGroupsRequest>
+public sealed class ListGroupsRequest : IRequest<ListGroupsRequest, ListGroupsResponse>
 {
     /// <inheritdoc/>
     public static short ApiKey => 16;

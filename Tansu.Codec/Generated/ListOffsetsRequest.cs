@@ -17,7 +17,7 @@ namespace Tansu.Codec.Messages;
 /// <para>Version 10: A timeout for tiered storage (KIP-1075).</para>
 /// <para>Version 11: Clients can ask for the earliest offset that waits for upload (KIP-1023).</para>
 /// </remarks>
-public sealed class ListOffsetsRequest : IMessage<ListOffsetsRequest>
+public sealed class ListOffsetsRequest : IRequest<ListOffsetsRequest, ListOffsetsResponse>
 {
     /// <inheritdoc/>
     public static short ApiKey => 2;

@@ -7,7 +7,7 @@ namespace Tansu.Codec.Messages;
 
 /// <summary>Asks for the partitions that are being moved (KIP-455).</summary>
 /// <remarks>API key 46, versions 0, all flexible.</remarks>
-public sealed class ListPartitionReassignmentsRequest : IMessage<ListPartitionReassignmentsRequest>
+public sealed class ListPartitionReassignmentsRequest : IRequest<ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse>
 {
     /// <inheritdoc/>
     public static short ApiKey => 46;

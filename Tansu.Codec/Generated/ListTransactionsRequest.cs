@@ -11,7 +11,7 @@ namespace Tansu.Codec.Messages;
 /// <para>Version 1: Filter by duration (KIP-994).</para>
 /// <para>Version 2: Filter by pattern (KIP-1152).</para>
 /// </remarks>
-public sealed class ListTransactionsRequest : IMessage<ListTransactionsRequest>
+public sealed class ListTransactionsRequest : IRequest<ListTransactionsRequest, ListTransactionsResponse>
 {
     /// <inheritdoc/>
     public static short ApiKey => 66;

@@ -16,7 +16,7 @@ namespace Tansu.Codec.Messages;
 /// <para>Version 11: The cluster's authorized operations moved to DescribeCluster (KIP-700).</para>
 /// <para>Version 12: Clients can ask for topics by id.</para>
 /// </remarks>
-public sealed class MetadataRequest : IMessage<MetadataRequest>
+public sealed class MetadataRequest : IRequest<MetadataRequest, MetadataResponse>
 {
     /// <inheritdoc/>
     public static short ApiKey => 3;

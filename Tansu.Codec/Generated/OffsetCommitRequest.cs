@@ -15,7 +15,7 @@ namespace Tansu.Codec.Messages;
 /// <para>Version 9: Consumer groups (KIP-848).</para>
 /// <para>Version 10: Topics are named by id (KIP-848).</para>
 /// </remarks>
-public sealed class OffsetCommitRequest : IMessage<OffsetCommitRequest>
+public sealed class OffsetCommitRequest : IRequest<OffsetCommitRequest, OffsetCommitResponse>
 {
     /// <inheritdoc/>
     public static short ApiKey => 8;

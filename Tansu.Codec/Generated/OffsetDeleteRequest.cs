@@ -7,7 +7,7 @@ namespace Tansu.Codec.Messages;
 
 /// <summary>Deletes committed offsets of a group.</summary>
 /// <remarks>API key 47, versions 0, none flexible.</remarks>
-public sealed class OffsetDeleteRequest : IMessage<OffsetDeleteRequest>
+public sealed class OffsetDeleteRequest : IRequest<OffsetDeleteRequest, OffsetDeleteResponse>
 {
     /// <inheritdoc/>
     public static short ApiKey => 47;

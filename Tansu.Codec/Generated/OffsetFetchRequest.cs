@@ -15,7 +15,7 @@ namespace Tansu.Codec.Messages;
 /// <para>Version 9: Consumer groups (KIP-848).</para>
 /// <para>Version 10: Topics are named by id (KIP-848).</para>
 /// </remarks>
-public sealed class OffsetFetchRequest : IMessage<OffsetFetchRequest>
+public sealed class OffsetFetchRequest : IRequest<OffsetFetchRequest, OffsetFetchResponse>
 {
     /// <inheritdoc/>
     public static short ApiKey => 9;

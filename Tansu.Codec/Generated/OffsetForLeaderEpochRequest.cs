@@ -11,7 +11,7 @@ namespace Tansu.Codec.Messages;
 /// <para>Version 3: The follower's id.</para>
 /// <para>Version 4: Flexible.</para>
 /// </remarks>
-public sealed class OffsetForLeaderEpochRequest : IMessage<OffsetForLeaderEpochRequest>
+public sealed class OffsetForLeaderEpochRequest : IRequest<OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse>
 {
     /// <inheritdoc/>
     public static short ApiKey => 23;

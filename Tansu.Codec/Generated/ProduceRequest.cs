@@ -15,7 +15,7 @@ namespace Tansu.Codec.Messages;
 /// <para>Version 12: Producing in a transaction adds the partition to it (KIP-890).</para>
 /// <para>Version 13: Topics are named by id (KIP-516).</para>
 /// </remarks>
-public sealed class ProduceRequest : IMessage<ProduceRequest>
+public sealed class ProduceRequest : IRequest<ProduceRequest, ProduceResponse>
 {
     /// <inheritdoc/>
     public static short ApiKey => 0;

@@ -7,7 +7,7 @@ namespace Tansu.Codec.Messages;
 
 /// <summary>Sends metrics of a client (KIP-714).</summary>
 /// <remarks>API key 72, versions 0, all flexible.</remarks>
-public sealed class PushTelemetryRequest : IMessage<PushTelemetryRequest>
+public sealed class PushTelemetryRequest : IRequest<PushTelemetryRequest, PushTelemetryResponse>
 {
     /// <inheritdoc/>
     public static short ApiKey => 72;

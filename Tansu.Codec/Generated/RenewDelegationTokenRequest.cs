@@ -10,7 +10,7 @@ namespace Tansu.Codec.Messages;
 /// <para>API key 39, versions 1 to 2, flexible from 2.</para>
 /// <para>Version 2: Flexible.</para>
 /// </remarks>
-public sealed class RenewDelegationTokenRequest : IMessage<RenewDelegationTokenRequest>
+public sealed class RenewDelegationTokenRequest : IRequest<RenewDelegationTokenRequest, RenewDelegationTokenResponse>
 {
     /// <inheritdoc/>
     public static short ApiKey => 39;

@@ -10,7 +10,7 @@ namespace Tansu.Codec.Messages;
 /// <para>API key 36, versions 0 to 2, flexible from 2.</para>
 /// <para>Version 2: Flexible.</para>
 /// </remarks>
-public sealed class SaslAuthenticateRequest : IMessage<SaslAuthenticateRequest>
+public sealed class SaslAuthenticateRequest : IRequest<SaslAuthenticateRequest, SaslAuthenticateResponse>
 {
     /// <inheritdoc/>
     public static short ApiKey => 36;

@@ -10,7 +10,7 @@ namespace Tansu.Codec.Messages;
 /// <para>API key 17, versions 0 to 1, none flexible.</para>
 /// <para>Version 1: The exchange that follows is carried by SaslAuthenticate requests (KIP-152).</para>
 /// </remarks>
-public sealed class SaslHandshakeRequest : IMessage<SaslHandshakeRequest>
+public sealed class SaslHandshakeRequest : IRequest<SaslHandshakeRequest, SaslHandshakeResponse>
 {
     /// <inheritdoc/>
     public static short ApiKey => 17;

@@ -7,7 +7,7 @@ namespace Tansu.Codec.Messages;
 
 /// <summary>Acknowledges records that a member of a share group got (KIP-932).</summary>
 /// <remarks>API key 79, versions 1 to 2, all flexible.</remarks>
-public sealed class ShareAcknowledgeRequest : IMessage<ShareAcknowledgeRequest>
+public sealed class ShareAcknowledgeRequest : IRequest<ShareAcknowledgeRequest, ShareAcknowledgeResponse>
 {
     /// <inheritdoc/>
     public static short ApiKey => 79;

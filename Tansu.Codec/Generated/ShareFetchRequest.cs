@@ -7,7 +7,7 @@ namespace Tansu.Codec.Messages;
 
 /// <summary>Fetches records for a member of a share group, and acknowledges earlier ones (KIP-932).</summary>
 /// <remarks>API key 78, versions 1 to 2, all flexible.</remarks>
-public sealed class ShareFetchRequest : IMessage<ShareFetchRequest>
+public sealed class ShareFetchRequest : IRequest<ShareFetchRequest, ShareFetchResponse>
 {
     /// <inheritdoc/>
     public static short ApiKey => 78;

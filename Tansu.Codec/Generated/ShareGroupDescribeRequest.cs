@@ -7,7 +7,7 @@ namespace Tansu.Codec.Messages;
 
 /// <summary>Asks for the state and members of share groups (KIP-932).</summary>
 /// <remarks>API key 77, versions 1, all flexible.</remarks>
-public sealed class ShareGroupDescribeRequest : IMessage<ShareGroupDescribeRequest>
+public sealed class ShareGroupDescribeRequest : IRequest<ShareGroupDescribeRequest, ShareGroupDescribeResponse>
 {
     /// <inheritdoc/>
     public static short ApiKey => 77;

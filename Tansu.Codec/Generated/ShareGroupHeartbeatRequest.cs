@@ -7,7 +7,7 @@ namespace Tansu.Codec.Messages;
 
 /// <summary>Joins a share group, stays in it or leaves it (KIP-932).</summary>
 /// <remarks>API key 76, versions 1, all flexible.</remarks>
-public sealed class ShareGroupHeartbeatRequest : IMessage<ShareGroupHeartbeatRequest>
+public sealed class ShareGroupHeartbeatRequest : IRequest<ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse>
 {
     /// <inheritdoc/>
     public static short ApiKey => 76;

@@ -7,7 +7,7 @@ namespace Tansu.Codec.Messages;
 
 /// <summary>Asks for the state, members and topology of streams groups (KIP-1071).</summary>
 /// <remarks>API key 89, versions 0 to 1, all flexible.</remarks>
-public sealed class StreamsGroupDescribeRequest : IMessage<StreamsGroupDescribeRequest>
+public sealed class StreamsGroupDescribeRequest : IRequest<StreamsGroupDescribeRequest, StreamsGroupDescribeResponse>
 {
     /// <inheritdoc/>
     public static short ApiKey => 89;

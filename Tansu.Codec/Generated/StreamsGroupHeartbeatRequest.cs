@@ -7,7 +7,7 @@ namespace Tansu.Codec.Messages;
 
 /// <summary>Joins a streams group, stays in it or leaves it (KIP-1071).</summary>
 /// <remarks>API key 88, versions 0 to 1, all flexible.</remarks>
-public sealed class StreamsGroupHeartbeatRequest : IMessage<StreamsGroupHeartbeatRequest>
+public sealed class StreamsGroupHeartbeatRequest : IRequest<StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse>
 {
     /// <inheritdoc/>
     public static short ApiKey => 88;

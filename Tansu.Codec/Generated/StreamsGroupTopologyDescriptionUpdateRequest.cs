@@ -7,7 +7,7 @@ namespace Tansu.Codec.Messages;
 
 /// <summary>Sends a description of a streams group's topology for people.</summary>
 /// <remarks>API key 93, versions 0, all flexible.</remarks>
-public sealed class StreamsGroupTopologyDescriptionUpdateRequest : IMessage<StreamsGroupTopologyDescriptionUpdateRequest>
+public sealed class StreamsGroupTopologyDescriptionUpdateRequest : IRequest<StreamsGroupTopologyDescriptionUpdateRequest, StreamsGroupTopologyDescriptionUpdateResponse>
 {
     /// <inheritdoc/>
     public static short ApiKey => 93;

@@ -12,7 +12,7 @@ namespace Tansu.Codec.Messages;
 /// <para>Version 4: Flexible.</para>
 /// <para>Version 5: Protocol type and name (KIP-559).</para>
 /// </remarks>
-public sealed class SyncGroupRequest : IMessage<SyncGroupRequest>
+public sealed class SyncGroupRequest : IRequest<SyncGroupRequest, SyncGroupResponse>
 {
     /// <inheritdoc/>
     public static short ApiKey => 14;

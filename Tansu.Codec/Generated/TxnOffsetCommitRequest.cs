@@ -14,7 +14,7 @@ namespace Tansu.Codec.Messages;
 /// <para>Version 5: Committing adds the group to the transaction (KIP-890).</para>
 /// <para>Version 6: Topics are named by id (KIP-1319).</para>
 /// </remarks>
-public sealed class TxnOffsetCommitRequest : IMessage<TxnOffsetCommitRequest>
+public sealed class TxnOffsetCommitRequest : IRequest<TxnOffsetCommitRequest, TxnOffsetCommitResponse>
 {
     /// <inheritdoc/>
     public static short ApiKey => 28;

@@ -11,7 +11,7 @@ namespace Tansu.Codec.Messages;
 /// <para>Version 1: Validation without a change, and types of changes (KIP-778).</para>
 /// <para>Version 2: A single result for all features (KIP-1022).</para>
 /// </remarks>
-public sealed class UpdateFeaturesRequest : IMessage<UpdateFeaturesRequest>
+public sealed class UpdateFeaturesRequest : IRequest<UpdateFeaturesRequest, UpdateFeaturesResponse>
 {
     /// <inheritdoc/>
     public static short ApiKey => 57;

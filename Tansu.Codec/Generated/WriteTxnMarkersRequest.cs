@@ -11,7 +11,7 @@ namespace Tansu.Codec.Messages;
 /// <para>Version 1: Flexible.</para>
 /// <para>Version 2: The version of transactions (KIP-1228).</para>
 /// </remarks>
-public sealed class WriteTxnMarkersRequest : IMessage<WriteTxnMarkersRequest>
+public sealed class WriteTxnMarkersRequest : IRequest<WriteTxnMarkersRequest, WriteTxnMarkersResponse>
 {
     /// <inheritdoc/>
     public static short ApiKey => 27;

@@ -15,8 +15,10 @@ internal sealed class MessageClass(MessageSpec message, bool isEvent = false)
         var counts = CountMethod.IsNeeded(message) ? ", IHasErrors" : "";
         var throttles = message.Type == "response" && message.Fields.Any(static field => field.Name == "ThrottleTimeMs") ? ", IThrottled" : "";
         var described = isEvent ? ", IDescribed" : "";
-        var kind = message.FormatLevels.Count > 0 ? "IStoredMessage" : "IMessage";
-        _text.Open($"public sealed class {message.Name} : {kind}<{message.Name}>{counts}{throttles}{described}");
+        var kind = message.FormatLevels.Count > 0 ? $"IStoredMessage<{message.Name}>"
+            : message.Type == "request" ? $"IRequest<{message.Name}, {message.Name[..^"Request".Length]}Response>"
+            : $"IMessage<{message.Name}>";
+        _text.Open($"public sealed class {message.Name} : {kind}{counts}{throttles}{described}");
         EmitConstants();
         EmitMembers(message.Name, message.Versions, message.Fields, isMessage: true);
         foreach (var one in message.Structs)

@@ -34,3 +34,8 @@ public interface IMessage<TSelf>
     /// <exception cref="InvalidOperationException">A field is null in a version that does not allow null.</exception>
     void Write(KafkaWriter writer, short version);
 }
+
+/// <summary>A request, which names the type of its response.</summary>
+public interface IRequest<TSelf, TResponse> : IMessage<TSelf>
+    where TSelf : IRequest<TSelf, TResponse>
+    where TResponse : IMessage<TResponse>;

@@ -75,7 +75,7 @@ internal sealed class QuotaCommands(KafkaClient client, CommandOutput output)
         await AlterAsync(task.entity, changes, "deleted", cancellationToken);
     }
 
-    private Task<QuotaEntry[]> FindAsync(QuotaPart[] parts, bool isStrict, CancellationToken cancellationToken)
+    private async Task<QuotaEntry[]> FindAsync(QuotaPart[] parts, bool isStrict, CancellationToken cancellationToken)
     {
         var request = new DescribeClientQuotasRequest
         {
@@ -87,16 +87,9 @@ internal sealed class QuotaCommands(KafkaClient client, CommandOutput output)
                 Match = part.EntityName,
             }),
         };
-        return client.RetryAsync(AskAsync, cancellationToken);
-
-        async Task<QuotaEntry[]> AskAsync(CancellationToken token)
-        {
-            var connection = await client.AnyAsync(token);
-            var response = await connection.AskAsync<DescribeClientQuotasRequest, DescribeClientQuotasResponse>(
-                request, connection.VersionOf<DescribeClientQuotasRequest>(), token);
-            KafkaError.ThrowIf(response.ErrorCode, response.ErrorMessage);
-            return response.Entries ?? [];
-        }
+        var response = await client.AskAsync(
+            client.AnyAsync, request, one => KafkaError.Of(one.ErrorCode, one.ErrorMessage), cancellationToken);
+        return response.Entries ?? [];
     }
 
     /// <summary>Sets and deletes quotas of an entity, and reports that with the word <paramref name="done"/>.</summary>
@@ -105,16 +98,11 @@ internal sealed class QuotaCommands(KafkaClient client, CommandOutput output)
     {
         var parts = Array.ConvertAll(
             entity, static part => new AlterClientQuotasRequest.EntityData { EntityType = part.EntityType, EntityName = part.EntityName });
-        await client.RetryAsync(AskAsync, cancellationToken);
+        await client.AskAsync(
+            client.ControllerAsync,
+            new AlterClientQuotasRequest { Entries = [new() { Entity = parts, Ops = changes }] },
+            response => KafkaError.First(response.Entries, one => KafkaError.Of(one.ErrorCode, one.ErrorMessage)),
+            cancellationToken);
         Report.Write(output, "quota", [new(Describe(entity), null)], done);
-
-        async Task<bool> AskAsync(CancellationToken token)
-        {
-            var connection = await client.ControllerAsync(token);
-            var response = await connection.AskAsync<AlterClientQuotasRequest, AlterClientQuotasResponse>(
-                new() { Entries = [new() { Entity = parts, Ops = changes }] }, connection.VersionOf<AlterClientQuotasRequest>(), token);
-            Array.ForEach(response.Entries, static entry => KafkaError.ThrowIf(entry.ErrorCode, entry.ErrorMessage));
-            return true;
-        }
     }
 }

@@ -198,7 +198,8 @@ internal sealed class AccessMirror(
 
     private static async Task<Quota[]> QuotasAsync(MirrorSide side)
     {
-        var response = await AskAsync<DescribeClientQuotasRequest, DescribeClientQuotasResponse>(side, new());
+        var response = await side.Client.AskAsync(
+            side.Client.AnyAsync, new DescribeClientQuotasRequest(), _ => null, None);
         KafkaError.ThrowIf(response.ErrorCode, response.ErrorMessage);
         return [.. (response.Entries ?? []).SelectMany(entry => entry.Values.Select(value =>
             new Quota([.. entry.Entity.Select(part => (part.EntityType, part.EntityName))], value.Key, value.Value)))];
@@ -213,8 +214,8 @@ internal sealed class AccessMirror(
                 part => new AlterClientQuotasRequest.EntityData { EntityType = part.Type, EntityName = part.Name }),
             Ops = [new() { Key = quota.Key, Value = quota.Value }],
         });
-        var response = await AskAsync<AlterClientQuotasRequest, AlterClientQuotasResponse>(
-            target, new() { Entries = entries });
+        var response = await target.Client.AskAsync(
+            target.Client.AnyAsync, new AlterClientQuotasRequest { Entries = entries }, _ => null, None);
         var errors = response.Entries.ToLookup(
             entry => Quota.EntityOf(entry.Entity.Select(part => (part.EntityType, part.EntityName))),
             entry => KafkaError.Of(entry.ErrorCode, entry.ErrorMessage));
@@ -222,16 +223,6 @@ internal sealed class AccessMirror(
         return Array.ConvertAll(
             quotas, quota => new Outcome<Quota>(quota, errors[Quota.EntityOf(quota.Parts)].FirstOrDefault(unanswered)));
     }
-
-    private static Task<TResponse> AskAsync<TRequest, TResponse>(MirrorSide side, TRequest request)
-        where TRequest : IMessage<TRequest>
-        where TResponse : IMessage<TResponse> => side.Client.RetryAsync(
-        async token =>
-        {
-            var connection = await side.Client.AnyAsync(token);
-            return await connection.AskAsync<TRequest, TResponse>(request, connection.VersionOf<TRequest>(), token);
-        },
-        None);
 
     /// <summary>A broker lists only the topics and groups that the user may describe, and does not say so.</summary>
     private async Task TellHiddenAsync(bool seesGroups)

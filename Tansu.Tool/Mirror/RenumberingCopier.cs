@@ -107,8 +107,8 @@ internal sealed class RenumberingCopier(MirrorSide source, MirrorSide target, bo
     private async Task<InitProducerIdResponse> NewProducerAsync()
     {
         var connection = await target.Client.AnyAsync(CancellationToken.None);
-        var producer = await connection.AskAsync<InitProducerIdRequest, InitProducerIdResponse>(
-            new() { TransactionalId = null }, connection.VersionOf<InitProducerIdRequest>(), CancellationToken.None);
+        var producer = await connection.AskAsync(
+            new InitProducerIdRequest { TransactionalId = null }, CancellationToken.None);
         KafkaError.ThrowIf(producer.ErrorCode);
         return producer;
     }
