@@ -7,10 +7,10 @@ namespace Tansu.Client;
 /// A producer's batch. It has a single owner at any time: the producer owns it from sending until it is done.
 /// </summary>
 /// <param name="codec">The compression of the batch.</param>
-internal sealed class ProducerBatch(CompressionCodec codec) : IDisposable
+internal sealed class ProducerBatch(CompressionCodec codec)
 {
     /// <summary>The records.</summary>
-    public RecordBatchWriter Writer { get; } = new(codec);
+    public RecordBatchBuilder Writer { get; } = new() { Codec = codec };
 
     /// <summary>The partition that gets the batch.</summary>
     public int Partition { get; set; }
@@ -41,6 +41,4 @@ internal sealed class ProducerBatch(CompressionCodec codec) : IDisposable
 
     /// <summary>The bytes of the batch, once it is sealed.</summary>
     public ReadOnlyMemory<byte> Sealed { get; set; }
-
-    public void Dispose() => Writer.Dispose();
 }

@@ -1,12 +1,13 @@
 using System.Buffers;
+using System.Runtime.InteropServices;
 
 namespace Tansu.Codec.Records;
 
-/// <summary>Builds a single record batch. Not safe for several threads.</summary>
+/// <summary>Builds record batches, one after another in the same memory. Not safe for several threads.</summary>
 public sealed class RecordBatchBuilder
 {
-    private readonly ArrayBufferWriter<byte> _records = new();
-    private readonly ArrayBufferWriter<byte> _body = new();
+    private byte[] _buffer = new byte[256];
+    private ArrayBufferWriter<byte>? _compressed;
     private long? _baseTimestampMs;
     private long _maxTimestampMs = RecordBatchHeader.NoTimestamp;
     private int _nextOffsetDelta;
@@ -58,7 +59,26 @@ public sealed class RecordBatchBuilder
     public int RecordCount { get; private set; }
 
     /// <summary>The length of the records appended so far in bytes, before compression.</summary>
-    public int UncompressedBytes => _records.WrittenCount;
+    public int UncompressedBytes => TotalBytes - RecordBatchHeader.Length;
+
+    /// <summary>The length of the batch with its header in bytes, before compression.</summary>
+    public int TotalBytes { get; private set; } = RecordBatchHeader.Length;
+
+    /// <summary>The most bytes that a record can take in a batch.</summary>
+    /// <param name="keyBytes">The length of the key.</param>
+    /// <param name="valueBytes">The length of the value.</param>
+    /// <param name="headers">The headers.</param>
+    public static long MostBytesOf(long keyBytes, long valueBytes, ReadOnlySpan<RecordHeader> headers)
+    {
+        // The lengths of record, key and value, the attributes, the timestamp, the offset and the number of headers.
+        var bytes = (5 * Varint.MaxIntBytes) + 1 + Varint.MaxLongBytes + keyBytes + valueBytes;
+        foreach (var header in headers)
+        {
+            bytes += (2 * Varint.MaxIntBytes) + header.Key.Length + header.Value.GetValueOrDefault().Length;
+        }
+
+        return bytes;
+    }
 
     /// <summary>
     /// Appends a record at the next offset. Beware: a null array converts to empty bytes, not to null.
@@ -73,15 +93,18 @@ public sealed class RecordBatchBuilder
         ReadOnlyMemory<byte>? value,
         ReadOnlySpan<RecordHeader> headers = default)
     {
-        BeginBody(timestampMs, _nextOffsetDelta, key, value);
-        _body.WriteZigZag(headers.Length);
+        var headerBytes = 0;
         foreach (var header in headers)
         {
-            WriteBytes(header.Key);
-            WriteBytes(header.Value);
+            headerBytes = checked(headerBytes + SizeOf(header.Key) + SizeOf(header.Value));
         }
 
-        EndBody();
+        Begin(timestampMs, _nextOffsetDelta, key, value, headers.Length, headerBytes);
+        foreach (var header in headers)
+        {
+            Write(header.Key);
+            Write(header.Value);
+        }
     }
 
     /// <summary>Appends a record of another batch and keeps its offset.</summary>
@@ -94,74 +117,120 @@ public sealed class RecordBatchBuilder
         var offsetDelta = record.Offset - BaseOffset;
         if (offsetDelta < _nextOffsetDelta || offsetDelta >= int.MaxValue)
         {
-            throw new ArgumentException($"Offset {record.Offset} does not follow in a batch based at {BaseOffset}.", nameof(record));
+            throw new ArgumentException(
+                $"Offset {record.Offset} does not follow in a batch based at {BaseOffset}.", nameof(record));
         }
 
-        BeginBody(record.TimestampMs, (int)offsetDelta, record.Key, record.Value);
-        _body.WriteZigZag(record.Headers.Count);
-        _body.Write(record.Headers.Bytes.Span);
-        EndBody();
+        var headers = record.Headers.Bytes.Span;
+        Begin(record.TimestampMs, (int)offsetDelta, record.Key, record.Value, record.Headers.Count, headers.Length);
+        Copy(headers);
     }
 
-    /// <summary>Builds the batch.</summary>
-    /// <returns>The whole batch, with length and CRC.</returns>
-    public byte[] Build()
+    /// <summary>Returns a copy of the whole batch, with length and CRC.</summary>
+    public byte[] Build() => Seal(ProducerId, ProducerEpoch, BaseSequence, IsTransactional).ToArray();
+
+    /// <summary>
+    /// Returns the whole batch in place, with the numbers of a producer. The bytes are valid until the next change or
+    /// the next call.
+    /// </summary>
+    public ReadOnlyMemory<byte> Seal(long producerId, short producerEpoch, int baseSequence, bool isTransactional)
     {
-        var output = new ArrayBufferWriter<byte>(RecordBatchHeader.Length + UncompressedBytes);
-        output.GetSpan(RecordBatchHeader.Length);
-        output.Advance(RecordBatchHeader.Length);
-        Compression.Compress(Codec, _records.WrittenSpan, output, SnappyFraming);
-        var batch = output.WrittenSpan.ToArray();
+        var batch = Codec == CompressionCodec.None ? _buffer.AsMemory(0, TotalBytes) : Compressed();
         new RecordBatchHeader
         {
             BaseOffset = BaseOffset,
             BatchLength = batch.Length - RecordBatchLayout.LengthOverhead,
             PartitionLeaderEpoch = PartitionLeaderEpoch,
-            Attributes = MakeAttributes(),
+            Attributes = MakeAttributes(isTransactional),
             LastOffsetDelta = LastOffsetDelta ?? Math.Max(0, _nextOffsetDelta - 1),
             BaseTimestamp = DeleteHorizonMs ?? _baseTimestampMs ?? RecordBatchHeader.NoTimestamp,
             MaxTimestamp = LogAppendTimeMs ?? _maxTimestampMs,
-            ProducerId = ProducerId,
-            ProducerEpoch = ProducerEpoch,
-            BaseSequence = BaseSequence,
+            ProducerId = producerId,
+            ProducerEpoch = producerEpoch,
+            BaseSequence = baseSequence,
             RecordCount = RecordCount,
-        }.Write(batch);
-        RecordBatchEditor.SetCrc(batch);
+        }.Write(batch.Span);
+        RecordBatchEditor.SetCrc(batch.Span);
         return batch;
     }
 
-    private void BeginBody(long timestampMs, int offsetDelta, ReadOnlyMemory<byte>? key, ReadOnlyMemory<byte>? value)
+    /// <summary>Shifts all timestamps so that the first record gets this one, in ms since 1970.</summary>
+    public void MoveTo(long timestampMs)
+    {
+        _maxTimestampMs += timestampMs - (_baseTimestampMs ?? RecordBatchHeader.NoTimestamp);
+        _baseTimestampMs = timestampMs;
+    }
+
+    /// <summary>Removes all records.</summary>
+    public void Reset()
+    {
+        (TotalBytes, RecordCount, _nextOffsetDelta) = (RecordBatchHeader.Length, 0, 0);
+        (_compressed, _baseTimestampMs, _maxTimestampMs) = (null, null, RecordBatchHeader.NoTimestamp);
+    }
+
+    private static int SizeOf(long number) => Varint.SizeOf(Varint.ToZigZag(number));
+
+    private static int SizeOf(ReadOnlyMemory<byte>? bytes) =>
+        bytes is { } some ? checked(SizeOf(some.Length) + some.Length) : 1;
+
+    /// <summary>Makes room for a record, and writes all that stands before its headers.</summary>
+    private void Begin(
+        long timestampMs, int offsetDelta, ReadOnlyMemory<byte>? key, ReadOnlyMemory<byte>? value,
+        int headerCount, int headerBytes)
     {
         _baseTimestampMs ??= DeleteHorizonMs ?? timestampMs;
-        _maxTimestampMs = Math.Max(_maxTimestampMs, timestampMs);
-        _nextOffsetDelta = offsetDelta + 1;
+        var timeDelta = timestampMs - _baseTimestampMs.Value;
+        var numberBytes = 1 + SizeOf(timeDelta) + SizeOf(offsetDelta) + SizeOf(headerCount);
+        var bodyBytes = checked(numberBytes + SizeOf(key) + SizeOf(value) + headerBytes);
+        if (checked(TotalBytes + Varint.MaxIntBytes + bodyBytes) is var needed && needed > _buffer.Length)
+        {
+            Array.Resize(ref _buffer, Math.Max(needed, (int)Math.Min(2L * _buffer.Length, Array.MaxLength)));
+        }
+
+        Write(bodyBytes);
+        _buffer[TotalBytes++] = 0;
+        Write(timeDelta);
+        Write(offsetDelta);
+        Write(key);
+        Write(value);
+        Write(headerCount);
+        (_maxTimestampMs, _nextOffsetDelta) = (Math.Max(_maxTimestampMs, timestampMs), offsetDelta + 1);
+        _compressed = null;
         RecordCount++;
-
-        _body.ResetWrittenCount();
-        _body.Write([(byte)0]);
-        _body.WriteZigZag(timestampMs - _baseTimestampMs.Value);
-        _body.WriteZigZag(offsetDelta);
-        WriteBytes(key);
-        WriteBytes(value);
     }
 
-    private void EndBody()
+    private void Write(long number) => TotalBytes += Varint.Write(_buffer.AsSpan(TotalBytes), Varint.ToZigZag(number));
+
+    private void Write(ReadOnlyMemory<byte>? bytes)
     {
-        _records.WriteZigZag(_body.WrittenCount);
-        _records.Write(_body.WrittenSpan);
+        Write(bytes?.Length ?? -1);
+        Copy(bytes.GetValueOrDefault().Span);
     }
 
-    private void WriteBytes(ReadOnlyMemory<byte>? bytes)
+    private void Copy(ReadOnlySpan<byte> bytes)
     {
-        _body.WriteZigZag(bytes?.Length ?? -1);
-        _body.Write(bytes.GetValueOrDefault().Span);
+        bytes.CopyTo(_buffer.AsSpan(TotalBytes));
+        TotalBytes += bytes.Length;
     }
 
-    private short MakeAttributes()
+    private Memory<byte> Compressed()
+    {
+        if (_compressed is null)
+        {
+            var output = new ArrayBufferWriter<byte>(RecordBatchHeader.Length + (TotalBytes / 2));
+            output.Advance(RecordBatchHeader.Length);
+            Compression.Compress(Codec, _buffer.AsSpan(RecordBatchHeader.Length..TotalBytes), output, SnappyFraming);
+            _compressed = output;
+        }
+
+        return MemoryMarshal.AsMemory(_compressed.WrittenMemory);
+    }
+
+    private short MakeAttributes(bool isTransactional)
     {
         var attributes = (int)Codec & RecordBatchLayout.CodecMask;
         attributes |= LogAppendTimeMs is null ? 0 : RecordBatchLayout.LogAppendTimeBit;
-        attributes |= IsTransactional ? RecordBatchLayout.TransactionalBit : 0;
+        attributes |= isTransactional ? RecordBatchLayout.TransactionalBit : 0;
         attributes |= IsControl ? RecordBatchLayout.ControlBit : 0;
         attributes |= DeleteHorizonMs is null ? 0 : RecordBatchLayout.DeleteHorizonBit;
         return (short)attributes;

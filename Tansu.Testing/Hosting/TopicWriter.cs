@@ -16,7 +16,7 @@ internal static class TopicWriter
     public static async Task WriteAsync(KafkaClient client, string topic, NewRecord[] records, DateTimeOffset now)
     {
         await using var producer = await RecordProducer.OpenAsync(
-            client, new ProducerOptions { Topic = topic }, static batch => batch.Dispose(), CancellationToken.None);
+            client, new ProducerOptions { Topic = topic }, static _ => { }, CancellationToken.None);
         var partitions = records.ToLookup(
             record => record.Partition ?? PartitionOf(record.KeyBytes, producer.PartitionCount));
         if (partitions.FirstOrDefault(group => group.Key < 0 || group.Key >= producer.PartitionCount) is { } missing)
@@ -44,9 +44,9 @@ internal static class TopicWriter
             RecordHeader[] headers =
                 [.. record.Headers.Select(
                     static header => new RecordHeader(Encoding.UTF8.GetBytes(header.Key), MemoryOf(header.Value)))];
-            var bytes = RecordBatchWriter.MostBytesOf(
+            var bytes = RecordBatchBuilder.MostBytesOf(
                 record.KeyBytes?.Length ?? 0, record.ValueBytes?.Length ?? 0, headers);
-            if (batch.Writer.RecordCount > 0 && batch.Writer.UncompressedBytes + bytes > BatchBytes)
+            if (batch.Writer.RecordCount > 0 && batch.Writer.TotalBytes + bytes > BatchBytes)
             {
                 yield return batch;
                 batch = new ProducerBatch(CompressionCodec.None) { Partition = records.Key };

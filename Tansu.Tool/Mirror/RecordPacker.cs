@@ -10,11 +10,10 @@ internal sealed record PackedBatch(MirroredPartition Partition, byte[] Bytes, in
 /// <summary>
 /// Packs the records of a fetch into batches that Kafka takes: without holes, and with the same codec.
 /// </summary>
-internal sealed class RecordPacker : IDisposable
+internal sealed class RecordPacker
 {
     private readonly List<List<PackedBatch>> _requests = [];
-    private RecordBatchWriter _writer = new(CompressionCodec.None);
-    private CompressionCodec _codec;
+    private RecordBatchBuilder _writer = new();
     private MirroredPartition? _partition;
     private int _nextRequest;
     private long _sourceEnd;
@@ -22,13 +21,12 @@ internal sealed class RecordPacker : IDisposable
     /// <summary>Adds the records of a batch. The batches of a partition must follow each other.</summary>
     public void Add(MirroredPartition partition, FetchedBatch batch)
     {
-        if (partition != _partition || batch.Header.Codec != _codec)
+        if (partition != _partition || batch.Header.Codec != _writer.Codec)
         {
             Seal();
-            _writer.Dispose();
-            _writer = new RecordBatchWriter(batch.Header.Codec);
+            _writer = new() { Codec = batch.Header.Codec };
             _nextRequest = partition == _partition ? _nextRequest : 0;
-            (_partition, _codec) = (partition, batch.Header.Codec);
+            _partition = partition;
         }
 
         // Leave room, because compression makes random bytes longer.
@@ -37,7 +35,8 @@ internal sealed class RecordPacker : IDisposable
         RecordSum.ForEach(batch, record =>
         {
             var headers = record.Headers.ToArray();
-            if (_writer.UncompressedBytes + RecordBatchWriter.MostBytesOf(record.Key?.Length ?? 0, record.Value?.Length ?? 0, headers) > maxBytes)
+            var most = RecordBatchBuilder.MostBytesOf(record.Key?.Length ?? 0, record.Value?.Length ?? 0, headers);
+            if (_writer.TotalBytes + most > maxBytes)
             {
                 Seal();
             }
@@ -54,8 +53,6 @@ internal sealed class RecordPacker : IDisposable
         return _requests;
     }
 
-    public void Dispose() => _writer.Dispose();
-
     private void Seal()
     {
         if (_writer.RecordCount == 0)
@@ -68,8 +65,7 @@ internal sealed class RecordPacker : IDisposable
             _requests.Add([]);
         }
 
-        var bytes = _writer.Seal(RecordBatchHeader.NoProducerId, RecordBatchHeader.NoProducerEpoch, RecordBatchHeader.NoSequence, isTransactional: false);
-        _requests[_nextRequest++].Add(new PackedBatch(_partition!, bytes.ToArray(), _writer.RecordCount, _sourceEnd));
+        _requests[_nextRequest++].Add(new PackedBatch(_partition!, _writer.Build(), _writer.RecordCount, _sourceEnd));
         _writer.Reset();
     }
 }

@@ -57,7 +57,7 @@ internal sealed class RenumberingCopier(MirrorSide source, MirrorSide target, bo
         var byName = source.ByName(ranges);
         await foreach (var fetched in source.FetchAsync(lane, ranges))
         {
-            using var packer = new RecordPacker();
+            var packer = new RecordPacker();
             using (fetched)
             {
                 source.ForEach(fetched.Batches, batch => packer.Add(byName[batch.Partition], batch));

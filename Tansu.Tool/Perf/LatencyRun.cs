@@ -44,7 +44,7 @@ internal sealed class LatencyRun(KafkaClient client, PerfTask task)
         Task reporting = Task.CompletedTask;
         try
         {
-            using var batch = new ProducerBatch(codec);
+            var batch = new ProducerBatch(codec);
             // Send a first record to open the connections. It does not count.
             await MeasureAsync(producer, batch, -1, consuming, stop.Token);
             meter.Start();

@@ -150,8 +150,7 @@ internal sealed class ProduceRun(ClientOptions options, PerfTask task, PerfMeter
     private int FillBatches(ChannelWriter<ProducerBatch> free)
     {
         var random = new Random();
-        using var sample = Fill(1, random);
-        var one = sample.Writer.UncompressedBytes - RecordBatchHeader.Length;
+        var one = Fill(1, random).Writer.UncompressedBytes;
         // Later records have longer offset deltas.
         var most = Math.Max(1, (task.BatchBytes - RecordBatchHeader.Length) / (one + 2));
         var perBatch = RatePerClient > 0 ? (int)Math.Clamp(RatePerClient * task.LingerMs / 1000, 1, most) : most;

@@ -204,9 +204,9 @@ internal sealed class ProduceCommand(KafkaClient client, ProduceTask task, Strea
             return;
         }
 
-        var bytes = RecordBatchWriter.MostBytesOf(
+        var bytes = RecordBatchBuilder.MostBytesOf(
             record.Key?.Length ?? 0, record.Value?.Length ?? 0, CollectionsMarshal.AsSpan(record.Headers));
-        if (_open.TryGetValue(partition, out var batch) && batch.Writer.UncompressedBytes + bytes > BatchBytes)
+        if (_open.TryGetValue(partition, out var batch) && batch.Writer.TotalBytes + bytes > BatchBytes)
         {
             await SendAsync(producer, batch);
             batch = null;
@@ -216,7 +216,7 @@ internal sealed class ProduceCommand(KafkaClient client, ProduceTask task, Strea
         var timestampMs = record.TimestampMs >= 0 ? record.TimestampMs : client.Options.TimeProvider.GetUtcNow().ToUnixTimeMilliseconds();
         batch.Writer.Append(timestampMs, record.Key, record.Value, CollectionsMarshal.AsSpan(record.Headers));
         batch.Lines.Add(_report.Line);
-        if (batch.Writer.UncompressedBytes >= BatchBytes && !RefuseIfTooLarge(batch))
+        if (batch.Writer.TotalBytes >= BatchBytes && !RefuseIfTooLarge(batch))
         {
             await SendAsync(producer, batch);
         }
@@ -233,7 +233,6 @@ internal sealed class ProduceCommand(KafkaClient client, ProduceTask task, Strea
 
         _report.Refuse($"the record takes {bytes} bytes, but max.message.bytes of topic {task.Topic} is {_maxMessageBytes} (MESSAGE_TOO_LARGE)");
         _open.Remove(batch.Partition);
-        batch.Dispose();
         return true;
     }
 

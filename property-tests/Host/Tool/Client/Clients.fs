@@ -514,7 +514,7 @@ let private cancelledSend =
                 RecordProducer.OpenAsync(client, options, ignore, CancellationToken.None)
 
             let batch () =
-                let batch = new ProducerBatch(options.Codec)
+                let batch = ProducerBatch(options.Codec)
                 batch.Writer.Append(0L, Nullable(), Nullable(ReadOnlyMemory [| 1uy |]), ReadOnlySpan())
                 batch
 

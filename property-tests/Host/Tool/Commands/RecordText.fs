@@ -61,18 +61,18 @@ let private headersOf said = [|
 |]
 
 let private seal codec (all: Said list) =
-    use writer = new RecordBatchWriter(codec)
+    let writer = RecordBatchBuilder(Codec = codec)
 
     for one in all do
         let headers = headersOf one
 
         Expect.isLessThanOrEqual
-            (int64 writer.UncompressedBytes)
-            (int64 writer.UncompressedBytes
-             + RecordBatchWriter.MostBytesOf(0L, 0L, ReadOnlySpan headers))
+            (int64 writer.TotalBytes)
+            (int64 writer.TotalBytes
+             + RecordBatchBuilder.MostBytesOf(0L, 0L, ReadOnlySpan headers))
             "grows"
 
-        let before = writer.UncompressedBytes
+        let before = writer.TotalBytes
 
         writer.Append(
             one.TimestampMs,
@@ -84,8 +84,8 @@ let private seal codec (all: Said list) =
         let length = Option.map Array.length >> Option.defaultValue 0 >> int64
 
         Expect.isLessThanOrEqual
-            (int64 (writer.UncompressedBytes - before))
-            (RecordBatchWriter.MostBytesOf(length one.Key, length one.Value, ReadOnlySpan headers))
+            (int64 (writer.TotalBytes - before))
+            (RecordBatchBuilder.MostBytesOf(length one.Key, length one.Value, ReadOnlySpan headers))
             "no longer than was said"
 
     writer.Seal(7L, 3s, 11, false).ToArray()
@@ -112,7 +112,7 @@ let private sealing =
 
         testCase "is sealed again with other numbers, and moved in time, and used again"
         <| fun () ->
-            use writer = new RecordBatchWriter(CompressionCodec.Lz4)
+            let writer = RecordBatchBuilder(Codec = CompressionCodec.Lz4)
             let value = memory (Array.create 500 7uy)
             writer.Append(1000L, Nullable(), value, ReadOnlySpan())
             writer.Append(1005L, Nullable(), value, ReadOnlySpan())
