@@ -1,4 +1,8 @@
+using System.Buffers;
 using System.Buffers.Binary;
+using System.Text.Json;
+using Tansu.Codec.Records;
+using Tansu.Codec.Text;
 
 namespace Tansu.Schemas;
 
@@ -18,6 +22,19 @@ public readonly record struct Framing(int Id, Guid? SchemaGuid, ReadOnlyMemory<b
 
     /// <summary>The key of the header that names the schema of a record's key or value.</summary>
     public static ReadOnlySpan<byte> HeaderKey(bool isKey) => isKey ? "__key_schema_id"u8 : "__value_schema_id"u8;
+
+    /// <summary>Reads the framing of a record's key or value; false if that is null or names no schema.</summary>
+    public static bool TryRead(in Record record, bool isKey, out Framing framing)
+    {
+        ReadOnlySpan<byte> last = default;
+        foreach (var header in record.Headers)
+        {
+            last = header.Key.Span.SequenceEqual(HeaderKey(isKey)) ? header.Value.GetValueOrDefault().Span : last;
+        }
+
+        framing = default;
+        return (isKey ? record.Key : record.Value) is { } payload && TryRead(payload, last, out framing);
+    }
 
     /// <summary>Reads the framing of a key or value; false if that names no schema.</summary>
     /// <param name="payload">The key or value.</param>
@@ -54,6 +71,14 @@ public readonly record struct Framing(int Id, Guid? SchemaGuid, ReadOnlyMemory<b
         }
 
         return true;
+    }
+
+    /// <summary>Appends the datum as JSON. Little is escaped, so that a search finds the shown text.</summary>
+    /// <exception cref="SchemaException">The datum does not fit.</exception>
+    public void Decode(Schema schema, IBufferWriter<byte> output, bool isReadable)
+    {
+        using var json = new Utf8JsonWriter(output, JsonOutput.Relaxed);
+        schema.Decode(Datum, IsFramed, json, isReadable);
     }
 
     /// <summary>Makes a key or value of a schema's id and a datum that was encoded as framed.</summary>

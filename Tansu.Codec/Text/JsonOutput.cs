@@ -21,12 +21,15 @@ public static class JsonOutput
     }
 
     /// <summary>The UTF-8 of a value.</summary>
-    public static byte[] Bytes(Action<Utf8JsonWriter> write, JsonWriterOptions options = default) =>
-        Into(new ArrayBufferWriter<byte>(), write, options).WrittenSpan.ToArray();
+    public static byte[] Bytes(Action<Utf8JsonWriter> write) =>
+        Into(new ArrayBufferWriter<byte>(), write).WrittenSpan.ToArray();
 
     /// <summary>The text of a value.</summary>
     public static string Text(Action<Utf8JsonWriter> write, JsonWriterOptions options = default) =>
         Encoding.UTF8.GetString(Into(new ArrayBufferWriter<byte>(), write, options).WrittenSpan);
+
+    /// <summary>The UTF-8 of an object.</summary>
+    public static byte[] ObjectBytes(Action<Utf8JsonWriter> writeProperties) => Bytes(ObjectOf(writeProperties));
 
     /// <summary>Puts the braces of an object around its properties.</summary>
     public static Action<Utf8JsonWriter> ObjectOf(Action<Utf8JsonWriter> writeProperties) => json =>

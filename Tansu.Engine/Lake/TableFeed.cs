@@ -39,7 +39,7 @@ internal sealed class TableFeed(Func<int, (Partition State, RecordsReader Reader
     /// <summary>The memory of a header here and in a row. It may have two bytes in its batch.</summary>
     private const int HeaderBytes = 64;
 
-    private KafkaHeader[] _headers = [];
+    private RecordHeader[] _headers = [];
 
     /// <summary>The partition with which the next commit begins, so that a busy one cannot starve the others.</summary>
     private int _first;
@@ -185,10 +185,10 @@ internal sealed class TableFeed(Func<int, (Partition State, RecordsReader Reader
         var (found, count) = (cursor.Current, 0);
         var kept = Math.Min(found.Headers.Count, maxDecompressedBytes / HeaderBytes);
         problem = kept < found.Headers.Count ? $"The record has more than {kept} headers. Send fewer." : null;
-        _headers = _headers.Length < kept ? new KafkaHeader[kept] : _headers;
+        _headers = _headers.Length < kept ? new RecordHeader[kept] : _headers;
         for (var headers = found.Headers.GetEnumerator(); count < kept && headers.MoveNext(); count++)
         {
-            _headers[count] = new KafkaHeader(headers.Current.Key, headers.Current.Value);
+            _headers[count] = headers.Current;
         }
 
         place = cursor.Next;

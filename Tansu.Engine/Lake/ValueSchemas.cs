@@ -1,3 +1,4 @@
+using Tansu.Codec.Records;
 using Tansu.Domain;
 using Tansu.Domain.Schemas;
 using Tansu.Engine.Schemas;
@@ -89,7 +90,7 @@ internal sealed class ValueSchemas
             : $"The value fits no version of subject {_subject}: {misfit}");
     }
 
-    private static ReadOnlySpan<byte> HeaderOf(ReadOnlySpan<KafkaHeader> headers)
+    private static ReadOnlySpan<byte> HeaderOf(ReadOnlySpan<RecordHeader> headers)
     {
         ReadOnlySpan<byte> last = default;
         foreach (var header in headers)

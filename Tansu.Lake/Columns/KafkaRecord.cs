@@ -1,9 +1,7 @@
+using Tansu.Codec.Records;
 using Tansu.Schemas;
 
 namespace Tansu.Lake.Columns;
-
-/// <summary>A header of a record. Beware that a null array converts to an empty value, not to null.</summary>
-public readonly record struct KafkaHeader(ReadOnlyMemory<byte> Key, ReadOnlyMemory<byte>? Value);
 
 /// <summary>A record on its way into a row. Its memory is needed only during the call that gets it.</summary>
 public readonly record struct KafkaRecord(
@@ -12,7 +10,7 @@ public readonly record struct KafkaRecord(
     long TimestampMs,
     ReadOnlyMemory<byte>? Key,
     ReadOnlyMemory<byte>? Value,
-    ReadOnlyMemory<KafkaHeader> Headers)
+    ReadOnlyMemory<RecordHeader> Headers)
 {
     /// <summary>The value's schema. Without one, the value goes into the column <c>value</c>.</summary>
     public Schema? Schema { get; init; }

@@ -1,9 +1,9 @@
 using System.Text;
-using System.Text.Encodings.Web;
 using System.Text.Json;
 using System.Text.Unicode;
 using Tansu.Client;
 using Tansu.Codec.Records;
+using Tansu.Codec.Text;
 using Tansu.CommandLine;
 using Tansu.Tool.Schemas;
 
@@ -15,8 +15,6 @@ namespace Tansu.Tool.Records;
 /// </summary>
 internal sealed class RecordPrinter
 {
-    private static readonly JsonWriterOptions Relaxed = new() { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping, SkipValidation = true };
-
     private readonly OutputBuffer _output;
     private readonly byte[] _null;
     private readonly List<Part>? _format;
@@ -28,7 +26,7 @@ internal sealed class RecordPrinter
         _output = output;
         _null = Encoding.UTF8.GetBytes(task.NullValue);
         _format = task.Format is { } format ? Split(format) : null;
-        _json = task.IsJson ? new Utf8JsonWriter(output, Relaxed) : null;
+        _json = task.IsJson ? new Utf8JsonWriter(output, JsonOutput.Relaxed with { SkipValidation = true }) : null;
     }
 
     /// <summary>Turns keys and values into JSON; null to print their bytes.</summary>

@@ -1,6 +1,4 @@
 using System.Buffers;
-using System.Text.Encodings.Web;
-using System.Text.Json;
 using Tansu.Client;
 using Tansu.Codec;
 using Tansu.Codec.Records;
@@ -17,8 +15,6 @@ internal sealed class RecordDecoder(RegistryClient registry, KafkaAdmin admin, b
 {
     private const int MaxCachedBytes = 128 * 1024 * 1024;
     private const int MaxNotes = 10;
-
-    private static readonly JsonWriterOptions Relaxed = new() { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping };
 
     // Without a schema, an entry has the reason.
     private readonly Dictionary<NamedSchema, (Schema? Schema, string? Problem)> _schemas = [];
@@ -69,7 +65,7 @@ internal sealed class RecordDecoder(RegistryClient registry, KafkaAdmin admin, b
     /// </summary>
     public ReadOnlyMemory<byte>? Decode(TopicPartition partition, in Record record, bool isKey)
     {
-        if (!TryRead(record, isKey, out var framing))
+        if (!Framing.TryRead(record, isKey, out var framing))
         {
             return null;
         }
@@ -81,9 +77,7 @@ internal sealed class RecordDecoder(RegistryClient registry, KafkaAdmin admin, b
             {
                 var bytes = isKey ? _key : _value;
                 bytes.ResetWrittenCount();
-                using var json = new Utf8JsonWriter(bytes, Relaxed);
-                schema.Decode(framing.Datum, framing.IsFramed, json, isReadable);
-                json.Flush();
+                framing.Decode(schema, bytes, isReadable);
                 return bytes.WrittenMemory;
             }
         }
@@ -103,7 +97,7 @@ internal sealed class RecordDecoder(RegistryClient registry, KafkaAdmin admin, b
     }
 
     private NamedSchema? Missing(string topic, in Record record, bool isKey) =>
-        TryRead(record, isKey, out var framing)
+        Framing.TryRead(record, isKey, out var framing)
             && new NamedSchema(topic, isKey, framing.Id, framing.SchemaGuid) is var name
             && !_schemas.ContainsKey(name)
             ? name
@@ -130,17 +124,5 @@ internal sealed class RecordDecoder(RegistryClient registry, KafkaAdmin admin, b
         }
 
         return subject;
-    }
-
-    private static bool TryRead(in Record record, bool isKey, out Framing framing)
-    {
-        ReadOnlyMemory<byte> name = default;
-        foreach (var header in record.Headers)
-        {
-            name = header.Key.Span.SequenceEqual(Framing.HeaderKey(isKey)) ? header.Value.GetValueOrDefault() : name;
-        }
-
-        framing = default;
-        return (isKey ? record.Key : record.Value) is { } payload && Framing.TryRead(payload, name.Span, out framing);
     }
 }

@@ -1,6 +1,6 @@
 using System.Globalization;
-using System.Text.Encodings.Web;
 using System.Text.Json;
+using Tansu.Codec.Text;
 using Tansu.Domain;
 using Tansu.Log;
 using Tansu.Tool.Terminal;
@@ -10,8 +10,6 @@ namespace Tansu.Tool.Stores;
 /// <summary>Formats entries and snapshots for `tansu dump`, with their line ends.</summary>
 internal static class DumpText
 {
-    private static readonly JsonWriterOptions Relaxed = new() { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping };
-
     /// <summary>The number of parts in the text of an entry: its beginning, each event, and its end.</summary>
     public static int PartCount(StoredEntry entry) => entry.Events.Count + 2;
 
@@ -52,7 +50,9 @@ internal static class DumpText
 
         if (part > entry.Events.Count)
         {
-            var problem = entry.Problem is null ? "null" : $"\"{JsonEncodedText.Encode(entry.Problem, Relaxed.Encoder).Value}\"";
+            var problem = entry.Problem is null
+                ? "null"
+                : $"\"{JsonEncodedText.Encode(entry.Problem, JsonOutput.Relaxed.Encoder).Value}\"";
             return $"],\"problem\":{problem}}}\n";
         }
 
@@ -88,7 +88,8 @@ internal static class DumpText
         json.WriteString("problem", snapshot.Problem);
     }
 
-    private static string JsonOf(Action<Utf8JsonWriter> write) => JsonShapes.TextOf(write, Relaxed);
+    private static string JsonOf(Action<Utf8JsonWriter> write) =>
+        JsonOutput.Text(JsonOutput.ObjectOf(write), JsonOutput.Relaxed);
 
     // Leave out the suffix "Event" of the stored forms' names.
     private static string NameOf(StoredEvent stored) =>

@@ -1,5 +1,6 @@
 using System.Text.Encodings.Web;
 using System.Text.Json;
+using Tansu.Codec.Text;
 
 namespace Tansu.Tool.Terminal;
 
@@ -82,7 +83,7 @@ internal sealed class CommandOutput(TextWriter output, TextWriter errors, bool j
             return;
         }
 
-        Verbatim(JsonShapes.TextOf(write, Readable) + "\n");
+        Verbatim(JsonOutput.Text(JsonOutput.ObjectOf(write), Readable) + "\n");
     }
 
     private static void WriteLine(TextWriter writer, string line) =>

@@ -1,5 +1,3 @@
-using System.Buffers;
-using System.Text;
 using System.Text.Json;
 using Tansu.Client;
 using Tansu.Client.Operations;
@@ -7,27 +5,9 @@ using Tansu.Codec;
 
 namespace Tansu.Tool.Terminal;
 
-/// <summary>Writes the JSON of the tool and the console: objects, and the parts that they have in common.</summary>
+/// <summary>Writes the parts that the JSON of the tool and of the console have in common.</summary>
 internal static class JsonShapes
 {
-    /// <summary>Makes an object in UTF-8.</summary>
-    public static ReadOnlyMemory<byte> BytesOf(Action<Utf8JsonWriter> writeFields, JsonWriterOptions options = default)
-    {
-        var buffer = new ArrayBufferWriter<byte>();
-        using (var writer = new Utf8JsonWriter(buffer, options))
-        {
-            writer.WriteStartObject();
-            writeFields(writer);
-            writer.WriteEndObject();
-        }
-
-        return buffer.WrittenMemory;
-    }
-
-    /// <summary>Makes an object as text.</summary>
-    public static string TextOf(Action<Utf8JsonWriter> writeFields, JsonWriterOptions options) =>
-        Encoding.UTF8.GetString(BytesOf(writeFields, options).Span);
-
     /// <summary>Writes a property with the report of an operation, or with null.</summary>
     public static void WriteReport(this Utf8JsonWriter writer, string name, object? report)
     {

@@ -95,7 +95,7 @@ internal sealed class SchemaValidator(SchemaRegistry registry)
         }
 
         var framing = new Framing(0, null, payload, IsFramed: false);
-        if (rule.NamesSchema && !Framing.TryRead(payload, HeaderOf(record.Headers, rule.IsAboutKeys), out framing))
+        if (rule.NamesSchema && !Framing.TryRead(record, rule.IsAboutKeys, out framing))
         {
             return $"names no schema. Write it with a serializer that uses subject {SubjectText(rule)}";
         }
@@ -150,18 +150,6 @@ internal sealed class SchemaValidator(SchemaRegistry registry)
         _state = await registry.ReadAsync();
         _isAtEnd = true;
         Array.Clear(_last);
-    }
-
-    /// <summary>The value of the last header that names the schema of the key or value; empty without one.</summary>
-    internal static ReadOnlySpan<byte> HeaderOf(RecordHeaders headers, bool isKey)
-    {
-        ReadOnlySpan<byte> last = default;
-        foreach (var header in headers)
-        {
-            last = header.Key.Span.SequenceEqual(Framing.HeaderKey(isKey)) ? header.Value.GetValueOrDefault().Span : last;
-        }
-
-        return last;
     }
 
     // The type's own name stays out, since the schema may be one that the producer must not read.

@@ -2,6 +2,7 @@ using System.Buffers;
 using Tansu.Adapters.Lake;
 using Tansu.Adapters.Stores;
 using Tansu.Codec;
+using Tansu.Codec.Text;
 using Tansu.CommandLine;
 using Tansu.Domain;
 using Tansu.Engine.Lake;
@@ -85,7 +86,7 @@ internal sealed class LakeCatalogSite(BrokerCore broker, LakeConnection lake) : 
 
     private static HttpAnswer Error(int status, string type, string message)
     {
-        var body = JsonShapes.BytesOf(json =>
+        var body = JsonOutput.ObjectBytes(json =>
         {
             json.WriteStartObject("error");
             json.WriteString("message", message);
@@ -93,7 +94,7 @@ internal sealed class LakeCatalogSite(BrokerCore broker, LakeConnection lake) : 
             json.WriteNumber("code", status);
             json.WriteEndObject();
         });
-        return Json(status, body.ToArray());
+        return Json(status, body);
     }
 
     private async Task<HttpAnswer> AskAsync(HttpRequest request, CancellationToken cancellationToken)

@@ -1,4 +1,5 @@
 using Tansu.Adapters.Threads;
+using Tansu.Codec.Text;
 using Tansu.CommandLine;
 using Tansu.Host.Core;
 using Tansu.Host.Requests;
@@ -65,7 +66,7 @@ internal sealed class BrokerLoads : IDisposable
     {
         var (then, now) = (_older, Take());
         var seconds = Math.Max(1, _broker.TimeProvider.GetElapsedTime(then.At, now.At).TotalSeconds);
-        return JsonShapes.BytesOf(json =>
+        return JsonOutput.ObjectBytes(json =>
         {
             json.WriteBoolean("self", isSelf);
             json.WriteString("rack", _broker.Settings.Get(BrokerFlags.Rack));

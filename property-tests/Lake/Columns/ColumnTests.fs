@@ -4,6 +4,7 @@ module Tansu.PropertyTests.Lake.ColumnTests
 open System
 open Expecto
 open Tansu.Lake.Columns
+open Tansu.Codec.Records
 open Tansu.PropertyTests.Lake.ColumnRig
 
 let private arrayOf items = $"{{'type':'array','items':{items}}}"
@@ -61,8 +62,8 @@ let private types = [
         let rows = newRows Dialect.Iceberg
 
         let headers = [|
-            KafkaHeader(ReadOnlyMemory [| 255uy |], memory [||])
-            KafkaHeader(ReadOnlyMemory "a"B, Nullable())
+            RecordHeader(ReadOnlyMemory [| 255uy |], memory [||])
+            RecordHeader(ReadOnlyMemory "a"B, Nullable())
         |]
 
         KafkaRecord(3, 7L, Int64.MaxValue, memory "k"B, Nullable(), ReadOnlyMemory headers)

@@ -42,7 +42,7 @@ internal sealed class RecordScan(HttpRequest request, Utf8JsonWriter json, Conso
             ? search
             : throw new FormatException($"search may have {MaxSearchBytes} bytes");
 
-    private readonly RecordDecoder? _decoder =
+    private readonly ShownFields? _decoder =
         schemas.IsInUse ? new(schemas, request.Required("topic"), limits.BatchBytes) : null;
 
     private long _scannedBytes;

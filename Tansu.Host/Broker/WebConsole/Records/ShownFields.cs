@@ -1,10 +1,7 @@
 using System.Runtime.ExceptionServices;
-using System.Text.Encodings.Web;
-using System.Text.Json;
 using Tansu.Codec.Records;
 using Tansu.Engine.Schemas;
 using Tansu.Engine.Work;
-using Tansu.Host.Producing;
 using Tansu.Schemas;
 using Tansu.Schemas.Formats;
 
@@ -16,17 +13,14 @@ namespace Tansu.Host.WebConsole;
 /// <param name="Problem">The reason why the field is not decoded by that schema; null if it is.</param>
 internal readonly record struct ShownField(ReadOnlyMemory<byte>? Bytes, int? SchemaId = null, string? Problem = null);
 
-/// <summary>Turns the keys and values of one piece of a partition into JSON, by their schemas.</summary>
+/// <summary>Finds the schemas for one piece of a partition, and decodes its fields within a budget.</summary>
 /// <param name="schemas">The registry.</param>
 /// <param name="topic">The topic of the records.</param>
 /// <param name="maxBytes">The most memory for the JSON of a field, and for the schemas of the piece.</param>
-internal sealed class RecordDecoder(ConsoleSchemas schemas, string topic, int maxBytes)
+internal sealed class ShownFields(ConsoleSchemas schemas, string topic, int maxBytes)
 {
     /// <summary>A lookup counts for these bytes, and a wait for more, since the batch is unpacked again.</summary>
     private const int LookupBytes = 256, WaitBytes = 64 * 1024;
-
-    // Escape as little as possible, so that a search finds the text that the page shows.
-    private static readonly JsonWriterOptions Plain = new() { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping };
 
     private readonly string? _keySubject = schemas.UnframedSubjectOf(topic, isKey: true);
     private readonly string? _valueSubject = schemas.UnframedSubjectOf(topic, isKey: false);
@@ -46,8 +40,7 @@ internal sealed class RecordDecoder(ConsoleSchemas schemas, string topic, int ma
         shown = new ShownField(isKey ? record.Key : record.Value);
         var subject = isKey ? _keySubject : _valueSubject;
         var framing = new Framing(0, null, shown.Bytes.GetValueOrDefault(), false);
-        var header = SchemaValidator.HeaderOf(record.Headers, isKey);
-        if (shown.Bytes is not { } payload || (subject is null && !Framing.TryRead(payload, header, out framing)))
+        if (shown.Bytes is not { } payload || (subject is null && !Framing.TryRead(record, isKey, out framing)))
         {
             return true;
         }
@@ -95,11 +88,7 @@ internal sealed class RecordDecoder(ConsoleSchemas schemas, string topic, int ma
             // Escaping a string takes six times its length.
             var bytes = MemoryCost.OfReading(found.Schema, framing.Datum, framing.IsFramed) + (6L * payload.Length);
             Workspace.Use(bytes, "The record");
-            using (var json = new Utf8JsonWriter(buffer, Plain))
-            {
-                found.Schema.Decode(framing.Datum, framing.IsFramed, json);
-            }
-
+            framing.Decode(found.Schema, buffer, isReadable: false);
             return new ShownField(buffer.ToArray(), found.Id);
         }
         catch (Exception failure) when (failure is SchemaException or ConsoleException or WorkTooLargeException)
