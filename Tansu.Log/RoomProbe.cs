@@ -1,5 +1,6 @@
 using Tansu.Adapters.Stores;
 using Tansu.Adapters.Threads;
+using Tansu.Codec;
 
 namespace Tansu.Log;
 

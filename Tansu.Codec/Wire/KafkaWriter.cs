@@ -70,14 +70,7 @@ public sealed partial class KafkaWriter : IDisposable
     public ReadOnlySequence<byte> Payload()
     {
         CloseSegment();
-        var first = new PayloadSegment(_segments[0][PrefixBytes..], 0);
-        var last = first;
-        for (var i = 1; i < _segments.Count; i++)
-        {
-            last = last.Append(_segments[i]);
-        }
-
-        return new ReadOnlySequence<byte>(first, 0, last, last.Memory.Length);
+        return Sequences.Of(CollectionsMarshal.AsSpan(_segments)).Slice(PrefixBytes);
     }
 
     /// <summary>Copies the payload, without the length prefix, into an array.</summary>
@@ -164,21 +157,5 @@ public sealed partial class KafkaWriter : IDisposable
     {
         _closedBytes = checked(_closedBytes + segment.Length);
         _segments.Add(segment);
-    }
-
-    private sealed class PayloadSegment : ReadOnlySequenceSegment<byte>
-    {
-        public PayloadSegment(ReadOnlyMemory<byte> memory, long runningIndex)
-        {
-            Memory = memory;
-            RunningIndex = runningIndex;
-        }
-
-        public PayloadSegment Append(ReadOnlyMemory<byte> memory)
-        {
-            var next = new PayloadSegment(memory, RunningIndex + Memory.Length);
-            Next = next;
-            return next;
-        }
     }
 }

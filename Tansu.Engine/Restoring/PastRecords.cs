@@ -2,6 +2,7 @@ using System.Runtime.InteropServices;
 using Tansu.Adapters.Memory;
 using Tansu.Adapters.Stores;
 using Tansu.Adapters.Threads;
+using Tansu.Codec;
 using Tansu.Domain;
 using Tansu.Engine.Compaction;
 using Tansu.Engine.Reading;

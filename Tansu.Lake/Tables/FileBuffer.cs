@@ -1,13 +1,15 @@
 using System.Buffers;
+using System.Runtime.InteropServices;
+using Tansu.Codec;
 
 namespace Tansu.Lake.Tables;
 
 /// <summary>A file in memory before its upload. It grows in small pieces, so nothing is copied.</summary>
 internal sealed class FileBuffer : Stream
 {
-    private Piece? _first;
-    private Piece? _last;
-    private int _used;
+    private readonly List<ReadOnlyMemory<byte>> _pieces = [];
+    private Memory<byte> _room;
+    private long _length;
 
     public override bool CanRead => false;
 
@@ -15,28 +17,25 @@ internal sealed class FileBuffer : Stream
 
     public override bool CanWrite => true;
 
-    public override long Length => (_last?.RunningIndex ?? 0) + _used;
+    public override long Length => _length;
 
     public override long Position { get => Length; set => throw new NotSupportedException(); }
 
-    public ReadOnlySequence<byte> Content =>
-        _last is null ? ReadOnlySequence<byte>.Empty : new(_first!, 0, _last, _used);
+    public ReadOnlySequence<byte> Content => Sequences.Of(CollectionsMarshal.AsSpan(_pieces)).Slice(0, _length);
 
     public override void Write(ReadOnlySpan<byte> buffer)
     {
         while (!buffer.IsEmpty)
         {
-            if (_last is null || _used == _last.Bytes.Length)
+            if (_room.IsEmpty)
             {
-                _last = new Piece(_last, new byte[Math.Clamp(Length, 4 << 10, 64 << 10)]);
-                _first ??= _last;
-                _used = 0;
+                _pieces.Add(_room = new byte[Math.Clamp(_length, 4 << 10, 64 << 10)]);
             }
 
-            var count = Math.Min(buffer.Length, _last.Bytes.Length - _used);
-            buffer[..count].CopyTo(_last.Bytes.AsSpan(_used));
+            var count = Math.Min(buffer.Length, _room.Length);
+            buffer[..count].CopyTo(_room.Span);
             buffer = buffer[count..];
-            _used += count;
+            (_room, _length) = (_room[count..], _length + count);
         }
     }
 
@@ -51,19 +50,4 @@ internal sealed class FileBuffer : Stream
     public override long Seek(long offset, SeekOrigin origin) => throw new NotSupportedException();
 
     public override void SetLength(long value) => throw new NotSupportedException();
-
-    private sealed class Piece : ReadOnlySequenceSegment<byte>
-    {
-        public Piece(Piece? before, byte[] bytes)
-        {
-            Memory = Bytes = bytes;
-            if (before is not null)
-            {
-                RunningIndex = before.RunningIndex + before.Bytes.Length;
-                before.Next = this;
-            }
-        }
-
-        public byte[] Bytes { get; }
-    }
 }

@@ -1,6 +1,7 @@
 using System.Buffers;
 using Tansu.Adapters.Stores;
 using Tansu.Adapters.Threads;
+using Tansu.Codec;
 
 namespace Tansu.Log;
 

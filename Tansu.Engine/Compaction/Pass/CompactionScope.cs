@@ -2,6 +2,7 @@ using Microsoft.FSharp.Core;
 using Tansu.Adapters.Memory;
 using Tansu.Adapters.Stores;
 using Tansu.Adapters.Threads;
+using Tansu.Codec;
 using Tansu.Codec.Records;
 using Tansu.Domain;
 using Tansu.Engine.Reading;

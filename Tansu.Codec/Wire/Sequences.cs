@@ -1,10 +1,11 @@
 using System.Buffers;
 
-namespace Tansu.Log;
+namespace Tansu.Codec;
 
 /// <summary>Joins slices into one sequence without copying them.</summary>
-internal static class Sequences
+public static class Sequences
 {
+    /// <summary>The slices in their order. A single slice costs no allocation.</summary>
     public static ReadOnlySequence<byte> Of(ReadOnlySpan<ReadOnlyMemory<byte>> slices)
     {
         if (slices.IsEmpty)
