@@ -4,7 +4,7 @@ using Tansu.Schemas.Values;
 namespace Tansu.Schemas.Avro;
 
 /// <summary>A schema of Apache Avro 1.11. Logical types only change the JSON of a value.</summary>
-internal sealed partial class AvroSchema : Schema
+internal sealed class AvroSchema : Schema
 {
     internal static readonly string TooDeep = $"values are nested more than {MaxDepth} deep";
 
@@ -78,6 +78,8 @@ internal sealed partial class AvroSchema : Schema
         // The length ends with its first byte below 0x80.
         return IsRaw ? datum[(datum.AsSpan().IndexOfAnyInRange((byte)0, (byte)0x7F) + 1)..] : datum;
     }
+
+    public DatumWalker NewWalker() => new AvroWalker(_root, IsRaw);
 
     /// <summary>Confluent's serializers write the datum of the schema "bytes" without its length.</summary>
     private bool IsRaw => _root.Kind == AvroKind.Bytes;

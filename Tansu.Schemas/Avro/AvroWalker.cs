@@ -2,11 +2,6 @@ using Tansu.Schemas.Values;
 
 namespace Tansu.Schemas.Avro;
 
-internal sealed partial class AvroSchema
-{
-    public DatumWalker NewWalker() => new AvroWalker(_root, IsRaw);
-}
-
 /// <summary>A type in common terms, with the Avro type that encodes it.</summary>
 internal sealed class AvroNode(string name, DataKind kind, AvroType source, params AvroNode[] parts)
     : DataType(name, kind, parts)

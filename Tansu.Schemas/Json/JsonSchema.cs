@@ -1,11 +1,12 @@
 using System.Text;
 using System.Text.Json;
 using System.Text.Unicode;
+using Tansu.Schemas.Values;
 
 namespace Tansu.Schemas.Json;
 
 /// <summary>A JSON Schema of draft 4, 6, 7, 2019-09 or 2020-12. A datum is a JSON text in UTF-8.</summary>
-internal sealed partial class JsonSchema : Schema
+internal sealed class JsonSchema : Schema
 {
     private static readonly JsonDocumentOptions Shallow = new() { MaxDepth = MaxDepth };
 
@@ -55,10 +56,10 @@ internal sealed partial class JsonSchema : Schema
 
     public override void Decode(ReadOnlyMemory<byte> datum, bool isFramed, Utf8JsonWriter json, bool isReadable = false)
     {
-        using var document = Open(datum, out var problem);
+        using var document = Checked(datum);
         try
         {
-            (problem is null ? document! : throw new SchemaException(problem)).WriteTo(json);
+            document.WriteTo(json);
         }
         catch (InvalidOperationException)
         {
@@ -70,6 +71,20 @@ internal sealed partial class JsonSchema : Schema
     {
         var datum = Encoding.UTF8.GetBytes(JsonText.Of(value, JsonForm.Compact));
         return ProblemOf(datum, isFramed) is { } problem ? throw new SchemaException(problem) : datum;
+    }
+
+    public DatumWalker NewWalker() => new JsonWalker(this, _rules);
+
+    public JsonDocument Checked(ReadOnlyMemory<byte> datum)
+    {
+        var document = Open(datum, out var problem);
+        if (problem is not null)
+        {
+            document?.Dispose();
+            throw new SchemaException(problem);
+        }
+
+        return document!;
     }
 
     private JsonDocument? Open(ReadOnlyMemory<byte> datum, out string? problem)

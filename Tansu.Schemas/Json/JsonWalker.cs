@@ -6,23 +6,6 @@ using Tansu.Schemas.Values;
 
 namespace Tansu.Schemas.Json;
 
-internal sealed partial class JsonSchema
-{
-    public DatumWalker NewWalker() => new JsonWalker(this, _rules);
-
-    public JsonDocument Checked(ReadOnlyMemory<byte> datum)
-    {
-        var document = Open(datum, out var problem);
-        if (problem is not null)
-        {
-            document?.Dispose();
-            throw new SchemaException(problem);
-        }
-
-        return document!;
-    }
-}
-
 /// <summary>Hands the values of a JSON text to a sink. Properties that the schema does not name are left out.</summary>
 internal sealed partial class JsonWalker : DatumWalker
 {

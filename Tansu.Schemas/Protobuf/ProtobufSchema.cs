@@ -4,7 +4,7 @@ using Tansu.Codec;
 namespace Tansu.Schemas.Protobuf;
 
 /// <summary>A .proto file with its imports.</summary>
-internal sealed partial class ProtobufSchema : Schema
+internal sealed class ProtobufSchema : Schema
 {
     private const string NoMessage = "the record does not begin with the indexes of a message of the schema";
 
@@ -124,6 +124,9 @@ internal sealed partial class ProtobufSchema : Schema
     }
 
     // The indexes are a count and that many positions, from the file inwards. A count of 0 means the first message.
+    public Message TypeOf(ReadOnlySpan<byte> datum, bool isFramed, out int start) =>
+        MessageOf(datum, isFramed, out start) ?? throw new SchemaException(NoMessage);
+
     private Message? MessageOf(ReadOnlySpan<byte> datum, bool isFramed, out int start)
     {
         start = 0;

@@ -6,12 +6,6 @@ using Tansu.Schemas.Values;
 
 namespace Tansu.Schemas.Protobuf;
 
-internal sealed partial class ProtobufSchema
-{
-    public Message TypeOf(ReadOnlySpan<byte> datum, bool isFramed, out int start) =>
-        MessageOf(datum, isFramed, out start) ?? throw new SchemaException(NoMessage);
-}
-
 /// <summary>Hands the fields of a message to a sink, as a reader with generated classes finds them.</summary>
 internal sealed class ProtobufWalker : DatumWalker
 {
