@@ -81,7 +81,22 @@ internal sealed class S3Trimmer(S3Client client, S3Keys keys, S3Hints hints, Tim
             }
         }
 
+        if (deletedKeys.Count > 0)
+        {
+            await AddForgottenSnapshotsAsync(version.Hint, deletedKeys, cancellationToken).ConfigureAwait(false);
+        }
+
         await client.DeleteAsync(deletedKeys, cancellationToken).ConfigureAwait(false);
+    }
+
+    /// <summary>
+    /// Adds the snapshots that a failed save has left. No hint names them, and their next entry is trimmed.
+    /// </summary>
+    private async Task AddForgottenSnapshotsAsync(S3Hint hint, List<string> deletedKeys, CancellationToken token)
+    {
+        var listed = await hints.ListSnapshotsAsync(token).ConfigureAwait(false);
+        deletedKeys.AddRange(
+            listed.Where(number => number + 1 < hint.TrimBelow).Except(hint.Snapshots).Select(keys.Snapshot));
     }
 
     /// <summary>Finds the last entry by listing the entries after a known one.</summary>
