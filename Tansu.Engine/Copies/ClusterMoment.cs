@@ -145,6 +145,11 @@ internal sealed class ClusterMoment
                 : await ReadCopiedShardsAsync(latest, cancellationToken);
             ShardState[] states = [.. shards.Select(static one => one.State)];
             Catalog = (await Past.ReadCatalogAsync(TimeMs, catalog, states, cancellationToken)).State;
+            if (Domain.Catalog.shardCount(Past.Settings, Catalog) > shards.Length)
+            {
+                throw new RestoreException("the source has got more shards meanwhile. Run the command again.");
+            }
+
             Ends = Cut.ends(states);
             LastEntryTimesMs = Array.ConvertAll(shards, static one => one.TimeMs);
             Shards = Array.ConvertAll(shards[..Domain.Catalog.shardCount(Past.Settings, Catalog)], one => one with
