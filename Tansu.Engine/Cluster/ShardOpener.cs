@@ -126,15 +126,18 @@ internal sealed class ShardOpener(
         var decider = options.Tuning.Rules(new ShardDecider(settings, ClusterIdentity.FirstLevel(identity, index)));
         var watcher = options.Tuning.Observer(index, observer);
         ShardReplica replica = null!;
+        var payloads = store is { Limits.IsShared: true, Marks: not null }
+            ? new MarkedBlobs(store.PayloadBlobs, IsMarked, MarkAsync)
+            : store.PayloadBlobs;
         if (store.Limits.IsShared && index >= identity.ShardCount)
         {
             return replica = ShardReplica.OpenUnread(
-                log, store.PayloadBlobs, decider, new ShardCodec(), watcher, ofShard, CheckLateAsync);
+                log, payloads, decider, new ShardCodec(), watcher, ofShard, CheckLateAsync);
         }
 
         var guard = LogGuard.Begin(store, log.Name, options, cancellationToken);
         replica = await ShardReplica.OpenAsync(
-            log, store.PayloadBlobs, decider, new ShardCodec(), watcher, ofShard, cancellationToken);
+            log, payloads, decider, new ShardCodec(), watcher, ofShard, cancellationToken);
         try
         {
             await ProveAsync(guard, catchUpAsync: null, cancellationToken);
@@ -146,6 +149,14 @@ internal sealed class ShardOpener(
             // A running broker tries again to open an added shard.
             await replica.DisposeAsync();
             throw;
+        }
+
+        bool IsMarked() => replica.Current.EntryNumber > 0 || observer.Guard is { IsMarked: true };
+
+        async Task MarkAsync()
+        {
+            await (replica.IsRead ? Task.CompletedTask : replica.CatchUpAsync(options.StoreTimeout));
+            await observer.Guard!.MarkIfNewAsync();
         }
 
         async Task CheckLateAsync(Func<Task> catchUpAsync, CancellationToken token)

@@ -28,6 +28,9 @@ internal sealed class LogGuard : IDisposable
         _markAtStart = options.Patience.RunAsync(() => marks.ReadEndAsync(name, cancellationToken), cancellationToken);
     }
 
+    /// <summary>Whether this broker has read or written a mark of the log.</summary>
+    public bool IsMarked => Volatile.Read(ref _marked) >= 0;
+
     /// <summary>
     /// Begins to read a log's mark while the log is opened, which saves a round trip. Returns null for a store without
     /// marks. Call <see cref="ProveAtStartAsync"/> next.
