@@ -189,7 +189,7 @@ let idempotentProducer (cluster: Cluster) (number: int) =
 
                                 if refusals = 30 then
                                     cluster.Judge.Violation
-                                        $"wrongly refused: batch {head.Id} (sequence {head.Sequence}) of producer {number}: {refusal.GetType().Name}"
+                                        $"wrongly refused: batch {head.Id} (sequence {head.Sequence}) of producer {number}: %A{refusal}"
 
                                     inDoubt.Clear()
                                     left <- 0
@@ -269,6 +269,26 @@ let private readable isCommitted (aborted: AbortedTransaction[]) (found: struct 
                 struct (offset, record)
     ]
 
+/// Reads some records from an offset on. Returns those that a client gets, and the offset at which it goes on.
+let read (shard: Tansu.Engine.ClusterShard) isCommitted (partition: Partition) (offset: int64) (endOffset: int64) =
+    task {
+        use lease = new RecordLease()
+
+        if shard.Reader.ReadAheadBytes > 0 then
+            let position = ReadPosition(shard.Reader, partition, offset, endOffset, 400)
+            do! ReadAheadPlan.StartAsync([| position |], 400L, CancellationToken.None)
+
+        let! bytes =
+            shard.Reader.ReadAsync(partition, offset, endOffset, ReadLimits(400, true), lease, CancellationToken.None)
+
+        let found, next = Batches.readAll (bytes.Joined().ToArray())
+
+        // Compaction may have removed all decided records here. Then a client waits for more.
+        let next = if bytes.Length = 0 && isCommitted then endOffset else next
+        let given = readable isCommitted (Partition.abortedBetween offset next partition) found
+        return given |> List.filter (fun struct (at, _) -> at >= offset), next
+    }
+
 /// Polls a partition at this broker. If the broker's state is old, compaction may have deleted its data objects. Then
 /// the broker catches up and reads again, as a fetch does.
 let private poll
@@ -307,34 +327,11 @@ let private poll
                 polled <- ValueSome(AtEnd endOffset)
             else
                 try
-                    use lease = new RecordLease()
-
-                    if shard.Reader.ReadAheadBytes > 0 then
-                        let position = ReadPosition(shard.Reader, partition, offset, endOffset, 400)
-                        do! ReadAheadPlan.StartAsync([| position |], 400L, CancellationToken.None)
-
-                    let! bytes =
-                        shard.Reader.ReadAsync(
-                            partition,
-                            offset,
-                            endOffset,
-                            ReadLimits(400, true),
-                            lease,
-                            CancellationToken.None
-                        )
-
-                    let found, next = Batches.readAll (bytes.Joined().ToArray())
-
-                    // Compaction may have removed all decided records here. Then a client waits for more.
-                    let next = if bytes.Length = 0 && isCommitted then endOffset else next
+                    let! found, next = read shard isCommitted partition offset endOffset
 
                     if next > endOffset then
                         cluster.Judge.Violation
                             $"{reader} at {broker.Name} is given records up to {next} of partition {key.Partition}, beyond {endOffset}"
-
-                    let found =
-                        readable isCommitted (Partition.abortedBetween offset next partition) found
-                        |> List.filter (fun struct (at, _) -> at >= offset)
 
                     polled <- ValueSome(Records(found, next))
                 with
@@ -355,13 +352,12 @@ let private poll
     }
 
 /// Reads a partition from its start and changes brokers on the way. Ends once `isLast` holds and it has everything.
-let reader (cluster: Cluster) (number: int) isCommitted (isLast: unit -> bool) =
-    let client = newProcess cluster $"reader {number}"
+let reader (cluster: Cluster) (name: string) (key: TopicPartition) isCommitted (isLast: unit -> bool) =
+    let client = newProcess cluster name
     let random = cluster.Scheduler.Random
 
     let body () =
         task {
-            let key = cluster.Partition(number % cluster.Settings.Partitions)
             let mutable offset = 0L
             let mutable isDone = false
             let mutable broker = cluster.AnyBroker()
@@ -411,9 +407,7 @@ let reader (cluster: Cluster) (number: int) isCommitted (isLast: unit -> bool) =
                     | AtEnd endOffset ->
                         if isFinal && offset = int64 (cluster.Judge.RecordsOf key).Count then
                             isDone <- true
-
-                            if (Topics.cleanup cluster.Settings key.TopicId |> ValueOption.exists _.Compacts) then
-                                cluster.Judge.OnReadAll(client.Name, key, given)
+                            cluster.Judge.OnReadAll(client.Name, key, given)
                         elif endOffset < knownEnd then
                             cluster.Judge.Violation
                                 $"{broker.Name} has caught up to {endOffset} of partition {key.Partition}, which ended at {knownEnd} before"
@@ -470,42 +464,6 @@ let deleter (cluster: Cluster) (isOver: unit -> bool) =
 
     cluster.Scheduler.Spawn(client, body)
 
-/// Raises the format level of one shard after the other, at any brokers, while the clients work.
-let upgrader (cluster: Cluster) =
-    let client = newProcess cluster "upgrader"
-
-    let raiseLevel (shard: int) (broker: Broker) =
-        (broker.ShardAt shard)
-            .Replica.SubmitAsync(RaiseShardLevel FormatLevel.Highest, Payload.None, cluster.Settings.BrokerPatience)
-
-    let body () =
-        task {
-            let mutable shard = 0
-
-            do!
-                rest
-                    cluster
-                    client
-                    (cluster.Settings.LongestThought * float cluster.Settings.BatchesPerProducer
-                     / 2.0)
-
-            while shard < cluster.Settings.Shards do
-                do! rest cluster client retryRest
-
-                try
-                    let connection = Connection(cluster, client, cluster.AnyBroker())
-                    let! _ = connection.Call(clientPatience cluster, raiseLevel shard)
-
-                    if cluster.Judge.Logs[shard].State.Level <> FormatLevel.Highest then
-                        cluster.Judge.Violation $"the upgrade of shard {shard} is acknowledged and not stored"
-
-                    shard <- shard + 1
-                with failure when isRetriable failure ->
-                    ()
-        }
-
-    cluster.Scheduler.Spawn(client, body)
-
 /// Crashes, pauses and disconnects brokers until `isOver` holds.
 let nemesis (cluster: Cluster) (isOver: unit -> bool) =
     let client = newProcess cluster "nemesis"
@@ -533,29 +491,19 @@ let nemesis (cluster: Cluster) (isOver: unit -> bool) =
 
                 if not (isOver ()) then
                     if broker.IsCompacting then
-                        cluster.StopsWhileCompacting <- cluster.StopsWhileCompacting + 1
+                        cluster.Judge.Findings.Count "brokers struck at work on objects"
 
-                    match random.Next 4 with
+                    match random.Next 5 with
                     | 0 ->
                         cluster.Judge.Note $"{broker.Name} crashes"
                         broker.Crash()
-
-                        cluster.Scheduler.After(
-                            client,
-                            TimeSpan.FromSeconds(random.NextDouble() * 10.0),
-                            fun () ->
-                                if broker.Process.IsDead then
-                                    broker.Start()
-                        )
-                    | 1 ->
-                        cluster.Judge.Note $"{broker.Name} is cut off"
-                        broker.IsCut <- true
-
-                        cluster.Scheduler.After(
-                            client,
-                            TimeSpan.FromSeconds(random.NextDouble() * 30.0),
-                            fun () -> broker.IsCut <- false
-                        )
+                        broker.StartLater()
+                    | 1
+                    | 2 as kind ->
+                        cluster.Judge.Note $"""the store is {if kind = 1 then "away" else "slow"} for {broker.Name}"""
+                        broker.OwnFaults <- Some(if kind = 1 then Faults.away else { Faults.none with IsSlow = 1.0 })
+                        let span = TimeSpan.FromSeconds(random.NextDouble() * 30.0)
+                        cluster.Scheduler.After(client, span, (fun () -> broker.OwnFaults <- None))
                     | _ ->
                         cluster.Judge.Note $"{broker.Name} is paused"
 

@@ -8,20 +8,18 @@ open Tansu.Adapters.Stores
 open Tansu.Codec
 open Tansu.Domain
 
-type CatalogReplica = Replica<CatalogState, CatalogCommand, CatalogEvent, CatalogReply>
-
 /// Applies the catalog's entries as they are created, which gives the true state that brokers must agree with.
 [<Sealed>]
-type CatalogJudge(settings: CatalogSettings, judge: Judge) =
+type CatalogJudge(firstShards: int, firstLevel: int, judge: Judge) =
+    let settings: CatalogSettings = { ShardCount = firstShards; MaxPartitionsPerTopic = 100 }
     let findings = judge.Findings
     let stateCodec = CatalogCodec settings :> ILogCodec<CatalogState, CatalogEvent>
-    let codec = EntryCodec<CatalogState, CatalogEvent>(stateCodec, CatalogJudge.LogName)
+    let codec = EntryCodec<CatalogState, CatalogEvent>(stateCodec, "catalog")
 
     let states =
-        List<CatalogState>([ { Catalog.initial with Level = FormatLevel.Lowest } ])
+        List<CatalogState>([ { Catalog.initial with Level = firstLevel } ])
 
-    /// The shards of each topic's partitions. They stay known after the topic is deleted.
-    let placed = Dictionary<TopicId, int list>()
+    let placed = judge.Topics.Placed
 
     /// Checks that no partition has moved, or is on a shard that the cluster lacks.
     let expectPlaced (number: int64) (state: CatalogState) =
@@ -38,6 +36,7 @@ type CatalogJudge(settings: CatalogSettings, judge: Judge) =
             placed[topic.Id] <- shards
 
     let producerIds = HashSet<int64>()
+    let blocks = List<int64 * int>()
 
     let bytesOf (state: CatalogState) =
         use writer = new KafkaWriter()
@@ -52,7 +51,8 @@ type CatalogJudge(settings: CatalogSettings, judge: Judge) =
 
     let check (number: int64) (before: CatalogState) (event: CatalogEvent) =
         match event with
-        | ProducerIdsAllocated(first, _) ->
+        | ProducerIdsAllocated(first, count) ->
+            blocks.Add(first, count)
             findings.Count "blocks of producer ids"
 
             if first < before.NextProducerId then
@@ -60,6 +60,10 @@ type CatalogJudge(settings: CatalogSettings, judge: Judge) =
         | TopicCreated topic when before.TopicsByName.ContainsKey topic.Name ->
             findings.Violation $"entry {number} of the catalog creates {topic.Name}, which exists"
         | PartitionsSpread _ -> findings.Count "partitions on added shards"
+        | NodeRegistered _ -> findings.Count "leases of nodes"
+        | LakeChanged(TableReported(_, report)) when report.TableProblem <> "" -> findings.Count "tables with a problem"
+        | HistoryChanged(RestoreBegun(topicId, _)) -> judge.Topics.Begun.Add topicId |> ignore
+        | HistoryChanged(RestoreFinished(topicId, sourceId)) -> judge.Topics.Restored[topicId] <- sourceId
         | TopicRemovalConfirmed topicId ->
             let isOfTopic (key: TopicPartition) = key.TopicId = topicId
 
@@ -78,7 +82,7 @@ type CatalogJudge(settings: CatalogSettings, judge: Judge) =
         | _ -> ()
 
     let apply (number: int64) (content: byte[]) =
-        let entry = codec.DecodeEntry(EntryHead(number, ObjectLayout.head content, 0))
+        let entry = codec.DecodeEntry(EntryHead(number, headOf content, 0))
         let mutable state = states[states.Count - 1]
         findings.Note $"entry {number} of the catalog is created with {entry.Events.Count} events"
         findings.RememberTime()
@@ -87,36 +91,27 @@ type CatalogJudge(settings: CatalogSettings, judge: Judge) =
             check number state event
             state <- Catalog.evolve settings state event
 
-            // A late repetition of a request may create a deleted topic again, since simulated ids are fixed.
             match event with
-            | TopicCreated { Id = topicId }
-            | PartitionsSpread(topicId, { FromPartition = 0 }) ->
-                let topic = state.TopicsById[topicId]
-                placed[topicId] <- List.init topic.PartitionCount (Catalog.shardOf settings topic)
+            | TopicCreated { Id = topicId; Configs = configs }
+            | TopicConfigsChanged(topicId, configs) -> judge.Topics.OnConfigs(topicId, configs)
             | _ -> ()
 
         expectPlaced number state
         states.Add state
 
-    static member LogName: string = "catalog"
-
     member _.State = states[states.Count - 1]
 
-    /// Returns the shards of a topic's partitions.
-    member _.ShardsOf(topicId: TopicId) = placed[topicId]
+    member this.ShardCount = Catalog.shardCount settings this.State
 
-    /// Checks an object that the store is about to create, if it belongs to the catalog.
-    member _.OnCreated(name: string, content: byte[]) =
-        if name.StartsWith(ObjectLayout.entryPrefix CatalogJudge.LogName, StringComparison.Ordinal) then
-            let number = ObjectLayout.number name
+    /// Checks an entry that the store is about to create. A lower number is that of a trimmed entry, created in vain.
+    member _.OnEntryCreated(number: int64, content: byte[]) =
+        if number = int64 states.Count then
+            apply number content
+        elif number > int64 states.Count then
+            findings.Violation $"entry {number} is created while the catalog ends at {states.Count - 1}"
 
-            // A lower number is a trimmed entry that is created again, which no broker may use.
-            if number = int64 states.Count then
-                apply number content
-            elif number > int64 states.Count then
-                findings.Violation $"entry {number} is created while the catalog ends at {states.Count - 1}"
-        elif name.StartsWith(ObjectLayout.snapshotPrefix CatalogJudge.LogName, StringComparison.Ordinal) then
-            expectTrue "a snapshot" (codec.DecodeSnapshot(ReadOnlyMemory content))
+    member _.OnSnapshot(content: ReadOnlyMemory<byte>) =
+        expectTrue "a snapshot" (codec.DecodeSnapshot content)
 
     /// Compares a broker's new state with the true one, byte for byte.
     member _.OnPublished(broker: string, published: Published<CatalogState>) = expectTrue broker published
@@ -128,3 +123,8 @@ type CatalogJudge(settings: CatalogSettings, judge: Judge) =
 
         if not (producerIds.Add producerId) then
             findings.Violation $"{broker} hands out producer id {producerId}, which another producer has"
+
+    /// Checks a producer id of a copy. Producers that change over from the source may have any id of its blocks.
+    member _.OnProducerIdOfCopy(producerId: int64) =
+        if blocks.Exists(fun (first, count) -> first <= producerId && producerId < first + int64 count) then
+            findings.Violation $"the copy hands out producer id {producerId}, which its source has given away"

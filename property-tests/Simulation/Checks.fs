@@ -9,8 +9,6 @@ open Tansu.Adapters.Stores
 open Tansu.Codec
 open Tansu.Domain
 
-type ShardReplica = Replica<ShardState, ShardCommand, ShardEvent, ShardReply>
-
 /// Violations and the hash of a run, which all judges share.
 [<Sealed>]
 type Findings(now: unit -> TimeSpan, isTold: bool) =
@@ -55,26 +53,53 @@ type LogJudge
         findings: Findings,
         transactions: TransactionChecks,
         tryGetObject: string -> byte[],
-        cleanupOf: TopicId -> Cleanup voption
+        topics: TopicFacts,
+        firstLevel: int
     ) =
     let codec = EntryCodec<ShardState, ShardEvent>(ShardCodec(), logName)
-    let states = List<ShardState>([ { Shard.initial with Level = FormatLevel.Lowest } ])
+    let states = List<ShardState>([ { Shard.initial with Level = firstLevel } ])
 
     let events =
         List<IReadOnlyList<ShardEvent>>([ Array.empty :> IReadOnlyList<ShardEvent> ])
 
-    let mutable ghosts = 0
     let note text = findings.Note text
     let remember value = findings.Remember value
     let violation text = findings.Violation text
     let name (key: TopicPartition) = $"partition {key.Partition}"
 
     let storage =
-        StorageChecks(logName, cleanupOf, tryGetObject, findings.TrueMs, violation, findings.Count)
+        StorageChecks(logName, topics, tryGetObject, findings.TrueMs, violation, findings.Count)
 
     let recordsOf key = storage.RecordsOf key
     let partitions = HashSet<TopicPartition>()
     let mutable newestSnapshot = 0L
+
+    /// Owner of each partition, by group and generation.
+    let owners = Dictionary<struct (string * int * int), string>()
+
+    /// Partitions that the log has given to each member, with the generation.
+    let assigned = HashSet<struct (string * int * int)>()
+
+    /// Checks that no partition has two owners in a generation of the group whose assignments have a byte for each.
+    let expectOneOwner (groupId: string) (event: GroupEvent) (after: ShardState) =
+        // An empty group without offsets is deleted, and then counts its generations anew.
+        if event.IsGroupDeleted then
+            for struct (id, _, _) as key in Seq.toList owners.Keys do
+                if id = groupId then
+                    owners.Remove key |> ignore
+
+        match Shard.group groupId after with
+        | ValueSome group when groupId = "group" && group.Classic.Phase.IsStable ->
+            for one in group.Members.Values do
+                let owner = if isNull one.InstanceId then one.MemberId else one.InstanceId
+
+                for partition in Array.map int one.Assignment do
+                    let key = struct (groupId, group.Generation, partition)
+                    assigned.Add(struct (one.MemberId, group.Generation, partition)) |> ignore
+
+                    if not (owners.TryAdd(key, owner)) && owners[key] <> owner then
+                        violation $"double ownership: {owners[key]} and {owner} both own partition {partition}"
+        | _ -> ()
 
     let bytesOf (state: ShardState) =
         use writer = new KafkaWriter()
@@ -193,8 +218,8 @@ type LogJudge
 
     member _.State = states[states.Count - 1]
 
-    /// Number of trimmed entries that were created again. They are harmless as long as no broker uses them.
-    member _.Ghosts = ghosts
+    member _.HasAssigned(memberId: string, generation: int, partition: int) =
+        assigned.Contains(struct (memberId, generation, partition))
 
     /// Partitions that have records.
     member _.Partitions: IReadOnlyCollection<TopicPartition> = partitions
@@ -212,7 +237,7 @@ type LogJudge
 
         if number = this.Tail + 1L then
             let entry =
-                codec.DecodeEntry(EntryHead(number, ObjectLayout.head content, (ObjectLayout.payload content).Length))
+                codec.DecodeEntry(EntryHead(number, headOf content, (payloadOf content).Length))
 
             let mutable state = this.State
             let context = { EntryNumber = number; TimeMs = entry.TimeMs }
@@ -222,15 +247,20 @@ type LogJudge
                 transactions.OnEvent(number, state, event)
 
                 match event with
-                | BatchAppended batch -> append number (ObjectLayout.payload content) batch
-                | MarkerAppended marker -> mark number (ObjectLayout.payload content) marker
-                | GroupChanged(groupId, OffsetsCommitted(memberId, _, offsets)) ->
+                | BatchAppended batch -> append number (payloadOf content) batch
+                | MarkerAppended marker -> mark number (payloadOf content) marker
+                // Only a restore commits without a member.
+                | GroupChanged(groupId, OffsetsCommitted(memberId, _, offsets)) when memberId <> "" ->
                     commit number state groupId memberId offsets
                 | _ -> ()
 
                 state <- Shard.evolve state event context
 
-            expectLevel $"entry {number}" (ObjectLayout.head content) state
+                match event with
+                | GroupChanged(groupId, change) -> expectOneOwner groupId change state
+                | _ -> ()
+
+            expectLevel $"entry {number}" (headOf content) state
             storage.CheckCounts(number, state)
             expectStable number this.State state
             note $"entry {number} of {logName} is created with {entry.Events.Count} events"
@@ -239,17 +269,17 @@ type LogJudge
             this.OnEntry entry.CommitId.WriterNonce entry.Events
         elif number <= this.Tail then
             note $"entry {number} of {logName} is created again"
-            ghosts <- ghosts + 1
+            findings.Count "trimmed entries created again in vain"
         else
             violation $"entry {number} is created while the log ends at {this.Tail}"
 
     /// Checks a new snapshot. It must equal the state at its entry, byte for byte.
-    member this.OnSnapshot(number: int64, content: byte[]) =
+    member this.OnSnapshot(number: int64, content: ReadOnlyMemory<byte>) =
         if number > this.Tail then
             violation $"snapshot {number} is stored while the log ends at {this.Tail}"
         else
-            let published = codec.DecodeSnapshot(ReadOnlyMemory content)
-            expectLevel $"snapshot {number}" (ReadOnlyMemory content) states[int number]
+            let published = codec.DecodeSnapshot content
+            expectLevel $"snapshot {number}" content states[int number]
 
             if not ((bytesOf published.State).AsSpan().SequenceEqual(bytesOf states[int number])) then
                 violation $"snapshot {number} is not the fold of the log up to it"
@@ -328,14 +358,13 @@ type LogJudge
 [<Sealed>]
 type Judge
     (
-        logNames: string[],
+        findings: Findings,
+        topics: TopicFacts,
+        shards: int,
         firstShards: int,
-        now: unit -> TimeSpan,
-        tryGetObject: string -> byte[],
-        cleanupOf: TopicId -> Cleanup voption,
-        isTold: bool
+        firstLevel: int,
+        tryGetObject: string -> byte[]
     ) =
-    let findings = Findings(now, isTold)
     let remember value = findings.Remember value
     let violation text = findings.Violation text
     let note text = findings.Note text
@@ -343,10 +372,12 @@ type Judge
     let transactions = TransactionChecks violation
 
     let logs =
-        logNames
-        |> Array.map (fun logName -> LogJudge(logName, findings, transactions, tryGetObject, cleanupOf))
+        Array.init shards (fun index ->
+            let level = if index < firstShards then firstLevel else max firstLevel 2
+            LogJudge($"shard-{index}", findings, transactions, tryGetObject, topics, level))
 
-    let logOf (key: TopicPartition) = logs[key.Partition % logs.Length]
+    /// A partition that the catalog does not have yet is empty in every log.
+    let logOf (key: TopicPartition) = logs[defaultArg (topics.ShardOf key) 0]
 
     let logOfName (key: string) =
         logs[Placement.shardOfKey firstShards key]
@@ -354,12 +385,17 @@ type Judge
     let storageOf key = (logOf key).Storage
     let recordsOf key = (storageOf key).RecordsOf key
     let partitions () = logs |> Seq.collect _.Partitions
+
+    let ownRecordsOf key =
+        recordsOf key |> Seq.skip ((storageOf key).Inherited key)
+
+    /// Records that copies show as committed. The source may get their markers later.
+    let copied = List<string * TopicPartition * int64 * SimulatedRecord>()
+
     let sent = Dictionary<int64, SentBatch>()
     let batches = List<SentBatch>()
     let clientTransactions = List<ClientTransaction>()
     let logStarts = Dictionary<TopicPartition, int64>()
-    /// Owner of each partition, by group and generation.
-    let owners = Dictionary<struct (string * int * int), string>()
 
     /// Largest committed offset that clients know, by group and partition.
     let commits = Dictionary<struct (string * int), int64>()
@@ -375,6 +411,7 @@ type Judge
             (seq { 0 .. batch.Records - 1 })
 
     member _.Findings = findings
+    member _.Topics = topics
     member _.Violations = findings.Violations
     member _.Violation text = violation text
 
@@ -411,17 +448,53 @@ type Judge
     member _.Batches = batches
 
     member _.RecordsOf key = recordsOf key
+    member _.StorageOf key = storageOf key
+
+    /// Records that brokers have given up in the share group.
+    member val DeadLetters = List<DeadLetter>()
+
+    /// Returns the batch of a record.
+    member _.BatchOf(id: int64) = sent[id / Batches.idStep * Batches.idStep]
+
+    /// Returns the ids of stored records that no topic has any more, and that no producer can store again.
+    member this.DeletedIds(isLive: TopicId -> bool) =
+        let deleted, kept = HashSet<int64>(), HashSet<int64>()
+
+        for KeyValue(topicId, placed) in topics.Placed do
+            for number in 0 .. placed.Length - 1 do
+                let key: TopicPartition = { TopicId = topicId; Partition = number }
+
+                for offset, record in Seq.indexed (recordsOf key) do
+                    if not record.IsControl then
+                        let batch = this.BatchOf record.Id
+                        let isGone = not (isLive topicId) || (storageOf key).IsGone(key, offset)
+                        let into = if isGone && (batch.IsIdempotent || batch.Tries <= 1) then deleted else kept
+                        into.Add record.Id |> ignore
+
+        deleted.ExceptWith kept
+        deleted
+
+    /// Checks the committed records that a copy has of a partition. It must have those that were committed before its
+    /// moment, unless the source has lost them too.
+    member _.OnCopied(copy: string, key: TopicPartition, owed: int64 list, given: struct (int64 * SimulatedRecord) list) =
+        let offsets = HashSet [ for struct (offset, _) in given -> offset ]
+        copied.AddRange [ for struct (offset, record) in given -> copy, key, offset, record ]
+
+        for offset in owed do
+            if not (offsets.Contains offset || (storageOf key).IsGone(key, offset)) then
+                violation $"lost record: {copy} lacks offset {offset} of {name key}"
+
+    /// Does the same for the partition of a restored topic, as its shard got it.
+    member this.OnRestored(source: TopicPartition, owed: int64 list, topicId: TopicId) =
+        let key = { source with TopicId = topicId }
+        let given = [ for offset in (storageOf key).Values key -> struct (offset, (recordsOf key)[int offset]) ]
+        this.OnCopied("the restored topic", source, owed, given)
 
     member _.NewBatch(producer, partition: TopicPartition, count, isIdempotent, isTransactional, timestampMs) =
-        let isKeyed =
-            match cleanupOf partition.TopicId with
-            | ValueSome cleanup -> cleanup.Compacts
-            | ValueNone -> false
-
         let id = int64 (batches.Count + 1) * Batches.idStep
 
         let batch =
-            SentBatch(id, producer, partition, count, isIdempotent, isKeyed, isTransactional, timestampMs)
+            SentBatch(id, producer, partition, count, isIdempotent, isTransactional, timestampMs)
 
         sent[batch.Id] <- batch
         batches.Add batch
@@ -531,18 +604,13 @@ type Judge
                 violation
                     $"wrong value: {reader} ends with {found} for key {recordKey} of {name key}, and the newest is {id}"
 
-    /// Checks that the partitions that a member got have no other owner in this generation.
-    member _.OnOwned(owner: string, groupId: string, generation: int, partitions: int list) =
+    /// Checks that the log has given a member the partitions that it was told of.
+    member _.OnOwned(owner: string, memberId: string, groupId: string, generation: int, partitions: int list) =
         note $"{owner} owns {partitions} in generation {generation}"
 
         for partition in partitions do
-            let key = struct (groupId, generation, partition)
-
-            match owners.TryGetValue key with
-            | true, other when other <> owner ->
-                violation
-                    $"double ownership: {other} and {owner} both own partition {partition} in generation {generation}"
-            | _ -> owners[key] <- owner
+            if not ((logOfName groupId).HasAssigned(memberId, generation, partition)) then
+                violation $"{owner} is given partition {partition} in generation {generation}, and not by the log"
 
     /// Returns the committed offsets that clients know so far.
     member _.CommitsAcknowledged(groupId: string) : Map<int, int64> =
@@ -579,13 +647,16 @@ type Judge
 
     /// Checks what only the whole history shows, such as lost and duplicate records.
     member this.Finish() =
+        for copy, key, offset, record in copied do
+            this.OnReadCommitted(copy, key, offset, record)
+
         for KeyValue(struct (groupId, partition), offset) in commits do
             let stored =
                 match Shard.group groupId (logOfName groupId).State with
                 | ValueSome group ->
                     Seq.tryPick
                         (fun (KeyValue(key: TopicPartition, committed: CommittedOffset)) ->
-                            if key.Partition = partition then
+                            if key.Partition = partition && not (topics.IsOfRestore key) then
                                 Some committed.Offset
                             else
                                 None)
@@ -600,7 +671,7 @@ type Judge
         let count = Dictionary<int64, int>()
 
         for key in partitions () do
-            for { Id = id } in recordsOf key |> Seq.filter (fun record -> not record.IsControl) do
+            for { Id = id } in ownRecordsOf key |> Seq.filter (fun record -> not record.IsControl) do
                 count[id] <-
                     (match count.TryGetValue id with
                      | true, before -> before + 1

@@ -44,7 +44,7 @@ type Connection(cluster: Cluster, client: Process, broker: Broker) =
             task {
                 try
                     // A broker listens only when it is ready, so it refuses a whole connection or nothing of it.
-                    isRefused <- isRefused || isNull broker.Shards
+                    isRefused <- isRefused || isNull broker.Engine
 
                     if isRefused || isClosed then
                         raise (NotThereException())

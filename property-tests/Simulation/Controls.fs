@@ -80,137 +80,162 @@ type Control =
     | RepliesLeftOut
     /// A writer tells other brokers the log's end without reading the store.
     | EndFromMemory
+    /// A table's writer reads up to the high watermark, and not to the last stable offset.
+    | UndecidedRows
+    /// Each broker keeps offsets of its own in a table.
+    | OwnOffsets
+    /// A compactor destroys by the settings that it knows, and the shard takes a plan of any age.
+    | OldPlansDestroy
+    /// An undeleted topic does not know under which id its table has its records.
+    | OriginsForgotten
+    /// The catalog does not note a restore under way, so an erasure does not know of it.
+    | RestoresUnnoted
+    /// A copy of the cluster counts producer ids on from its moment.
+    | IdsCountOn
+    /// A share group does not begin an added partition with its assignment.
+    | AddedPartitionsSkipped
+
+/// Rules that do as the given ones, until a control replaces a part.
+[<Sealed>]
+type private Bent<'State, 'Command, 'Event, 'Reply>(inner: IDecider<'State, 'Command, 'Event, 'Reply>) =
+    member val Decide = (fun state command context -> inner.Decide(state, command, context)) with get, set
+    member val OldestEntry = inner.OldestEntry with get, set
+    member val ObjectsSinceMs = inner.ObjectsSinceMs with get, set
+
+    interface IDecider<'State, 'Command, 'Event, 'Reply> with
+        member _.Initial = inner.Initial
+        member this.Decide(state, command, context) = this.Decide state command context
+        member _.Evolve(state, events, context) = inner.Evolve(state, events, context)
+        member _.SizeOf state = inner.SizeOf state
+        member _.PrecedenceOf(state, command) = inner.PrecedenceOf(state, command)
+        member this.OldestEntry state = this.OldestEntry state
+        member this.ObjectsSinceMs state = this.ObjectsSinceMs state
+
+/// Clock that stands still at a given moment, so that a store takes its last look at the trims for a recent one.
+[<Sealed>]
+type private StoppedClock(inner: TimeProvider) =
+    inherit TimeProvider()
+
+    member val At: (DateTimeOffset * int64) option = None with get, set
+    member this.Moment = defaultArg this.At (inner.GetUtcNow(), inner.GetTimestamp())
+    override this.GetUtcNow() = fst this.Moment
+    override this.GetTimestamp() = snd this.Moment
+    override _.TimestampFrequency = inner.TimestampFrequency
+
+    override _.CreateTimer(callback, state, dueTime, period) =
+        inner.CreateTimer(callback, state, dueTime, period)
+
+type ShardRules = IDecider<ShardState, ShardCommand, ShardEvent, ShardReply>
+type CatalogRules = IDecider<CatalogState, CatalogCommand, CatalogEvent, CatalogReply>
 
 [<RequireQualifiedAccess>]
 module Controls =
-    let safeguard control = {
-        LooksBefore = (control <> NoLookBefore)
-        LooksAfter = (control <> NoLookBefore && control <> NoLookAfter)
-    }
+    /// All controls.
+    let all = [
+        for case in Reflection.FSharpType.GetUnionCases typeof<Control> |> Array.tail ->
+            Reflection.FSharpValue.MakeUnion(case, [||]) :?> Control
+    ]
 
-    let private breakAppend (inner: IEventLog) (append: int64 -> (unit -> Task<AppendOutcome>) -> Task<AppendOutcome>) = {
-        new IEventLog with
-            member _.Name = inner.Name
+    let named (name: string) =
+        Sound :: all |> List.find (fun control -> $"{control}" = name)
 
-            member _.TryAppendAsync(number, head, payload, cancellationToken) =
-                append number (fun () -> inner.TryAppendAsync(number, head, payload, cancellationToken).AsTask())
-                |> ValueTask<AppendOutcome>
+    /// Returns a broker's way to its store, and the store's clock.
+    let line control (scheduler: Scheduler) (line: Line) : Line * TimeProvider =
+        let clock, unsure = StoppedClock line.Owner.Time, HashSet<string>()
+        let written = Task.FromResult "0"
 
-            member _.ReadHeadsAsync(after, maxEntries, cancellationToken) =
-                inner.ReadHeadsAsync(after, maxEntries, cancellationToken)
+        let doubting (key: string) (send: unit -> Task<string>) =
+            task {
+                try
+                    return! send ()
+                with :? ObjectServerException as failure ->
+                    if failure.Fault = S3Fault.Unsure then
+                        unsure.Add key |> ignore
 
-            member _.ReadPayloadAsync(number, position, destination, cancellationToken) =
-                inner.ReadPayloadAsync(number, position, destination, cancellationToken)
+                    let believed = if control = UnknownIsSuccess then S3Fault.Unsure else S3Fault.ConditionFailed
+                    return if failure.Fault = believed && unsure.Contains key then "0" else raise failure
+            }
 
-            member _.SaveSnapshotAsync(number, content, cancellationToken) =
-                inner.SaveSnapshotAsync(number, content, cancellationToken)
+        let timeless (send: unit -> Task<string>) =
+            task {
+                let begun = clock.Moment
+                let! eTag = send ()
+                clock.At <- Some begun
+                scheduler.After(line.Owner, TimeSpan.Zero, (fun () -> clock.At <- None))
+                return eTag
+            }
 
-            member _.LoadSnapshotAsync(belowNumber, cancellationToken) =
-                inner.LoadSnapshotAsync(belowNumber, cancellationToken)
+        let put (key: string) (send: unit -> Task<string>) =
+            match control, key with
+            | (UnknownIsSuccess | AnyEntryIsOurs), EntryKey(log, _) when log <> "catalog" -> doubting key send
+            | NoLookAfter, EntryKey _ -> timeless send
+            | (AnswersBeforeAppend, EntryKey("shard-0", _) | EntryBeforeData, ObjectKey _) ->
+                send () |> ignore
+                written
+            | TrimBeforeSnapshot, SnapshotKey("shard-0", _) -> written
+            | _ -> send ()
 
-            member _.TrimAsync(below, cancellationToken) =
-                inner.TrimAsync(below, cancellationToken)
+        if control = NoLookBefore then
+            clock.At <- Some clock.Moment
 
-            member _.DisposeAsync() = inner.DisposeAsync()
-    }
+        if control = Sound then line, line.Owner.Time else { line with Put = put }, clock
 
-    let log control (inner: IEventLog) =
+    /// Returns the configurations that brokers get for those that an operator has asked for.
+    let configsStored control (asked: Map<string, string>) =
+        if control = TombstonesAtOnce then asked.Add("delete.retention.ms", "0") else asked
+
+    /// Returns the settings that an operator has asked for, given those in the catalog.
+    let cleanupAsked control (stored: Map<string, string>) =
+        Cleanup.ofConfigs (if control = TombstonesAtOnce then stored.Add("delete.retention.ms", "60000") else stored)
+
+    /// Gives producer ids away by counting alone, from at most this id on.
+    let private counting (most: int64) (inner: CatalogRules) : CatalogRules =
+        let decide (state: CatalogState) command (context: DecideContext) =
+            match command with
+            | AllocateProducerIds _ ->
+                inner.Decide({ state with NextProducerId = min most state.NextProducerId }, command, { context with NowMs = 0L })
+            | _ -> inner.Decide(state, command, context)
+
+        Bent(inner, Decide = decide)
+
+    /// Returns the rules of a copy's catalog, given the source's count of producer ids at the copy's moment.
+    let copyRules control (counted: int64) (inner: CatalogRules) =
+        if control = IdsCountOn then counting counted inner else inner
+
+    let catalogRules control (inner: CatalogRules) : CatalogRules =
+        let without (isDropped: CatalogEvent -> bool) : CatalogRules =
+            let decide state command context =
+                let decision = inner.Decide(state, command, context)
+                { decision with Events = Array.filter (isDropped >> not) decision.Events }
+
+            Bent(inner, Decide = decide)
+
         match control with
-        | UnknownIsSuccess ->
-            breakAppend inner (fun _ append ->
-                task {
-                    match! append () with
-                    | AppendOutcome.Unknown -> return AppendOutcome.Appended
-                    | outcome -> return outcome
-                })
-        | AnyEntryIsOurs ->
-            let unsure = HashSet<int64>()
-
-            breakAppend inner (fun number append ->
-                task {
-                    match! append () with
-                    | AppendOutcome.Unknown ->
-                        unsure.Add number |> ignore
-                        return AppendOutcome.Unknown
-                    | AppendOutcome.Conflict when unsure.Contains number -> return AppendOutcome.Appended
-                    | outcome -> return outcome
-                })
-        | AnswersBeforeAppend ->
-            breakAppend inner (fun _ append ->
-                append () |> ignore
-                Task.FromResult AppendOutcome.Appended)
-        | TrimBeforeSnapshot -> {
-            new IEventLog with
-                member _.Name = inner.Name
-
-                member _.TryAppendAsync(number, head, payload, cancellationToken) =
-                    inner.TryAppendAsync(number, head, payload, cancellationToken)
-
-                member _.ReadHeadsAsync(after, maxEntries, cancellationToken) =
-                    inner.ReadHeadsAsync(after, maxEntries, cancellationToken)
-
-                member _.ReadPayloadAsync(number, position, destination, cancellationToken) =
-                    inner.ReadPayloadAsync(number, position, destination, cancellationToken)
-
-                member _.SaveSnapshotAsync(_, _, _) = ValueTask.CompletedTask
-
-                member _.LoadSnapshotAsync(belowNumber, cancellationToken) =
-                    inner.LoadSnapshotAsync(belowNumber, cancellationToken)
-
-                member _.TrimAsync(below, cancellationToken) =
-                    inner.TrimAsync(below, cancellationToken)
-
-                member _.DisposeAsync() = inner.DisposeAsync()
-          }
+        | IdsCountOn -> counting Int64.MaxValue inner
+        | OriginsForgotten ->
+            without (function
+                | LakeChanged event -> event.IsOriginsNoted
+                | _ -> false)
+        | RestoresUnnoted ->
+            without (function
+                | HistoryChanged event -> event.IsRestoreBegun
+                | _ -> false)
         | _ -> inner
 
-    /// Returns the retention and compaction that compactors apply to a topic.
-    let cleanup control (inner: TopicId -> Cleanup voption) (topicId: TopicId) =
-        match control with
-        | TombstonesAtOnce ->
-            inner topicId
-            |> ValueOption.map (fun cleanup -> { cleanup with DeleteRetentionMs = 0L })
-        | _ -> inner topicId
+    let shardRules control (inner: ShardRules) : ShardRules =
+        /// Changes every command before the rules get it.
+        let asking (change: ShardState -> ShardCommand -> ShardCommand) : ShardRules =
+            let decide state command context =
+                match command with
+                | Destroy(epoch, untilMs, planned) ->
+                    inner.Decide(state, Destroy(epoch, untilMs, change state planned), context)
+                | _ -> inner.Decide(state, change state command, context)
 
-    let blobs control (inner: IBlobStore) =
-        match control with
-        | EntryBeforeData -> {
-            new IBlobStore with
-                member _.PutAsync(name, content, cancellationToken) =
-                    inner.PutAsync(name, content, cancellationToken) |> ignore
-                    ValueTask.CompletedTask
+            Bent(inner, Decide = decide)
 
-                member _.ReadAsync(name, position, destination, cancellationToken) =
-                    inner.ReadAsync(name, position, destination, cancellationToken)
-
-                member _.DeleteAsync(names, cancellationToken) =
-                    inner.DeleteAsync(names, cancellationToken)
-
-                member _.ListAsync(prefix, cancellationToken) =
-                    inner.ListAsync(prefix, cancellationToken)
-          }
-        | _ -> inner
-
-    let decider control (inner: IDecider<ShardState, ShardCommand, ShardEvent, ShardReply>) =
-        /// Changes every command before the decider gets it.
-        let asking
-            (change: ShardState -> ShardCommand -> ShardCommand)
-            : IDecider<ShardState, ShardCommand, ShardEvent, ShardReply> = {
-            new IDecider<ShardState, ShardCommand, ShardEvent, ShardReply> with
-                member _.Initial = inner.Initial
-
-                member _.Decide(state, command, context) =
-                    match command with
-                    | Destroy(epoch, untilMs, planned) ->
-                        inner.Decide(state, Destroy(epoch, untilMs, change state planned), context)
-                    | _ -> inner.Decide(state, change state command, context)
-
-                member _.Evolve(state, events, context) = inner.Evolve(state, events, context)
-                member _.SizeOf state = inner.SizeOf state
-                member _.PrecedenceOf(state, command) = inner.PrecedenceOf(state, command)
-                member _.OldestEntry state = inner.OldestEntry state
-                member _.ObjectsSinceMs state = inner.ObjectsSinceMs state
-        }
+        /// Changes every decision, given the state before it.
+        let deciding (change: ShardState -> Decision<ShardEvent, ShardReply> -> Decision<_, _>) : ShardRules =
+            Bent(inner, Decide = fun state command context -> change state (inner.Decide(state, command, context)))
 
         match control with
         | NoSequences ->
@@ -271,20 +296,21 @@ module Controls =
                     GroupChanged(groupId, ConsumersChanged forgotten)
                 | other -> other
 
-            {
-                new IDecider<ShardState, ShardCommand, ShardEvent, ShardReply> with
-                    member _.Initial = inner.Initial
+            deciding (fun state decision -> { decision with Events = Array.map (forget state) decision.Events })
+        | AddedPartitionsSkipped ->
+            let isKept (event: ShardEvent) =
+                match event with
+                | GroupChanged(_, ShareChanged change) -> not change.IsOffsetsSet
+                | _ -> true
 
-                    member _.Decide(state, command, context) =
-                        let decision = inner.Decide(state, command, context)
-                        { decision with Events = Array.map (forget state) decision.Events }
+            deciding (fun _ decision -> { decision with Events = Array.filter isKept decision.Events })
+        | OldPlansDestroy ->
+            let decide state command context =
+                match command with
+                | Destroy(_, _, planned) -> inner.Decide(state, planned, context)
+                | _ -> inner.Decide(state, command, context)
 
-                    member _.Evolve(state, events, context) = inner.Evolve(state, events, context)
-                    member _.SizeOf state = inner.SizeOf state
-                    member _.PrecedenceOf(state, command) = inner.PrecedenceOf(state, command)
-                    member _.OldestEntry state = inner.OldestEntry state
-                    member _.ObjectsSinceMs state = inner.ObjectsSinceMs state
-            }
+            Bent(inner, Decide = decide)
         | ReturnsFinished ->
             asking (fun _ command ->
                 match command with
@@ -353,16 +379,7 @@ module Controls =
                 | AskTransaction(transactionalId, EndTransaction ending) ->
                     AskTransaction(transactionalId, EndTransaction { ending with Number = -1L })
                 | other -> other)
-        | OldObjects -> {
-            new IDecider<ShardState, ShardCommand, ShardEvent, ShardReply> with
-                member _.Initial = inner.Initial
-                member _.Decide(state, command, context) = inner.Decide(state, command, context)
-                member _.Evolve(state, events, context) = inner.Evolve(state, events, context)
-                member _.SizeOf state = inner.SizeOf state
-                member _.PrecedenceOf(state, command) = inner.PrecedenceOf(state, command)
-                member _.OldestEntry state = inner.OldestEntry state
-                member _.ObjectsSinceMs _ = 0L
-          }
+        | OldObjects -> Bent(inner, ObjectsSinceMs = fun _ -> 0L)
         | ChunksAnyhow ->
             asking (fun state command ->
                 match command with
@@ -394,37 +411,15 @@ module Controls =
             // Refusals are always allowed. Make them more frequent than the work of other brokers would.
             let proposals = ref 0
 
-            {
-                new IDecider<ShardState, ShardCommand, ShardEvent, ShardReply> with
-                    member _.Initial = inner.Initial
+            deciding (fun _ decision ->
+                match decision.Reply with
+                | ReplacementsJudged areMade ->
+                    proposals.Value <- proposals.Value + 1
 
-                    member _.Decide(state, command, context) =
-                        let decision = inner.Decide(state, command, context)
-
-                        match decision.Reply with
-                        | ReplacementsJudged areMade ->
-                            proposals.Value <- proposals.Value + 1
-
-                            {
-                                Events = (if proposals.Value % 3 = 0 then [||] else decision.Events)
-                                Reply = ReplacementsJudged(Array.create areMade.Length true)
-                            }
-                        | _ -> decision
-
-                    member _.Evolve(state, events, context) = inner.Evolve(state, events, context)
-                    member _.SizeOf state = inner.SizeOf state
-                    member _.PrecedenceOf(state, command) = inner.PrecedenceOf(state, command)
-                    member _.OldestEntry state = inner.OldestEntry state
-                    member _.ObjectsSinceMs state = inner.ObjectsSinceMs state
-            }
-        | PayloadsTrimmed -> {
-            new IDecider<ShardState, ShardCommand, ShardEvent, ShardReply> with
-                member _.Initial = inner.Initial
-                member _.Decide(state, command, context) = inner.Decide(state, command, context)
-                member _.Evolve(state, events, context) = inner.Evolve(state, events, context)
-                member _.SizeOf state = inner.SizeOf state
-                member _.PrecedenceOf(state, command) = inner.PrecedenceOf(state, command)
-                member _.OldestEntry _ = System.Int64.MaxValue
-                member _.ObjectsSinceMs state = inner.ObjectsSinceMs state
-          }
+                    {
+                        Events = (if proposals.Value % 3 = 0 then [||] else decision.Events)
+                        Reply = ReplacementsJudged(Array.create areMade.Length true)
+                    }
+                | _ -> decision)
+        | PayloadsTrimmed -> Bent(inner, OldestEntry = fun _ -> Int64.MaxValue)
         | _ -> inner

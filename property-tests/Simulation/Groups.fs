@@ -183,7 +183,8 @@ type private Member(cluster: Cluster, number: int, isLast: unit -> bool) =
                         Map.ofSeq (
                             seq {
                                 for KeyValue(key, offset) in group.Offsets do
-                                    key.Partition, offset.Offset
+                                    if key = cluster.Partition key.Partition then
+                                        key.Partition, offset.Offset
                             }
                         )
                     )
@@ -237,17 +238,18 @@ type private Member(cluster: Cluster, number: int, isLast: unit -> bool) =
 
     /// Reacts to a refusal as client libraries do.
     let react (refusal: Refusal) =
-        judge.Note $"member {number} is told {refusal.GetType().Name}"
+        judge.Note $"member {number} is told %A{refusal}"
         owned <- []
         generation <- -1
 
         match refusal with
         | UnknownMemberId
+        | GroupIdNotFound
         | FencedInstanceId -> memberId <- ""
         | IllegalGeneration
         | RebalanceInProgress
         | CommitOvertaken -> ()
-        | other -> judge.Violation $"member {number} is refused with {other.GetType().Name}"
+        | other -> judge.Violation $"member {number} is refused with %A{other}"
 
     /// Joins until the member has an assignment, which may be empty.
     let enter () =
@@ -264,7 +266,7 @@ type private Member(cluster: Cluster, number: int, isLast: unit -> bool) =
                     | Said assignment ->
                         generation <- joined.Generation
                         owned <- [ for partition in assignment -> int partition ]
-                        judge.OnOwned($"member {number}", GroupId, generation, owned)
+                        judge.OnOwned($"member {number}", memberId, GroupId, generation, owned)
                         let mutable isKnown = false
 
                         while not isKnown do

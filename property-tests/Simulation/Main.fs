@@ -5,7 +5,10 @@ open Tansu.PropertyTests
 let tests () = [ Simulation.Tests.tests ]
 
 let commands () =
-    Map [ "simulate", Simulation.Tests.simulate ]
+    Map [
+        "simulate", Simulation.Tests.simulate
+        Simulation.Workers.command, Simulation.Workers.serve
+    ]
 
 [<EntryPoint>]
 let main argv = Invariants.run tests (commands ()) argv

@@ -1,56 +1,32 @@
-// Object store of the simulation, and the faults of each process' connection to it.
+// Buckets of the simulation, and the faults of each process' connection to them. The real S3 store runs over these.
 namespace Tansu.PropertyTests.Simulation
 
 open System
+open System.Buffers
+open System.Buffers.Binary
 open System.Collections.Generic
+open System.IO
+open System.Threading
 open System.Threading.Tasks
 open Tansu.Adapters.Stores
 
-/// Outcome of a conditional put.
-type PutOutcome =
-    /// The object was created.
-    | Created
-    /// An object with this name existed already (412).
-    | Exists
-    /// Another request for this name was under way (409). The caller tries again.
-    | Busy
-    /// There was no answer. The object may have been created, or may be created later.
-    | NoAnswer
-
-/// Object in a list, with its age by the store's clock.
-[<Struct>]
-type Listed = { Name: string; Length: int64; Age: TimeSpan }
-
-/// Operations of an object store: those of S3 with conditional writes. All may raise `StoreUnavailableException`.
-type IObjects =
-    /// Creates an object unless it exists. `StoreUnavailableException` means that it was certainly not created.
-    abstract PutIfAbsent: name: string * content: byte[] -> Task<PutOutcome>
-    /// Creates or replaces an object. After a failure this may have happened, or happen later.
-    abstract Put: name: string * content: byte[] -> Task
-    /// Returns the content, or null if there is no such object.
-    abstract Get: name: string -> Task<byte[]>
-    /// Lists objects in the ordinal order of their names.
-    abstract List: prefix: string -> Task<Listed[]>
-    /// Deletes objects. A missing name is no error.
-    abstract Delete: names: string list -> Task
-
 /// Probabilities of the faults that a request may meet.
 type Faults = {
-    /// The request fails before it has an effect, and the caller is told.
+    /// The write fails before it has an effect, and the caller is told.
     FailsBefore: float
-    /// The request takes effect, but the answer is lost.
+    /// The write takes effect, but the answer is lost.
     AnswerLost: float
-    /// The request has no effect, and there is no answer.
+    /// The write has no effect, and there is no answer.
     RequestLost: float
-    /// There is no answer. The request takes effect later, under the conditions of that time.
+    /// There is no answer. The write takes effect later, under the conditions of that time.
     LandsLate: float
-    /// The store answers 409.
+    /// The store answers a conditional write with 409.
     IsBusy: float
     /// The read fails.
     ReadFails: float
     /// The request takes up to some seconds.
     IsSlow: float
-    /// The process is paused between its last look at the clock and the sending of the request.
+    /// The process is paused between its last look at the clock and the sending of the write.
     PausedWhileSending: float
 }
 
@@ -67,59 +43,101 @@ module Faults =
         PausedWhileSending = 0.0
     }
 
-/// Content of the store, which all brokers share.
-[<Sealed>]
-type ObjectSpace() =
-    let objects =
-        SortedDictionary<string, struct (byte[] * int64)>(StringComparer.Ordinal)
+    /// No request reaches the store.
+    let away = { none with FailsBefore = 0.5; RequestLost = 1.0; ReadFails = 1.0 }
 
-    /// Runs for every new object before any process can see it.
-    member val OnCreated: string -> byte[] -> unit = (fun _ _ -> ()) with get, set
+/// Keys and frames of the S3 store, as docs/internals/store-s3.md describes them.
+[<AutoOpen>]
+module Layout =
+    let (|EntryKey|SnapshotKey|ObjectKey|OtherKey|) (key: string) =
+        match key.Split '/' with
+        | [| log; "entries"; number |] -> EntryKey(log, int64 number)
+        | [| log; "snapshots"; number |] -> SnapshotKey(log, int64 number)
+        | [| "blobs"; "data"; log; _ |] -> ObjectKey(log, key.Substring "blobs/".Length)
+        | _ -> OtherKey
+
+    let headOf (content: byte[]) =
+        ReadOnlyMemory(content, 28, BinaryPrimitives.ReadInt32LittleEndian(ReadOnlySpan(content, 16, 4)))
+
+    let payloadOf (content: byte[]) =
+        ReadOnlyMemory(content).Slice(28 + (headOf content).Length)
+
+/// Version of an object.
+type StoredObject = { Key: string; Content: byte[]; ETag: string; WrittenAt: DateTimeOffset }
+
+/// Content of a bucket, which all processes share.
+[<Sealed>]
+type Bucket(url: string, scheduler: Scheduler, count: string -> unit) =
+    let objects = Dictionary<string, StoredObject>()
+    let keys = SortedSet<string>(StringComparer.Ordinal)
+    let mutable versions = 0
+
+    member _.Url = url
+    member _.Scheduler = scheduler
+    member val Process = scheduler.NewProcess(url, TimeSpan.Zero)
+
+    /// The server's clock, which HTTP shows in whole seconds.
+    member this.Now =
+        DateTimeOffset.FromUnixTimeSeconds(this.Process.Time.GetUtcNow().ToUnixTimeSeconds())
+
+    /// Runs for every new version of an object before any process can see it.
+    member val OnWritten: string -> byte[] -> unit = (fun _ _ -> ()) with get, set
 
     /// Runs for every object that is about to be deleted.
     member val OnDeleted: string -> unit = ignore with get, set
 
-    member this.TryCreate(nowTicks: int64, name, content: byte[]) =
-        if objects.ContainsKey name then
-            false
+    member _.Find(key: string) =
+        match objects.TryGetValue key with
+        | true, found -> Some found
+        | _ -> None
+
+    member _.List(prefix: string) =
+        keys.GetViewBetween(prefix, prefix + "\uffff") |> Seq.map (fun key -> objects[key])
+
+    /// Writes an object if its present version is accepted. Returns the new ETag.
+    member this.TryPut(key: string, content: byte[], accepts: StoredObject option -> bool) =
+        let present = this.Find key
+
+        if accepts present then
+            this.OnWritten key content
+            versions <- versions + 1
+            keys.Add key |> ignore
+            objects[key] <- { Key = key; Content = content; ETag = string versions; WrittenAt = this.Now }
+            Some(string versions)
         else
-            this.OnCreated name content
-            objects[name] <- struct (content, nowTicks)
-            true
+            if present |> Option.exists (fun other -> other.Content <> content) then
+                count $"races for an object in {url}"
 
-    member this.Put(nowTicks: int64, name, content: byte[]) =
-        this.OnCreated name content
-        objects[name] <- struct (content, nowTicks)
+            None
 
-    member _.TryGet name =
-        match objects.TryGetValue name with
-        | true, struct (content, _) -> content
-        | _ -> null
+    member this.Delete(key: string) =
+        if keys.Contains key then
+            this.OnDeleted key
+            keys.Remove key |> ignore
+            objects.Remove key |> ignore
 
-    member _.List(nowTicks: int64, prefix: string) = [|
-        for KeyValue(name, struct (content, created)) in objects do
-            if name.StartsWith(prefix, StringComparison.Ordinal) then
-                { Name = name; Length = content.LongLength; Age = TimeSpan.FromTicks(nowTicks - created) }
-    |]
+/// Way of one process to a bucket.
+[<NoComparison; NoEquality>]
+type Line = {
+    /// The process. Without one, requests are answered at once and without faults.
+    Owner: Process
+    /// Returns the faults that the next request for a key meets.
+    FaultsFor: string -> Faults
+    /// Sends the write of a key. Controls lie about its outcome.
+    Put: string -> (unit -> Task<string>) -> Task<string>
+} with
 
-    member this.Delete(name: string) =
-        if objects.ContainsKey name then
-            this.OnDeleted name
+    static member Of(owner: Process, faults: unit -> Faults) = {
+        Owner = owner
+        FaultsFor = fun _ -> faults ()
+        Put = fun _ send -> send ()
+    }
 
-        objects.Remove name |> ignore
-
-/// Connection of one process to the store, with its faults. A request takes effect at one moment, which may be before
-/// or after the answer. There may also be no answer.
+/// Server of a bucket, as one process sees it. A request takes effect at one moment, which may be before or after the
+/// answer. There may also be no answer.
 [<Sealed>]
-type FaultyObjects
-    (
-        scheduler: Scheduler,
-        space: ObjectSpace,
-        store: Process,
-        owner: Process,
-        faults: unit -> Faults,
-        isCut: unit -> bool
-    ) =
+type internal ObjectServer(bucket: Bucket, line: Line, place: ObjectPlace, http: S3Http) =
+    let scheduler, owner = bucket.Scheduler, line.Owner
     let random = scheduler.Random
 
     let chance probability =
@@ -129,122 +147,159 @@ type FaultyObjects
         TimeSpan.FromMilliseconds(least + random.NextDouble() * (most - least))
 
     let latency (faults: Faults) =
-        if chance faults.IsSlow then
-            between 50.0 4000.0
-        else
-            between 0.1 15.0
+        if chance faults.IsSlow then between 50.0 4000.0 else between 0.1 15.0
 
-    let unavailable () : exn =
-        StoreUnavailableException "the simulated store does not answer"
+    let fail (status: int) (fault: S3Fault) : Result<'Answer, exn> =
+        Error(ObjectServerException(status, fault, $"the simulated store says {status}", null))
 
-    /// Longest time in milliseconds from a request's failure to its effect. Together with ObjectLayout.fresh it must
-    /// be less than the grace period.
-    let latestLanding = 10_000.0
+    member private _.Send(key, isWrite, token: CancellationToken, effect: Faults -> Result<'Answer, exn>) =
+        let answer = TaskCompletionSource<'Answer>()
+        let faults = line.FaultsFor key
+        let cancelling = token.Register(fun () -> answer.TrySetCanceled token |> ignore)
 
-    /// Lets a request take effect at the store. If its process has died, the request may have been lost with it.
-    let atStore delay (effect: unit -> unit) =
-        scheduler.After(
-            store,
-            delay,
-            fun () ->
+        let complete (result: Result<'Answer, exn>) =
+            cancelling.Dispose()
+
+            match result with
+            | Ok value -> answer.TrySetResult value |> ignore
+            | Error failure -> answer.TrySetException failure |> ignore
+
+        let answerAfter delay result =
+            scheduler.After(owner, delay, (fun () -> complete result))
+
+        // The connection breaks in the end, now and then only after the deadline of the request.
+        let staySilent () =
+            answerAfter (between 1.0 (if random.Next 8 = 0 then 20_000.0 else 4000.0)) (fail 0 S3Fault.Unsure)
+
+        // The request of a process that has died may have been lost with it.
+        let atStore delay (onResult: Result<'Answer, exn> -> unit) =
+            let arrive () =
                 if not owner.IsDead || random.Next 2 = 0 then
-                    effect ()
-        )
+                    onResult (effect faults)
 
-    let write (effect: unit -> 'Answer) (noAnswer: unit -> Result<'Answer, exn>) : Task<'Answer> =
-        let answer = TaskCompletionSource<'Answer>()
+            scheduler.After(bucket.Process, delay, arrive)
 
-        let answerAfter delay (result: unit -> Result<'Answer, exn>) =
-            scheduler.After(
-                store,
-                delay,
-                fun () ->
-                    match result () with
-                    | Ok value -> answer.TrySetResult value |> ignore
-                    | Error failure -> answer.TrySetException failure |> ignore
-            )
+        let exchange () =
+            atStore (latency faults) (fun result ->
+                http.Advance bucket.Now.UtcTicks
+                answerAfter (latency faults) result)
 
-        let faults = faults ()
-        let first = latency faults
-
-        if isCut () then
-            if random.Next 2 = 0 then
-                answerAfter first (fun () -> Error(unavailable ()))
+        if isNull owner then
+            complete (effect faults)
+        elif not isWrite then
+            if chance faults.ReadFails then
+                answerAfter (latency faults) (fail [| 0; 503 |].[random.Next 2] S3Fault.Unsure)
             else
-                answerAfter (between 500.0 4000.0) noAnswer
+                exchange ()
         elif chance faults.FailsBefore then
-            answerAfter first (fun () -> Error(unavailable ()))
+            answerAfter (latency faults) (fail 0 S3Fault.NotSent)
         elif chance faults.RequestLost then
-            answerAfter (between 100.0 4000.0) noAnswer
+            staySilent ()
         elif chance faults.AnswerLost then
-            atStore first (fun () -> effect () |> ignore)
-            answerAfter (first + between 1.0 4000.0) noAnswer
+            atStore (latency faults) ignore
+            staySilent ()
         elif chance faults.LandsLate then
-            let reported = between 1.0 4000.0
-            answerAfter reported noAnswer
-            atStore (reported + between 0.0 latestLanding) (fun () -> effect () |> ignore)
+            // The delay and `S3Protection.Lasts` together must be less than the grace period of trims.
+            atStore (between 1.0 14_000.0) ignore
+            staySilent ()
+        elif chance faults.PausedWhileSending then
+            // A paused process sends its request when it continues. If it is killed instead, the request is lost.
+            scheduler.Pause(owner, between 10.0 180_000.0, random.Next 2 = 0)
+            scheduler.After(owner, TimeSpan.Zero, exchange)
         else
-            let isStopped = chance faults.PausedWhileSending
-
-            if isStopped then
-                scheduler.Pause(owner, between 10.0 180_000.0, random.Next 2 = 0)
-
-            // A paused process sends its requests when it continues. If it is killed instead, they are lost.
-            scheduler.After(
-                (if isStopped then owner else store),
-                TimeSpan.Zero,
-                fun () ->
-                    atStore first (fun () ->
-                        let result = effect ()
-                        answerAfter (latency faults) (fun () -> Ok result))
-            )
+            exchange ()
 
         answer.Task
 
-    let read (effect: unit -> 'Answer) : Task<'Answer> =
-        let answer = TaskCompletionSource<'Answer>()
-        let faults = faults ()
-        let isFailing = isCut () || chance faults.ReadFails
+    member private this.Read(key, token, read: StoredObject -> Result<'Answer, exn>) =
+        let effect _ =
+            match bucket.Find key with
+            | Some found -> read found
+            | None -> fail 404 S3Fault.NoKey
 
-        scheduler.After(
-            store,
-            latency faults,
-            fun () ->
-                let result = if isFailing then Error(unavailable ()) else Ok(effect ())
+        this.Send(key, false, token, effect)
 
-                scheduler.After(
-                    store,
-                    latency faults,
-                    fun () ->
-                        match result with
-                        | Ok value -> answer.SetResult value
-                        | Error failure -> answer.SetException failure
-                )
-        )
+    interface IObjectServer with
+        member _.Place = place
+        member _.Dispose() = ()
 
-        answer.Task
+        member this.GetLengthAsync(key, token) =
+            this.Read(key, token, (fun found -> Ok found.Content.LongLength))
 
-    interface IObjects with
-        member _.PutIfAbsent(name, content) =
-            let isBusy = chance (faults().IsBusy)
+        member this.GetAsync(key, position, bytes, token) =
+            let read (found: StoredObject) =
+                let length = min bytes (found.Content.LongLength - position)
 
-            write
-                (fun () ->
-                    if isBusy then
-                        Busy
-                    elif space.TryCreate(scheduler.NowTicks, name, content) then
-                        Created
-                    else
-                        Exists)
-                (fun () -> Ok NoAnswer)
+                if length <= 0L && bytes < Int64.MaxValue then
+                    fail 416 S3Fault.NoRange
+                else
+                    let content = new MemoryStream(found.Content, int position, int length)
 
-        member _.Put(name, content) =
-            write (fun () -> space.Put(scheduler.NowTicks, name, content)) (fun () -> Error(unavailable ()))
+                    Ok(
+                        new ObjectReply(
+                            content,
+                            Content = content,
+                            ContentLength = length,
+                            Length = found.Content.LongLength,
+                            ETag = found.ETag,
+                            LastModified = found.WrittenAt
+                        )
+                    )
 
-        member _.Get name = read (fun () -> space.TryGet name)
+            this.Read(key, token, read)
 
-        member _.List prefix =
-            read (fun () -> space.List(scheduler.NowTicks, prefix))
+        member this.PutAsync(key, condition, stream, token) =
+            let sequence = stream.Content
+            let content = BuffersExtensions.ToArray &sequence
+            let isNew, eTag = condition.IsNew, condition.ETag
 
-        member _.Delete names =
-            write (fun () -> List.iter space.Delete names) (fun () -> Error(unavailable ()))
+            let accepts (present: StoredObject option) =
+                match present with
+                | Some found -> not isNew && (isNull eTag || eTag = found.ETag)
+                | None -> isNull eTag
+
+            let effect (faults: Faults) =
+                if (isNew || not (isNull eTag)) && chance faults.IsBusy then
+                    fail 409 S3Fault.AskAgain
+                else
+                    match bucket.TryPut(key, content, accepts) with
+                    | Some written -> Ok written
+                    | None -> fail 412 S3Fault.ConditionFailed
+
+            line.Put key (fun () -> this.Send(key, true, token, effect))
+
+        member this.DeleteAsync(key, token) =
+            (this :> IObjectServer).TryDeleteManyAsync([| key |], token)
+
+        member this.TryDeleteManyAsync(keys, token) =
+            let effect _ =
+                Seq.iter bucket.Delete keys
+                Ok true
+
+            this.Send(keys[0], true, token, effect)
+
+        member this.ListAsync(prefix, startAfter, pageKeys, continuation, token) =
+            let after = if isNull continuation then startAfter else continuation
+
+            let effect _ =
+                let page =
+                    bucket.List prefix
+                    |> Seq.filter (fun found -> String.CompareOrdinal(found.Key, after) > 0)
+                    |> Seq.truncate pageKeys
+                    |> Seq.map (fun found -> ListedObject(found.Key, found.Content.LongLength, found.WrittenAt))
+                    |> Seq.toArray
+
+                Ok(ObjectPage(page, (if page.Length = pageKeys then page[pageKeys - 1].Key else null)))
+
+            this.Send(prefix, false, token, effect)
+
+/// Place of a bucket, for the real S3 store and the real lake.
+[<Sealed>]
+type internal BucketPlace(bucket: Bucket, line: Line) =
+    inherit ObjectPlace("")
+
+    override _.Holder = bucket.Url
+    override _.Name = bucket.Url
+    override _.Where = "the simulated store"
+    override this.Connect http = new ObjectServer(bucket, line, this, http)
+    override this.``<Clone>$``() = this

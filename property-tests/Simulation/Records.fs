@@ -17,7 +17,6 @@ type SentBatch
         partition: TopicPartition,
         records: int,
         isIdempotent: bool,
-        isKeyed: bool,
         isTransactional: bool,
         timestampMs: int64
     ) =
@@ -26,8 +25,6 @@ type SentBatch
     member _.Partition = partition
     member _.Records = records
     member _.IsIdempotent = isIdempotent
-    /// True if the records have keys, of which there are few. Some records are tombstones then.
-    member _.IsKeyed = isKeyed
     member _.IsTransactional = isTransactional
     /// Timestamp of all records, or -1 for none.
     member _.TimestampMs = timestampMs
@@ -86,21 +83,23 @@ module Batches =
             BinaryPrimitives.WriteInt64BigEndian(Span idBytes, id)
 
             let value =
-                if batch.IsKeyed && isTombstone id then
+                if isTombstone id then
                     Nullable()
                 else
                     Nullable(ReadOnlyMemory(Array.zeroCreate<byte> valueBytes))
 
-            let key =
-                if batch.IsKeyed then
-                    Nullable(ReadOnlyMemory [| byte (keyOf id) |])
-                else
-                    Nullable()
-
+            let key = Nullable(ReadOnlyMemory [| byte (keyOf id) |])
             let header = RecordHeader(ReadOnlyMemory "id"B, Nullable(ReadOnlyMemory idBytes))
             builder.Append(batch.TimestampMs, key, value, ReadOnlySpan [| header |])
 
         builder.Build()
+
+    /// Finds the ids of all records in any bytes, by the header that `build` writes.
+    let idsIn (bytes: byte[]) = [
+        for at in 0 .. bytes.Length - 12 do
+            if bytes[at] = 4uy && bytes[at + 1] = 'i'B && bytes[at + 2] = 'd'B && bytes[at + 3] = 16uy then
+                BinaryPrimitives.ReadInt64BigEndian(ReadOnlySpan(bytes, at + 4, 8))
+    ]
 
     let private record (header: RecordBatchHeader) (sample: RecordsSamples.SampleRecord) = {
         Id =

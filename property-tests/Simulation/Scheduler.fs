@@ -27,6 +27,9 @@ and [<Sealed; AllowNullLiteral>] Process internal (scheduler: Scheduler, name: s
     /// Clocks and timers of the process.
     member _.Time: TimeProvider = time
 
+    /// False for a process whose code continues as in the program: where it is completed, or on the thread pool.
+    member val HasContext = true with get, set
+
     /// True after the process was killed. None of its code runs again.
     member val IsDead = false with get, set
 
@@ -258,7 +261,7 @@ and [<Sealed>] Scheduler(random: Random, maxSteps: int) =
             let work = ready[index]
             ready[index] <- ready[ready.Count - 1]
             ready.RemoveAt(ready.Count - 1)
-            SynchronizationContext.SetSynchronizationContext work.Owner
+            SynchronizationContext.SetSynchronizationContext(if work.Owner.HasContext then work.Owner else null)
             work.Callback.Invoke work.State
             this.AfterStep work.Owner
 

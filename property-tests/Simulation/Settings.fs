@@ -2,8 +2,36 @@
 namespace Tansu.PropertyTests.Simulation
 
 open System
-open System.Globalization
 open Tansu.Domain
+
+/// Part of the product, or of an operator's work. Each is on in half of the runs, so that every pair meets.
+[<RequireQualifiedAccess>]
+type Feature =
+    | Links
+    /// Brokers have racks, and share reads over their links.
+    | Zones
+    /// All brokers are one node, so that each of them keeps house and writes tables.
+    | OneAddress
+    /// Passes have no time to rest, and give jobs to linked brokers.
+    | MergingElsewhere
+    | DataStore
+    | AddedShards
+    /// The last topic gets the partition of its clients while they wait.
+    | AddedPartition
+    /// The cluster begins at a lower format level.
+    | Upgrade
+    | ChangedSettings
+    | History
+    /// Topics are deleted and created again. With a history they are also undeleted and restored.
+    | Restores
+    /// The cluster is restored or forked.
+    | Copies
+    | Erasure
+    | Schemas
+    | Tables
+    | ConsumerGroups
+    | StreamsGroups
+    | ShareGroups
 
 /// Settings of the links in a run.
 type LinkSettings = {
@@ -20,13 +48,14 @@ type LinkSettings = {
 
 /// Settings of a run, drawn from its seed.
 type Settings = {
+    Features: Set<Feature>
     Brokers: int
-    /// Number of shards at the end. Partition p is on shard p modulo this.
+    /// Number of shards at the end.
     Shards: int
     /// Number of shards at the start, which have the groups and transactional ids. An operator adds the others.
     FirstShards: int
-    /// Faults of the data store; none for a run with one store.
-    DataStoreFaults: Faults voption
+    /// Format level at the start.
+    FirstLevel: int
     Partitions: int
     IdempotentProducers: int
     PlainProducers: int
@@ -51,22 +80,28 @@ type Settings = {
     /// Age, by the collecting broker's clock, from which unreferenced data objects are deleted. Any value has to be
     /// safe.
     ObjectGrace: TimeSpan
-    /// Retention and compaction of each partition. None stands for a topic that the catalog does not have.
-    Cleanups: Cleanup voption[]
+    /// Retention and compaction of each partition's topic at the start.
+    Configs: Map<string, string>[]
+    /// Configurations of the share group.
+    ShareConfigs: Map<string, string>
     CompactionLimits: CompactionLimits
     Shelving: ShelvingLimits
     CompactionMemoryBytes: int64
-    /// Time for which a broker claims compaction. With zero all brokers compact at any time.
+    /// Time for which a broker claims compaction. With zero all brokers of a node compact at any time.
     ClaimLease: TimeSpan
-    /// Longest time between two compactions at a broker.
-    LongestCompactionRest: TimeSpan
+    CompactionInterval: TimeSpan
+    NodeLease: TimeSpan
     /// True if brokers read each other's entries all the time.
     Follows: bool
     SnapshotEveryEntries: int
     CommitInterval: TimeSpan
     /// Time after which a broker answers a request with a timeout.
     BrokerPatience: TimeSpan
+    /// Time limit of a request to the store. A long one stands for timers that stop while a machine is suspended.
+    RequestTimeout: TimeSpan
     Faults: Faults
+    /// Faults of the data store and of the lake.
+    OtherFaults: Faults
     Links: LinkSettings
     /// Mean time between crashes, pauses and disconnections; zero for none.
     MeanPeace: TimeSpan
@@ -75,74 +110,42 @@ type Settings = {
     Control: Control
     /// True if the run writes out everything that happens.
     IsTold: bool
-}
+} with
 
-/// Partitions of a run. Each belongs to a topic of its own.
+    member this.Has feature = this.Features.Contains feature
+
+/// Topics of a run's clients. They use only the last partition of each, so its number also names the topic.
 [<RequireQualifiedAccess>]
 module Topics =
+    let name (number: int) = $"topic-{number}"
+
     let partition number : TopicPartition = {
-        TopicId = TopicId(Guid(number + 1, 0s, 0s, 0uy, 0uy, 0uy, 0uy, 0uy, 0uy, 0uy, 0uy))
+        TopicId = TopicId(Guid(number + 1, 0s, 0s, Array.zeroCreate<byte> 8))
         Partition = number
     }
 
-    let cleanup (settings: Settings) (topicId: TopicId) =
-        Seq.tryFindIndex
-            (fun number -> (partition number).TopicId = topicId)
-            (seq { 0 .. settings.Cleanups.Length - 1 })
-        |> function
-            | Some number -> settings.Cleanups[number]
-            | None -> ValueNone
-
-    let catalogSettings (settings: Settings) : CatalogSettings = {
-        ShardCount = settings.FirstShards
-        MaxPartitionsPerTopic = 100
-    }
-
-    /// Describes a topic to create. Every number of shards divides its partitions, so each topic begins at shard 0.
-    let describe name topicId configs : NewTopic = {
+    let describe name topicId partitions configs : NewTopic = {
         Name = name
         Id = topicId
-        PartitionCount = 10
+        PartitionCount = partitions
         ReplicationFactor = 1
         Configs = configs
     }
 
-    let private configsOf (rules: Cleanup) =
-        let policies = [
-            if rules.Compacts then
-                "compact"
-            if rules.Deletes then
-                "delete"
-        ]
+    /// Whether an operator adds this partition while the clients work.
+    let isAdded (settings: Settings) (number: int) =
+        settings.Has Feature.AddedPartition && number > 0 && number = settings.Partitions - 1
+
+    /// Draws a cleanup policy: keep for ever, delete by time or size, compact, or both.
+    let drawConfigs (random: Random) =
+        let either (one: string) (other: string) = if random.Next 2 = 0 then one else other
+        let upTo (most: int) = string (random.Next most)
 
         Map [
-            "cleanup.policy", String.concat "," policies
-            "retention.ms", string rules.RetentionMs
-            "retention.bytes", string rules.RetentionBytes
-            "delete.retention.ms", string rules.DeleteRetentionMs
-            "min.compaction.lag.ms", string rules.MinCompactionLagMs
-            "min.cleanable.dirty.ratio", rules.MinCleanableDirtyRatio.ToString CultureInfo.InvariantCulture
+            "cleanup.policy", [| ""; "delete"; "delete"; "compact"; "compact"; "compact,delete" |][random.Next 6]
+            "retention.ms", either "-1" (upTo 120_000)
+            "retention.bytes", either "-1" (upTo 3000)
+            "delete.retention.ms", upTo 40_000
+            "min.compaction.lag.ms", either "0" (either "0" (upTo 10_000))
+            "min.cleanable.dirty.ratio", either "0" "0.5"
         ]
-
-    /// Topics of the run's partitions, as far as the catalog is to have them.
-    let toCreate (settings: Settings) = [|
-        for number in 0 .. settings.Partitions - 1 do
-            match settings.Cleanups[number] with
-            | ValueSome rules -> describe $"topic-{number}" (partition number).TopicId (configsOf rules)
-            | ValueNone -> ()
-    |]
-
-    /// Returns the retention and compaction of a topic as a catalog has them.
-    let cleanupIn (catalog: CatalogState) (topicId: TopicId) =
-        match catalog.TopicsById.TryGetValue topicId with
-        | true, topic -> ValueSome(Cleanup.ofConfigs (Catalog.configsOf catalog topic))
-        | _ -> ValueNone
-
-    /// Fails unless the catalog has the run's topics, with the configurations and shards that the judge assumes.
-    let expectIn (settings: Settings) (catalog: CatalogState) =
-        for topic in toCreate settings do
-            if
-                cleanupIn catalog topic.Id <> cleanup settings topic.Id
-                || catalog.TopicsById[topic.Id].FirstShard <> 0
-            then
-                failwith $"the catalog does not have {topic.Name} as it was asked for"

@@ -3,350 +3,50 @@
 module Tansu.PropertyTests.Simulation.Run
 
 open System
-open System.Collections.Concurrent
-open System.Threading
+open System.Collections.Generic
+open System.Runtime.ExceptionServices
 open System.Threading.Tasks
-open Tansu.Adapters.Stores
-open Tansu.Engine.Compaction
-open Tansu.Log
+open Tansu.Adapters.Threads
 open Tansu.Domain
 
 /// Result of a run.
 type Outcome = {
     Seed: int
-    Settings: Settings
-    /// Violations that the judge found; empty for a sound run.
+    /// Violations that the judge found in the first step that had any; empty for a sound run.
     Violations: string list
     /// Hash of everything that happened.
     Hash: uint64
     Steps: int
-    Entries: int64
-    /// Number of trimmed entries that were created again but that no broker used.
-    Ghosts: int
     VirtualTime: TimeSpan
-    Compaction: CompactionCounts
-    Replacements: ReplacementCounts
-    /// Number of times that a broker was stopped while it compacted.
-    StopsWhileCompacting: int
     /// Numbers of things that have happened (`Findings.Count`).
     Counts: Map<string, int>
 }
 
-let private maxSteps = 600_000
-
-/// Draws the faults. Half of the runs have each fault, at a rate of up to one in five.
-let private drawFaults (random: Random) : Faults =
-    let rate () =
-        if random.Next 2 = 0 then 0.0 else random.NextDouble() * 0.2
-
-    {
-        FailsBefore = rate ()
-        AnswerLost = rate ()
-        RequestLost = rate ()
-        LandsLate = rate ()
-        IsBusy = rate ()
-        ReadFails = rate ()
-        IsSlow = rate ()
-        PausedWhileSending = rate () * 0.1
-    }
-
-/// Draws the links. Most runs have them at all brokers, and half of the runs have each fault.
-let private drawLinks (random: Random) (brokers: int) control : LinkSettings =
-    let rate () =
-        if random.Next 2 = 0 then
-            0.0
-        else
-            10.0 ** (random.NextDouble() * 2.0 - 3.0)
-
-    {
-        Linked =
-            if control = Sound || LinkControls.needsLinks control then
-                [| 0; brokers - 1; brokers; brokers; brokers |][random.Next 5]
-            else
-                0
-        LinkFaults = {
-            IsRefused = rate () * 5.0
-            IsLost = rate () / 2.0
-            IsDoubled = rate ()
-            IsLate = rate () / 2.0
-            IsOvertaken = rate () / 2.0
-            IsReset = rate () / 2.0
-        }
-        MeanQuiet =
-            if random.Next 4 = 0 then
-                TimeSpan.Zero
-            else
-                TimeSpan.FromSeconds(2.0 + random.NextDouble() * 20.0)
-        ForwardedBytes = [| 0; 300; 250_000; 250_000 |][random.Next 4]
-        WriterPatience = TimeSpan.FromSeconds([| 0.1; 2.0; 2.0 |][random.Next 3])
-    }
-
-/// Draws the cleanup policy of a topic: keep for ever, delete by time or size, compact, or both. Now and then the
-/// catalog does not have the topic.
-let private drawCleanup (random: Random) : Cleanup voption =
-    let seconds most =
-        int64 (random.NextDouble() * most * 1000.0)
-
-    let kind = random.Next 8
-
-    let rules = {
-        Cleanup.ofConfigs Map.empty with
-            Deletes = (kind = 1 || kind = 2 || kind = 7)
-            Compacts = (kind >= 4)
-            RetentionMs = (if random.Next 2 = 0 then -1L else seconds 120.0)
-            RetentionBytes = (if random.Next 2 = 0 then -1L else random.NextInt64 3000L)
-            DeleteRetentionMs = seconds 40.0
-            MinCompactionLagMs = (if random.Next 3 = 0 then seconds 10.0 else 0L)
-            MinCleanableDirtyRatio = (if random.Next 2 = 0 then 0.0 else 0.5)
-    }
-
-    if kind = 0 then ValueNone else ValueSome rules
-
-/// Draws limits so small that chunks are merged and index pages are needed.
-let private drawLimits (random: Random) =
-    // With the smallest size nothing is merged twice, so pages are so many that they need branches.
-    let large = [| 1; 300; 1000 |][random.Next 3]
-    let unpaged = random.Next(1, 4)
-
-    {
-        LargeChunkBytes = large
-        MaxChunkBytes = max 200 (large * 2)
-        MergeWidth = random.Next(2, 4)
-        PagedAtChunks = unpaged + random.Next(1, 4)
-        UnpagedChunks = unpaged
-        PageChunks = random.Next(1, (if large = 1 then 3 else 8))
-    }
-
-/// Draws the settings of a run with this many brokers.
-let private drawFor (random: Random) control (brokers: int) = {
-    Brokers = brokers
-    Shards = [| 1; 1; 2; 2; 5 |][random.Next 5]
-    FirstShards = 0
-    DataStoreFaults = ValueNone
-    Partitions = random.Next(1, 6)
-    IdempotentProducers = random.Next(0, 3)
-    TransactionalIds = random.Next(1, 3)
-    Takeovers = random.Next(1, 4)
-    TransactionsPerProducer = random.Next(1, 7)
-    TransactionTimeout = TimeSpan.FromSeconds(10.0 ** (random.NextDouble() * 1.3 + 0.3))
-    PlainProducers = random.Next(0, 3)
-    Readers = random.Next(2, 4)
-    Members = max 0 (random.Next 6 - 2)
-    BatchesPerProducer = random.Next(5, 25)
-    LongestThought = TimeSpan.FromMilliseconds(10.0 ** (random.NextDouble() * 3.8))
-    ProducerIdBlockSize = [| 1; 2; 1000 |][random.Next 3]
-    InlinePayloadBytes = [| 64; 150; 4000 |][random.Next 3]
-    DataObjectBytes = [| 0; 200; 1000 |][random.Next 3]
-    ReadAheadBytes = [| 0; 1000 |][random.Next 2]
-    ObjectGrace =
-        TimeSpan.FromSeconds(
-            if random.Next 4 = 0 then
-                0.0
-            else
-                random.NextDouble() * 10.0
-        )
-    Cleanups = Array.init 5 (fun _ -> drawCleanup random)
-    CompactionLimits =
-        (if random.Next 5 = 0 then
-             CompactionLimits.Default
-         else
-             drawLimits random)
-    Shelving = {
-        BranchedAtPages = 3
-        BranchPages = random.Next(2, 4)
-        FiledAtObjects = random.Next(1, 4)
-        PartRows = random.Next(2, 8)
-    }
-    // Half of this memory is for keys. The smallest value has room for 3 of them.
-    CompactionMemoryBytes = [| 192L; 1000L; 4000L |][random.Next 3]
-    ClaimLease = TimeSpan.FromSeconds(if random.Next 2 = 0 then 0.0 else 2.0)
-    LongestCompactionRest = TimeSpan.FromSeconds(10.0 ** (random.NextDouble() * 1.6))
-    Follows = random.Next 3 = 0
-    SnapshotEveryEntries = random.Next(2, 12)
-    CommitInterval = TimeSpan.FromMilliseconds(if random.Next 2 = 0 then 0.0 else 50.0)
-    BrokerPatience = TimeSpan.FromSeconds(1.0 + random.NextDouble() * 9.0)
-    Faults = drawFaults random
-    Links = drawLinks random brokers control
-    MeanPeace =
-        if random.Next 5 = 0 then
-            TimeSpan.Zero
-        else
-            TimeSpan.FromSeconds(1.0 + random.NextDouble() * 20.0)
-    LongestPause = TimeSpan.FromSeconds(if random.Next 2 = 0 then 5.0 else 180.0)
-    Control = control
-    IsTold = false
-}
-
-/// Gives a third of the runs a data store, and lets half of those with several shards begin with fewer. Controls need
-/// neither.
-let private withStoresAndShards (random: Random) settings =
-    if settings.Control <> Sound then
-        { settings with FirstShards = settings.Shards }
-    else
-        {
-            settings with
-                FirstShards =
-                    if random.Next 2 = 0 then
-                        settings.Shards
-                    else
-                        max 1 (settings.Shards / 2)
-                DataStoreFaults =
-                    if random.Next 3 = 0 then
-                        ValueSome(drawFaults random)
-                    else
-                        ValueNone
-        }
-
-/// Draws the settings of a run from its seed.
-let draw (random: Random) control =
-    drawFor random control (random.Next(1, 4) + (if random.Next 4 = 0 then 0 else 1))
-
-/// Gives a run three brokers, of which this many have links with these faults.
-let private withLinks linked faults (settings: Settings) = {
-    settings with
-        Brokers = 3
-        Links = { settings.Links with Linked = linked; LinkFaults = faults }
-}
-
-/// Adds more of the trouble that the missing safeguard would handle, so that few seeds suffice for a control.
-let private emphasised settings =
-    match settings.Control with
-    | NoLookBefore
-    | NoLookAfter -> {
-        settings with
-            LongestPause = TimeSpan.FromSeconds 180.0
-            MeanPeace = TimeSpan.FromSeconds 5.0
-            LongestThought = TimeSpan.FromSeconds 5.0
-            InlinePayloadBytes = 64
-            SnapshotEveryEntries = 3
-            Faults = { settings.Faults with PausedWhileSending = 0.03 }
-      }
-    | NoChains -> {
-        settings with
-            IdempotentProducers = 3
-            BrokerPatience = TimeSpan.FromSeconds 1.0
-            Faults = { settings.Faults with IsSlow = 0.3 }
-      }
-    | AnybodyCommits
-    | OffsetsAsKnown -> { settings with Members = 3 }
-    | LateCommits -> {
-        settings with
-            Members = 3
-            Brokers = 3
-            BrokerPatience = TimeSpan.FromSeconds 10.0
-            MeanPeace = TimeSpan.FromSeconds 2.0
-            LongestPause = TimeSpan.FromSeconds 5.0
-      }
-    | ChunksAnyhow
-    | OldSegments -> {
-        settings with
-            Brokers = 3
-            ClaimLease = TimeSpan.Zero
-            ObjectGrace = TimeSpan.Zero
-            LongestCompactionRest = TimeSpan.FromSeconds 1.0
-      }
-    | RefusalsIgnored -> {
-        settings with
-            Brokers = 3
-            Partitions = 1
-            IdempotentProducers = 3
-            BatchesPerProducer = 25
-            LongestThought = TimeSpan.FromSeconds 2.0
-            ClaimLease = TimeSpan.Zero
-            ObjectGrace = TimeSpan.FromSeconds 5.0
-            LongestCompactionRest = TimeSpan.FromSeconds 2.0
-            // There is room for all keys, and nearly every chunk gets a proposal of its own.
-            CompactionMemoryBytes = 400L
-            CompactionLimits = {
-                settings.CompactionLimits with
-                    LargeChunkBytes = 1000
-                    MaxChunkBytes = 2000
-                    MergeWidth = 2
-            }
-            Faults = { settings.Faults with IsSlow = 0.1 }
-            Cleanups =
-                settings.Cleanups
-                |> Array.map (fun _ ->
-                    ValueSome {
-                        Cleanup.ofConfigs Map.empty with
-                            Deletes = false
-                            Compacts = true
-                            DeleteRetentionMs = 0L
-                            MinCleanableDirtyRatio = 0.0
-                    })
-      }
-    | LedgerAnyhow -> {
-        settings with
-            Brokers = 3
-            ClaimLease = TimeSpan.Zero
-            LongestCompactionRest = TimeSpan.FromSeconds 1.0
-            CompactionLimits = {
-                settings.CompactionLimits with
-                    LargeChunkBytes = 1
-                    PagedAtChunks = 2
-                    UnpagedChunks = 1
-            }
-      }
-    | CarelessCollector -> {
-        settings with
-            // The careless collector knows nothing of a ledger.
-            Shelving = ShelvingLimits.Default
-            Brokers = 3
-            InlinePayloadBytes = 64
-            DataObjectBytes = 200
-            ObjectGrace = TimeSpan.Zero
-            LongestThought = TimeSpan.FromMilliseconds 300.0
-            LongestCompactionRest = TimeSpan.FromSeconds 3.0
-      }
-    | NumbersIgnored
-    | AnyTransactionEnds -> {
-        settings with
-            Brokers = 3
-            TransactionalIds = 3
-            TransactionsPerProducer = 8
-            BrokerPatience = TimeSpan.FromSeconds 10.0
-            MeanPeace = TimeSpan.FromSeconds 2.0
-            LongestPause = TimeSpan.FromSeconds 5.0
-      }
-    | HolderUnproven -> { settings with Brokers = 3; Partitions = 1; Follows = false }
-    | RepeatsAccepted -> withLinks 3 { LinkFaults.none with IsDoubled = 0.2 } settings
-    | GapsIgnored -> withLinks 3 { LinkFaults.none with IsLost = 0.1 } settings
-    | RepliesLeftOut -> withLinks 3 LinkFaults.none settings
-    | SessionsNeverEnd
-    | EndFromMemory -> withLinks 2 LinkFaults.none settings
-    | TombstonesAtOnce -> {
-        settings with
-            Cleanups =
-                settings.Cleanups
-                |> Array.map (ValueOption.map (fun cleanup -> { cleanup with DeleteRetentionMs = 60_000L }))
-      }
-    | _ -> settings
+let private maxSteps = 3_000_000
 
 /// Lists stored objects and entries that are no longer needed.
 let private leftOvers (cluster: Cluster) = [
-    yield! cluster.Objects.Unmoved
-
     for topic in cluster.CatalogJudge.State.TopicsBeingRemoved.Values do
         $"the records of {topic.Name}"
 
     for log in cluster.Judge.Logs do
-        let state = log.State
+        let objects = $"blobs/data/{log.LogName}/"
 
-        let listed = cluster.Objects.List
+        for found in Seq.append (cluster.First.List objects) (cluster.Data.List objects) do
+            if not (log.Storage.Needed.Contains(found.Key.Substring "blobs/".Length)) then
+                found.Key
+            elif cluster.Settings.Has Feature.DataStore && (cluster.First.Find found.Key).IsSome then
+                $"{found.Key} in the first store"
 
-        for found in listed (DataObjectName.Prefix log.LogName) do
-            if not (log.Storage.Needed.Contains found.Name) then
-                found.Name
-
-        for found in listed (ObjectLayout.entryPrefix log.LogName) do
-            let payload = ObjectLayout.payload (cluster.Space.TryGet found.Name)
-
-            if payload.Length > 0 && ObjectLayout.number found.Name < Shard.oldestEntry state then
-                found.Name
+        for found in cluster.First.List $"{log.LogName}/entries/" do
+            match found.Key with
+            | EntryKey(_, number) when (payloadOf found.Content).Length > 0 && number < Shard.oldestEntry log.State ->
+                found.Key
+            | _ -> ()
 
         // Some snapshots may be newer than the last deletion of old ones.
-        if (listed (ObjectLayout.snapshotPrefix log.LogName)).Length > 10 then
-            "snapshots"
+        if Seq.length (cluster.First.List $"{log.LogName}/snapshots/") > 10 then
+            $"snapshots of {log.LogName}"
 ]
 
 /// Waits for longer than any grace period. Then everything that is needed must be stored, and nothing else.
@@ -366,7 +66,7 @@ let private expectTidy (cluster: Cluster) (main: Process) =
 
         for log in cluster.Judge.Logs do
             for name in log.Storage.Needed do
-                if isNull (cluster.Objects.TryGet name) then
+                if isNull (cluster.TryGetObject name) then
                     cluster.Judge.Violation $"lost data: {name} is needed and not stored"
     }
 
@@ -392,108 +92,89 @@ let private expectEnded (cluster: Cluster) (main: Process) (leftOpen: unit -> st
             cluster.Judge.Violation $"transactions never end: {names} are left open"
     }
 
-let private live (further: Cluster -> (unit -> bool) -> Task) (cluster: Cluster) (main: Process) =
+let private live (cluster: Cluster) (main: Process) =
     task {
-        let scheduler = cluster.Scheduler
-        let settings = cluster.Settings
-        let mutable isProduced = false
-        let mutable isHealed = false
+        let scheduler, settings = cluster.Scheduler, cluster.Settings
+        let isProduced = ref false
+        let isLast () = isProduced.Value && cluster.IsHealed
+        let isQuiet () = isProduced.Value || cluster.IsHealed
+
+        let heal () =
+            cluster.IsHealed <- true
+            cluster.Wires.Heal()
+
+        // The trouble ends after five minutes. From then on every client must succeed.
+        scheduler.After(main, TimeSpan.FromMinutes 5.0, heal)
 
         for broker in cluster.Brokers do
             broker.Start()
 
-        let nemesis =
+        do! Changes.createTopics cluster main
+
+        let troubles = [|
             if settings.MeanPeace > TimeSpan.Zero then
-                Actors.nemesis cluster (fun () -> isProduced || isHealed)
-            else
-                Task.FromResult()
+                Actors.nemesis cluster isQuiet
 
-        let hasLinks = settings.Links.Linked > 0
+            if settings.Links.Linked > 0 then
+                LinkActors.nemesis cluster isQuiet
 
-        let linkNemesis =
-            if hasLinks then
-                LinkActors.nemesis cluster (fun () -> isProduced || isHealed)
-            else
-                Task.FromResult()
+            if settings.Control = Sound then
+                Actors.deleter cluster (fun () -> isProduced.Value)
 
-        let producers = [|
-            if hasLinks then
-                yield LinkActors.pipeliner cluster 300
+            Rogues.start cluster isQuiet
+        |]
 
-            for number in 1 .. settings.IdempotentProducers -> Actors.idempotentProducer cluster number
-            for number in 1 .. settings.PlainProducers -> Actors.plainProducer cluster (100 + number)
-            for number in 1 .. settings.TransactionalIds -> Transactions.takeovers cluster number
+        let writers = [|
+            if settings.Links.Linked > 0 then
+                LinkActors.pipeliner cluster 300
+
+            for number in 1 .. settings.IdempotentProducers do
+                Actors.idempotentProducer cluster number
+
+            for number in 1 .. settings.PlainProducers do
+                Actors.plainProducer cluster (100 + number)
+
+            for number in 1 .. settings.TransactionalIds do
+                Transactions.takeovers cluster number
+
+            Changes.operator cluster
+            History.operator cluster
         |]
 
         let readers = [|
-            for number in 1 .. settings.Readers ->
-                Actors.reader cluster number (number % 2 = 0) (fun () -> isProduced && isHealed)
+            for number in 1 .. settings.Readers do
+                let key = Topics.partition (number % settings.Partitions)
+                Actors.reader cluster $"reader {number}" key (number % 2 = 0) isLast
+
+            for number in 1 .. settings.Members do
+                Groups.groupMember cluster number isLast
+
+            if settings.Has Feature.ConsumerGroups then
+                yield! ConsumerMembers.start cluster 3 isLast
+
+            if settings.Has Feature.StreamsGroups then
+                yield! ConsumerMembers.startStreams cluster 3 isLast
+
+            if settings.Has Feature.ShareGroups then
+                ShareWorkers.start cluster isLast
         |]
 
-        let needsConsumers =
-            List.contains settings.Control [ NoRevocation; UpgradeForgetsOwners ]
+        // An actor that fails must end the run, or the others would wait for ever.
+        for actor in Array.concat [ troubles; writers; readers ] do
+            task {
+                try
+                    do! actor
+                with failure ->
+                    cluster.Judge.Violation $"an actor fails: {failure}"
+            }
+            |> ignore
 
-        let needsWorkers =
-            List.contains settings.Control [ HolderUnproven; ReturnsFinished ]
-
-        let needsStreams = settings.Control = TasksNotRevoked
-
-        let members = [|
-            for number in 1 .. settings.Members -> Groups.groupMember cluster number (fun () -> isProduced && isHealed)
-
-            if needsConsumers || (settings.Control = Sound && scheduler.Random.Next 3 = 0) then
-                yield! ConsumerMembers.start cluster 3 (fun () -> isProduced && isHealed)
-
-            if needsWorkers || (settings.Control = Sound && scheduler.Random.Next 4 = 0) then
-                yield ShareWorkers.start cluster (fun () -> isProduced && isHealed)
-
-            if needsStreams || (settings.Control = Sound && scheduler.Random.Next 4 = 0) then
-                yield! ConsumerMembers.startStreams cluster 3 (fun () -> isProduced && isHealed)
-        |]
-
-        let others =
-            further cluster (fun () -> isProduced && isHealed && cluster.Judge.LeftOpen.IsEmpty)
-
-        let adder = ShardAdding.adder cluster
-        let deleter = Actors.deleter cluster (fun () -> isProduced)
-
-        // Most controls need no upgrade to show their faults.
-        let upgrader =
-            let needsLedger = settings.Control = Sound || settings.Control = LedgerAnyhow
-
-            if needsLedger || needsConsumers || needsWorkers || needsStreams then
-                Actors.upgrader cluster
-            else
-                Task.FromResult()
-
-        let churner =
-            if settings.Control = Sound then
-                TopicChurn.churner cluster (fun () -> isProduced)
-            else
-                Task.FromResult()
-
-        // The trouble ends after five minutes. From then on every client must succeed.
-        scheduler.After(
-            main,
-            TimeSpan.FromMinutes 5.0,
-            fun () ->
-                isHealed <- true
-                cluster.Faults <- Faults.none
-                cluster.Wires.Heal()
-        )
-
-        let! _ = Task.WhenAll producers
-        isProduced <- true
-        do! deleter
-        do! nemesis
-        do! linkNemesis
-        isHealed <- true
-        cluster.Faults <- Faults.none
-        cluster.Wires.Heal()
+        let! _ = Task.WhenAll writers
+        isProduced.Value <- true
+        let! _ = Task.WhenAll troubles
+        heal ()
 
         for broker in cluster.Brokers do
-            broker.IsCut <- false
-
             if broker.Process.IsDead then
                 broker.Start()
             else
@@ -508,108 +189,94 @@ let private live (further: Cluster -> (unit -> bool) -> Task) (cluster: Cluster)
             do! expectEnded cluster main (fun () -> cluster.Judge.KeptWaiting)
 
         // Start the broker anew, so that it reads everything from the store.
+        newcomer.Crash()
         newcomer.Start()
         do! expectEnded cluster main (fun () -> cluster.Judge.LeftOpen)
-        do! adder
-        do! upgrader
-        do! churner
         let! _ = Task.WhenAll readers
-        let! _ = Task.WhenAll members
-        do! others
 
-        for partition in 0 .. settings.Partitions - 1 do
-            do! Actors.reader cluster (100 * settings.Partitions + partition) false (fun () -> true)
-            do! Actors.reader cluster (200 * settings.Partitions + partition) true (fun () -> true)
+        for key in List.init settings.Partitions Topics.partition do
+            do! Actors.reader cluster "the last reader" key false (fun () -> true)
+            do! Actors.reader cluster "the last reader of committed records" key true (fun () -> true)
 
-        do! expectTidy cluster main
+        do! Tables.expectComplete cluster main
+
+        // Most erasures fail while the trouble lasts.
+        if settings.Has Feature.Erasure && not (cluster.Judge.Findings.Counts.ContainsKey "erasures on request") then
+            do! History.erase cluster main
+
+        // No control leaks anything, so their runs need not wait.
+        if settings.Control = Sound then
+            do! expectTidy cluster main
+
         cluster.Judge.Finish()
     }
 
-let private nothing (_: Cluster) (_: unit -> bool) = Task.CompletedTask
+/// Whether an exception shows a fault in the code. Background work would catch it, and only tell the operator.
+let private isBug (thrown: exn) =
+    match thrown with
+    | :? ObjectDisposedException -> false
+    | :? NullReferenceException
+    | :? IndexOutOfRangeException
+    | :? InvalidCastException
+    | :? InvalidOperationException
+    | :? ArgumentException
+    | :? KeyNotFoundException -> true
+    | _ -> false
 
-/// Runs one seed with a control, and with further actors.
-let private run further (control: Control) (isTold: bool) (seed: int) : Outcome =
+/// Runs one seed in this process, which can do nothing else afterwards. With `isTold` it writes out what happens.
+let run (control: Control) (isTold: bool) (seed: int) : Outcome =
     let random = Random seed
-    let drawn = draw random control |> emphasised |> withStoresAndShards random
-    let settings = { drawn with IsTold = isTold }
+    let settings = { Draw.settings random control with IsTold = isTold }
     let scheduler = Scheduler(random, maxSteps)
     let cluster = Cluster(scheduler, settings)
     let main = scheduler.NewProcess("main", TimeSpan.Zero)
+    let judge, takePoolWork = cluster.Judge, Determinism.start random
+    judge.Note $"%A{settings}"
+
+    scheduler.AfterStep <-
+        fun owner ->
+            takePoolWork owner
+
+            for broker in cluster.Brokers do
+                if obj.ReferenceEquals(broker.Process, owner) then
+                    broker.Check()
+
+            if judge.Violations.Count > 0 then
+                raise (OperationCanceledException())
+
+    let report (fault: exn) =
+        let frames = Environment.StackTrace.Split '\n' |> Seq.filter _.Contains("at Tansu.") |> Seq.truncate 12
+        judge.Violation (String.concat "\n" [ $"{fault.GetType().Name}: {fault.Message}"; yield! frames ])
+
+    let onBroken = Action<InvalidOperationException> report
+
+    let onThrown =
+        EventHandler<FirstChanceExceptionEventArgs>(fun _ thrown ->
+            if isBug thrown.Exception && judge.Violations.Count = 0 then
+                report thrown.Exception)
+
+    Invariant.add_Broken onBroken
+    AppDomain.CurrentDomain.FirstChanceException.AddHandler onThrown
 
     try
-        scheduler.Run(main, (fun () -> live further cluster main))
+        scheduler.Run(main, (fun () -> live cluster main))
     with failure ->
-        cluster.Judge.Violation $"the run broke off: {failure.GetType().Name}: {failure.Message}"
+        if judge.Violations.Count = 0 then
+            judge.Violation $"the run broke off: {failure}"
+
+    Invariant.remove_Broken onBroken
+    AppDomain.CurrentDomain.FirstChanceException.RemoveHandler onThrown
 
     {
         Seed = seed
-        Settings = settings
-        Violations = List.ofSeq cluster.Judge.Violations
-        Hash = cluster.Judge.Hash
+        Violations = List.ofSeq judge.Violations
+        Hash = judge.Hash
         Steps = scheduler.Steps
-        Entries = (cluster.Judge.Logs |> Array.sumBy _.Tail)
-        Ghosts = (cluster.Judge.Logs |> Array.sumBy _.Ghosts)
         VirtualTime = scheduler.Now
-        Compaction = cluster.Compaction
-        Replacements = (cluster.Judge.Logs |> Array.map _.Storage.Counts |> Array.reduce (+))
-        StopsWhileCompacting = cluster.StopsWhileCompacting
-        Counts = cluster.Judge.Findings.Counts
+        Counts = judge.Findings.Counts
     }
-
-/// Runs one seed with a control.
-let withControl control seed = run nothing control false seed
-
-/// Runs one seed without a control.
-let seed = withControl Sound
-
-/// Runs one seed and writes out what happens.
-let tell seed = run nothing Sound true seed
-
-/// Runs one seed with further actors. Their function says whether the logs have all their records.
-let beside further seed = run further Sound false seed
 
 /// Describes a failed run, with the command that repeats it.
 let describe (outcome: Outcome) =
     let violations = String.Join("\n  ", outcome.Violations)
-
-    $"seed {outcome.Seed} (again: ./test simulate --seeds 1 --first {outcome.Seed}), {outcome.Entries} entries, {outcome.Steps} steps, {outcome.VirtualTime}:\n  {violations}"
-
-/// Runs seeds on all processors until `goesOn` returns false. Returns whether it never did. Uses threads of its own,
-/// because other tests would wait for those of the thread pool.
-let private onAllProcessors (first: int) (count: int) (goesOn: int -> bool) : bool =
-    let next = ref (first - 1)
-    let isEnough = ref false
-    let failures = ConcurrentBag<exn>()
-
-    let work () =
-        try
-            let mutable number = Interlocked.Increment &next.contents
-
-            while number < first + count && not (Volatile.Read &isEnough.contents) do
-                if not (goesOn number) then
-                    Volatile.Write(&isEnough.contents, true)
-
-                number <- Interlocked.Increment &next.contents
-        with error ->
-            failures.Add error
-            Volatile.Write(&isEnough.contents, true)
-
-    let threads = [ for _ in 1 .. Environment.ProcessorCount -> Thread work ]
-    threads |> List.iter _.Start()
-    threads |> List.iter _.Join()
-
-    if not failures.IsEmpty then
-        raise (AggregateException failures)
-
-    not isEnough.Value
-
-/// Runs seeds on all processors.
-let many control (first: int) (count: int) (onOutcome: Outcome -> unit) : unit =
-    onAllProcessors first count (fun number ->
-        withControl control number |> onOutcome
-        true)
-    |> ignore
-
-/// Runs seeds on all processors until the checks find something. Returns whether they did.
-let notices control (first: int) (count: int) : bool =
-    not (onAllProcessors first count (fun number -> (withControl control number).Violations.IsEmpty))
+    $"seed {outcome.Seed} (again: ./test simulate --tell {outcome.Seed}), {outcome.Steps} steps:\n  {violations}"

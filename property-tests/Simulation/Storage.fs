@@ -7,25 +7,6 @@ open Tansu.Adapters.Stores
 open Tansu.Log
 open Tansu.Domain
 
-/// Numbers of replacements by kind, to see that runs cover all of them.
-[<Struct>]
-type ReplacementCounts = {
-    /// Several chunks were merged into fewer.
-    Merges: int
-    /// Chunks moved into an index page.
-    Paged: int
-    /// Chunks in an index page were cleaned.
-    PagesCleaned: int
-    PagesFreed: int
-} with
-
-    static member (+)(left, right) = {
-        Merges = left.Merges + right.Merges
-        Paged = left.Paged + right.Paged
-        PagesCleaned = left.PagesCleaned + right.PagesCleaned
-        PagesFreed = left.PagesFreed + right.PagesFreed
-    }
-
 /// Decision about a record.
 [<RequireQualifiedAccess>]
 type Fate =
@@ -43,7 +24,7 @@ type Fate =
 type StorageChecks
     (
         logName: string,
-        cleanupOf: TopicId -> Cleanup voption,
+        topics: TopicFacts,
         tryGetObject: string -> byte[],
         trueMs: unit -> int64,
         violation: string -> unit,
@@ -76,7 +57,22 @@ type StorageChecks
     /// Offset below which a client has asked for deletion.
     let toDelete = Dictionary<TopicPartition, int64>()
 
-    let mutable counts = { Merges = 0; Paged = 0; PagesCleaned = 0; PagesFreed = 0 }
+    /// End offsets and aborted transactions with which restored partitions have begun.
+    let restored = Dictionary<TopicPartition, PartitionBounds>()
+
+    /// Offsets that were gone when a topic got its table. The table is owed all others that no client deletes.
+    let goneBeforeTable = Dictionary<TopicPartition, HashSet<int64>>()
+
+    /// Stands for each offset of a restored partition that no restored chunk has.
+    let unknown = {
+        Id = -1L
+        Key = -1
+        IsTombstone = false
+        TimestampMs = -1L
+        ProducerId = -1L
+        IsTransactional = false
+        IsControl = true
+    }
 
     /// Largest difference between two brokers' clocks.
     let skewMs = 10_000L
@@ -106,9 +102,6 @@ type StorageChecks
 
     let presentIn key = orNew present HashSet<int64> key
     let name (key: TopicPartition) = $"partition {key.Partition}"
-
-    let cleanup (key: TopicPartition) =
-        cleanupOf key.TopicId |> ValueOption.defaultValue (Cleanup.ofConfigs Map.empty)
 
     let contentOf (known: Dictionary<struct (string * int), 'Item[]>) (page: IndexPage) =
         match known.TryGetValue(struct (page.ObjectName, page.Position)) with
@@ -235,6 +228,33 @@ type StorageChecks
                             violation
                                 $"a deleted key comes back: after entry {number} offset {offset} of {name key} has a value of key {record.Key}, and the tombstone at {index} is gone"
 
+    /// Learns the records of a restored partition from its first chunks. The operator compares them with the source.
+    let learn (bounds: PartitionBounds) (chunk: Chunk) =
+        let key = bounds.BoundsOf
+
+        match tryGetObject chunk.Source.ObjectName with
+        | null -> violation $"lost data: a restore refers to {chunk.Source.ObjectName}, which is not stored"
+        | content ->
+            let found, _ = Batches.readAll (Array.sub content chunk.Position chunk.Length)
+
+            for index, struct (at, record) in List.indexed found do
+                // The batches in a data object do not have their offsets yet.
+                let offset = if chunk.Source.IsDataObject then chunk.BaseOffset + int64 index else at
+
+                let isAborted (one: AbortedTransaction) =
+                    one.ProducerId = record.ProducerId && one.FirstOffset <= offset && offset <= one.LastOffset
+
+                (recordsOf key)[int offset] <- record
+
+                (fatesOf key)[int offset] <-
+                    if record.IsControl then Fate.Marker
+                    elif not record.IsTransactional then Fate.Plain
+                    elif Array.exists isAborted bounds.AbortedBefore then Fate.Aborted
+                    else Fate.Committed
+
+                if offset >= bounds.FirstKeptOffset then
+                    (presentIn key).Add offset |> ignore
+
     let replace number (before: ShardState) (replaced: ChunksReplaced) =
         let key = replaced.Partition
         let logStart = (Shard.partition key before).LogStartOffset
@@ -249,6 +269,12 @@ type StorageChecks
             if later.BaseOffset <= earlier.LastOffset then
                 violation $"entry {number} has chunks of {name key} out of order"
 
+        let struct (oldPages, oldChunks) =
+            Partition.inRange replaced.FirstOffset replaced.LastOffset (Shard.partition key before)
+
+        if restored.ContainsKey key && oldPages.Count + oldChunks.Length = 0 then
+            Array.iter (learn restored[key]) chunks
+
         let kept = HashSet<int64>(chunks |> Seq.collect (readChunk number key))
 
         for offset in kept do
@@ -258,7 +284,8 @@ type StorageChecks
             if offset >= logStart && not (here.Contains offset) then
                 violation $"a record comes back: offset {offset} of {name key} with entry {number}"
 
-        let isCompacted = (cleanup key).Compacts
+        let compacting = topics.InForce key.TopicId |> List.filter _.Compacts
+        let isCompacted = not compacting.IsEmpty
 
         for offset in max logStart replaced.FirstOffset .. replaced.LastOffset do
             if here.Contains offset && not (kept.Contains offset) then
@@ -275,10 +302,9 @@ type StorageChecks
                     && seq { int offset + 1 .. known.Count - 1 }
                        |> Seq.forall (fun later -> known[later].Key <> known[int offset].Key || not (isValue key later))
 
-                if
-                    isNewest
-                    && trueMs () - (timesOf key)[int offset] < (cleanup key).DeleteRetentionMs - skewMs
-                then
+                let ageMs = trueMs () - (timesOf key)[int offset]
+
+                if isNewest && compacting |> List.forall (fun rules -> ageMs < rules.DeleteRetentionMs - skewMs) then
                     violation $"entry {number} drops the tombstone at offset {offset} of {name key} too early"
 
         if isCompacted then
@@ -287,30 +313,16 @@ type StorageChecks
         if replaced.Pages |> Array.exists (fun page -> page.Depth > 1) then
             happened "branches in branches"
 
-        let struct (oldPages, oldChunks) =
-            Partition.inRange replaced.FirstOffset replaced.LastOffset (Shard.partition key before)
+        if oldChunks.Length > replaced.Chunks.Length && replaced.Chunks.Length > 0 then
+            happened "chunks merged"
 
-        counts <-
-            counts
-            + {
-                  Merges =
-                      (if oldChunks.Length > replaced.Chunks.Length && replaced.Chunks.Length > 0 then
-                           1
-                       else
-                           0)
-                  Paged =
-                      (if oldChunks.Length > 0 && replaced.Pages.Length > 0 then
-                           1
-                       else
-                           0)
-                  PagesCleaned = (if oldPages.Count > 0 && oldChunks.Length = 0 then 1 else 0)
-                  PagesFreed = 0
-              }
+        if oldPages.Count > 0 && oldChunks.Length = 0 then
+            happened "pages written anew"
 
     /// Checks that retention or a client's request allows the new log start offset.
     let advance number timeMs (before: ShardState) key offset =
         let partition = Shard.partition key before
-        let rules = cleanup key
+        let inForce = topics.InForce key.TopicId
         let known = recordsOf key
 
         let asked =
@@ -335,22 +347,19 @@ type StorageChecks
             for chunk in chunks do
                 if chunk.BaseOffset < offset then
                     // The compactor goes by its own clock, and the entry has the time of the log's writer.
-                    let isOld (record: SimulatedRecord) =
-                        record.TimestampMs < timeMs + skewMs - rules.RetentionMs
-
-                    let areOld =
+                    let areOld (rules: Cleanup) =
                         rules.RetentionMs >= 0L
-                        && Seq.forall
-                            (fun index -> not ((presentIn key).Contains index) || isOld known[int index])
-                            (seq { max partition.LogStartOffset chunk.BaseOffset .. min (offset - 1L) chunk.LastOffset })
+                        && seq { max partition.LogStartOffset chunk.BaseOffset .. min (offset - 1L) chunk.LastOffset }
+                           |> Seq.filter (presentIn key).Contains
+                           |> Seq.forall (fun at -> known[int at].TimestampMs < timeMs + skewMs - rules.RetentionMs)
 
                     // A compacted rest may have shrunk since the compactor looked at its size.
-                    let areTooMany =
+                    let areTooMany (rules: Cleanup) =
                         rules.RetentionBytes >= 0L
-                        && (rules.Compacts
+                        && (List.exists _.Compacts inForce
                             || bytesFrom (min offset (chunk.LastOffset + 1L)) >= rules.RetentionBytes)
 
-                    if not (rules.Deletes && (areOld || areTooMany)) then
+                    if not (inForce |> List.exists (fun rules -> rules.Deletes && (areOld rules || areTooMany rules))) then
                         violation
                             $"entry {number} deletes records of {name key} up to {offset}, those from {chunk.BaseOffset} too early"
 
@@ -371,8 +380,6 @@ type StorageChecks
         if change.NewParts.Length > max 1 change.OldParts.Length then
             happened "parts of the ledger split"
 
-    member _.Counts = counts
-
     /// Objects that a chunk, a page or the ledger refers to.
     member _.Needed: ICollection<string> = references.Keys
 
@@ -381,6 +388,32 @@ type StorageChecks
 
     /// Returns whether a record may be missing.
     member _.IsGone(key, offset) = not ((presentIn key).Contains offset)
+
+    /// Returns the number of records that a partition has got from a restore.
+    member _.Inherited key =
+        match restored.TryGetValue key with
+        | true, bounds -> int bounds.EndOfRecords
+        | _ -> 0
+
+    /// Returns the offsets of all records that readers of committed records may have got, also if they are gone.
+    member _.Values key = [
+        for offset in 0 .. (recordsOf key).Count - 1 do
+            if isValue key offset then
+                int64 offset
+    ]
+
+    /// Notes that a topic's table is acknowledged. From now on retention and compaction have to wait for it.
+    member this.OnTableBegun key =
+        goneBeforeTable[key] <-
+            HashSet(seq { 0L .. int64 (recordsOf key).Count - 1L } |> Seq.filter (fun one -> this.IsGone(key, one)))
+
+    /// Returns the offsets that a topic's table must have in the end.
+    member this.OwedToTable key =
+        this.Values key
+        |> List.filter (fun offset ->
+            match goneBeforeTable.TryGetValue key with
+            | true, gone when offset >= toDelete.GetValueOrDefault key -> not (gone.Contains offset)
+            | _ -> not (this.IsGone(key, offset)))
 
     /// Returns the newest value of each key, as a reader of the whole partition must find it. A tombstone is -1.
     member _.NewestOf(key) : Map<int, int64> =
@@ -429,11 +462,15 @@ type StorageChecks
         | ChunksReplaced replaced -> replace number before replaced
         | LogStartOffsetAdvanced(key, offset) -> advance number timeMs before key offset
         | PageFreed freed ->
-            counts <- { counts with PagesFreed = counts.PagesFreed + 1 }
-
             if freed.Listed.Length > 0 then
                 happened "branches freed"
         | LedgerChanged change -> changeLedger change
+        | PartitionRestored bounds ->
+            let key, count = bounds.BoundsOf, int bounds.EndOfRecords
+            restored[key] <- bounds
+            (recordsOf key).AddRange(Seq.replicate count unknown)
+            (fatesOf key).AddRange(Seq.replicate count Fate.Marker)
+            (timesOf key).AddRange(Seq.replicate count (Int64.MinValue / 2L))
         | _ -> ()
 
     /// Checks that the state and its ledger together count the chunks and pages in every object correctly.

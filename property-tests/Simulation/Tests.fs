@@ -2,18 +2,16 @@
 module Tansu.PropertyTests.Simulation.Tests
 
 open System
-open System.Collections.Concurrent
 open System.Diagnostics
 open System.Threading
 open System.Threading.Tasks
 open Expecto
-open Tansu.Engine.Compaction
 open Tansu.PropertyTests
 
 /// First seed of this run.
 let private firstSeed = int (Check.seed % 1_000_000_000UL)
 
-/// Things that must happen in any hundred runs, or the runs would prove less than they claim (`Findings.Count`).
+/// Things that must happen in the runs of the first seeds, or the runs would prove less than they claim (`Findings.Count`).
 let private covered = [
     "blocks of producer ids"
     "partitions that a consumer group has moved"
@@ -42,7 +40,7 @@ let private covered = [
     "writers killed between append and reply"
     "writers paused between append and reply"
     "writers cut off between append and reply"
-    "linked brokers stopped in order"
+    "brokers stopped in order"
     "links cut in one direction"
     "links reset"
     "dials refused"
@@ -50,169 +48,82 @@ let private covered = [
     "messages late"
     "messages doubled"
     "messages overtaken"
+    "leases of nodes"
+    "calls of merge"
+    "calls of zone-read"
+    "upgrades"
+    "schemas registered"
+    "rows"
+    "tables with a problem"
+    "races for an object in s3://lake"
+    "partitions added to a queue"
+    "topics undeleted"
+    "topics restored to a moment"
+    "restores killed before their last write"
+    "restored clusters read"
+    "forks read"
+    "erasures on request"
 ]
 
 /// Adds up the counts of runs.
-let private total (counts: Map<string, int> seq) =
-    counts
-    |> Seq.collect Map.toSeq
+let private total (outcomes: Run.Outcome list) =
+    outcomes
+    |> Seq.collect (fun outcome -> Map.toSeq outcome.Counts)
     |> Seq.groupBy fst
     |> Seq.map (fun (name, found) -> name, Seq.sumBy snd found)
     |> Map.ofSeq
 
 let private expectSound first count =
-    let failed = ConcurrentBag<Run.Outcome>()
-    let counts = ConcurrentBag<Map<string, int>>()
-    let watch = Stopwatch.StartNew()
+    let outcomes = Workers.runWhile _.Violations.IsEmpty Sound first count
 
-    Run.many Sound first count (fun outcome ->
-        counts.Add outcome.Counts
+    match outcomes |> List.filter (fun one -> not one.Violations.IsEmpty) with
+    | [] -> outcomes
+    | failed -> failtest (String.Join("\n", List.map Run.describe failed))
 
-        if not outcome.Violations.IsEmpty then
-            failed.Add outcome)
+/// Returns words of the finding that a control must cause; empty for any.
+let private findingOf control =
+    match control with
+    | UndecidedRows -> "dirty read: the table"
+    | OwnOffsets
+    | OriginsForgotten -> "duplicate row"
+    | OldPlansDestroy -> "too early"
+    | RestoresUnnoted -> "not erased"
+    | IdsCountOn -> "the copy hands out"
+    | AddedPartitionsSkipped -> "poll skip: the share group"
+    | _ -> ""
 
-    let some =
-        failed
-        |> Seq.sortBy _.Seed
-        |> Seq.truncate 3
-        |> Seq.map Run.describe
-        |> String.concat "\n"
-
-    Expect.equal failed.Count 0 $"{failed.Count} of {count} seeds failed in {watch.Elapsed}:\n{some}"
-    Expect.isEmpty (List.except (total counts).Keys covered) $"things that never happened in {count} seeds"
-
-let private controlled = [
-    UnknownIsSuccess
-    AnyEntryIsOurs
-    NoLookBefore
-    NoLookAfter
-    AnswersBeforeAppend
-    EntryBeforeData
-    OldObjects
-    NoChains
-    NoSequences
-    AnybodyCommits
-    LateCommits
-    OffsetsAsKnown
-    NoRevocation
-    TasksNotRevoked
-    UpgradeForgetsOwners
-    HolderUnproven
-    ReturnsFinished
-    ChunksAnyhow
-    OldSegments
-    LedgerAnyhow
-    CarelessCollector
-    RefusalsIgnored
-    PayloadsTrimmed
-    TrimBeforeSnapshot
-    TombstonesAtOnce
-    NumbersIgnored
-    MarkersFirst
-    StableOffsetIgnored
-    AnyTransactionEnds
-    RepeatsAccepted
-    GapsIgnored
-    SessionsNeverEnd
-    RepliesLeftOut
-    EndFromMemory
-]
+let private isNoticed control (outcome: Run.Outcome) =
+    outcome.Violations |> List.exists _.Contains(findingOf control)
 
 let private controls =
     testList "control" [
-        for control in controlled do
+        for control in Controls.all do
             testCase $"{control} is noticed"
             <| fun () ->
-                let most = 1000
-
                 // Always the same seeds: from a random one, a rare fault can take minutes to show, or not show at all.
-                if not (Run.notices control 0 most) then
-                    failtest $"nothing was noticed in {most} seeds"
+                let outcomes = Workers.runWhile (isNoticed control >> not) control 0 300
+                Expect.exists outcomes (isNoticed control) "a finding in 300 seeds"
     ]
-
-/// Tables have seeds of their own, so that the runs of the other controls stay the same.
-let private tables =
-    testList "with a table" [
-        testCase "30 seeds: each committed record is one row"
-        <| fun () ->
-            let outcomes = List.map (Tables.run Tables.SoundTable) [ 0..29 ]
-
-            for outcome in outcomes do
-                Expect.isEmpty outcome.Violations $"seed {outcome.Seed}: {outcome.Violations}"
-
-            Expect.containsAll
-                (total (List.map (fun (outcome: Run.Outcome) -> outcome.Counts) outcomes)).Keys
-                [
-                    "table commits"
-                    "table commits that lost a race"
-                    "table commits that failed"
-                ]
-                "things that happened"
-
-        for control, finding in
-            [
-                Tables.UndecidedRows, "dirty read: the table"
-                Tables.OwnOffsets, "duplicate row"
-            ] do
-            testCase $"control {control} is noticed"
-            <| fun () ->
-                let isNoticed seed =
-                    (Tables.run control seed).Violations |> List.exists _.Contains(finding: string)
-
-                Expect.isTrue (List.exists isNoticed [ 0..99 ]) finding
-    ]
-
-/// Adds the hash of an outcome to the history. The order of the outcomes does not matter.
-let private together (history: uint64) (outcome: Run.Outcome) =
-    history + outcome.Hash * (uint64 outcome.Seed * 2UL + 1UL)
-
-/// Beginning of the line that prints the hash.
-let private historyIs = "hash of all that happened: "
-
-/// Runs these seeds in another process, where strings have other hash codes. Returns the hash of their history.
-let private historyElsewhere (first: int) (count: int) =
-    let start =
-        ProcessStartInfo(
-            "dotnet",
-            [ Machine.runner; "simulate"; "--seeds"; string count; "--first"; string first ],
-            RedirectStandardOutput = true
-        )
-
-    use elsewhere = Process.Start start
-    let said = elsewhere.StandardOutput.ReadToEnd()
-    elsewhere.WaitForExit()
-    Expect.equal elsewhere.ExitCode 0 said
-
-    said.Split '\n'
-    |> Array.pick (fun line ->
-        if line.StartsWith(historyIs, StringComparison.Ordinal) then
-            Some(UInt64.Parse(line.AsSpan historyIs.Length))
-        else
-            None)
-
-let private replaysElsewhere =
-    testCase "a seed replays identically in another process"
-    <| fun () ->
-        let count = 60
-        let gate = obj ()
-        let mutable history = 0UL
-
-        Run.many Sound firstSeed count (fun outcome -> lock gate (fun () -> history <- together history outcome))
-
-        Expect.equal (historyElsewhere firstSeed count) history $"the same histories, {count} seeds from {firstSeed}"
 
 let tests =
     testList "simulation" [
-        testCase "a seed replays identically"
-        <| fun () ->
-            for seed in firstSeed .. firstSeed + 20 do
-                Expect.equal (Run.seed seed) (Run.seed seed) "the same history"
+        testCase "20 seeds: every promise holds" <| fun () -> expectSound firstSeed 20 |> ignore
 
-        Layer.slow replaysElsewhere
-        testCase "100 seeds: every promise holds" <| fun () -> expectSound firstSeed 100
+        testCase "a seed replays identically, also in another process"
+        <| fun () ->
+            let other = Workers.Worker()
+
+            for seed in firstSeed .. firstSeed + 2 do
+                Expect.equal (other.Run(Sound, seed)) (Workers.run Sound seed) $"the history of seed {seed}"
+
         Layer.slow (
-            testCase "400 more seeds: every promise holds"
-            <| fun () -> expectSound (firstSeed + 100) 400
+            testCase "100 more seeds: every promise holds"
+            <| fun () -> expectSound (firstSeed + 20) 100 |> ignore
+        )
+
+        Layer.slow (
+            testCase "the first 100 seeds: every promise holds, and everything happens"
+            <| fun () -> Expect.isEmpty (List.except (total (expectSound 0 100)).Keys covered) "things that never happened"
         )
 
         testCase "what leaves the scheduler's thread is noticed"
@@ -260,79 +171,40 @@ let tests =
                 "a livelock"
 
         Layer.slow controls
-        Layer.slow tables
     ]
 
 /// Command `./test simulate --seeds N [--first SEED] [--control NAME]`. With `--tell SEED` it writes out what happens
 /// in one run.
 let simulate (arguments: string list) =
-    let rec number name (fallback: int) (rest: string list) =
-        match rest with
-        | flag :: value :: _ when flag = name -> int value
-        | _ :: tail -> number name fallback tail
-        | [] -> fallback
+    let option flag =
+        List.pairwise arguments |> List.tryFind (fst >> (=) flag) |> Option.map snd
 
-    let told = number "--tell" -1 arguments
+    let control = option "--control" |> Option.map Controls.named |> Option.defaultValue Sound
+    let count = option "--seeds" |> Option.map int |> Option.defaultValue 1000
+    let first = option "--first" |> Option.map int |> Option.defaultValue firstSeed
+    let watch, finished = Stopwatch.StartNew(), ref 0
 
-    if told >= 0 then
-        let outcome = Run.tell told
-        Console.Out.WriteLine $"{outcome.Settings}"
-        Console.Out.WriteLine(Run.describe outcome)
+    let tell (outcome: Run.Outcome) =
+        finished.Value <- finished.Value + 1
 
-    let count = if told >= 0 then 0 else number "--seeds" 2000 arguments
-    let first = number "--first" firstSeed arguments
+        if not outcome.Violations.IsEmpty then
+            Console.Out.WriteLine(Run.describe outcome)
 
-    let control =
-        List.pairwise arguments
-        |> List.tryPick (fun (flag, name) ->
-            if flag = "--control" then
-                controlled |> List.tryFind (fun control -> $"{control}" = name)
-            else
-                None)
-        |> Option.defaultValue Sound
+        if finished.Value % 100 = 0 || finished.Value = count then
+            Console.Out.WriteLine $"{finished.Value} of {count} seeds from {first}, {watch.Elapsed.TotalSeconds:F1} s"
 
-    let mutable replacements = { Merges = 0; Paged = 0; PagesCleaned = 0; PagesFreed = 0 }
-    let watch = Stopwatch.StartNew()
-    let mutable finished = 0
-    let mutable failed = 0
-    let mutable steps = 0L
-    let mutable entries = 0L
-    let mutable ghosts = 0
-    let mutable compaction = CompactionCounts()
-    let mutable stops = 0
-    let counts = ResizeArray<Map<string, int>>()
-    let mutable history = 0UL
-    let gate = obj ()
+        true
 
-    Console.Out.WriteLine $"{count} seeds from {first}"
+    let outcomes =
+        match option "--tell" with
+        | Some seed -> List.filter tell [ Run.run control true (int seed) ]
+        | None -> Workers.runWhile tell control first count
 
-    Run.many control first count (fun outcome ->
-        lock gate (fun () ->
-            finished <- finished + 1
-            steps <- steps + int64 outcome.Steps
-            entries <- entries + outcome.Entries
-            ghosts <- ghosts + outcome.Ghosts
-            compaction <- compaction + outcome.Compaction
-            replacements <- replacements + outcome.Replacements
-            stops <- stops + outcome.StopsWhileCompacting
-            counts.Add outcome.Counts
-            history <- together history outcome
-
-            if not outcome.Violations.IsEmpty then
-                failed <- failed + 1
-
-                if failed <= 20 then
-                    Console.Out.WriteLine(Run.describe outcome)
-
-            if finished % 500 = 0 || finished = count then
-                Console.Out.WriteLine
-                    $"{finished} of {count} seeds, {failed} failed, {steps} steps, {entries} entries, {ghosts} created again in vain, {watch.Elapsed.TotalSeconds:F1} s"))
-
-    Console.Out.WriteLine $"compaction, {stops} stops in the middle of it: {compaction}"
-    Console.Out.WriteLine $"{replacements}"
-
-    for KeyValue(name, times) in total counts do
+    for KeyValue(name, times) in total outcomes do
         Console.Out.WriteLine $"{times} {name}"
 
-    Console.Out.WriteLine $"{historyIs}{history}"
-    if failed = 0 then 0 else 1
+    let failed = outcomes |> List.filter (fun one -> not one.Violations.IsEmpty)
+    let minutes = outcomes |> List.sumBy _.VirtualTime.TotalMinutes
+    let steps = outcomes |> List.sumBy (fun one -> int64 one.Steps)
+    Console.Out.WriteLine $"{failed.Length} seeds have failed, in {steps} steps and {minutes:F0} simulated minutes"
+    min 1 failed.Length

@@ -65,7 +65,7 @@ let private add
         let addition =
             holder.Adding(
                 [|
-                    for key: TopicPartition in partitions -> struct (key, broker.ShardNumberOf key)
+                    for key: TopicPartition in partitions -> struct (key, (broker.ShardOf key).Index)
                 |],
                 [|
                     for groupId: string in groups -> struct (groupId, broker.Transactions.ShardOf groupId)
@@ -175,7 +175,7 @@ let produce
         let transaction = ProduceTransaction(broker.Transactions, holder)
         let judged = ResizeArray<SentBatch * Answer<int64>>()
 
-        let shardOf (batch: SentBatch) = broker.ShardNumberOf batch.Partition
+        let shardOf (batch: SentBatch) = (broker.ShardOf batch.Partition).Index
 
         for batch in batches do
             transaction.Touch(batch.Partition, shardOf batch)

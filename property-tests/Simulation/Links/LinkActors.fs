@@ -62,15 +62,6 @@ let nemesis (cluster: Cluster) (isOver: unit -> bool) =
     let upTo (seconds: float) =
         TimeSpan.FromSeconds(random.NextDouble() * seconds)
 
-    let startLater (broker: Broker) =
-        scheduler.After(
-            client,
-            upTo 10.0,
-            fun () ->
-                if broker.Process.IsDead then
-                    broker.Start()
-        )
-
     let strike (writer: Broker) =
         cluster.Judge.Note $"{writer.Name} is struck between an append and its replies"
 
@@ -78,7 +69,7 @@ let nemesis (cluster: Cluster) (isOver: unit -> bool) =
         | 0 ->
             count "writers killed between append and reply"
             writer.Crash()
-            startLater writer
+            writer.StartLater()
         | 1 ->
             count "writers paused between append and reply"
             scheduler.Pause(writer.Process, settings.LongestPause * random.NextDouble(), random.Next 2 = 0)
@@ -110,7 +101,7 @@ let nemesis (cluster: Cluster) (isOver: unit -> bool) =
                 | 1 ->
                     cluster.Wires.Cut(one.Number, other.Number, span)
                     cluster.Wires.Cut(other.Number, one.Number, span)
-                | 2 -> one.StopInOrder(upTo 5.0, (fun () -> startLater one))
+                | 2 -> one.StopInOrder(upTo 5.0)
                 | _ -> cluster.LinkChecks.OnForwarded <- strikeNext
         }
 

@@ -46,6 +46,11 @@ type Wires(scheduler: Scheduler, findings: Findings, faults: LinkFaults) =
 
         isMet
 
+    /// Counts a call of one broker to another by its service. `Peer.Send` has the layout of a message.
+    member _.Count(message: byte[]) =
+        if message[4] = byte MessageKind.Call then
+            findings.Count $"calls of {Text.Encoding.ASCII.GetString(message, 10, int message[9])}"
+
     member _.Latency() =
         TimeSpan.FromMilliseconds(0.1 + scheduler.Random.NextDouble() * 2.0)
 
@@ -114,6 +119,7 @@ type LinkEnd(wires: Wires, broker: int, owner: Process, tamper: int -> byte[] ->
             let faults = wires.Faults
             let other = this.Other
             let bytes = message.ToArray()
+            wires.Count bytes
 
             let upTo (seconds: float) =
                 TimeSpan.FromSeconds(scheduler.Random.NextDouble() * seconds)

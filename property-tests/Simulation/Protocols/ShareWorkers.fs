@@ -23,31 +23,15 @@ let private offsetsOf (ranges: ShareRange seq) = [
 type private Queue(cluster: Cluster) =
     let random = cluster.Scheduler.Random
     let judge = cluster.Judge
-    let coordinators = Dictionary<Process, ShareCoordinator>(HashIdentity.Reference)
-    let partition = cluster.Partition(random.Next cluster.Settings.Partitions)
+    let last = cluster.Settings.Partitions - 1
+    let partition = cluster.Partition(if Topics.isAdded cluster.Settings last then last else random.Next(last + 1))
     let concluded = HashSet<int64>()
-
-    let settings = {
-        ShareSettings.ofConfigs Map.empty with
-            MaxLocks = random.Next(3, 30)
-            LockMs = random.Next(3_000, 15_000)
-            DeliveryLimit = int16 (random.Next(2, 6))
-            ReadsCommitted = random.Next 2 = 0
-    }
-
-    let bury (letters: DeadLetter seq) =
-        for letter in letters do
-            if not letter.IsRejected && letter.Dead.Deliveries < settings.DeliveryLimit then
-                judge.Violation $"offset {letter.Dead.First} is given up after {letter.Dead.Deliveries} deliveries"
-
-            concluded.UnionWith(offsetsOf [ letter.Dead ])
-
-        Task.CompletedTask
+    let settings = ShareSettings.ofConfigs cluster.Settings.ShareConfigs
 
     member _.Partition = partition
     member _.Settings = settings
 
-    /// Records that a member has accepted, whether or not a broker has confirmed it, and those with a dead letter.
+    /// Records that a member has accepted, whether or not a broker has confirmed it.
     member _.Concluded = concluded
 
     /// Records whose end a broker has confirmed.
@@ -63,62 +47,50 @@ type private Queue(cluster: Cluster) =
         this.Progress
         |> ValueOption.exists (fun progress -> SharePartition.lag log.LogStartOffset log.HighWatermark progress = 0L)
 
-    /// Each start of a broker has a coordinator of its own.
-    member _.At(broker: Broker) =
-        if not (coordinators.ContainsKey broker.Process) then
-            let replica = (broker.ShardOfName GroupId).Replica
-            let unlinkedId = Guid(coordinators.Count + 1, 0s, 0s, Array.zeroCreate<byte> 8)
+    /// True if the group had progress in the topic before the partition was added.
+    member val KnewTopic = false with get, set
 
-            let options =
-                ShareOptions(
-                    HolderId = (if isNull broker.Peers then unlinkedId else broker.Id),
-                    NodeId = broker.Number,
-                    Peers = broker.Peers,
-                    ReplicaOf = (fun _ -> replica),
-                    SettingsOf = (fun _ -> settings),
-                    BuryAsync = (fun _ _ letters -> bury letters),
-                    IsShared = true,
-                    StoreTimeout = cluster.Settings.BrokerPatience,
-                    TimeProvider = broker.Process.Time,
-                    ProvesHolding = (cluster.Settings.Control <> HolderUnproven)
-                )
-
-            coordinators[broker.Process] <- ShareCoordinator options
-
-        coordinators[broker.Process]
-
-/// Handles the heartbeat with which a member joins. Returns false as long as the format level is too low.
-let private join (cluster: Cluster) (memberId: string) (broker: Broker) =
-    let beat = {
-        Beating = GroupMember.create memberId null "" "" 45_000 0
-        BeatEpoch = 0
-        BeatRackId = null
-        NamesTopics = true
-        BeatSubscription = [| "jobs" |]
-        BeatTopics = [||]
-    }
-
-    let judge = Func<Group, GroupHeartbeat>(ShareRules.judge beat)
-    let groups = (broker.ShardOfName GroupId).Groups
-
+/// Handles the heartbeat with which a member joins. Returns false as long as the format level is too low, or the topic
+/// lacks the queue's partition. Then the group begins in the first partition.
+let private join (cluster: Cluster) (queue: Queue) (memberId: string) (broker: Broker) =
     task {
-        let! reply =
-            groups.HeartbeatAsync(GroupId, memberId, judge, cluster.Settings.BrokerPatience)
+        do! broker.Engine.CatchUpCatalogAsync cluster.Settings.BrokerPatience
+        let topic = broker.Engine.Catalog.TopicsById[queue.Partition.TopicId]
 
-        return reply.IsShareAnswered
+        let beat = {
+            Beating = GroupMember.create memberId null "" "" 45_000 0
+            BeatEpoch = 0
+            BeatRackId = null
+            NamesTopics = true
+            BeatSubscription = [| topic.Name |]
+            BeatTopics = [| { SharedName = topic.Name; SharedId = topic.Id.Value; SharedPartitions = topic.PartitionCount } |]
+        }
+
+        let judge = Func<Group, GroupHeartbeat>(ShareRules.judge beat)
+        let! reply = (broker.ShardOfName GroupId).Groups.HeartbeatAsync(GroupId, memberId, judge, cluster.Settings.BrokerPatience)
+
+        if reply.IsShareAnswered && not (topic.Has queue.Partition.Partition) then
+            let first = { queue.Partition with Partition = 0 }
+            do! broker.Engine.Shares.BeginAsync(GroupId, first, 0L)
+            let isBegun = not (isNull (box (broker.Engine.Shares.Find(GroupId, first))))
+            queue.KnewTopic <- queue.KnewTopic || (isBegun && (cluster.Judge.Topics.ShardOf queue.Partition).IsNone)
+
+        return reply.IsShareAnswered && topic.Has queue.Partition.Partition
     }
 
 /// Acquires and reads records. Returns their ranges, and the records by offset.
 let private acquire (cluster: Cluster) (queue: Queue) (ask: ShareAsk) (broker: Broker) =
     task {
         let random = cluster.Scheduler.Random
-        let shares, shard = queue.At broker, broker.ShardOf ask.Partition
+        let shares, shard = broker.Engine.Shares, broker.ShardOf ask.Partition
 
         if random.Next 2 = 0 then
             do! shard.Replica.CatchUpAsync cluster.Settings.BrokerPatience
 
         if isNull (box (shares.Find(GroupId, ask.Partition))) then
-            do! shares.BeginAsync(GroupId, ask.Partition, 0L)
+            // By default a group begins at the end. It must not do so in a partition that was added to its topic.
+            let start = if queue.KnewTopic then (shard.Partition ask.Partition).HighWatermark else 0L
+            do! shares.BeginAsync(GroupId, ask.Partition, start)
 
         let log = Shard.partition ask.Partition shard.Replica.Current.State
 
@@ -153,7 +125,7 @@ let private fetch (cluster: Cluster) (queue: Queue) (ask: ShareAsk) (verdicts: A
             let request =
                 ShareAsk(GroupId, ask.MemberId, ask.Partition, Acknowledgements = verdicts)
 
-            let! answer = queue.At(broker).AskAsync request
+            let! answer = broker.Engine.Shares.AskAsync request
 
             if answer.Outcome = ShareOutcome.Done then
                 for one in verdicts |> Array.filter (fun one -> one.Verdict <> AcknowledgeType.Release) do
@@ -165,7 +137,7 @@ let private fetch (cluster: Cluster) (queue: Queue) (ask: ShareAsk) (verdicts: A
             acquire cluster queue (ShareAsk(GroupId, ask.MemberId, ask.Partition, AskedAt = askedAt)) broker
 
         match queue.Progress |> ValueOption.bind _.Holder with
-        | ValueSome holder when not acquired.IsEmpty && holder.HolderNodeId <> broker.Number ->
+        | ValueSome holder when not acquired.IsEmpty && holder.HolderNodeId <> broker.Engine.Self.Id ->
             cluster.Judge.Findings.Count "share records locked at another broker"
         | _ -> ()
 
@@ -228,7 +200,7 @@ let private worker (cluster: Cluster) (queue: Queue) (number: int) (isOver: unit
 
             while not hasJoined do
                 do! rest cluster client (TimeSpan.FromSeconds 8.0)
-                let! isAccepted = insist cluster client (join cluster ask.MemberId)
+                let! isAccepted = insist cluster client (join cluster queue ask.MemberId)
                 hasJoined <- isAccepted
 
             while not (isOver () && queue.IsDrained) do
@@ -255,6 +227,15 @@ let start (cluster: Cluster) (isOver: unit -> bool) : Task<unit> =
         let queue = Queue cluster
         let! _ = Task.WhenAll [| for number in 1..3 -> worker cluster queue number isOver |]
         let isCommitted = queue.Settings.ReadsCommitted
+
+        if queue.KnewTopic then
+            cluster.Judge.Findings.Count "partitions added to a queue"
+
+        for letter in cluster.Judge.DeadLetters do
+            queue.Concluded.UnionWith(offsetsOf [ letter.Dead ])
+
+            if not letter.IsRejected && letter.Dead.Deliveries < queue.Settings.DeliveryLimit then
+                cluster.Judge.Violation $"offset {letter.Dead.First} is given up after {letter.Dead.Deliveries} deliveries"
 
         for offset in 0L .. queue.Progress.Value.ShareStartOffset - 1L do
             if not (queue.Concluded.Contains offset) then

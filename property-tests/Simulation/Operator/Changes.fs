@@ -1,0 +1,159 @@
+/// An operator of the simulated cluster who changes it while the clients work: upgrades, shards, partitions, tables,
+/// retention, the history, and schemas.
+module Tansu.PropertyTests.Simulation.Changes
+
+open System
+open System.Collections.Generic
+open System.Threading.Tasks
+open Tansu.Domain
+open Tansu.Engine.Schemas
+open Tansu.PropertyTests.Simulation.Actors
+
+/// Repeats a command to the catalog until it has an answer, which must be no refusal but that of a repetition.
+let submit (cluster: Cluster) (client: Process) (command: CatalogCommand) =
+    task {
+        match! insist cluster client (fun broker -> broker.Engine.SubmitAsync(command, cluster.Settings.BrokerPatience)) with
+        | TopicsJudged [| TopicRefused(TopicAlreadyExists _ | InvalidPartitions _) |] -> ()
+        | TopicsJudged [| TopicRefused refusal |]
+        | ChangeJudged(ValueSome refusal) -> cluster.Judge.Violation $"wrongly refused: %A{refusal}"
+        | _ -> ()
+    }
+
+/// Creates the topics of the clients.
+let createTopics (cluster: Cluster) (client: Process) =
+    let settings = cluster.Settings
+
+    let topic number =
+        let count = if Topics.isAdded settings number then number else number + 1
+        let configs = Controls.configsStored settings.Control settings.Configs[number]
+        Topics.describe (Topics.name number) (Topics.partition number).TopicId count configs
+
+    submit cluster client (CreateTopics(Array.init settings.Partitions topic, false))
+
+/// Raises the format level, as the handler of UpdateFeatures does.
+let private upgrade (cluster: Cluster) (client: Process) (level: int) =
+    let patience = cluster.Settings.BrokerPatience
+
+    let raiseLevel (broker: Broker) =
+        task {
+            let! _ = broker.Engine.SubmitAsync(RaiseClusterLevel(level, false), patience)
+            do! broker.Engine.FinishUpgradeAsync patience
+        }
+
+    task {
+        do! rest cluster client (TimeSpan.FromSeconds 10.0)
+        do! insist cluster client raiseLevel
+        cluster.Judge.Findings.Count "upgrades"
+
+        for log in Array.take cluster.CatalogJudge.ShardCount cluster.Judge.Logs do
+            if log.State.Level < level then
+                cluster.Judge.Violation $"the upgrade of {log.LogName} is acknowledged and not stored"
+    }
+
+/// Adds the run's further shards in steps of any size, and then the partition that clients wait for.
+let private grow (cluster: Cluster) (client: Process) =
+    task {
+        let settings = cluster.Settings
+
+        while cluster.CatalogJudge.ShardCount < settings.Shards do
+            do! rest cluster client (TimeSpan.FromSeconds 5.0)
+            let count = cluster.Scheduler.Random.Next(cluster.CatalogJudge.ShardCount, settings.Shards) + 1
+            do! submit cluster client (RaiseShardCount(count, false))
+
+            if cluster.CatalogJudge.ShardCount <> count then
+                cluster.Judge.Violation $"the catalog does not have the {count} shards that were acknowledged"
+
+        let last = settings.Partitions - 1
+
+        if Topics.isAdded settings last then
+            do! rest cluster client (TimeSpan.FromSeconds 20.0)
+            do! submit cluster client (CreatePartitions([| { Topic = Topics.name last; Count = last + 1 } |], false))
+    }
+
+let private alter (cluster: Cluster) (client: Process) (number: int) (configs: Map<string, string>) =
+    let changes = [| for KeyValue(name, value) in configs -> SetConfig(name, value) |]
+    submit cluster client (AlterTopicConfigs([| { Topic = Topics.name number; ReplacesAll = false; Changes = changes } |], false))
+
+/// Waits until a broker has told the catalog of the lake. Until then no topic gets a table.
+let awaitLake (cluster: Cluster) (client: Process) =
+    task {
+        while cluster.CatalogJudge.State.Lake.NodeLakes.IsEmpty do
+            do! rest cluster client (TimeSpan.FromSeconds 2.0)
+    }
+
+/// Changes the retention and the policy of topics, and the length of the history. From format level 3 on, no broker may
+/// destroy by an earlier setting once a change is acknowledged.
+let private changeSettings (cluster: Cluster) (client: Process) (isExact: bool) =
+    task {
+        let random, settings = cluster.Scheduler.Random, cluster.Settings
+
+        for _ in 1..4 do
+            do! rest cluster client (TimeSpan.FromSeconds 15.0)
+            let number, configs = random.Next settings.Partitions, Topics.drawConfigs random
+            let onAcknowledged = cluster.Judge.Topics.OnChanging((Topics.partition number).TopicId, configs)
+            do! alter cluster client number configs
+            cluster.Judge.Note $"the change of {Topics.name number} is acknowledged: %A{configs}"
+
+            if isExact then
+                onAcknowledged ()
+
+        if settings.Has Feature.History then
+            do! submit cluster client (SetHistory(ValueSome(random.NextInt64 120_000L)))
+    }
+
+/// Registers schemas, some of them twice, and looks for each at any broker.
+let private registerSchemas (cluster: Cluster) (client: Process) =
+    task {
+        let ids = Dictionary<string, int>()
+
+        for _ in 1..4 do
+            do! rest cluster client (TimeSpan.FromSeconds 5.0)
+            let name = $"r{cluster.Scheduler.Random.Next 3}"
+            let request = SchemaRequest("AVRO", $"""{{"type":"record","name":"{name}","fields":[]}}""", [||])
+            let! struct (version, _) = insist cluster client (fun broker -> broker.Engine.Schemas.Registrar.RegisterAsync(name, request))
+            ids.TryAdd(name, version.Id) |> ignore
+            cluster.Judge.Findings.Count "schemas registered"
+
+            for KeyValue(subject, id) in ids do
+                let! found = insist cluster client (fun broker -> broker.Engine.Schemas.FindAsync(id, Nullable(), subject).AsTask())
+
+                if isNull found || (id = version.Id) <> (subject = name) then
+                    cluster.Judge.Violation $"the schema of {subject} has lost its id {id}, or shares it"
+    }
+
+/// Does all that the run's features ask for.
+let operator (cluster: Cluster) =
+    let client = newProcess cluster "operator"
+    let random, settings = cluster.Scheduler.Random, cluster.Settings
+
+    let body () =
+        task {
+            if settings.FirstLevel < 2 then
+                do! upgrade cluster client 2
+
+            // Some runs change everything at level 2, where a change of settings only narrows the race.
+            let isExact = settings.FirstLevel = FormatLevel.Highest || random.Next 2 = 0
+
+            if isExact && settings.FirstLevel < FormatLevel.Highest then
+                do! upgrade cluster client FormatLevel.Highest
+
+            do! grow cluster client
+
+            if settings.Has Feature.Tables then
+                do! awaitLake cluster client
+                do! alter cluster client 0 (Tables.drawConfigs random)
+
+                if isExact then
+                    (cluster.Judge.StorageOf(Topics.partition 0)).OnTableBegun(Topics.partition 0)
+
+            if settings.Has Feature.Schemas then
+                do! registerSchemas cluster client
+
+            if settings.Has Feature.ChangedSettings then
+                do! changeSettings cluster client isExact
+
+            if not isExact then
+                do! upgrade cluster client FormatLevel.Highest
+        }
+
+    cluster.Scheduler.Spawn(client, body)

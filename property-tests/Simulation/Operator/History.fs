@@ -1,0 +1,199 @@
+/// An operator of the simulated cluster who deletes topics, brings them back, copies the cluster, and erases.
+module Tansu.PropertyTests.Simulation.History
+
+open System
+open System.Threading
+open System.Threading.Tasks
+open Tansu.Adapters.Threads
+open Tansu.Domain
+open Tansu.Engine.Restoring
+open Tansu.PropertyTests.Simulation.Actors
+
+let private name = "short-lived"
+
+/// Number of the operator in its batches.
+let private producer = 200
+
+let private find (cluster: Cluster) (name: string) =
+    match cluster.CatalogJudge.State.TopicsByName.TryGetValue name with
+    | true, topic -> Some topic
+    | _ -> None
+
+/// Sends one batch once, to any partition of a topic. The broker need not know whether the topic exists.
+let private send (cluster: Cluster) (client: Process) (topic: Topic) : Task<AppendReply voption> =
+    task {
+        let key: TopicPartition = { TopicId = topic.Id; Partition = cluster.Scheduler.Random.Next topic.PartitionCount }
+        let batch = cluster.Judge.NewBatch(producer, key, 1, false, false, client.Time.GetUtcNow().ToUnixTimeMilliseconds())
+        let connection = Connection(cluster, client, cluster.AnyBroker())
+        let request = produce cluster connection batch Absent.ProducerId Absent.ProducerEpoch
+
+        try
+            let! reply = connection.Call(clientPatience cluster, request)
+            return ValueSome reply
+        with failure when isRetriable failure ->
+            return ValueNone
+    }
+
+let private write (cluster: Cluster) (client: Process) (topic: Topic) =
+    task {
+        for _ in 1..3 do
+            match! send cluster client topic with
+            | ValueSome(Refused refusal) -> cluster.Judge.Violation $"wrongly refused: {name}: %A{refusal}"
+            | _ -> do! rest cluster client (TimeSpan.FromSeconds 4.0)
+    }
+
+/// Creates the topic, writes to it, and deletes it. Each life has the same name and another id.
+let private live (cluster: Cluster) (client: Process) (configs: Map<string, string>) =
+    let judge, patience = cluster.Judge, cluster.Settings.BrokerPatience
+
+    let create (broker: Broker) =
+        broker.Engine.SubmitAsync(CreateTopics([| Topics.describe name (TopicId(RandomGuid.Next())) 3 configs |], false), patience)
+
+    task {
+        let! _ = insist cluster client create
+
+        match find cluster name with
+        | None -> judge.Violation $"acknowledged before durable: {name} is not in the catalog"
+        | Some topic ->
+            do! write cluster client topic
+            let! replies = insist cluster client (fun broker -> broker.Engine.DeleteTopicsAsync([| ById topic.Id |], patience))
+
+            // After a refusal an earlier attempt has deleted the topic, whose removal may be under way.
+            match! send cluster client topic with
+            | ValueSome(Refused UnknownTopicId) -> judge.Findings.Count "batches refused for a deleted topic"
+            | ValueSome _ when replies[0].IsTopicChanged -> judge.Violation $"{name} takes a batch after its deletion"
+            | _ -> ()
+    }
+
+/// Asks for a restore, up to three times. With `isKilled` the broker dies before the last write. Returns the new topic.
+let private restore (cluster: Cluster) (client: Process) source target (momentMs: Nullable<int64>) isKilled =
+    let request (broker: Broker) =
+        let engine = broker.Engine
+
+        let finish (command: CatalogCommand) (timeout: TimeSpan) =
+            if isKilled then
+                cluster.Judge.Findings.Count "restores killed before their last write"
+                broker.Crash()
+                broker.StartLater()
+                TaskCompletionSource<CatalogReply>().Task
+            else
+                engine.SubmitAsync(command, timeout)
+
+        engine.History.RestoreTopicAsync(source, target, momentMs, Func<_, _, _> finish, ignore, CancellationToken.None)
+
+    task {
+        let mutable tries = if isKilled then 1 else 3
+
+        while tries > 0 do
+            try
+                let! _ = Connection(cluster, client, cluster.AnyBroker()).Call(TimeSpan.FromSeconds 20.0, request)
+                tries <- 0
+            with failure when isRetriable failure || (failure :? RestoreException) ->
+                cluster.Judge.Note $"the restore of {source} fails: {failure.Message}"
+                tries <- tries - 1
+                do! rest cluster client (TimeSpan.FromSeconds 2.0)
+
+        return find cluster target |> Option.filter (fun topic -> cluster.Judge.Topics.Restored.ContainsKey topic.Id)
+    }
+
+/// Undeletes the topic, which must come back with all its records, and writes to it again.
+let private undelete (cluster: Cluster) (client: Process) =
+    task {
+        let judge = cluster.Judge
+        let isKilled = cluster.Settings.Control = RestoresUnnoted || cluster.Scheduler.Random.Next 4 = 0
+
+        match! restore cluster client name name (Nullable()) isKilled with
+        | None -> ()
+        | Some topic ->
+            judge.Findings.Count "topics undeleted"
+
+            for number in 0 .. topic.PartitionCount - 1 do
+                let source: TopicPartition = { TopicId = judge.Topics.Restored[topic.Id]; Partition = number }
+                judge.OnRestored(source, (judge.StorageOf source).Values source, topic.Id)
+
+            do! write cluster client topic
+    }
+
+/// Restores a topic of the clients as it was a while ago, and reads it.
+let private restoreMoment (cluster: Cluster) (client: Process) =
+    task {
+        let judge = cluster.Judge
+        let source = Topics.partition (cluster.Scheduler.Random.Next cluster.Settings.Partitions)
+        let owed = (judge.StorageOf source).Values source
+        let! momentMs = Copies.momentFromNow cluster client
+
+        match! restore cluster client (Topics.name source.Partition) "restored" (Nullable momentMs) false with
+        | Some topic when topic.Has source.Partition ->
+            judge.Findings.Count "topics restored to a moment"
+            judge.OnRestored(source, owed, topic.Id)
+            do! reader cluster "reader of the restored topic" { source with TopicId = topic.Id } true (fun () -> true)
+        | _ -> ()
+    }
+
+/// Runs `tansu erase` at one broker. After a success, no object from before may have a record that was deleted before.
+/// Newer objects prove nothing: a paused broker uploads its old copies of records at any time.
+let erase (cluster: Cluster) (client: Process) =
+    task {
+        let judge = cluster.Judge
+        let live () = cluster.CatalogJudge.State.TopicsById.ContainsKey
+        let deleted, placed = judge.DeletedIds(live ()), Seq.toList judge.Topics.Placed.Keys
+        let before = cluster.First.Now - TimeSpan.FromSeconds 15.0
+        let connection = Connection(cluster, client, cluster.AnyBroker())
+
+        try
+            let! erasure = connection.Call(clientPatience cluster, (fun broker -> Task.FromResult(broker.Engine.Erasures.Start())))
+
+            let ask _ =
+                Task.FromResult(if erasure.Completion.IsCompleted then Some erasure.Completion.Result else None)
+
+            let mutable isErased = None
+
+            while isErased.IsNone do
+                do! Task.Delay(TimeSpan.FromSeconds 2.0, client.Time)
+                let! outcome = connection.Call(clientPatience cluster, ask)
+                isErased <- outcome
+
+            if isErased.Value then
+                judge.Findings.Count "erasures on request"
+
+                // A restore whose broker was paused may have finished meanwhile.
+                if List.ofSeq judge.Topics.Placed.Keys = placed then
+                    for found in Seq.append (cluster.First.List "") (cluster.Data.List "") do
+                        if found.WrittenAt < before then
+                            for record in Batches.idsIn found.Content |> Seq.filter deleted.Contains do
+                                judge.Violation $"not erased: {found.Key} has the deleted record {record}"
+        with failure when isRetriable failure ->
+            ()
+    }
+
+/// Does all that the run's features ask for.
+let operator (cluster: Cluster) =
+    let client = newProcess cluster "operator of the history"
+    let random, has = cluster.Scheduler.Random, cluster.Settings.Has
+
+    let body () =
+        task {
+            do! rest cluster client (TimeSpan.FromSeconds 20.0)
+
+            if has Feature.Restores then
+                let configs = if has Feature.Tables then Tables.drawConfigs random else Map.empty
+
+                if has Feature.Tables then
+                    do! Changes.awaitLake cluster client
+
+                for _ in 0 .. random.Next 2 do
+                    do! live cluster client configs
+
+                if has Feature.History then
+                    do! undelete cluster client
+                    do! restoreMoment cluster client
+
+            if has Feature.Copies then
+                do! Copies.copy cluster client
+
+            if has Feature.Erasure then
+                do! rest cluster client (TimeSpan.FromSeconds 20.0)
+                do! erase cluster client
+        }
+
+    cluster.Scheduler.Spawn(client, body)
