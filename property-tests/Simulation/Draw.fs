@@ -205,6 +205,14 @@ let private racing (settings: Settings) = {
         Faults = { Faults.none with IsSlow = 0.05 }
 }
 
+/// Lets requests linger at brokers while their clients go on at others.
+let private lingering (settings: Settings) = {
+    calm settings with
+        BrokerPatience = seconds 20.0
+        MeanPeace = seconds 8.0
+        Faults = { Faults.none with IsSlow = 0.08 }
+}
+
 /// Leaves only the trouble that the missing safeguard would handle, so that few and short runs suffice for a control.
 let private emphasised settings =
     let compacted =
@@ -223,13 +231,13 @@ let private emphasised settings =
       }
     | NoChains -> {
         calm settings with
-            IdempotentProducers = 3
+            BatchesPerProducer = 60
             BrokerPatience = seconds 1.0
             Faults = { Faults.none with IsSlow = 0.3; FailsBefore = 0.2 }
       }
-    | AnybodyCommits -> { settings with Members = 3 }
-    | OffsetsAsKnown -> { calm settings with Members = 3; LongestThought = seconds 10.0 }
-    | LateCommits -> { calm settings with Members = 3; LongestThought = seconds 15.0; MeanPeace = seconds 2.0 }
+    | AnybodyCommits
+    | OffsetsAsKnown -> { calm settings with Members = 3; Partitions = 5; LongestThought = seconds 20.0 }
+    | LateCommits -> { lingering settings with Members = 2; Partitions = 5; LongestThought = seconds 20.0 }
     | NoRevocation
     | TasksNotRevoked
     | UpgradeForgetsOwners -> { calm settings with LongestThought = seconds 15.0 }
@@ -239,7 +247,12 @@ let private emphasised settings =
     | OldSegments -> { racing settings with ClaimLease = seconds 60.0 }
     | RefusalsIgnored -> {
         racing settings with
-            Partitions = 1
+            Brokers = 1
+            Partitions = 3
+            PlainProducers = 6
+            BatchesPerProducer = 12
+            LongestThought = seconds 0.3
+            CompactionInterval = seconds 4.0
             Configs = Array.create 5 compacted
             ObjectGrace = seconds 5.0
             // There is room for all keys, and nearly every chunk gets a proposal of its own.
@@ -266,15 +279,13 @@ let private emphasised settings =
     | TombstonesAtOnce -> { racing settings with Configs = Array.create 5 compacted }
     | NumbersIgnored
     | AnyTransactionEnds -> {
-        calm settings with
+        lingering settings with
             PlainProducers = 0
             TransactionalIds = 4
             Takeovers = 2
             TransactionsPerProducer = 12
             TransactionTimeout = seconds 20.0
             LongestThought = seconds 0.3
-            BrokerPatience = seconds 6.0
-            MeanPeace = seconds 1.0
       }
     | HolderUnproven -> { calm settings with Partitions = 1; PlainProducers = 3; LongestThought = seconds 6.0; MeanPeace = seconds 5.0 }
     | RepeatsAccepted -> linked 3 { LinkFaults.none with IsDoubled = 0.2 } settings

@@ -15,6 +15,7 @@ type Feature =
     /// Passes have no time to rest, and give jobs to linked brokers.
     | MergingElsewhere
     | DataStore
+    /// Shards are added, and then a partition.
     | AddedShards
     /// The last topic gets the partition of its clients while they wait.
     | AddedPartition
@@ -134,7 +135,9 @@ module Topics =
 
     /// Whether an operator adds this partition while the clients work.
     let isAdded (settings: Settings) (number: int) =
-        settings.Has Feature.AddedPartition && number > 0 && number = settings.Partitions - 1
+        (settings.Has Feature.AddedPartition || settings.Has Feature.AddedShards)
+        && number > 0
+        && number = settings.Partitions - 1
 
     /// Draws a cleanup policy: keep for ever, delete by time or size, compact, or both.
     let drawConfigs (random: Random) =

@@ -125,7 +125,7 @@ let private live (cluster: Cluster) (main: Process) =
         |]
 
         let writers = [|
-            if settings.Links.Linked > 0 then
+            if settings.Links.Linked > 0 || settings.Control = NoChains then
                 LinkActors.pipeliner cluster 300
 
             for number in 1 .. settings.IdempotentProducers do
@@ -204,9 +204,11 @@ let private live (cluster: Cluster) (main: Process) =
         if settings.Has Feature.Erasure && not (cluster.Judge.Findings.Counts.ContainsKey "erasures on request") then
             do! History.erase cluster main
 
-        // No control leaks anything, so their runs need not wait.
+        // No control leaks anything, so their runs wait only for a few more passes.
         if settings.Control = Sound then
             do! expectTidy cluster main
+        else
+            do! Task.Delay(TimeSpan.FromSeconds 20.0, main.Time)
 
         cluster.Judge.Finish()
     }

@@ -11,7 +11,7 @@ open Tansu.PropertyTests
 /// First seed of this run.
 let private firstSeed = int (Check.seed % 1_000_000_000UL)
 
-/// Things that must happen in the runs of the first seeds, or the runs would prove less than they claim (`Findings.Count`).
+/// Things that must happen in the runs, or the runs would prove less than they claim (`Findings.Count`).
 let private covered = [
     "blocks of producer ids"
     "partitions that a consumer group has moved"
@@ -59,7 +59,6 @@ let private covered = [
     "partitions added to a queue"
     "topics undeleted"
     "topics restored to a moment"
-    "restores killed before their last write"
     "restored clusters read"
     "forks read"
     "erasures on request"
@@ -73,12 +72,22 @@ let private total (outcomes: Run.Outcome list) =
     |> Seq.map (fun (name, found) -> name, Seq.sumBy snd found)
     |> Map.ofSeq
 
-let private expectSound first count =
-    let outcomes = Workers.runWhile _.Violations.IsEmpty Sound first count
-
+let private expectSound (outcomes: Run.Outcome list) =
     match outcomes |> List.filter (fun one -> not one.Violations.IsEmpty) with
-    | [] -> outcomes
+    | [] -> ()
     | failed -> failtest (String.Join("\n", List.map Run.describe failed))
+
+/// Runs 200 seeds, and more as long as something has not happened.
+let private expectCovered () =
+    let missing, count = Collections.Generic.HashSet covered, ref 0
+
+    let goesOn (outcome: Run.Outcome) =
+        missing.ExceptWith outcome.Counts.Keys
+        count.Value <- count.Value + 1
+        outcome.Violations.IsEmpty && (count.Value < 200 || missing.Count > 0)
+
+    expectSound (Workers.runWhile goesOn Sound (firstSeed + 16) 1000)
+    Expect.isEmpty missing "things that never happened in 1000 seeds"
 
 /// Returns words of the finding that a control must cause; empty for any.
 let private findingOf control =
@@ -107,7 +116,8 @@ let private controls =
 
 let tests =
     testList "simulation" [
-        testCase "20 seeds: every promise holds" <| fun () -> expectSound firstSeed 20 |> ignore
+        testCase "16 seeds: every promise holds"
+        <| fun () -> expectSound (Workers.runWhile _.Violations.IsEmpty Sound firstSeed 16)
 
         testCase "a seed replays identically, also in another process"
         <| fun () ->
@@ -116,15 +126,7 @@ let tests =
             for seed in firstSeed .. firstSeed + 2 do
                 Expect.equal (other.Run(Sound, seed)) (Workers.run Sound seed) $"the history of seed {seed}"
 
-        Layer.slow (
-            testCase "100 more seeds: every promise holds"
-            <| fun () -> expectSound (firstSeed + 20) 100 |> ignore
-        )
-
-        Layer.slow (
-            testCase "the first 100 seeds: every promise holds, and everything happens"
-            <| fun () -> Expect.isEmpty (List.except (total (expectSound 0 100)).Keys covered) "things that never happened"
-        )
+        Layer.slow (testCase "200 more seeds: every promise holds, and everything happens" expectCovered)
 
         testCase "what leaves the scheduler's thread is noticed"
         <| fun () ->

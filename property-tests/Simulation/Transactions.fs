@@ -55,7 +55,7 @@ type private Producer(cluster: Cluster, idNumber: int, takeover: int) =
     /// Some producers give up long before the broker does.
     let patience =
         TimeSpan.FromMilliseconds 300.0
-        + settings.BrokerPatience * 1.5 * random.NextDouble()
+        + settings.BrokerPatience * 1.5 * random.NextDouble() ** 2.0
 
     let once (request: Connection -> Broker -> Task<'Reply>) : Task<'Reply voption> =
         task {

@@ -54,19 +54,19 @@ let private upgrade (cluster: Cluster) (client: Process) (level: int) =
 let private grow (cluster: Cluster) (client: Process) =
     task {
         let settings = cluster.Settings
+        let last = settings.Partitions - 1
+
+        if Topics.isAdded settings last then
+            do! rest cluster client (TimeSpan.FromSeconds 20.0)
 
         while cluster.CatalogJudge.ShardCount < settings.Shards do
-            do! rest cluster client (TimeSpan.FromSeconds 5.0)
             let count = cluster.Scheduler.Random.Next(cluster.CatalogJudge.ShardCount, settings.Shards) + 1
             do! submit cluster client (RaiseShardCount(count, false))
 
             if cluster.CatalogJudge.ShardCount <> count then
                 cluster.Judge.Violation $"the catalog does not have the {count} shards that were acknowledged"
 
-        let last = settings.Partitions - 1
-
         if Topics.isAdded settings last then
-            do! rest cluster client (TimeSpan.FromSeconds 20.0)
             do! submit cluster client (CreatePartitions([| { Topic = Topics.name last; Count = last + 1 } |], false))
     }
 
