@@ -9,6 +9,12 @@ open Tansu.Adapters.Stores
 open Tansu.Codec
 open Tansu.Domain
 
+[<AutoOpen>]
+module Names =
+    /// The group whose members never migrate. Their assignments have a byte for each partition.
+    [<Literal>]
+    let ClassicGroupId = "group"
+
 /// Violations and the hash of a run, which all judges share.
 [<Sealed>]
 type Findings(now: unit -> TimeSpan, isTold: bool) =
@@ -74,27 +80,25 @@ type LogJudge
     let partitions = HashSet<TopicPartition>()
     let mutable newestSnapshot = 0L
 
-    /// Owner of each partition, by group and generation.
-    let owners = Dictionary<struct (string * int * int), string>()
+    /// Owner of each partition, by generation.
+    let owners = Dictionary<struct (int * int), string>()
 
     /// Partitions that the log has given to each member, with the generation.
     let assigned = HashSet<struct (string * int * int)>()
 
-    /// Checks that no partition has two owners in a generation of the group whose assignments have a byte for each.
-    let expectOneOwner (groupId: string) (event: GroupEvent) (after: ShardState) =
+    /// Checks that no partition has two owners in a generation of the classic group.
+    let expectOneOwner (event: GroupEvent) (after: ShardState) =
         // An empty group without offsets is deleted, and then counts its generations anew.
         if event.IsGroupDeleted then
-            for struct (id, _, _) as key in Seq.toList owners.Keys do
-                if id = groupId then
-                    owners.Remove key |> ignore
+            owners.Clear()
 
-        match Shard.group groupId after with
-        | ValueSome group when groupId = "group" && group.Classic.Phase.IsStable ->
+        match Shard.group ClassicGroupId after with
+        | ValueSome group when group.Classic.Phase.IsStable ->
             for one in group.Members.Values do
                 let owner = if isNull one.InstanceId then one.MemberId else one.InstanceId
 
                 for partition in Array.map int one.Assignment do
-                    let key = struct (groupId, group.Generation, partition)
+                    let key = struct (group.Generation, partition)
                     assigned.Add(struct (one.MemberId, group.Generation, partition)) |> ignore
 
                     if not (owners.TryAdd(key, owner)) && owners[key] <> owner then
@@ -257,7 +261,7 @@ type LogJudge
                 state <- Shard.evolve state event context
 
                 match event with
-                | GroupChanged(groupId, change) -> expectOneOwner groupId change state
+                | GroupChanged(ClassicGroupId, change) -> expectOneOwner change state
                 | _ -> ()
 
             expectLevel $"entry {number}" (headOf content) state

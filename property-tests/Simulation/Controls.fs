@@ -264,6 +264,8 @@ module Controls =
                                     MemberId = leader
                                     InstanceId = null
                                     Generation = group.Generation
+                                    KnownCommitEntry =
+                                        group.Members.TryFind leader |> Option.fold (fun _ one -> one.CommitEntry) 0L
                             }
                         )
                     | _ -> command

@@ -8,9 +8,8 @@ open System.Threading.Tasks
 open Tansu.Adapters.Stores
 open Tansu.Domain
 
-/// Name of the only group.
 [<Literal>]
-let GroupId = "group"
+let GroupId = ClassicGroupId
 
 let private sessionTimeout = TimeSpan.FromSeconds 10.0
 let private rebalanceTimeout = TimeSpan.FromSeconds 20.0

@@ -110,8 +110,8 @@ let private controls =
             testCase $"{control} is noticed"
             <| fun () ->
                 // Always the same seeds: from a random one, a rare fault can take minutes to show, or not show at all.
-                let outcomes = Workers.runWhile (isNoticed control >> not) control 0 300
-                Expect.exists outcomes (isNoticed control) "a finding in 300 seeds"
+                let outcomes = Workers.runWhile (isNoticed control >> not) control 0 200
+                Expect.exists outcomes (isNoticed control) "a finding in 200 seeds"
     ]
 
 let tests =

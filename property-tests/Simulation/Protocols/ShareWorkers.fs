@@ -50,8 +50,8 @@ type private Queue(cluster: Cluster) =
     /// True if the group had progress in the topic before the partition was added.
     member val KnewTopic = false with get, set
 
-/// Handles the heartbeat with which a member joins. Returns false as long as the format level is too low, or the topic
-/// lacks the queue's partition. Then the group begins in the first partition.
+/// Handles the heartbeat with which a member joins. Returns false as long as the format level is too low, or the
+/// topic lacks the queue's partition. Then the group begins in the first partition.
 let private join (cluster: Cluster) (queue: Queue) (memberId: string) (broker: Broker) =
     task {
         do! broker.Engine.CatchUpCatalogAsync cluster.Settings.BrokerPatience
