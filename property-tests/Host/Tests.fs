@@ -21,5 +21,5 @@ let tests =
         MetricsTests.tests
         MechanismTests.tests
         GuessingTests.tests
-        Namespaces.tests
+        Layers.tests
     ]
