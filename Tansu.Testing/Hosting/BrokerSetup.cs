@@ -4,6 +4,7 @@ using Tansu.Adapters.Stores;
 using Tansu.CommandLine;
 using Tansu.Engine.Copies;
 using Tansu.Engine.Restoring;
+using Tansu.Host;
 using Tansu.Host.Settings;
 
 namespace Tansu.Testing.Hosting;
@@ -84,7 +85,8 @@ internal sealed class BrokerSetup
     private static BrokerOptions Parse(TansuBrokerOptions options)
     {
         var variables = VariablesOf(options);
-        var command = CommandLine.Parse([], ProgramVersion.Text, name => variables.GetValueOrDefault(name), null);
+        var command = CommandLine.CommandLine.Parse(
+            [], ProgramVersion.Text, name => variables.GetValueOrDefault(name), null);
         return command is Command.RunBroker broker
             ? broker.options
             : throw new ArgumentException(((Command.Refuse)command).text, nameof(options));

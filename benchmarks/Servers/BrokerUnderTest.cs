@@ -50,7 +50,7 @@ internal sealed class BrokerUnderTest : IAsyncDisposable
     {
         var log = new LoggerConfiguration().MinimumLevel.Error().WriteTo.Console().CreateLogger();
         string[] interval = commitInterval < 0 ? [] : ["--commit-interval", $"{commitInterval}"];
-        var parsed = (Command.RunBroker)CommandLine.ParseHere(
+        var parsed = (Command.RunBroker)CommandLine.CommandLine.ParseHere(
             ["broker", "--listener-url", "tcp://127.0.0.1:0", "--storage-engine", storageEngine, .. interval],
             "",
             Path.GetTempPath());
