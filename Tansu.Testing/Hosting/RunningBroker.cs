@@ -44,7 +44,8 @@ internal sealed class RunningBroker(Broker broker, KafkaListeners listeners) : I
             listeners.Bind(options.Listeners);
             var (clients, control) = (listeners.All[0].Listener, listeners.All[1].Listener);
             Listener[] told = [Advertise(clients, relay), Advertise(control, control.Address)];
-            broker = await Broker.StartAsync(options, memory, told, setup.Log, setup.Clock, null, CancellationToken.None, setup.OpenStoreAsync);
+            broker = await Host.Broker.StartAsync(
+                options, memory, told, setup.Log, setup.Clock, null, CancellationToken.None, setup.OpenStoreAsync);
             await BrokerWiring.PrepareLoginsAsync(broker.Core);
             var apis = RefusingProduceHandler.Into(HandlerList.Create(broker.Core), setup.Faults);
             listeners.Start(BrokerWiring.DispatcherOf(broker.Core, apis));

@@ -1,4 +1,5 @@
 using System.Collections.Immutable;
+using Tansu.Adapters.Stores;
 using Tansu.Codec.Records;
 using Tansu.Domain;
 using Tansu.Log;
