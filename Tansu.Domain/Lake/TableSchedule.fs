@@ -85,7 +85,9 @@ module TableSchedule =
                 | ValueSome(struct (known, sinceMs)) when obj.ReferenceEquals(known, report) -> sinceMs
                 | _ -> nowMs
 
-            let isDue = not isOnStandby || hasPassed nowMs sinceMs (config.LakeCommitMs + StandbyMs)
+            let isDue =
+                not isOnStandby || hasPassed nowMs sinceMs (config.LakeCommitMs + StandbyMs)
+
             struct (isDue, { schedule with DueSince = ValueSome(struct (report, sinceMs)) })
         else
             struct (false, { schedule with DueSince = ValueNone })

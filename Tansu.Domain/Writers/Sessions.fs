@@ -123,10 +123,7 @@ module Sessions =
             { session with LastOfWriter = entryNumber }
 
     /// Notes that the writer has sent all replies up to an entry.
-    let onReport (entryNumber: int64) (session: Session) = {
-        session with
-            Reported = max session.Reported entryNumber
-    }
+    let onReport (entryNumber: int64) (session: Session) = { session with Reported = max session.Reported entryNumber }
 
     /// Counts a command that goes to the writer.
     let onSent (messageBytes: int) (session: Session) = {

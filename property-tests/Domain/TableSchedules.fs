@@ -19,7 +19,11 @@ let private waitMs config (reportAt: int64 -> TableReport) (ends: int64 list) is
     let rec look afterMs schedule =
         match TableSchedule.look (endMs + afterMs) config (reportAt afterMs) ends isOpen isOnStandby schedule with
         | struct (true, _) -> Some afterMs
-        | struct (false, next) -> if afterMs < 7_200_000L then look (afterMs + 100L) next else None
+        | struct (false, next) ->
+            if afterMs < 7_200_000L then
+                look (afterMs + 100L) next
+            else
+                None
 
     look 0L schedule
 
@@ -34,7 +38,12 @@ let private pauses (outcomes: bool option list) (hasRecords: bool) =
             match outcome with
             | None -> TurnEnd.Done, 0L
             | Some true -> TurnEnd.Overtaken, 500L
-            | Some false -> TurnEnd.Failed, (if expectedMs = 0L then 500L else min 60_000L (2L * expectedMs))
+            | Some false ->
+                TurnEnd.Failed,
+                (if expectedMs = 0L then
+                     500L
+                 else
+                     min 60_000L (2L * expectedMs))
 
         schedule <- TableSchedule.ended endMs turn schedule
         expectedMs <- pauseMs
@@ -45,7 +54,10 @@ let private pauses (outcomes: bool option list) (hasRecords: bool) =
 
 let private setBack (backMs: uint16) (isFailed: bool) =
     let schedule = afterTurn true (if isFailed then TurnEnd.Failed else TurnEnd.Done)
-    let struct (isDue, _) = TableSchedule.look (endMs - 1L - int64 backMs) config report [ 9L ] false false schedule
+
+    let struct (isDue, _) =
+        TableSchedule.look (endMs - 1L - int64 backMs) config report [ 9L ] false false schedule
+
     Expect.isTrue isDue "due"
 
 let tests =
@@ -56,27 +68,36 @@ let tests =
         Check.property "a clock that is set back does not stop a table" setBack
 
         test "records wait for the commit interval, unless the last commit has left some" {
-            let wait ends = waitMs config (fun _ -> report) ends true false
+            let wait ends =
+                waitMs config (fun _ -> report) ends true false
+
             Expect.equal (wait [ 5L; 1L ] finished) (Some 1000L) "a new partition has records"
             Expect.equal (wait [ 9L ] (afterTurn false TurnEnd.Done)) (Some 0L) "left records"
             Expect.equal (wait [ 5L; 0L ] finished) None "an idle table"
         }
 
         test "without records, a table gets a turn for a reported problem, and for upkeep" {
-            let wait config report isOpen = waitMs config (fun _ -> report) [ 5L ] isOpen false finished
+            let wait config report isOpen =
+                waitMs config (fun _ -> report) [ 5L ] isOpen false finished
+
             let expiring = { config with LakeRetentionMs = 1L }
             let unsettled = { report with TableUpkeepMs = endMs + 4_000_000L }
             Expect.equal (wait config { report with TableProblem = "away" } false) (Some 60_000L) "a problem"
             Expect.equal (wait expiring report true) (Some 60_000L) "retention in an open table"
             Expect.equal (wait expiring report false) (Some 3_600_000L) "retention in a closed table"
             Expect.equal (wait config unsettled false) (Some 4_000_000L) "a closed table waits for its history"
-            let upkeepMs nowMs commitMs hadUpkeep = TableSchedule.upkeepMs nowMs commitMs 50L hadUpkeep
+
+            let upkeepMs nowMs commitMs hadUpkeep =
+                TableSchedule.upkeepMs nowMs commitMs 50L hadUpkeep
+
             Expect.equal [ upkeepMs 600_059L 10L true; upkeepMs 600_060L 10L false ] [ 60L; 60L ] "not settled"
             Expect.equal [ upkeepMs 600_060L 10L true; upkeepMs 20L 0L false ] [ 0L; 0L ] "settled, or no commit"
         }
 
         test "a broker on standby takes a turn only if the first broker reports nothing" {
-            let wait reportAt = waitMs config reportAt [ 9L ] false true finished
+            let wait reportAt =
+                waitMs config reportAt [ 9L ] false true finished
+
             Expect.equal (wait (fun _ -> report)) (Some 32_000L) "silence"
             let reports = Array.init 400 (fun count -> { report with TableRows = int64 count })
             Expect.equal (wait (fun afterMs -> reports[int (afterMs / 20_000L)])) None "a report every 20 s"

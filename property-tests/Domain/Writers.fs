@@ -8,7 +8,9 @@ open FsCheck
 open Tansu.Domain.Writers
 open Tansu.PropertyTests
 
-let private idOf (number: int) = Guid(number, 0s, 0s, Array.zeroCreate 8)
+let private idOf (number: int) =
+    Guid(number, 0s, 0s, Array.zeroCreate 8)
+
 let private self, writer, other = idOf 1, idOf 2, idOf 3
 let private begun = Sessions.start writer 1L
 
@@ -159,7 +161,9 @@ let tests =
         }
 
         test "a broker takes over when the writer has returned all its commands" {
-            let oneLeft = begun |> Sessions.onSent 10 |> Sessions.onSent 10 |> Sessions.onReturned
+            let oneLeft =
+                begun |> Sessions.onSent 10 |> Sessions.onSent 10 |> Sessions.onReturned
+
             Expect.equal (Sessions.next false 1L oneLeft) SessionStep.GoOn "one is still with the writer"
             Expect.equal (Sessions.next false 1L (Sessions.onReturned oneLeft)) SessionStep.TakeOver "all are back"
         }

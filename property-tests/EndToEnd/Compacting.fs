@@ -338,7 +338,8 @@ let private idempotent =
                 written <- written + 10L
 
                 let content =
-                    answerWhen "what is left" (fun () -> contentOf broker "goes-on") (fun content -> content.Length = 10)
+                    answerWhen "what is left" (fun () -> contentOf broker "goes-on") (fun content ->
+                        content.Length = 10)
 
                 Expect.equal
                     content

@@ -143,7 +143,8 @@ let private survive name storageEngine environment (disturb: Random -> int -> Ta
                 let isAlive () =
                     Volatile.Read(&acknowledged.contents) >= target
 
-                askUntil (patience * 2.0) isAlive id (fun _ -> $"the producers stand; the brokers said:\n{brokers.Log}")
+                askUntil (patience * 2.0) isAlive id (fun _ ->
+                    $"the producers stand; the brokers said:\n{brokers.Log}")
                 |> ignore
 
             let producing = [|

@@ -118,7 +118,9 @@ let private whileProducing bootstrap (disturb: (int -> Task<unit>) -> Task<unit>
 
         let more count =
             let target = Volatile.Read(&acknowledged.contents) + count
-            eventuallyWithin patience $"{count} more records" (fun () -> Volatile.Read(&acknowledged.contents) >= target)
+
+            eventuallyWithin patience $"{count} more records" (fun () ->
+                Volatile.Read(&acknowledged.contents) >= target)
 
         try
             do! disturb more

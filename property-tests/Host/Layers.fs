@@ -108,7 +108,10 @@ let private usedBy (user: Type) =
     ]
 
 let rec private outermost (named: Type) =
-    if named.IsNested then outermost named.DeclaringType else named
+    if named.IsNested then
+        outermost named.DeclaringType
+    else
+        named
 
 /// Finds the source file of each type in the symbols of a project.
 let private filesOf (project: Assembly) =
@@ -128,7 +131,11 @@ let private filesOf (project: Assembly) =
             let document = symbols.GetMethodDebugInformation(handle).Document
 
             if not document.IsNil then
-                let token = MetadataTokens.GetToken(MethodDefinitionHandle.op_Implicit (handle.ToDefinitionHandle()): EntityHandle)
+                let token =
+                    MetadataTokens.GetToken(
+                        MethodDefinitionHandle.op_Implicit (handle.ToDefinitionHandle()): EntityHandle
+                    )
+
                 (outermost (project.ManifestModule.ResolveMethod token).DeclaringType).MetadataToken, pathOf document
 
         for handle in symbols.CustomDebugInformation do
@@ -136,7 +143,9 @@ let private filesOf (project: Assembly) =
 
             if symbols.GetGuid note.Kind = typeDocuments then
                 let mutable documents = symbols.GetBlobReader note.Value
-                MetadataTokens.GetToken note.Parent, pathOf (MetadataTokens.DocumentHandle(documents.ReadCompressedInteger()))
+
+                MetadataTokens.GetToken note.Parent,
+                pathOf (MetadataTokens.DocumentHandle(documents.ReadCompressedInteger()))
     ]
 
 /// Lists each use of one folder by another, with an example. The files directly in the root count as one folder.
@@ -146,7 +155,11 @@ let private usesIn (assembly: string) (root: string) =
 
     let folderOf (named: Type) =
         match files.TryGetValue (outermost named).MetadataToken with
-        | true, path when named.Assembly = project && path.Contains $"/{root}/" && not (path.Contains "/obj/") ->
+        | true, path when
+            named.Assembly = project
+            && path.Contains $"/{root}/"
+            && not (path.Contains "/obj/")
+            ->
             match path.Substring(path.LastIndexOf $"/{root}/" + root.Length + 2).Split '/' with
             | [| _ |] -> Some root
             | steps -> Some steps[0]
@@ -166,15 +179,15 @@ let rec private inCycles (uses: Map<string * string, string>) =
     let users, used = Set(Seq.map fst uses.Keys), Set(Seq.map snd uses.Keys)
 
     let left =
-        uses |> Map.filter (fun (from, into) _ -> used.Contains from && users.Contains into)
+        uses
+        |> Map.filter (fun (from, into) _ -> used.Contains from && users.Contains into)
 
     if left.Count = uses.Count then uses else inCycles left
 
 let tests =
     testList "layers" [
         test "a cycle through three folders is found, and a chain into it is not" {
-            let uses pairs =
-                Map [ for pair in pairs -> pair, "" ]
+            let uses pairs = Map [ for pair in pairs -> pair, "" ]
 
             let cycle = [ "a", "b"; "b", "c"; "c", "a" ]
             Expect.equal (inCycles (uses ([ "x", "a"; "c", "y" ] @ cycle))) (uses cycle) "the uses in the cycle"

@@ -58,7 +58,9 @@ let untilWithin (limit: TimeSpan) (what: string) (isSo: unit -> bool) =
 
 let eventuallyWithin (limit: TimeSpan) (what: string) (isSo: unit -> bool) =
     task {
-        let! _ = askUntilAsync limit (isSo >> Task.FromResult) id (fun _ -> $"did not happen: {what}")
+        let! _ =
+            askUntilAsync limit (isSo >> Task.FromResult) id (fun _ -> $"did not happen: {what}")
+
         return ()
     }
 

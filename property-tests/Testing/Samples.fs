@@ -44,7 +44,8 @@ let private forgetCached () =
         | null -> Path.Combine(Environment.GetFolderPath Environment.SpecialFolder.UserProfile, ".nuget", "packages")
         | folder -> folder
 
-    let cached = Path.Combine(cache, "tansu.testing", Tansu.Host.Settings.ProgramVersion.Text)
+    let cached =
+        Path.Combine(cache, "tansu.testing", Tansu.Host.Settings.ProgramVersion.Text)
 
     if Directory.Exists cached then
         Directory.Delete(cached, true)

@@ -126,10 +126,15 @@ module ShareHolding =
             |> Map.filter (fun memberId _ -> owners.Value.Contains memberId)
             |> Map.partition (fun _ (struct (id, nodeId)) -> isGone.Invoke(id, nodeId))
 
-        let ended = ShareLocks.expire settings nowMs (Seq.toArray stranded.Keys) holding.HeldLocks
+        let ended =
+            ShareLocks.expire settings nowMs (Seq.toArray stranded.Keys) holding.HeldLocks
+
         let after = { holding with MemberBrokers = present }
 
-        if not ended.Outcomes.IsEmpty || (isShared && nowMs - holding.LastEventMs >= SignOfLifeMs) then
+        if
+            not ended.Outcomes.IsEmpty
+            || (isShared && nowMs - holding.LastEventMs >= SignOfLifeMs)
+        then
             let told = { after with LastEventMs = nowMs }
             struct (endLocks nowMs ended.RemainingLocks ended.Outcomes told, ValueSome ended)
         else

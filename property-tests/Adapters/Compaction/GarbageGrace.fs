@@ -41,8 +41,7 @@ let tests =
 
             let! _ = one.replica.SubmitAsync(deletion, Payload.None, patience)
 
-            let stray =
-                DataObjectName.Make(logName, time.NowMs, Guid.Empty, 1L)
+            let stray = DataObjectName.Make(logName, time.NowMs, Guid.Empty, 1L)
 
             do! one.blobs.PutAsync(stray, sequence [| 1uy |], none)
             do! expectObjectsAfter grace 2 "both stay to the end of the grace"

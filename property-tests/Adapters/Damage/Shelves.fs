@@ -65,7 +65,10 @@ let private fill (store: IStore) (cluster: Cluster) =
 
         let! _ = idle 6 store cluster
         let shard = cluster.Shards[0]
-        let! listed = shard.Reader.Index.OpenAsync((shard.Partition(partition 0)).Pages[1], none)
+
+        let! listed =
+            shard.Reader.Index.OpenAsync((shard.Partition(partition 0)).Pages[1], none)
+
         let branch = listed[0]
         Expect.isGreaterThan branch.Depth 0 "a branch in a branch"
         let! page = shard.Reader.Index.DescendAsync(branch, branch.LastOffset, none)

@@ -20,7 +20,11 @@ let private linked name (body: Links -> Links -> MemorySpace -> Task<unit>) =
             use one = new Links(blobsOf space, "a")
             use other = new Links(blobsOf space, "b")
             one.Peers.Meet other.Address
-            do! eventually "linked" (fun () -> one.Changes = [ PeerChange.Linked ] && other.Changes = [ PeerChange.Linked ])
+
+            do!
+                eventually "linked" (fun () ->
+                    one.Changes = [ PeerChange.Linked ] && other.Changes = [ PeerChange.Linked ])
+
             do! body one other space
         })
 
@@ -62,7 +66,10 @@ let tests =
         <| fun one other _ ->
             task {
                 other.Peers.Dispose()
-                do! eventually "gone" (fun () -> one.Changes = [ PeerChange.Linked; PeerChange.Silent; PeerChange.Gone ])
+
+                do!
+                    eventually "gone" (fun () ->
+                        one.Changes = [ PeerChange.Linked; PeerChange.Silent; PeerChange.Gone ])
             }
 
         linked "a broker that stops in order says so"

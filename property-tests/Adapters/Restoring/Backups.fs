@@ -174,7 +174,8 @@ let private damaged = [
                 let later =
                     SchemaRequest("AVRO", $$"""{"type":"fixed","name":"F","size":{{size}}}""", [||])
 
-                wait (broker.Cluster.Schemas.Registrar.RegisterAsync($"s{size}", later)) |> ignore)
+                wait (broker.Cluster.Schemas.Registrar.RegisterAsync($"s{size}", later))
+                |> ignore)
 
         for text in [ "Precious"; "order-13" ] do
             let whole = [ for file in filesOf world "source" -> file, File.ReadAllBytes file ]

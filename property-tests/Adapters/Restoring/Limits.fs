@@ -366,8 +366,7 @@ let private copying = [
             let store = wait (world.Open.Invoke(world.Url "backup", StoreOptions.Default, none))
             let log = wait (store.OpenLogAsync("shard-0", none).AsTask())
 
-            let codec =
-                Tansu.Log.EntryCodec(Tansu.Log.ShardCodec(), "shard-0")
+            let codec = Tansu.Log.EntryCodec(Tansu.Log.ShardCodec(), "shard-0")
 
             let head =
                 codec.EncodeRestored(Unchecked.defaultof<_>, world.Clock.NowMs + 5L, Shard.initial)

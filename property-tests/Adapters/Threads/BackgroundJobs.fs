@@ -92,7 +92,10 @@ let tests =
 
         benchTest "a wake during a run or a rest leads to a run when the rest is over" (fun bench ->
             let pause, first = Pause(seconds 3.0, seconds 10.0), TaskCompletionSource<Pause>()
-            let job = Job("job", bench.Work(fun run -> if run = 1 then first.Task else always pause run))
+
+            let job =
+                Job("job", bench.Work(fun run -> if run = 1 then first.Task else always pause run))
+
             bench.Start(Stage.Housekeeping, job)
             bench.Pass 1
             job.Wake()
@@ -103,7 +106,9 @@ let tests =
             Expect.equal bench.Runs [ 0.0; 4.0; 7.0; 20.0 ] "runs")
 
         benchTest "pauses after failures double up to the longest, and begin anew after a success" (fun bench ->
-            let work = bench.Work(fun run -> if run = 6 then always Pause.None run else failing "late")
+            let work =
+                bench.Work(fun run -> if run = 6 then always Pause.None run else failing "late")
+
             bench.Start(Stage.Housekeeping, Job("job", work, Backoff = struct (seconds 2.0, seconds 8.0)))
             bench.Pass 40
             let pauses = bench.Runs |> List.pairwise |> List.map (fun (one, next) -> next - one)
@@ -136,7 +141,9 @@ let tests =
             Expect.equal (bench.Runs, bench.Notices) ([ 0.0; 2.0; 4.0; 6.0; 7.0 ], []) "runs and notices")
 
         benchTest "a fatal failure ends the broker, and later failures are not reported" (fun bench ->
-            let fatal = Job("fatal", bench.Work(fun _ -> failing "first"), IsFatal = (fun _ -> true))
+            let fatal =
+                Job("fatal", bench.Work(fun _ -> failing "first"), IsFatal = (fun _ -> true))
+
             bench.Start(Stage.Coordination, fatal)
             bench.Start(Stage.Lease, Job("other", bench.Work(fun _ -> failing "second")))
             bench.Pass 10
@@ -154,7 +161,10 @@ let tests =
 
         benchTest "stopping a stage ends its pauses, waits for its runs, and leaves other stages running" (fun bench ->
             let slow = TaskCompletionSource<Pause>()
-            let quiet pause = Job("quiet", bench.Work(always pause), FirstPause = pause)
+
+            let quiet pause =
+                Job("quiet", bench.Work(always pause), FirstPause = pause)
+
             bench.Start(Stage.Housekeeping, Job("slow", (fun _ -> slow.Task)))
             bench.Start(Stage.Housekeeping, quiet Pause.UntilWoken)
             bench.Start(Stage.Housekeeping, quiet (Pause.Of(seconds 3.0)))

@@ -9,7 +9,9 @@ open Tansu.PropertyTests
 let private first = Guid.Parse "00000000-0000-0000-0000-000000000001"
 let private second = Guid.Parse "00000000-0000-0000-0000-000000000002"
 let private settings = ShareSettings.ofConfigs Map.empty
-let private allGone (isGone: bool) = Func<Guid, int, bool>(fun _ _ -> isGone)
+
+let private allGone (isGone: bool) =
+    Func<Guid, int, bool>(fun _ _ -> isGone)
 
 let private offsets (ranges: ShareRange list) =
     ranges |> List.collect (fun range -> [ range.First .. range.Last ])
@@ -39,9 +41,15 @@ let private history (seed: int) =
         if not outcomes.IsEmpty then
             storing.Add outcomes
 
-    for nowMs in 0L .. 500L .. 100_000L do
+    for nowMs in 0L..500L..100_000L do
         let memberId = string (random.Next 3)
-        let broker = if memberId = "0" then ValueNone else ValueSome(struct (second, 2))
+
+        let broker =
+            if memberId = "0" then
+                ValueNone
+            else
+                ValueSome(struct (second, 2))
+
         let wish = { WishedFrom = nowMs / 20_000L * 30L; WishedBelow = 400L; MostRecords = 4; BatchRestFrom = -1L }
         let locked = offsets [ for held in holding.HeldLocks -> held.Locked ]
 
@@ -66,7 +74,10 @@ let private history (seed: int) =
 
         let isGone = random.Next 20 = 0
         let own = holding.HeldLocks |> List.filter (fun held -> held.LockedUntilMs > nowMs)
-        let struct (after, due) = ShareHolding.tick settings nowMs true (allGone isGone) holding
+
+        let struct (after, due) =
+            ShareHolding.tick settings nowMs true (allGone isGone) holding
+
         holding <- after
         Expect.equal after.HeldLocks (own |> List.filter (fun held -> not isGone || held.LockOwner = "0")) "kept locks"
 
@@ -98,7 +109,14 @@ let tests =
             let isDue (struct (_: ShareHolding, due: LocksEnded voption)) = due.IsSome
             let begun = ShareHolding.start 1L 0L
             let struct (told, _) = tick 4_000L true begun
-            let ticks = [ tick 3999L true begun; tick 4000L true begun; tick 7999L true told; tick 9000L false begun ]
+
+            let ticks = [
+                tick 3999L true begun
+                tick 4000L true begun
+                tick 7999L true told
+                tick 9000L false begun
+            ]
+
             Expect.equal (List.map isDue ticks) [ false; true; false; false ] "signs of life"
         }
     ]

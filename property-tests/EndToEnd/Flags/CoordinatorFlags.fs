@@ -202,6 +202,5 @@ let rows = [
         takesAtLeast 1000 (fun () ->
             Expect.equal (initProducer caller 5_000) ErrorCode.None "the id is made"
 
-            soon "the id is gone" (fun () ->
-                caller.Ask<ListTransactionsResponse>(list).TransactionStates.Length = 0))
+            soon "the id is gone" (fun () -> caller.Ask<ListTransactionsResponse>(list).TransactionStates.Length = 0))
 ]

@@ -338,8 +338,7 @@ let private usage =
             ] do
             Expect.isTrue (Running.parse (words line)).IsRefuse line
 
-        let progress =
-            Tansu.Tool.Terminal.ValueText.Progress(0.25, 6_000_000_000L, 60.0)
+        let progress = Tansu.Tool.Terminal.ValueText.Progress(0.25, 6_000_000_000L, 60.0)
 
         Expect.equal progress "25%, 6000 MB, 100 MB/s, about 3 min left" "progress")
 

@@ -19,7 +19,8 @@ let folder = Path.Combine(Machine.repository, "property-tests/Lake/Columns")
 /// JSON in tests has single quotes.
 let quoted (text: string) = text.Replace(''', '"')
 
-let schemaOf format text = SchemaFormats.Parse(format, quoted text, [||])
+let schemaOf format text =
+    SchemaFormats.Parse(format, quoted text, [||])
 
 /// An Avro record with these names and types.
 let avro (fields: (string * string) list) =

@@ -255,9 +255,11 @@ let private refusals =
             do! write misled [ 10 ]
             foreign.IsAway <- false
             let! _ = Task.WhenAny(misled.Broker.Cluster.HousekeepAsync())
+
             do!
                 failsWith<StoreRefusedException> "the broker" (fun () ->
                     misled.Broker.Cluster.Completion.WaitAsync patience)
+
             let! written = foreign.Names
             Expect.isEmpty written "objects in the wrong store"
         })
@@ -278,9 +280,11 @@ let private gaining =
             use! desk = start first (Some data)
             do! expectRecords desk 0L [ 1; 2; 3 ]
             do! old.Broker.Cluster.CatchUpCatalogAsync patience
+
             do!
                 failsWith<StoreRefusedException> "the old broker" (fun () ->
                     old.Broker.Cluster.Completion.WaitAsync patience)
+
             do! desk.Broker.Cluster.HousekeepAsync()
             let! left = first.Names
             let! moved = data.Names

@@ -112,8 +112,7 @@ type Desk private (broker: BrokerCore, handlers: ApiTable, stopping: Cancellatio
                     (ClusterOptions(
                         AdvertisedHost = "localhost",
                         AdvertisedPort = 9092,
-                        GroupInitialRebalanceDelay =
-                            Tansu.CommandLine.BrokerFlags.GroupInitialRebalanceDelay.Default
+                        GroupInitialRebalanceDelay = Tansu.CommandLine.BrokerFlags.GroupInitialRebalanceDelay.Default
                     ))
 
             let! cluster = Cluster.OpenAsync(store, options, CancellationToken.None)

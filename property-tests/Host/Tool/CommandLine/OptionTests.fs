@@ -193,8 +193,7 @@ let private everySetting =
         // Tansu.Adapters and Tansu.Domain cannot see the flags, and their tests need values.
         testCase "the lower layers are tested with the defaults of the flags"
         <| fun () ->
-            let cluster =
-                Tansu.Engine.ClusterOptions(AdvertisedHost = "h", AdvertisedPort = 1)
+            let cluster = Tansu.Engine.ClusterOptions(AdvertisedHost = "h", AdvertisedPort = 1)
 
             let settings = Tansu.Host.Settings.BrokerSettings()
             let memory = Tansu.Host.Memory.MemoryPlan.For(defaults, 1L <<< 40)

@@ -36,7 +36,9 @@ let private logged (write: ILogger -> unit) =
                 text.Write $"{event.RenderMessage()}{event.Exception}\n"
     }
 
-    use log = LoggerConfiguration().WriteTo.Sink(Tansu.Host.EscapingSink sink).CreateLogger()
+    use log =
+        LoggerConfiguration().WriteTo.Sink(Tansu.Host.EscapingSink sink).CreateLogger()
+
     write log
     string text
 

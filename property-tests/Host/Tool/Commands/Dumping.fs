@@ -245,8 +245,7 @@ let private everyType =
     testCase "every type of event that can be stored can be shown"
     <| fun () ->
         let types (codec: string) =
-            let enum =
-                typeof<StoredLog>.Assembly.GetType($"Tansu.Log.{codec}+EventType", true)
+            let enum = typeof<StoredLog>.Assembly.GetType($"Tansu.Log.{codec}+EventType", true)
 
             [ for value in Enum.GetValues enum -> Convert.ToSByte value ]
 

@@ -184,7 +184,9 @@ let private severalBrokers =
                     return ran.ExitCode = 0
                 }
 
-            let! _ = askUntilAsync patience isKnown id (fun _ -> "the first broker has not learned of the second")
+            let! _ =
+                askUntilAsync patience isKnown id (fun _ -> "the first broker has not learned of the second")
+
             let names = [ for index in 1..8 -> $"n{index}" ]
             let! _ = succeed bootstrap ([ "topic"; "create" ] @ names)
             let! document = succeedJson bootstrap ([ "topic"; "describe" ] @ names)
