@@ -105,13 +105,19 @@ type RealBroker private (broker: Process, lines: ConcurrentQueue<string>, starte
         let started =
             TaskCompletionSource<string> TaskCreationOptions.RunContinuationsAsynchronously
 
+        let keep (line: string) =
+            lines.Enqueue line
+
+            if line.Contains "An invariant is broken" then
+                Runner.failRun $"a broker says: {line}"
+
         let onLine (line: string | null) =
             match line with
             | null ->
                 started.TrySetException(Exception("the broker ended:\n" + String.Join("\n", lines)))
                 |> ignore
             | line ->
-                lines.Enqueue line
+                keep line
 
                 if line.Contains "listens on" then
                     started.TrySetResult line |> ignore
@@ -121,7 +127,7 @@ type RealBroker private (broker: Process, lines: ConcurrentQueue<string>, starte
         broker.ErrorDataReceived.Add(fun event ->
             match event.Data with
             | null -> ()
-            | line -> lines.Enqueue line)
+            | line -> keep line)
 
         broker.BeginOutputReadLine()
         broker.BeginErrorReadLine()
