@@ -7,7 +7,6 @@ using System.Net.Sockets;
 using System.Security.Cryptography.X509Certificates;
 using Serilog;
 using Tansu.Codec;
-using Tansu.Codec.Records;
 using Tansu.CommandLine;
 using Tansu.Host.Network;
 

@@ -5,7 +5,6 @@ using Tansu.Adapters.Threads;
 using Tansu.Codec;
 using Tansu.Codec.Records;
 using Tansu.Domain;
-using Tansu.Log;
 
 namespace Tansu.Engine.Compaction;
 

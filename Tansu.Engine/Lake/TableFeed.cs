@@ -4,7 +4,6 @@ using Tansu.Codec.Records;
 using Tansu.Domain;
 using Tansu.Engine.Compaction;
 using Tansu.Engine.Reading;
-using Tansu.Lake;
 using Tansu.Lake.Columns;
 using Tansu.Lake.Writing;
 

@@ -1,7 +1,5 @@
-using Tansu.Adapters.Stores;
 using Tansu.Adapters.Threads;
 using Tansu.Codec.Platform;
-using Tansu.Log;
 
 namespace Tansu.Engine.Reading;
 

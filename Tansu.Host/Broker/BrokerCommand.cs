@@ -1,5 +1,4 @@
 using System.Diagnostics;
-using System.Runtime;
 using Serilog.Core;
 using Tansu.Adapters.Stores;
 using Tansu.Adapters.Threads;

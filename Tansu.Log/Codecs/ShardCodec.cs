@@ -1,5 +1,3 @@
-using System.Collections.Immutable;
-using Microsoft.FSharp.Collections;
 using Tansu.Codec;
 using Tansu.Codec.Storage;
 using Tansu.Domain;

@@ -1,6 +1,4 @@
-using System.Buffers;
 using Tansu.Adapters.Stores;
-using Tansu.Adapters.Threads;
 using Tansu.Codec;
 
 namespace Tansu.Log;

@@ -2,7 +2,6 @@ using System.Buffers;
 using System.Collections.Immutable;
 using System.Globalization;
 using Microsoft.FSharp.Collections;
-using Microsoft.FSharp.Core;
 using Tansu.Adapters.Stores;
 using Tansu.Domain;
 using Tansu.Log;

@@ -2,7 +2,6 @@ using System.Buffers;
 using System.Collections.Concurrent;
 using System.Globalization;
 using Tansu.Adapters.Stores;
-using Tansu.Log;
 
 namespace Tansu.Benchmarks;
 

@@ -1,5 +1,4 @@
 using System.Buffers;
-using System.Net;
 
 namespace Tansu.Adapters.Stores;
 

@@ -1,4 +1,3 @@
-using Npgsql;
 using Tansu.Adapters.Threads;
 
 namespace Tansu.Adapters.Stores;

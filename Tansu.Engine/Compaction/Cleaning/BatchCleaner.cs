@@ -1,6 +1,5 @@
 using System.Collections;
 using Tansu.Codec.Records;
-using Tansu.Log;
 
 namespace Tansu.Engine.Compaction;
 

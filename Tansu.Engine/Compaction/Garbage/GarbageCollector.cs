@@ -1,7 +1,6 @@
 using Tansu.Adapters.Stores;
 using Tansu.Adapters.Threads;
 using Tansu.Domain;
-using Tansu.Log;
 
 namespace Tansu.Engine.Compaction;
 

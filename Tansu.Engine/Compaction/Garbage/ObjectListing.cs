@@ -1,7 +1,6 @@
 using System.Globalization;
 using System.Runtime.CompilerServices;
 using Tansu.Adapters.Stores;
-using Tansu.Log;
 
 namespace Tansu.Engine.Compaction;
 

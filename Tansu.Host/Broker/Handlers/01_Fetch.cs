@@ -1,5 +1,4 @@
 using System.Diagnostics;
-using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Engine;
 using Tansu.Host.Access;

@@ -2,7 +2,6 @@ using System.Globalization;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Host.Access;
-using Tansu.Host.Configs;
 using Tansu.Host.Core;
 using Tansu.Host.Requests;
 

@@ -1,5 +1,4 @@
 using System.Buffers;
-using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Engine.Nodes;
 using Tansu.Host.Access;

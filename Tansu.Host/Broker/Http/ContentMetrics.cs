@@ -1,7 +1,6 @@
 using Tansu.Domain;
 using Tansu.Engine;
 using Tansu.Host.Core;
-using Tansu.Host.Handlers;
 
 namespace Tansu.Host.Http;
 

@@ -1,7 +1,6 @@
 using System.Text;
 using Tansu.Codec;
 using Tansu.CommandLine;
-using Tansu.Domain;
 using Tansu.Host.Core;
 using Tansu.Host.Requests;
 

@@ -1,7 +1,6 @@
 using System.Text;
 using System.Text.Json;
 using Tansu.Codec.Text;
-using Tansu.Domain;
 using Tansu.Domain.Schemas;
 using Tansu.Engine.Work;
 

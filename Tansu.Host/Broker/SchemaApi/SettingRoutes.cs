@@ -1,5 +1,4 @@
 using Microsoft.FSharp.Core;
-using Tansu.Domain;
 using Tansu.Domain.Schemas;
 using Tansu.Engine.Schemas;
 

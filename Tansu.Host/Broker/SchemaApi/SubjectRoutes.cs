@@ -1,5 +1,4 @@
 using System.Text;
-using Tansu.Domain;
 using Tansu.Domain.Schemas;
 using Tansu.Engine.Schemas;
 using Tansu.Schemas;

@@ -1,7 +1,6 @@
 using Microsoft.FSharp.Collections;
 using Tansu.CommandLine;
 using Tansu.Domain;
-using Tansu.Host.Handlers;
 using Tansu.Host.Login;
 using Tansu.Host.Memory;
 using Tansu.Host.Quotas;

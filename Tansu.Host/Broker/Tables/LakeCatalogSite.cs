@@ -14,9 +14,7 @@ using Tansu.Host.Network;
 using Tansu.Host.Requests;
 using Tansu.Lake;
 using Tansu.Lake.Catalogs;
-using Tansu.Schemas;
 using Tansu.Schemas.Formats;
-using Tansu.Tool.Terminal;
 
 namespace Tansu.Host.Tables;
 

@@ -1,7 +1,6 @@
 using Tansu.Adapters.Lake;
 using Tansu.Adapters.Stores;
 using Tansu.CommandLine;
-using Tansu.Lake;
 using Tansu.Lake.Catalogs;
 
 namespace Tansu.Host.Tables;

@@ -1,4 +1,3 @@
-using System.Runtime.InteropServices;
 using Tansu.Codec;
 using Tansu.Codec.Storage;
 using Tansu.Domain;
