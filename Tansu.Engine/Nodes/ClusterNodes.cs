@@ -21,7 +21,7 @@ internal sealed class ClusterNodes(Node self, NodeRegistry registry, CatalogLog 
     /// <summary>Whether this node runs a shard's passes and timeouts.</summary>
     public bool Keeps(int shard) => Live.HousekeeperOf(shard).Id == self.Id;
 
-    /// <summary>Those of the shards that this node <see cref="Keeps"/>.</summary>
+    /// <summary>Chooses the shards that this node <see cref="Keeps"/>.</summary>
     public ClusterShard[] KeptOf(ClusterShard[] shards)
     {
         var live = Live;

@@ -3,7 +3,7 @@ using Tansu.Log;
 
 namespace Tansu.Engine.Compaction;
 
-/// <summary>This broker's claim to run the passes of a shard. Claims save work; safety never needs them.</summary>
+/// <summary>A broker's claim to run the passes of a shard. Claims save work; safety never needs them.</summary>
 /// <param name="replica">The replica of the shard's log.</param>
 /// <param name="broker">The random number that identifies this broker's claims.</param>
 /// <param name="options">The leases and the clock.</param>
