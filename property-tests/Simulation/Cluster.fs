@@ -335,7 +335,8 @@ type Broker(number: int, world: World) =
                 CompactionInterval = settings.CompactionInterval,
                 CompactionMemoryBytes = settings.CompactionMemoryBytes,
                 GarbageGrace = settings.ObjectGrace,
-                EraseWithin = TimeSpan.FromMinutes(if has Feature.Erasure then 3.0 else 1440.0),
+                // After a hold, the ledger's garbage rests for a part of this time, which must not outlast the run.
+                EraseWithin = TimeSpan.FromMinutes(if has Feature.Erasure || has Feature.Copies then 3.0 else 1440.0),
                 DefaultHistory = TimeSpan.FromSeconds(if has Feature.History then 90.0 else 0.0),
                 StoreTimeout = settings.BrokerPatience,
                 Patience = patience,
