@@ -131,7 +131,7 @@ let private pausedReading =
         })
 
 let private leftovers =
-    testCaseTask "what a paused writer left is swept by the next trim" (fun () ->
+    testCaseTask "what a paused writer or a failed save left is swept by the next trim" (fun () ->
         task {
             let place = freshPlace ()
 
@@ -143,9 +143,15 @@ let private leftovers =
             do! appendRange log 1L 8L
             do! log.TrimAsync(5L, none)
             do! meddler.Blobs.PutAsync("inner/shard-0/entries/" + (2L).ToString "D20", sequence [| 1uy |], none)
+
+            for number in [ 3L; 4L ] do
+                do! meddler.Blobs.PutAsync($"inner/shard-0/snapshots/{number:D20}", sequence [| 1uy |], none)
+
             do! log.TrimAsync(5L, none)
             let! left = namesOf meddler.Blobs "inner/shard-0/entries/"
             Expect.equal left.Length 4 "entries 5 to 8"
+            let! snapshots = namesOf meddler.Blobs "inner/shard-0/snapshots/"
+            Expect.equal (List.ofSeq snapshots) [ $"inner/shard-0/snapshots/{4:D20}" ] "the one that entry 5 follows"
         })
 
 /// Reads the hint of the store below `inner/`, whose objects the meddler sees as its own.
