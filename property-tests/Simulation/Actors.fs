@@ -285,7 +285,10 @@ let read (shard: Tansu.Engine.ClusterShard) isCommitted (partition: Partition) (
 
         // Compaction may have removed all decided records here. Then a client waits for more.
         let next = if bytes.Length = 0 && isCommitted then endOffset else next
-        let given = readable isCommitted (Partition.abortedBetween offset next partition) found
+
+        let given =
+            readable isCommitted (Partition.abortedBetween offset next partition) found
+
         return given |> List.filter (fun struct (at, _) -> at >= offset), next
     }
 
@@ -501,7 +504,15 @@ let nemesis (cluster: Cluster) (isOver: unit -> bool) =
                     | 1
                     | 2 as kind ->
                         cluster.Judge.Note $"""the store is {if kind = 1 then "away" else "slow"} for {broker.Name}"""
-                        broker.OwnFaults <- Some(if kind = 1 then Faults.away else { Faults.none with IsSlow = 1.0 })
+
+                        broker.OwnFaults <-
+                            Some(
+                                if kind = 1 then
+                                    Faults.away
+                                else
+                                    { Faults.none with IsSlow = 1.0 }
+                            )
+
                         let span = TimeSpan.FromSeconds(random.NextDouble() * 30.0)
                         cluster.Scheduler.After(client, span, (fun () -> broker.OwnFaults <- None))
                     | _ ->

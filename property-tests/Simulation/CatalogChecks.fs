@@ -16,8 +16,7 @@ type CatalogJudge(firstShards: int, firstLevel: int, judge: Judge) =
     let stateCodec = CatalogCodec settings :> ILogCodec<CatalogState, CatalogEvent>
     let codec = EntryCodec<CatalogState, CatalogEvent>(stateCodec, "catalog")
 
-    let states =
-        List<CatalogState>([ { Catalog.initial with Level = firstLevel } ])
+    let states = List<CatalogState>([ { Catalog.initial with Level = firstLevel } ])
 
     let placed = judge.Topics.Placed
 

@@ -95,7 +95,11 @@ type LogJudge
         match Shard.group ClassicGroupId after with
         | ValueSome group when group.Classic.Phase.IsStable ->
             for one in group.Members.Values do
-                let owner = if isNull one.InstanceId then one.MemberId else one.InstanceId
+                let owner =
+                    if isNull one.InstanceId then
+                        one.MemberId
+                    else
+                        one.InstanceId
 
                 for partition in Array.map int one.Assignment do
                     let key = struct (group.Generation, partition)
@@ -458,7 +462,8 @@ type Judge
     member val DeadLetters = List<DeadLetter>()
 
     /// Returns the batch of a record.
-    member _.BatchOf(id: int64) = sent[id / Batches.idStep * Batches.idStep]
+    member _.BatchOf(id: int64) =
+        sent[id / Batches.idStep * Batches.idStep]
 
     /// Returns the ids of stored records that no topic has any more, and that no producer can store again.
     member this.DeletedIds(isLive: TopicId -> bool) =
@@ -472,7 +477,13 @@ type Judge
                     if not record.IsControl then
                         let batch = this.BatchOf record.Id
                         let isGone = not (isLive topicId) || (storageOf key).IsGone(key, offset)
-                        let into = if isGone && (batch.IsIdempotent || batch.Tries <= 1) then deleted else kept
+
+                        let into =
+                            if isGone && (batch.IsIdempotent || batch.Tries <= 1) then
+                                deleted
+                            else
+                                kept
+
                         into.Add record.Id |> ignore
 
         deleted.ExceptWith kept
@@ -480,7 +491,9 @@ type Judge
 
     /// Checks the committed records that a copy has of a partition. It must have those that were committed before its
     /// moment, unless the source has lost them too.
-    member _.OnCopied(copy: string, key: TopicPartition, owed: int64 list, given: struct (int64 * SimulatedRecord) list) =
+    member _.OnCopied
+        (copy: string, key: TopicPartition, owed: int64 list, given: struct (int64 * SimulatedRecord) list)
+        =
         let offsets = HashSet [ for struct (offset, _) in given -> offset ]
         copied.AddRange [ for struct (offset, record) in given -> copy, key, offset, record ]
 
@@ -491,7 +504,11 @@ type Judge
     /// Does the same for the partition of a restored topic, as its shard got it.
     member this.OnRestored(source: TopicPartition, owed: int64 list, topicId: TopicId) =
         let key = { source with TopicId = topicId }
-        let given = [ for offset in (storageOf key).Values key -> struct (offset, (recordsOf key)[int offset]) ]
+
+        let given = [
+            for offset in (storageOf key).Values key -> struct (offset, (recordsOf key)[int offset])
+        ]
+
         this.OnCopied("the restored topic", source, owed, given)
 
     member _.NewBatch(producer, partition: TopicPartition, count, isIdempotent, isTransactional, timestampMs) =

@@ -23,7 +23,8 @@ type World(scheduler: Scheduler, settings: Settings) =
     let bucket name =
         Bucket($"s3://{name}", scheduler, findings.Count)
 
-    let first, data, lake, copy = bucket "first", bucket "data", bucket "lake", bucket "copy"
+    let first, data, lake, copy =
+        bucket "first", bucket "data", bucket "lake", bucket "copy"
 
     let tryGetObject (name: string) =
         match first.Find $"blobs/{name}" |> Option.orElse (data.Find $"blobs/{name}") with
@@ -100,10 +101,14 @@ type World(scheduler: Scheduler, settings: Settings) =
 
     /// Faults that requests to a bucket meet at present. The data store is away for 20 s of each minute.
     member this.FaultsOf(bucket: Bucket) =
-        if this.IsHealed then Faults.none
-        elif bucket.Url = first.Url then settings.Faults
-        elif bucket.Url = data.Url && int scheduler.Now.TotalSeconds % 60 / 20 = 1 then Faults.away
-        else settings.OtherFaults
+        if this.IsHealed then
+            Faults.none
+        elif bucket.Url = first.Url then
+            settings.Faults
+        elif bucket.Url = data.Url && int scheduler.Now.TotalSeconds % 60 / 20 = 1 then
+            Faults.away
+        else
+            settings.OtherFaults
 
     /// Makes a process for the product's code, which has no synchronization context.
     member _.NewProgram(name: string, clockSkew: TimeSpan) =
@@ -134,7 +139,9 @@ type World(scheduler: Scheduler, settings: Settings) =
 
     /// Opens the real lake.
     member _.OpenLake(line: Line, time: TimeProvider) =
-        let files = new BucketLake(BucketPlace(lake, line), StoreOptions(TimeProvider = time))
+        let files =
+            new BucketLake(BucketPlace(lake, line), StoreOptions(TimeProvider = time))
+
         new LakeConnection(files, null, time)
 
 /// Shrinks the limits that no flag sets, takes a control's safeguard away, and shows commits to the judge.
@@ -222,7 +229,8 @@ type Broker(number: int, world: World) =
     member val OwnFaults: Faults option = None with get, set
 
     /// Whether the broker has just written, listed or deleted objects, as a pass does.
-    member _.IsCompacting = touchedObjectsAt > scheduler.Now - TimeSpan.FromMilliseconds 100.0
+    member _.IsCompacting =
+        touchedObjectsAt > scheduler.Now - TimeSpan.FromMilliseconds 100.0
 
     /// Id of the broker's process on its links; empty for a broker without links.
     member this.Id =
@@ -307,7 +315,9 @@ type Broker(number: int, world: World) =
     member private this.Open(time: TimeProvider) =
         let none, has = CancellationToken.None, settings.Has
         let patience = StorePatience(StorePatience.OfStart, note, time)
-        let line, storeTime = Controls.line settings.Control scheduler (this.LineTo world.First)
+
+        let line, storeTime =
+            Controls.line settings.Control scheduler (this.LineTo world.First)
 
         let storeOptions =
             StoreOptions(
@@ -336,12 +346,22 @@ type Broker(number: int, world: World) =
                 CompactionMemoryBytes = settings.CompactionMemoryBytes,
                 GarbageGrace = settings.ObjectGrace,
                 // After a hold, the ledger's garbage rests for a part of this time, which must not outlast the run.
-                EraseWithin = TimeSpan.FromMinutes(if has Feature.Erasure || has Feature.Copies then 3.0 else 1440.0),
+                EraseWithin =
+                    TimeSpan.FromMinutes(
+                        if has Feature.Erasure || has Feature.Copies then
+                            3.0
+                        else
+                            1440.0
+                    ),
                 DefaultHistory = TimeSpan.FromSeconds(if has Feature.History then 90.0 else 0.0),
                 StoreTimeout = settings.BrokerPatience,
                 Patience = patience,
                 Links = port,
-                Lake = (if has Feature.Tables then world.OpenLake(this.LineTo world.Lake, time) else null),
+                Lake =
+                    (if has Feature.Tables then
+                         world.OpenLake(this.LineTo world.Lake, time)
+                     else
+                         null),
                 TimeProvider = time,
                 OnCompacted = note,
                 OnNotice = note,
@@ -353,7 +373,9 @@ type Broker(number: int, world: World) =
             world.OpenStore(world.Data, this.LineTo world.Data, storeOptions, token)
 
         task {
-            let! first = patience.RunAsync((fun () -> world.OpenStore(world.First, line, storeOptions, none)), none)
+            let! first =
+                patience.RunAsync((fun () -> world.OpenStore(world.First, line, storeOptions, none)), none)
+
             let measured: IStore = new MeasuredStore(first, StoreMeasures time)
 
             let store: IStore =

@@ -152,8 +152,17 @@ module Controls =
                     if failure.Fault = S3Fault.Unsure then
                         unsure.Add key |> ignore
 
-                    let believed = if control = UnknownIsSuccess then S3Fault.Unsure else S3Fault.ConditionFailed
-                    return if failure.Fault = believed && unsure.Contains key then "0" else raise failure
+                    let believed =
+                        if control = UnknownIsSuccess then
+                            S3Fault.Unsure
+                        else
+                            S3Fault.ConditionFailed
+
+                    return
+                        if failure.Fault = believed && unsure.Contains key then
+                            "0"
+                        else
+                            raise failure
             }
 
         let timeless (send: unit -> Task<string>) =
@@ -178,29 +187,47 @@ module Controls =
         if control = NoLookBefore then
             clock.At <- Some clock.Moment
 
-        if control = Sound then line, line.Owner.Time else { line with Put = put }, clock
+        if control = Sound then
+            line, line.Owner.Time
+        else
+            { line with Put = put }, clock
 
     /// Returns the configurations that brokers get for those that an operator has asked for.
     let configsStored control (asked: Map<string, string>) =
-        if control = TombstonesAtOnce then asked.Add("delete.retention.ms", "0") else asked
+        if control = TombstonesAtOnce then
+            asked.Add("delete.retention.ms", "0")
+        else
+            asked
 
     /// Returns the settings that an operator has asked for, given those in the catalog.
     let cleanupAsked control (stored: Map<string, string>) =
-        Cleanup.ofConfigs (if control = TombstonesAtOnce then stored.Add("delete.retention.ms", "60000") else stored)
+        Cleanup.ofConfigs (
+            if control = TombstonesAtOnce then
+                stored.Add("delete.retention.ms", "60000")
+            else
+                stored
+        )
 
     /// Gives producer ids away by counting alone, from at most this id on.
     let private counting (most: int64) (inner: CatalogRules) : CatalogRules =
         let decide (state: CatalogState) command (context: DecideContext) =
             match command with
             | AllocateProducerIds _ ->
-                inner.Decide({ state with NextProducerId = min most state.NextProducerId }, command, { context with NowMs = 0L })
+                inner.Decide(
+                    { state with NextProducerId = min most state.NextProducerId },
+                    command,
+                    { context with NowMs = 0L }
+                )
             | _ -> inner.Decide(state, command, context)
 
         Bent(inner, Decide = decide)
 
     /// Returns the rules of a copy's catalog, given the source's count of producer ids at the copy's moment.
     let copyRules control (counted: int64) (inner: CatalogRules) =
-        if control = IdsCountOn then counting counted inner else inner
+        if control = IdsCountOn then
+            counting counted inner
+        else
+            inner
 
     let catalogRules control (inner: CatalogRules) : CatalogRules =
         let without (isDropped: CatalogEvent -> bool) : CatalogRules =

@@ -29,7 +29,11 @@ let private drawLinks (random: Random) (brokers: int) (hasLinks: bool) : LinkSet
             10.0 ** (random.NextDouble() * 2.0 - 3.0)
 
     {
-        Linked = (if hasLinks then [| brokers - 1; brokers; brokers |][random.Next 3] else 0)
+        Linked =
+            (if hasLinks then
+                 [| brokers - 1; brokers; brokers |][random.Next 3]
+             else
+                 0)
         LinkFaults = {
             IsRefused = rate () * 5.0
             IsLost = rate () / 2.0
@@ -67,11 +71,18 @@ let private drawFor (random: Random) control (features: Set<Feature>) (brokers: 
     Features = features
     Brokers = brokers
     Shards = shards
-    FirstShards = (if features.Contains Feature.AddedShards then max 1 (shards / 2) else shards)
+    FirstShards =
+        (if features.Contains Feature.AddedShards then
+             max 1 (shards / 2)
+         else
+             shards)
     FirstLevel =
-        if not (features.Contains Feature.Upgrade) then FormatLevel.Highest
-        elif features.Contains Feature.DataStore then 2
-        else random.Next(FormatLevel.Lowest, FormatLevel.Highest)
+        if not (features.Contains Feature.Upgrade) then
+            FormatLevel.Highest
+        elif features.Contains Feature.DataStore then
+            2
+        else
+            random.Next(FormatLevel.Lowest, FormatLevel.Highest)
     Partitions = random.Next(1, 6)
     IdempotentProducers = random.Next(0, 3)
     TransactionalIds = random.Next(1, 3)
@@ -187,12 +198,7 @@ let private calm (settings: Settings) = {
 let private linked count faults (settings: Settings) = {
     calm settings with
         LongestThought = seconds 0.5
-        Links = {
-            settings.Links with
-                Linked = count
-                LinkFaults = faults
-                ForwardedBytes = 250_000
-        }
+        Links = { settings.Links with Linked = count; LinkFaults = faults; ForwardedBytes = 250_000 }
 }
 
 /// Lets the brokers of a calm run pass all the time and at once, over a slow store.
@@ -216,7 +222,11 @@ let private lingering (settings: Settings) = {
 /// Leaves only the trouble that the missing safeguard would handle, so that few and short runs suffice for a control.
 let private emphasised settings =
     let compacted =
-        Map [ "cleanup.policy", "compact"; "delete.retention.ms", "0"; "min.cleanable.dirty.ratio", "0" ]
+        Map [
+            "cleanup.policy", "compact"
+            "delete.retention.ms", "0"
+            "min.cleanable.dirty.ratio", "0"
+        ]
 
     match settings.Control with
     | NoLookBefore
@@ -287,11 +297,21 @@ let private emphasised settings =
             TransactionTimeout = seconds 20.0
             LongestThought = seconds 0.3
       }
-    | HolderUnproven -> { calm settings with Partitions = 1; PlainProducers = 3; LongestThought = seconds 6.0; MeanPeace = seconds 5.0 }
+    | HolderUnproven -> {
+        calm settings with
+            Partitions = 1
+            PlainProducers = 3
+            LongestThought = seconds 6.0
+            MeanPeace = seconds 5.0
+      }
     | RepeatsAccepted -> linked 3 { LinkFaults.none with IsDoubled = 0.2 } settings
     | GapsIgnored -> { linked 3 { LinkFaults.none with IsLost = 0.1 } settings with BatchesPerProducer = 90 }
     | RepliesLeftOut -> linked 3 LinkFaults.none settings
-    | SessionsNeverEnd -> { linked 2 LinkFaults.none settings with PlainProducers = 3; Faults = { Faults.none with IsSlow = 0.1 } }
+    | SessionsNeverEnd -> {
+        linked 2 LinkFaults.none settings with
+            PlainProducers = 3
+            Faults = { Faults.none with IsSlow = 0.1 }
+      }
     | EndFromMemory -> { linked 2 LinkFaults.none settings with Readers = 3 }
     | OldPlansDestroy -> {
         calm settings with
@@ -318,4 +338,5 @@ let settings (random: Random) (control: Control) =
     if control = Sound then
         drawFor random control (set features) brokers [| 1; 1; 2; 2; 2; 5 |].[random.Next 6]
     else
-        drawFor random control (set (featuresFor control)) brokers (random.Next(1, 3)) |> emphasised
+        drawFor random control (set (featuresFor control)) brokers (random.Next(1, 3))
+        |> emphasised

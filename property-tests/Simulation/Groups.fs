@@ -83,7 +83,8 @@ type private Member(cluster: Cluster, number: int, isLast: unit -> bool) =
     let patience = cluster.Settings.BrokerPatience
 
     /// Some clients give up while the broker still tries, and go to another broker.
-    let clientPatience = TimeSpan.FromSeconds 1.0 + patience * 2.0 * random.NextDouble() ** 3.0
+    let clientPatience =
+        TimeSpan.FromSeconds 1.0 + patience * 2.0 * random.NextDouble() ** 3.0
 
     // Each request holds the member's values at the time of sending, because it may arrive much later.
 

@@ -92,7 +92,8 @@ type Bucket(url: string, scheduler: Scheduler, count: string -> unit) =
         | _ -> None
 
     member _.List(prefix: string) =
-        keys.GetViewBetween(prefix, prefix + "\uffff") |> Seq.map (fun key -> objects[key])
+        keys.GetViewBetween(prefix, prefix + "\uffff")
+        |> Seq.map (fun key -> objects[key])
 
     /// Writes an object if its present version is accepted. Returns the new ETag.
     member this.TryPut(key: string, content: byte[], accepts: StoredObject option -> bool) =
@@ -147,7 +148,10 @@ type internal ObjectServer(bucket: Bucket, line: Line, place: ObjectPlace, http:
         TimeSpan.FromMilliseconds(least + random.NextDouble() * (most - least))
 
     let latency (faults: Faults) =
-        if chance faults.IsSlow then between 50.0 4000.0 else between 0.1 15.0
+        if chance faults.IsSlow then
+            between 50.0 4000.0
+        else
+            between 0.1 15.0
 
     let fail (status: int) (fault: S3Fault) : Result<'Answer, exn> =
         Error(ObjectServerException(status, fault, $"the simulated store says {status}", null))
@@ -289,7 +293,15 @@ type internal ObjectServer(bucket: Bucket, line: Line, place: ObjectPlace, http:
                     |> Seq.map (fun found -> ListedObject(found.Key, found.Content.LongLength, found.WrittenAt))
                     |> Seq.toArray
 
-                Ok(ObjectPage(page, (if page.Length = pageKeys then page[pageKeys - 1].Key else null)))
+                Ok(
+                    ObjectPage(
+                        page,
+                        (if page.Length = pageKeys then
+                             page[pageKeys - 1].Key
+                         else
+                             null)
+                    )
+                )
 
             this.Send(prefix, false, token, effect)
 
@@ -301,5 +313,8 @@ type internal BucketPlace(bucket: Bucket, line: Line) =
     override _.Holder = bucket.Url
     override _.Name = bucket.Url
     override _.Where = "the simulated store"
-    override this.Connect http = new ObjectServer(bucket, line, this, http)
+
+    override this.Connect http =
+        new ObjectServer(bucket, line, this, http)
+
     override this.``<Clone>$``() = this

@@ -97,7 +97,12 @@ module Batches =
     /// Finds the ids of all records in any bytes, by the header that `build` writes.
     let idsIn (bytes: byte[]) = [
         for at in 0 .. bytes.Length - 12 do
-            if bytes[at] = 4uy && bytes[at + 1] = 'i'B && bytes[at + 2] = 'd'B && bytes[at + 3] = 16uy then
+            if
+                bytes[at] = 4uy
+                && bytes[at + 1] = 'i'B
+                && bytes[at + 2] = 'd'B
+                && bytes[at + 3] = 16uy
+            then
                 BinaryPrimitives.ReadInt64BigEndian(ReadOnlySpan(bytes, at + 4, 8))
     ]
 

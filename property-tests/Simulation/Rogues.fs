@@ -16,25 +16,35 @@ open Tansu.PropertyTests.Simulation.Actors
 let private collect (cluster: Cluster) (broker: Broker) =
     task {
         let replica, log = broker.Engine.Shards[0].Replica, cluster.Judge.Logs[0].LogName
-        let state, beforeMs = replica.Current.State, broker.Process.Time.GetUtcNow().ToUnixTimeMilliseconds()
+
+        let state, beforeMs =
+            replica.Current.State, broker.Process.Time.GetUtcNow().ToUnixTimeMilliseconds()
 
         let doomed = [|
             for found in cluster.First.List $"blobs/{DataObjectName.Prefix log}" do
                 let name = found.Key.Substring "blobs/".Length
 
-                if snd (DataObjectName.TryGetTime(log, name)) < beforeMs && not (state.Objects.ContainsKey name) then
+                if
+                    snd (DataObjectName.TryGetTime(log, name)) < beforeMs
+                    && not (state.Objects.ContainsKey name)
+                then
                     found.Key
         |]
 
-        let! _ = replica.SubmitAsync(CollectObjects beforeMs, Payload.None, cluster.Settings.BrokerPatience)
+        let! _ =
+            replica.SubmitAsync(CollectObjects beforeMs, Payload.None, cluster.Settings.BrokerPatience)
+
         Array.iter cluster.First.Delete doomed
     }
 
 /// Feeds the table of the first topic up to the high watermark, or under an id of the broker's own.
 let private feed (cluster: Cluster) (broker: Broker) =
     task {
-        let key, time, none = Topics.partition 0, broker.Process.Time, CancellationToken.None
-        let topic, shard = cluster.CatalogJudge.State.TopicsById[key.TopicId], broker.ShardOf key
+        let key, time, none =
+            Topics.partition 0, broker.Process.Time, CancellationToken.None
+
+        let topic, shard =
+            cluster.CatalogJudge.State.TopicsById[key.TopicId], broker.ShardOf key
 
         let id, endOf =
             match cluster.Settings.Control with
@@ -42,9 +52,14 @@ let private feed (cluster: Cluster) (broker: Broker) =
             | _ -> topic.Id.Value, _.HighWatermark
 
         if LakeRules.hasTable topic then
-            let settings = TableSettings(topic.Name, id, Tables.formatOf topic, ValuesAreBytes = true)
+            let settings =
+                TableSettings(topic.Name, id, Tables.formatOf topic, ValuesAreBytes = true)
+
             let! table = Table.OpenAsync(broker.Engine.Lake.Files, settings, time, null, none)
-            let feed = TableFeed((fun _ -> struct (shard.Partition key, shard.Reader)), 1_000_000)
+
+            let feed =
+                TableFeed((fun _ -> struct (shard.Partition key, shard.Reader)), 1_000_000)
+
             do! feed.CommitAsync(table, [| endOf (shard.Partition key) |], null, none) :> Task
     }
 
@@ -56,7 +71,10 @@ let start (cluster: Cluster) (isOver: unit -> bool) =
         task {
             while not (isOver ()) do
                 do! rest cluster client (TimeSpan.FromSeconds 3.0)
-                let working: Task = Connection(cluster, client, cluster.AnyBroker()).Call(clientPatience cluster, work)
+
+                let working: Task =
+                    Connection(cluster, client, cluster.AnyBroker()).Call(clientPatience cluster, work)
+
                 do! Tansu.Adapters.Threads.Settling.Settled working
         }
 

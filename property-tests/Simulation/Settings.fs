@@ -141,7 +141,9 @@ module Topics =
 
     /// Draws a cleanup policy: keep for ever, delete by time or size, compact, or both.
     let drawConfigs (random: Random) =
-        let either (one: string) (other: string) = if random.Next 2 = 0 then one else other
+        let either (one: string) (other: string) =
+            if random.Next 2 = 0 then one else other
+
         let upTo (most: int) = string (random.Next most)
 
         Map [

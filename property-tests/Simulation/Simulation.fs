@@ -201,7 +201,10 @@ let private live (cluster: Cluster) (main: Process) =
         do! Tables.expectComplete cluster main
 
         // Most erasures fail while the trouble lasts.
-        if settings.Has Feature.Erasure && not (cluster.Judge.Findings.Counts.ContainsKey "erasures on request") then
+        if
+            settings.Has Feature.Erasure
+            && not (cluster.Judge.Findings.Counts.ContainsKey "erasures on request")
+        then
             do! History.erase cluster main
 
         // No control leaks anything, so their runs wait only for a few more passes.
@@ -247,8 +250,12 @@ let run (control: Control) (isTold: bool) (seed: int) : Outcome =
                 raise (OperationCanceledException())
 
     let report (fault: exn) =
-        let frames = Environment.StackTrace.Split '\n' |> Seq.filter _.Contains("at Tansu.") |> Seq.truncate 12
-        judge.Violation (String.concat "\n" [ $"{fault.GetType().Name}: {fault.Message}"; yield! frames ])
+        let frames =
+            Environment.StackTrace.Split '\n'
+            |> Seq.filter _.Contains("at Tansu.")
+            |> Seq.truncate 12
+
+        judge.Violation(String.concat "\n" [ $"{fault.GetType().Name}: {fault.Message}"; yield! frames ])
 
     let onBroken = Action<InvalidOperationException> report
 

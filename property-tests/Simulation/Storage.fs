@@ -239,18 +239,28 @@ type StorageChecks
 
             for index, struct (at, record) in List.indexed found do
                 // The batches in a data object do not have their offsets yet.
-                let offset = if chunk.Source.IsDataObject then chunk.BaseOffset + int64 index else at
+                let offset =
+                    if chunk.Source.IsDataObject then
+                        chunk.BaseOffset + int64 index
+                    else
+                        at
 
                 let isAborted (one: AbortedTransaction) =
-                    one.ProducerId = record.ProducerId && one.FirstOffset <= offset && offset <= one.LastOffset
+                    one.ProducerId = record.ProducerId
+                    && one.FirstOffset <= offset
+                    && offset <= one.LastOffset
 
                 (recordsOf key)[int offset] <- record
 
                 (fatesOf key)[int offset] <-
-                    if record.IsControl then Fate.Marker
-                    elif not record.IsTransactional then Fate.Plain
-                    elif Array.exists isAborted bounds.AbortedBefore then Fate.Aborted
-                    else Fate.Committed
+                    if record.IsControl then
+                        Fate.Marker
+                    elif not record.IsTransactional then
+                        Fate.Plain
+                    elif Array.exists isAborted bounds.AbortedBefore then
+                        Fate.Aborted
+                    else
+                        Fate.Committed
 
                 if offset >= bounds.FirstKeptOffset then
                     (presentIn key).Add offset |> ignore
@@ -304,7 +314,11 @@ type StorageChecks
 
                 let ageMs = trueMs () - (timesOf key)[int offset]
 
-                if isNewest && compacting |> List.forall (fun rules -> ageMs < rules.DeleteRetentionMs - skewMs) then
+                if
+                    isNewest
+                    && compacting
+                       |> List.forall (fun rules -> ageMs < rules.DeleteRetentionMs - skewMs)
+                then
                     violation $"entry {number} drops the tombstone at offset {offset} of {name key} too early"
 
         if isCompacted then
@@ -359,7 +373,12 @@ type StorageChecks
                         && (List.exists _.Compacts inForce
                             || bytesFrom (min offset (chunk.LastOffset + 1L)) >= rules.RetentionBytes)
 
-                    if not (inForce |> List.exists (fun rules -> rules.Deletes && (areOld rules || areTooMany rules))) then
+                    if
+                        not (
+                            inForce
+                            |> List.exists (fun rules -> rules.Deletes && (areOld rules || areTooMany rules))
+                        )
+                    then
                         violation
                             $"entry {number} deletes records of {name key} up to {offset}, those from {chunk.BaseOffset} too early"
 
@@ -405,7 +424,10 @@ type StorageChecks
     /// Notes that a topic's table is acknowledged. From now on retention and compaction have to wait for it.
     member this.OnTableBegun key =
         goneBeforeTable[key] <-
-            HashSet(seq { 0L .. int64 (recordsOf key).Count - 1L } |> Seq.filter (fun one -> this.IsGone(key, one)))
+            HashSet(
+                seq { 0L .. int64 (recordsOf key).Count - 1L }
+                |> Seq.filter (fun one -> this.IsGone(key, one))
+            )
 
     /// Returns the offsets that a topic's table must have in the end.
     member this.OwedToTable key =

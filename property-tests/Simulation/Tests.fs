@@ -181,7 +181,9 @@ let simulate (arguments: string list) =
     let option flag =
         List.pairwise arguments |> List.tryFind (fst >> (=) flag) |> Option.map snd
 
-    let control = option "--control" |> Option.map Controls.named |> Option.defaultValue Sound
+    let control =
+        option "--control" |> Option.map Controls.named |> Option.defaultValue Sound
+
     let count = option "--seeds" |> Option.map int |> Option.defaultValue 1000
     let first = option "--first" |> Option.map int |> Option.defaultValue firstSeed
     let watch, finished = Stopwatch.StartNew(), ref 0

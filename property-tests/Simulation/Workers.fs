@@ -13,7 +13,9 @@ let command = "simulation-worker"
 
 /// Answers each line with a control and a seed by a line with the outcome, until the parent ends.
 let serve (_: string list) =
-    for line in Seq.initInfinite (fun _ -> Console.In.ReadLine()) |> Seq.takeWhile (isNull >> not) do
+    for line in
+        Seq.initInfinite (fun _ -> Console.In.ReadLine())
+        |> Seq.takeWhile (isNull >> not) do
         let words = line.Split ' '
         Console.Out.WriteLine(JsonSerializer.Serialize(Run.run (Controls.named words[0]) false (int words[1])))
 

@@ -12,7 +12,9 @@ open Tansu.PropertyTests.Simulation.Actors
 /// Repeats a command to the catalog until it has an answer, which must be no refusal but that of a repetition.
 let submit (cluster: Cluster) (client: Process) (command: CatalogCommand) =
     task {
-        match! insist cluster client (fun broker -> broker.Engine.SubmitAsync(command, cluster.Settings.BrokerPatience)) with
+        match!
+            insist cluster client (fun broker -> broker.Engine.SubmitAsync(command, cluster.Settings.BrokerPatience))
+        with
         | TopicsJudged [| TopicRefused(TopicAlreadyExists _ | InvalidPartitions _) |] -> ()
         | TopicsJudged [| TopicRefused refusal |]
         | ChangeJudged(ValueSome refusal) -> cluster.Judge.Violation $"wrongly refused: %A{refusal}"
@@ -24,7 +26,12 @@ let createTopics (cluster: Cluster) (client: Process) =
     let settings = cluster.Settings
 
     let topic number =
-        let count = if Topics.isAdded settings number then number else number + 1
+        let count =
+            if Topics.isAdded settings number then
+                number
+            else
+                number + 1
+
         let configs = Controls.configsStored settings.Control settings.Configs[number]
         Topics.describe (Topics.name number) (Topics.partition number).TopicId count configs
 
@@ -60,7 +67,10 @@ let private grow (cluster: Cluster) (client: Process) =
             do! rest cluster client (TimeSpan.FromSeconds 20.0)
 
         while cluster.CatalogJudge.ShardCount < settings.Shards do
-            let count = cluster.Scheduler.Random.Next(cluster.CatalogJudge.ShardCount, settings.Shards) + 1
+            let count =
+                cluster.Scheduler.Random.Next(cluster.CatalogJudge.ShardCount, settings.Shards)
+                + 1
+
             do! submit cluster client (RaiseShardCount(count, false))
 
             if cluster.CatalogJudge.ShardCount <> count then
@@ -72,7 +82,11 @@ let private grow (cluster: Cluster) (client: Process) =
 
 let private alter (cluster: Cluster) (client: Process) (number: int) (configs: Map<string, string>) =
     let changes = [| for KeyValue(name, value) in configs -> SetConfig(name, value) |]
-    submit cluster client (AlterTopicConfigs([| { Topic = Topics.name number; ReplacesAll = false; Changes = changes } |], false))
+
+    submit
+        cluster
+        client
+        (AlterTopicConfigs([| { Topic = Topics.name number; ReplacesAll = false; Changes = changes } |], false))
 
 /// Waits until a broker has told the catalog of the lake. Until then no topic gets a table.
 let awaitLake (cluster: Cluster) (client: Process) =
@@ -90,7 +104,10 @@ let private changeSettings (cluster: Cluster) (client: Process) (isExact: bool) 
         for _ in 1..4 do
             do! rest cluster client (TimeSpan.FromSeconds 15.0)
             let number, configs = random.Next settings.Partitions, Topics.drawConfigs random
-            let onAcknowledged = cluster.Judge.Topics.OnChanging((Topics.partition number).TopicId, configs)
+
+            let onAcknowledged =
+                cluster.Judge.Topics.OnChanging((Topics.partition number).TopicId, configs)
+
             do! alter cluster client number configs
             cluster.Judge.Note $"the change of {Topics.name number} is acknowledged: %A{configs}"
 
@@ -109,13 +126,20 @@ let private registerSchemas (cluster: Cluster) (client: Process) =
         for _ in 1..4 do
             do! rest cluster client (TimeSpan.FromSeconds 5.0)
             let name = $"r{cluster.Scheduler.Random.Next 3}"
-            let request = SchemaRequest("AVRO", $"""{{"type":"record","name":"{name}","fields":[]}}""", [||])
-            let! struct (version, _) = insist cluster client (fun broker -> broker.Engine.Schemas.Registrar.RegisterAsync(name, request))
+
+            let request =
+                SchemaRequest("AVRO", $"""{{"type":"record","name":"{name}","fields":[]}}""", [||])
+
+            let! struct (version, _) =
+                insist cluster client (fun broker -> broker.Engine.Schemas.Registrar.RegisterAsync(name, request))
+
             ids.TryAdd(name, version.Id) |> ignore
             cluster.Judge.Findings.Count "schemas registered"
 
             for KeyValue(subject, id) in ids do
-                let! found = insist cluster client (fun broker -> broker.Engine.Schemas.FindAsync(id, Nullable(), subject).AsTask())
+                let! found =
+                    insist cluster client (fun broker ->
+                        broker.Engine.Schemas.FindAsync(id, Nullable(), subject).AsTask())
 
                 if isNull found || (id = version.Id) <> (subject = name) then
                     cluster.Judge.Violation $"the schema of {subject} has lost its id {id}, or shares it"

@@ -21,8 +21,11 @@ let momentFromNow (cluster: Cluster) (client: Process) =
 
 let private opener (cluster: Cluster) (owner: Process) (faults: Bucket -> Faults) =
     StoreOpener(fun url options token ->
-        let bucket = [ cluster.First; cluster.Data; cluster.Copy ] |> List.find (fun one -> one.Url = url)
-        let own = options.``<Clone>$``()
+        let bucket =
+            [ cluster.First; cluster.Data; cluster.Copy ]
+            |> List.find (fun one -> one.Url = url)
+
+        let own = options.``<Clone>$`` ()
         let timed = Determinism.set own [ nameof own.TimeProvider, owner.Time ]
         cluster.OpenStore(bucket, Line.Of(owner, (fun () -> faults bucket)), timed, token))
 
@@ -34,7 +37,11 @@ let private make (cluster: Cluster) (isFork: bool) (momentMs: Nullable<int64>) =
         CopyRequest(
             cluster.First.Url,
             cluster.Copy.Url,
-            FromDataUrl = (if cluster.Settings.Has Feature.DataStore then cluster.Data.Url else null),
+            FromDataUrl =
+                (if cluster.Settings.Has Feature.DataStore then
+                     cluster.Data.Url
+                 else
+                     null),
             MomentMs = momentMs,
             IsFork = isFork,
             Actor = { ActingPrincipal = "operator"; ActingAddress = "simulation" },

@@ -23,9 +23,14 @@ let private find (cluster: Cluster) (name: string) =
 let private send (cluster: Cluster) (client: Process) (topic: Topic) : Task<AppendReply voption> =
     task {
         let key: TopicPartition = { TopicId = topic.Id; Partition = cluster.Scheduler.Random.Next topic.PartitionCount }
-        let batch = cluster.Judge.NewBatch(producer, key, 1, false, false, client.Time.GetUtcNow().ToUnixTimeMilliseconds())
+
+        let batch =
+            cluster.Judge.NewBatch(producer, key, 1, false, false, client.Time.GetUtcNow().ToUnixTimeMilliseconds())
+
         let connection = Connection(cluster, client, cluster.AnyBroker())
-        let request = produce cluster connection batch Absent.ProducerId Absent.ProducerEpoch
+
+        let request =
+            produce cluster connection batch Absent.ProducerId Absent.ProducerEpoch
 
         try
             let! reply = connection.Call(clientPatience cluster, request)
@@ -47,7 +52,10 @@ let private live (cluster: Cluster) (client: Process) (configs: Map<string, stri
     let judge, patience = cluster.Judge, cluster.Settings.BrokerPatience
 
     let create (broker: Broker) =
-        broker.Engine.SubmitAsync(CreateTopics([| Topics.describe name (TopicId(RandomGuid.Next())) 3 configs |], false), patience)
+        broker.Engine.SubmitAsync(
+            CreateTopics([| Topics.describe name (TopicId(RandomGuid.Next())) 3 configs |], false),
+            patience
+        )
 
     task {
         let! _ = insist cluster client create
@@ -56,7 +64,9 @@ let private live (cluster: Cluster) (client: Process) (configs: Map<string, stri
         | None -> judge.Violation $"acknowledged before durable: {name} is not in the catalog"
         | Some topic ->
             do! write cluster client topic
-            let! replies = insist cluster client (fun broker -> broker.Engine.DeleteTopicsAsync([| ById topic.Id |], patience))
+
+            let! replies =
+                insist cluster client (fun broker -> broker.Engine.DeleteTopicsAsync([| ById topic.Id |], patience))
 
             // After a refusal an earlier attempt has deleted the topic, whose removal may be under way.
             match! send cluster client topic with
@@ -86,21 +96,28 @@ let private restore (cluster: Cluster) (client: Process) source target (momentMs
 
         while tries > 0 do
             try
-                let! _ = Connection(cluster, client, cluster.AnyBroker()).Call(TimeSpan.FromSeconds 20.0, request)
+                let! _ =
+                    Connection(cluster, client, cluster.AnyBroker()).Call(TimeSpan.FromSeconds 20.0, request)
+
                 tries <- 0
             with failure when isRetriable failure || (failure :? RestoreException) ->
                 cluster.Judge.Note $"the restore of {source} fails: {failure.Message}"
                 tries <- tries - 1
                 do! rest cluster client (TimeSpan.FromSeconds 2.0)
 
-        return find cluster target |> Option.filter (fun topic -> cluster.Judge.Topics.Restored.ContainsKey topic.Id)
+        return
+            find cluster target
+            |> Option.filter (fun topic -> cluster.Judge.Topics.Restored.ContainsKey topic.Id)
     }
 
 /// Undeletes the topic, which must come back with all its records, and writes to it again.
 let private undelete (cluster: Cluster) (client: Process) =
     task {
         let judge = cluster.Judge
-        let isKilled = cluster.Settings.Control = RestoresUnnoted || cluster.Scheduler.Random.Next 4 = 0
+
+        let isKilled =
+            cluster.Settings.Control = RestoresUnnoted
+            || cluster.Scheduler.Random.Next 4 = 0
 
         match! restore cluster client name name (Nullable()) isKilled with
         | None -> ()
@@ -118,7 +135,10 @@ let private undelete (cluster: Cluster) (client: Process) =
 let private restoreMoment (cluster: Cluster) (client: Process) =
     task {
         let judge = cluster.Judge
-        let source = Topics.partition (cluster.Scheduler.Random.Next cluster.Settings.Partitions)
+
+        let source =
+            Topics.partition (cluster.Scheduler.Random.Next cluster.Settings.Partitions)
+
         let owed = (judge.StorageOf source).Values source
         let! momentMs = Copies.momentFromNow cluster client
 
@@ -135,16 +155,25 @@ let private restoreMoment (cluster: Cluster) (client: Process) =
 let erase (cluster: Cluster) (client: Process) =
     task {
         let judge = cluster.Judge
-        let live () = cluster.CatalogJudge.State.TopicsById.ContainsKey
+
+        let live () =
+            cluster.CatalogJudge.State.TopicsById.ContainsKey
+
         let deleted, placed = judge.DeletedIds(live ()), Seq.toList judge.Topics.Placed.Keys
         let before = cluster.First.Now - TimeSpan.FromSeconds 15.0
         let connection = Connection(cluster, client, cluster.AnyBroker())
 
         try
-            let! erasure = connection.Call(clientPatience cluster, (fun broker -> Task.FromResult(broker.Engine.Erasures.Start())))
+            let! erasure =
+                connection.Call(clientPatience cluster, (fun broker -> Task.FromResult(broker.Engine.Erasures.Start())))
 
             let ask _ =
-                Task.FromResult(if erasure.Completion.IsCompleted then Some erasure.Completion.Result else None)
+                Task.FromResult(
+                    if erasure.Completion.IsCompleted then
+                        Some erasure.Completion.Result
+                    else
+                        None
+                )
 
             let mutable isErased = None
 
@@ -176,7 +205,11 @@ let operator (cluster: Cluster) =
             do! rest cluster client (TimeSpan.FromSeconds 20.0)
 
             if has Feature.Restores then
-                let configs = if has Feature.Tables then Tables.drawConfigs random else Map.empty
+                let configs =
+                    if has Feature.Tables then
+                        Tables.drawConfigs random
+                    else
+                        Map.empty
 
                 if has Feature.Tables then
                     do! Changes.awaitLake cluster client

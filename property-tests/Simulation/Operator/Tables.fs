@@ -37,12 +37,18 @@ let isComplete (cluster: Cluster) (topic: Topic) =
 /// A table also keeps the rows of earlier topics with its name.
 let private judgeRows (cluster: Cluster) (topic: Topic) =
     let judge = cluster.Judge
-    let lake = cluster.OpenLake(Line.Of(null, (fun () -> Faults.none)), cluster.Lake.Process.Time)
+
+    let lake =
+        cluster.OpenLake(Line.Of(null, (fun () -> Faults.none)), cluster.Lake.Process.Time)
+
     let rows = HashSet<int64 * int64>()
 
     for row in TableRows.read lake.Files topic.Name (formatOf topic) do
         let offset = TableRows.number "kafka_offset" row
-        let id = BinaryPrimitives.ReadInt64BigEndian(Convert.FromBase64String(string (row["kafka_headers"].[0].["value"])))
+
+        let id =
+            BinaryPrimitives.ReadInt64BigEndian(Convert.FromBase64String(string (row["kafka_headers"].[0].["value"])))
+
         let key = (judge.BatchOf id).Partition
         judge.Findings.Count "rows"
         judge.OnReadCommitted("the table", key, offset, { (judge.RecordsOf key)[int offset] with Id = id })

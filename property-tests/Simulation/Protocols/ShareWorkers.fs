@@ -24,7 +24,15 @@ type private Queue(cluster: Cluster) =
     let random = cluster.Scheduler.Random
     let judge = cluster.Judge
     let last = cluster.Settings.Partitions - 1
-    let partition = cluster.Partition(if Topics.isAdded cluster.Settings last then last else random.Next(last + 1))
+
+    let partition =
+        cluster.Partition(
+            if Topics.isAdded cluster.Settings last then
+                last
+            else
+                random.Next(last + 1)
+        )
+
     let concluded = HashSet<int64>()
     let settings = ShareSettings.ofConfigs cluster.Settings.ShareConfigs
 
@@ -63,17 +71,25 @@ let private join (cluster: Cluster) (queue: Queue) (memberId: string) (broker: B
             BeatRackId = null
             NamesTopics = true
             BeatSubscription = [| topic.Name |]
-            BeatTopics = [| { SharedName = topic.Name; SharedId = topic.Id.Value; SharedPartitions = topic.PartitionCount } |]
+            BeatTopics = [|
+                { SharedName = topic.Name; SharedId = topic.Id.Value; SharedPartitions = topic.PartitionCount }
+            |]
         }
 
         let judge = Func<Group, GroupHeartbeat>(ShareRules.judge beat)
-        let! reply = (broker.ShardOfName GroupId).Groups.HeartbeatAsync(GroupId, memberId, judge, cluster.Settings.BrokerPatience)
+
+        let! reply =
+            (broker.ShardOfName GroupId)
+                .Groups.HeartbeatAsync(GroupId, memberId, judge, cluster.Settings.BrokerPatience)
 
         if reply.IsShareAnswered && not (topic.Has queue.Partition.Partition) then
             let first = { queue.Partition with Partition = 0 }
             do! broker.Engine.Shares.BeginAsync(GroupId, first, 0L)
             let isBegun = not (isNull (box (broker.Engine.Shares.Find(GroupId, first))))
-            queue.KnewTopic <- queue.KnewTopic || (isBegun && (cluster.Judge.Topics.ShardOf queue.Partition).IsNone)
+
+            queue.KnewTopic <-
+                queue.KnewTopic
+                || (isBegun && (cluster.Judge.Topics.ShardOf queue.Partition).IsNone)
 
         return reply.IsShareAnswered && topic.Has queue.Partition.Partition
     }
@@ -89,7 +105,12 @@ let private acquire (cluster: Cluster) (queue: Queue) (ask: ShareAsk) (broker: B
 
         if isNull (box (shares.Find(GroupId, ask.Partition))) then
             // By default a group begins at the end. It must not do so in a partition that was added to its topic.
-            let start = if queue.KnewTopic then (shard.Partition ask.Partition).HighWatermark else 0L
+            let start =
+                if queue.KnewTopic then
+                    (shard.Partition ask.Partition).HighWatermark
+                else
+                    0L
+
             do! shares.BeginAsync(GroupId, ask.Partition, start)
 
         let log = Shard.partition ask.Partition shard.Replica.Current.State
@@ -235,7 +256,8 @@ let start (cluster: Cluster) (isOver: unit -> bool) : Task<unit> =
             queue.Concluded.UnionWith(offsetsOf [ letter.Dead ])
 
             if not letter.IsRejected && letter.Dead.Deliveries < queue.Settings.DeliveryLimit then
-                cluster.Judge.Violation $"offset {letter.Dead.First} is given up after {letter.Dead.Deliveries} deliveries"
+                cluster.Judge.Violation
+                    $"offset {letter.Dead.First} is given up after {letter.Dead.Deliveries} deliveries"
 
         for offset in 0L .. queue.Progress.Value.ShareStartOffset - 1L do
             if not (queue.Concluded.Contains offset) then
