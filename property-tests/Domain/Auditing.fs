@@ -99,7 +99,8 @@ let private floods: (string * (int -> string * string * string * string)) list =
 ]
 
 let private flooding (name: string, make: int -> string * string * string * string) =
-    testCase $"a flood from {name} pushes out only itself, by the fold of format level 2"
+    (Layer.slow
+     << testCase $"a flood from {name} pushes out only itself, by the fold of format level 2")
     <| fun () ->
         let state = ref { Catalog.initial with Level = 2 }
         let written = ResizeArray<CatalogEvent>()

@@ -52,7 +52,7 @@ let tests =
             GroupFeatures.tests
             GroupMixing.tests
             JavaClients.tests
-            Layer.quick (Lane.clients Transactions.tests)
+            Lane.clients Transactions.tests
             Lane.clients TransactionReaders.tests
             Pipeline.tests
             Lane.clients FleetFaults.tests

@@ -85,6 +85,7 @@ let tests =
                     @"\nleft to ./test all: \d+ tests \(marked as slow: 1, postgres: \d+\)\n0 passed, 0 failed\n$"
                     "output"
             })
+        |> Layer.slow
 
         testCaseTask "installs nothing without arguments, checks the sources, and runs the quick layer" (fun () ->
             task {

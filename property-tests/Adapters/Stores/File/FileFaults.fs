@@ -380,4 +380,5 @@ let tests =
 
                     Expect.isGreaterThan writtenOver 100 "files that were written over"
                 })
+        |> Layer.slow
     ]

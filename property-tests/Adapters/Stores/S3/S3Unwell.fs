@@ -273,6 +273,7 @@ let private starting =
                 let! read = start mock StoreOptions.Default
                 Expect.equal (List.tail read) (List.tail numbers) $"seed {seed}: every shard to its end"
         })
+    |> Layer.slow
 
 let private isWrite (request: S3Request) = request.method = "PUT"
 

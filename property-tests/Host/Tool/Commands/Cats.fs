@@ -452,5 +452,5 @@ let tests =
         withBroker "two members of a group share out the partitions" sharing
         Layer.slow interrupted
         withBroker "what cannot be done is said, and ends with 1" failing
-        withBroker "in a shell: closed pipes, SIGINT, files" inShell
+        withBroker "in a shell: closed pipes, SIGINT, files" inShell |> Layer.slow
     ]

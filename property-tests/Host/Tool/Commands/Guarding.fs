@@ -65,6 +65,7 @@ let private staysClosed =
                     Expect.equal exitCode expected $"{environment}: {log}"
                     Expect.isMatch log warning "the log"
         })
+    |> Layer.slow
 
 let private firstAcl =
     testCaseTask "the first ACL of an open cluster comes with a warning, and a super user takes it back" (fun () ->

@@ -184,7 +184,8 @@ let private mirroring =
         Expect.isFalse ((target.Send "GET /mode/other" "").Contains "IMPORT") "the mode after a failure"
 
 let private contexts =
-    testCase "subjects of one name in several contexts are registered and mirrored, each with its own references"
+    (Layer.slow
+     << testCase "subjects of one name in several contexts are registered and mirrored, each with its own references")
     <| fun () ->
         use source = new Registry()
         use target = new Registry()

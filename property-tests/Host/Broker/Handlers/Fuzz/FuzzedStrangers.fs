@@ -239,7 +239,7 @@ let private proxyHeaders =
             | failure -> failtest $"{Mutations.show header}: {failure}"
 
 let private realBroker =
-    testCase "SASL and HTTP at a broker with little memory"
+    (Layer.slow << testCase "SASL and HTTP at a broker with little memory")
     <| fun () ->
         use scratch = new Scratch()
         let issuer = MechanismTests.Issuer scratch.Path
