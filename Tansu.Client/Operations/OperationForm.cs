@@ -29,19 +29,21 @@ internal static class OperationForm
         OperationJson.Read<ClusterOperation>(keys is [var key] ? key : null),
         Guid.TryParse(name, out var id) ? id : throw new FormatException("the name is no id"));
 
-    /// <summary>Writes an answer.</summary>
-    public static Item[] ItemsOf(OperationAnswer answer) =>
-    [
-        .. Cut("step", answer.Step),
-        .. Cut("report", answer.Report is null ? null : OperationJson.Write(answer.Report)),
-    ];
+    /// <summary>Writes an answer. A dump's text travels beside the JSON: escaping would multiply its memory.</summary>
+    public static Item[] ItemsOf(OperationAnswer answer) => answer.Report switch
+    {
+        null => [.. Cut("step", answer.Step)],
+        DumpPage page => [.. Cut("report", OperationJson.Write(page with { Text = "" })), .. Cut("text", page.Text)],
+        var report => [.. Cut("step", answer.Step), .. Cut("report", OperationJson.Write(report))],
+    };
 
     /// <summary>Reads an answer.</summary>
     /// <exception cref="FormatException">The items are no answer to the operation.</exception>
     public static OperationAnswer AnswerOf(ClusterOperation operation, Item[] items)
     {
         var (report, step) = (string.Concat(ValuesOf(items, "report")), ValuesOf(items, "step").FirstOrDefault());
-        return new(report == "" && step is not null ? null : OperationJson.Read(report, operation.ReportType), step);
+        var read = report == "" && step is not null ? null : OperationJson.Read(report, operation.ReportType);
+        return new(read is DumpPage page ? page with { Text = string.Concat(ValuesOf(items, "text")) } : read, step);
     }
 
     /// <summary>Cuts JSON or a dump into items. Both have surrogates escaped, so no cut divides a pair.</summary>
