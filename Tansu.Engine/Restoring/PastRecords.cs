@@ -52,7 +52,8 @@ internal sealed class PastRecords(
         }
 
         await MoveAsync();
-        Invariant.Require(!InEntries(state).Any(), "a detached state needs no entry of its log");
+        Invariant.Require(
+            !Invariant.IsChecked || !InEntries(state).Any(), "a detached state needs no entry of its log");
         return await EndTransactionsAsync(state, ends, names.Next().Name, past.TimeMs, cancellationToken);
 
         async Task MoveAsync()
