@@ -3,6 +3,7 @@ module Tansu.PropertyTests.Domain.Auditing
 
 open Expecto
 open Tansu.Domain
+open Tansu.PropertyTests
 open Tansu.PropertyTests.Domain.Given
 
 let private olga = { ActingPrincipal = "User:olga"; ActingAddress = "10.0.0.7" }

@@ -13,6 +13,7 @@ open Tansu.Engine
 open Tansu.Log
 open Tansu.Adapters.Stores
 open Tansu.Domain
+open Tansu.PropertyTests
 open Tansu.PropertyTests.Host
 open Tansu.PropertyTests.Stores.Helpers
 open Tansu.PropertyTests.Stores.S3Mock

@@ -11,6 +11,7 @@ open System.Text.RegularExpressions
 open Expecto
 open Tansu.Codec
 open Tansu.Codec.Messages
+open Tansu.PropertyTests
 open Tansu.PropertyTests.EndToEnd.RealBroker
 open Tansu.PropertyTests.Handlers
 open Tansu.PropertyTests.Host
