@@ -10,7 +10,7 @@ open System.Threading.Tasks
 open Expecto
 open Tansu.Adapters.Stores
 open Tansu.PropertyTests
-open Tansu.PropertyTests.Host
+open Tansu.PropertyTests.Clocks
 open Tansu.PropertyTests.Stores.Helpers
 open Tansu.PropertyTests.Stores.S3Server
 
@@ -490,7 +490,7 @@ let private verifying =
             (Some "refused every one")
         testCaseTask "a slow store that keeps its promises passes" (fun () ->
             task {
-                let clock = ManualTime()
+                let clock = ShiftedTime TimeSpan.Zero
                 let raced = TaskCompletionSource()
                 let mutable entries = 0
 
@@ -506,7 +506,7 @@ let private verifying =
                             let! response = send ()
 
                             if isEntryPut request && Interlocked.Increment &entries = 1 then
-                                clock.Advance(TimeSpan.FromSeconds 11.0)
+                                clock.Passed <- TimeSpan.FromSeconds 11.0
                             elif
                                 request.Method = HttpMethod.Get
                                 && request.RequestUri.AbsolutePath.Contains "/entries/"

@@ -7,7 +7,6 @@ open System.Threading.Tasks
 open Expecto
 open Tansu.Adapters.Stores
 open Tansu.PropertyTests.Clocks
-open Tansu.PropertyTests.Host
 open Tansu.PropertyTests.Stores.Helpers
 open Tansu.PropertyTests.Stores.S3Server
 
@@ -65,7 +64,7 @@ type private Moment =
 /// Opens a log with five entries. Its next request with this method stands still for two hours, while others go on.
 let private pausedIn (place: string) (paused: HttpMethod) (moment: Moment) =
     task {
-        let clock = ManualTime()
+        let clock = ShiftedTime TimeSpan.Zero
         let pausing = ref false
 
         let pauseAt (reached: Moment) (request: HttpRequestMessage) (nextEntry: int64) =
@@ -73,7 +72,7 @@ let private pausedIn (place: string) (paused: HttpMethod) (moment: Moment) =
                 if pausing.Value && reached = moment && request.Method = paused then
                     pausing.Value <- false
                     do! leaveBehind place nextEntry
-                    clock.Advance(TimeSpan.FromHours 2.0)
+                    clock.Passed <- TimeSpan.FromHours 2.0
             }
 
         let pause: Decide =
@@ -247,7 +246,8 @@ let private growing =
 
 let tests =
     testList "trims" [
-        pausedBefore "both clocks went on" (ManualTime()) (fun clock -> clock.Advance(TimeSpan.FromSeconds 11.0))
+        pausedBefore "both clocks went on" (ShiftedTime TimeSpan.Zero) (fun clock ->
+            clock.Passed <- TimeSpan.FromSeconds 11.0)
         pausedBefore "only the wall clock went on" (TwoClocks()) (fun clock -> clock.Now <- clock.Now.AddHours(2.0))
         pausedBefore "only the monotonic clock went on" (TwoClocks()) (fun clock ->
             clock.Monotonic <- TimeSpan.FromHours 2.0)
