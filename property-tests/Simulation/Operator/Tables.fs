@@ -33,17 +33,27 @@ let isComplete (cluster: Cluster) (topic: Topic) =
     keysOf topic
     |> List.forall (fun key -> LakeRules.nextOffset report key.Partition >= (cluster.Judge.RecordsOf key).Count)
 
-/// Checks that each row is a committed record, that none is there twice, and that the table lacks none that it is owed.
-/// A table also keeps the rows of earlier topics with its name.
-let private judgeRows (cluster: Cluster) (topic: Topic) =
-    let judge = cluster.Judge
-
+/// Reads a table. Returns none while plain Parquet files are committed, but still staged.
+let private tryRead (cluster: Cluster) (topic: Topic) =
     let lake =
         cluster.OpenLake(Line.Of(null, (fun () -> Faults.none)), cluster.Lake.Process.Time)
 
+    try
+        Some(TableRows.read lake.Files topic.Name (formatOf topic))
+    with :? AggregateException as failed when
+        formatOf topic = TableFormat.Parquet
+        && (failed.InnerException :? IO.FileNotFoundException) ->
+        // A deleted topic's last commit stays staged until a topic with its name has records.
+        let isEmpty key = (cluster.Judge.RecordsOf key).Count = 0
+        if List.forall isEmpty (keysOf topic) then Some [] else None
+
+/// Checks that each row is a committed record, that none is there twice, and that the table lacks none that it is owed.
+/// A table also keeps the rows of earlier topics with its name.
+let private judgeRows (cluster: Cluster) (topic: Topic) (read: Text.Json.Nodes.JsonObject list) =
+    let judge = cluster.Judge
     let rows = HashSet<int64 * int64>()
 
-    for row in TableRows.read lake.Files topic.Name (formatOf topic) do
+    for row in read do
         let offset = TableRows.number "kafka_offset" row
 
         let id =
@@ -68,11 +78,16 @@ let expectComplete (cluster: Cluster) (main: Process) =
             if LakeRules.hasTable topic then
                 let until = main.Time.GetUtcNow() + TimeSpan.FromMinutes 5.0
 
-                while not (isComplete cluster topic) && main.Time.GetUtcNow() < until do
+                let whole () =
+                    if isComplete cluster topic then
+                        tryRead cluster topic
+                    else
+                        None
+
+                while (whole ()).IsNone && main.Time.GetUtcNow() < until do
                     do! Task.Delay(TimeSpan.FromSeconds 1.0, main.Time)
 
-                if not (isComplete cluster topic) then
-                    cluster.Judge.Violation $"the table of {topic.Name} stands still"
-                else
-                    judgeRows cluster topic
+                match whole () with
+                | Some read -> judgeRows cluster topic read
+                | None -> cluster.Judge.Violation $"the table of {topic.Name} stands still, or lacks a file"
     }
