@@ -20,7 +20,7 @@ module FormatLevel =
 
     /// The highest level that this program reads and writes. New clusters start with it.
     [<Literal>]
-    let Highest = 3
+    let Highest = 4
 
     /// The name of the level among the cluster's features (KIP-584).
     [<Literal>]
@@ -56,6 +56,13 @@ module FormatLevel =
                 "a standby in another store (--standby-store)"
                 "tables from plain JSON and from change events, and upserts by the fields of a key"
                 "a new leader epoch in each restore and fork, so that running consumers notice where its records end"
+            |]
+        }
+        {
+            LevelNumber = 4
+            FirstVersion = "0.4.0"
+            Brings = [|
+                "log entries that identify their predecessor, so that two histories of a log are never mixed"
             |]
         }
     |]

@@ -3,7 +3,7 @@ name: tansu
 description: A Kafka compatible broker that keeps everything in S3, Azure Blob Storage or PostgreSQL
 type: application
 # Both versions are VersionPrefix of Directory.Build.props. A test compares them.
-version: 0.3.0
-appVersion: 0.3.0
+version: 0.4.0
+appVersion: 0.4.0
 # Older versions lack a Service's trafficDistribution.
 kubeVersion: ">=1.31.0-0"
