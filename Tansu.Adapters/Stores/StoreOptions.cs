@@ -38,6 +38,15 @@ public sealed record StoreOptions
     /// <summary>Whether a File store keeps room for deleting (<see cref="DiskRoom"/>), as a broker's does.</summary>
     public bool KeepsRoom { get; init; }
 
+    /// <summary>
+    /// PostgreSQL: whether every failover ends the use of the store with <see cref="StoreRolledBackException"/>, even
+    /// if no known entry is lost. A broker needs that, since it also relies on commits that only its peers have seen.
+    /// </summary>
+    public bool EndsAtFailover { get; init; }
+
+    /// <summary>PostgreSQL: of several servers, those with an older timeline are former primaries.</summary>
+    public long MinTimeline { get; init; }
+
     /// <summary>The clock for the store's own timers, and for the ages of objects on the Memory store.</summary>
     public TimeProvider TimeProvider { get; init; } = TimeProvider.System;
 

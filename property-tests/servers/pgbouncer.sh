@@ -20,6 +20,7 @@ auth_type = scram-sha-256
 auth_file = $BOUNCER_DIR/users
 pool_mode = $POOL_MODE
 max_client_conn = 1000
+server_login_retry = 1
 default_pool_size = ${BOUNCER_POOL_SIZE:-6}
 ignore_startup_parameters = ${BOUNCER_IGNORES:-}
 logfile = $BOUNCER_DIR/log

@@ -19,6 +19,8 @@ internal sealed class MeasuredLog(IEventLog inner, StoreMeasures measures) : IEv
         return heads;
     }
 
+    public void NoteEntry(EntryHead head) => inner.NoteEntry(head);
+
     public ValueTask ReadPayloadAsync(long number, int position, Memory<byte> destination, CancellationToken cancellationToken) =>
         measures.TimeAsync(StoreRequestKind.ReadRecords, destination.Length, () => inner.ReadPayloadAsync(number, position, destination, cancellationToken));
 

@@ -10,6 +10,9 @@ namespace Tansu.Adapters.Stores;
 /// <para><b>Entries.</b> Numbers start at 1 and have no gaps. An entry is durable and never changes once an append has
 /// returned <see cref="AppendOutcome.Appended"/>, or once any reader has received it. Only <see cref="TrimAsync"/>
 /// removes entries.</para>
+/// <para><b>Rollbacks.</b> A store that notices that it has lost such an entry throws
+/// <see cref="StoreRolledBackException"/>. Entries with the same number differ within the first
+/// <see cref="EntryHead.IdentityBytes"/> of their heads.</para>
 /// <para><b>Threads.</b> All members may be called from any thread at the same time. The store decides the appends of a
 /// log one after another.</para>
 /// <para><b>Memory.</b> The store uses the buffers of a call until the returned task completes. The caller must not
@@ -72,6 +75,11 @@ public interface IEventLog : IAsyncDisposable
     /// yet.
     /// </exception>
     ValueTask<EntryHeads> ReadHeadsAsync(long after, int maxEntries, CancellationToken cancellationToken);
+
+    /// <summary>Notes an entry that its writer has sent, so that the store detects the loss of that one too.</summary>
+    void NoteEntry(EntryHead head)
+    {
+    }
 
     /// <summary>
     /// Fills <paramref name="destination"/> with bytes from the payload of entry <paramref name="number"/>.

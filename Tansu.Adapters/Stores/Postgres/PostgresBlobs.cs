@@ -2,6 +2,7 @@ using System.Buffers;
 using System.Runtime.CompilerServices;
 using Npgsql;
 using static Tansu.Adapters.Stores.PostgresCommands;
+using static Tansu.Adapters.Stores.PostgresGuard;
 
 namespace Tansu.Adapters.Stores;
 
@@ -20,22 +21,30 @@ internal sealed class PostgresBlobs(PostgresConnections connections) : IBlobStor
     private const char Lowest = '\u0001';
     private const char Highest = '\u007f';
 
-    private const string Put =
+    private static readonly string Put =
         $"""
-        INSERT INTO tansu_blob (name, content) SELECT $1, $2 WHERE {Durably}
+        INSERT INTO tansu_blob (name, content) SELECT $1, $2 WHERE {OnServer(3)} AND {Durably}
         ON CONFLICT (name) DO UPDATE SET content = excluded.content, last_modified = excluded.last_modified
         """;
 
-    private const string Read = "SELECT octet_length(content), substring(content FROM $2 FOR $3) FROM tansu_blob WHERE name = $1";
+    private static readonly string Read =
+        $"""
+        SELECT octet_length(content), substring(content FROM $2 FOR $3) FROM tansu_blob
+        WHERE name = $1 AND {OnServer(4)}
+        """;
 
-    private const string Delete = $"DELETE FROM tansu_blob WHERE name = ANY (string_to_array($1, ',')) AND {Durably}";
+    private static readonly string Delete =
+        $"DELETE FROM tansu_blob WHERE name = ANY (string_to_array($1, ',')) AND {OnServer(2)} AND {Durably}";
 
     /// <summary>
     /// Lists a range of names. Names are sorted by their bytes, so those with the same beginning form a range, and no
     /// pattern is needed.
     /// </summary>
-    private const string List =
-        "SELECT name, octet_length(content), last_modified FROM tansu_blob WHERE name >= $1 AND name < $2 ORDER BY name LIMIT $3";
+    private static readonly string List =
+        $"""
+        SELECT name, octet_length(content), last_modified FROM tansu_blob
+        WHERE name >= $1 AND name < $2 AND {OnServer(4)} ORDER BY name LIMIT $3
+        """;
 
     private static readonly SearchValues<char> PrefixChars =
         SearchValues.Create("abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_./");
@@ -50,8 +59,12 @@ internal sealed class PostgresBlobs(PostgresConnections connections) : IBlobStor
         await connections.RunAsync(
             $"Storing object {name}",
             memory.Length,
-            (connection, token) => connection.Command(Put, Parameter(name), Parameter(memory)).RunAsync(token),
+            (connection, token) => Guarded(connection, Put, Parameter(name), Parameter(memory)).RunAsync(token),
             cancellationToken).ConfigureAwait(false);
+        if (DataObjectName.TimeOf(name) > 0)
+        {
+            connections.Guard.NoteUpload();
+        }
     }
 
     public async ValueTask ReadAsync(string name, long position, Memory<byte> destination, CancellationToken cancellationToken)
@@ -62,7 +75,12 @@ internal sealed class PostgresBlobs(PostgresConnections connections) : IBlobStor
             $"Reading object {name}",
             destination.Length,
             (connection, token) => PostgresEventLog.ReadRangeAsync(
-                connection.Command(Read, Parameter(name), Parameter((int)Math.Min(position, MaxBytes) + 1), Parameter(destination.Length)),
+                Guarded(
+                    connection,
+                    Read,
+                    Parameter(name),
+                    Parameter((int)Math.Min(position, MaxBytes) + 1),
+                    Parameter(destination.Length)),
                 position,
                 destination,
                 token),
@@ -87,7 +105,7 @@ internal sealed class PostgresBlobs(PostgresConnections connections) : IBlobStor
             await connections.RunAsync(
                 "Deleting objects",
                 0,
-                (connection, token) => connection.Command(Delete, Parameter(string.Join(',', some))).RunAsync(token),
+                (connection, token) => Guarded(connection, Delete, Parameter(string.Join(',', some))).RunAsync(token),
                 cancellationToken).ConfigureAwait(false);
         }
     }
@@ -110,7 +128,7 @@ internal sealed class PostgresBlobs(PostgresConnections connections) : IBlobStor
                 "Listing objects",
                 0,
                 (connection, token) => ListAsync(
-                    connection.Command(List, Parameter(start), Parameter(prefix + Highest), Parameter(PageSize)),
+                    Guarded(connection, List, Parameter(start), Parameter(prefix + Highest), Parameter(PageSize)),
                     token),
                 cancellationToken).ConfigureAwait(false);
             foreach (var info in page)
@@ -126,6 +144,10 @@ internal sealed class PostgresBlobs(PostgresConnections connections) : IBlobStor
             from = page[^1].Name + Lowest;
         }
     }
+
+    private NpgsqlCommand Guarded(
+        NpgsqlConnection connection, string statement, params ReadOnlySpan<NpgsqlParameter> own) =>
+        connection.Command(statement, [.. own, connections.Guard.Server()]);
 
     private static async Task<List<BlobInfo>> ListAsync(NpgsqlCommand command, CancellationToken cancellationToken)
     {

@@ -17,12 +17,15 @@ internal static class PostgresCommands
     /// The change ends with the transaction, so it needs no session of its own.</para>
     /// <para>Without <c>fsync</c> only standbys keep a commit, as on Neon, and <c>local</c> does not wait for
     /// them.</para>
+    /// <para>Only a warning reports a cancelled wait for the synchronous standby, so warnings must be sent.</para>
     /// </remarks>
     public const string Durably =
         """
         CASE WHEN current_setting('synchronous_commit') = 'off'
             OR (current_setting('synchronous_commit') = 'local' AND current_setting('fsync') = 'off')
         THEN set_config('synchronous_commit', 'on', true) = 'on' ELSE true END
+        AND CASE WHEN current_setting('client_min_messages') = 'error'
+        THEN set_config('client_min_messages', 'warning', true) = 'warning' ELSE true END
         """;
 
     public static NpgsqlCommand Command(this NpgsqlConnection connection, string statement, params ReadOnlySpan<NpgsqlParameter> parameters)
@@ -62,6 +65,9 @@ internal static class PostgresCommands
 
     public static NpgsqlParameter Parameter(int value) =>
         new NpgsqlParameter<int> { TypedValue = value, NpgsqlDbType = NpgsqlDbType.Integer };
+
+    public static NpgsqlParameter Parameter(DateTime value) =>
+        new NpgsqlParameter<DateTime> { TypedValue = value, NpgsqlDbType = NpgsqlDbType.TimestampTz };
 
     public static NpgsqlParameter Parameter(string value) =>
         new NpgsqlParameter<string> { TypedValue = value, NpgsqlDbType = NpgsqlDbType.Text };

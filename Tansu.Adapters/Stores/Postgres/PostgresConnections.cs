@@ -58,6 +58,9 @@ internal sealed class PostgresConnections : IAsyncDisposable
         }
     }
 
+    /// <summary>Provides the conditions with which statements detect a failover.</summary>
+    public required PostgresGuard Guard { get; init; }
+
     /// <summary>The time limit of a request, to which the time for its bytes is added.</summary>
     public TimeSpan RequestTimeout { get; }
 
@@ -155,13 +158,36 @@ internal sealed class PostgresConnections : IAsyncDisposable
             var connection = await OpenAsync(work).ConfigureAwait(false);
             await using (connection.ConfigureAwait(false))
             {
-                return await run(connection, work.Token).ConfigureAwait(false);
+                return await RunCheckedAsync(connection, run, work.Token).ConfigureAwait(false);
             }
         }
         catch (Exception error) when (PostgresErrors.IsOfDriver(error))
         {
             throw Translate(what, error, cancellationToken);
         }
+    }
+
+    /// <summary>
+    /// Runs statements, and again after a restart of the server that has lost nothing. Throws the driver's errors, also
+    /// for a commit that the synchronous standby has not confirmed. PostgreSQL reports such a commit as a success.
+    /// </summary>
+    public async Task<T> RunCheckedAsync<T>(
+        NpgsqlConnection connection, Func<NpgsqlConnection, CancellationToken, Task<T>> run, CancellationToken token)
+    {
+        var isUnconfirmed = false;
+        connection.Notice += (_, said) => isUnconfirmed |= said.Notice.Routine == "SyncRepWaitForLSN";
+        T result;
+        try
+        {
+            result = await run(connection, token).ConfigureAwait(false);
+        }
+        catch (PostgresException error) when (PostgresGuard.IsViolation(error))
+        {
+            await Guard.VerifyAsync(connection, token).ConfigureAwait(false);
+            result = await run(connection, token).ConfigureAwait(false);
+        }
+
+        return isUnconfirmed ? throw new NpgsqlException("the wait for the synchronous standby was cancelled") : result;
     }
 
     /// <summary>Runs work that reads records. Half of the connections are enough for that.</summary>

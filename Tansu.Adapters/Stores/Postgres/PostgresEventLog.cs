@@ -2,6 +2,7 @@ using System.Buffers;
 using System.Data;
 using Npgsql;
 using static Tansu.Adapters.Stores.PostgresCommands;
+using static Tansu.Adapters.Stores.PostgresGuard;
 
 namespace Tansu.Adapters.Stores;
 
@@ -13,7 +14,7 @@ internal sealed class PostgresEventLog(
     string name,
     int id,
     LogAnnouncer announcer,
-    Action<string>? notice) : IEventLog
+    StoreOptions options) : IEventLog
 {
     private const int MaxPartBytes = 128 * 1024 * 1024;
 
@@ -38,46 +39,58 @@ internal sealed class PostgresEventLog(
         ON CONFLICT DO NOTHING
         """;
 
-    /// <summary>Appends an entry by compare-and-swap.</summary>
-    /// <remarks>
-    /// Of two concurrent appends, the second waits for the first one's lock on the log's row. It then reads the row
-    /// again, finds another tail, and inserts nothing.
-    /// </remarks>
-    private const string Append =
-        $"""
-        WITH advanced AS (UPDATE tansu_log SET tail = $2 WHERE id = $1 AND tail = $2 - 1 RETURNING id)
-        INSERT INTO tansu_entry (log, number, head, payload) SELECT id, $2, $3, $4 FROM advanced
-        WHERE {Durably}
-        """;
+    private static readonly string Append = AppendIf(OnLog(5));
+
+    /// <summary>
+    /// Appends after this store's own entry. The transaction that last changed the log's row identifies that entry,
+    /// which saves a busy writer the lookup.
+    /// </summary>
+    private static readonly string AppendAfterOwn = AppendIf($"xmin::text = $5 AND {OnServer(6)}");
 
     /// <summary>
     /// Reads heads up to a limit of bytes. The server knows the lengths of external values without reading them, so
     /// entries beyond the limit cost nothing.
     /// </summary>
-    private const string Heads =
-        """
-        SELECT tail, number, head, payload_length
+    private static readonly string Heads =
+        $"""
+        SELECT tail, number, head, payload_length, current_setting('synchronous_standby_names') <> '',
+            CASE WHEN tail > $6 THEN (
+                SELECT substring(head FROM 1 FOR {EntryHead.IdentityBytes}) FROM tansu_entry
+                WHERE log = $1 AND number = (SELECT tail FROM tansu_log WHERE id = $1)) END
         FROM tansu_log LEFT JOIN (
             SELECT number, head, octet_length(payload) AS payload_length,
                 sum(octet_length(head)) OVER (ORDER BY number) - octet_length(head) AS bytes_before
             FROM (SELECT number, head, payload FROM tansu_entry WHERE log = $1 AND number > $2 ORDER BY number LIMIT $3) AS next
         ) AS sized ON bytes_before < $4
-        WHERE id = $1
+        WHERE id = $1 AND {OnLog(5)}
         ORDER BY number
         """;
 
-    private const string Payload =
-        "SELECT octet_length(payload), substring(payload FROM $3 FOR $4) FROM tansu_entry WHERE log = $1 AND number = $2";
+    /// <summary>
+    /// Commits a change that blocks no append: a row lock, which goes into the write-ahead log. The synchronous standby
+    /// confirms that log in order, and so has all earlier commits when this one returns.
+    /// </summary>
+    private static readonly string AwaitStandby =
+        $"SELECT FROM tansu_log WHERE id = $1 AND {OnLog(2)} AND {Durably} FOR KEY SHARE";
 
-    /// <summary>Deletes the lowest entries first, so that the remaining ones have no gaps.</summary>
-    private const string Trim =
+    private static readonly string Payload =
         $"""
-        DELETE FROM tansu_entry
-        WHERE log = $1 AND number < least($2, (SELECT min(number) FROM tansu_entry WHERE log = $1) + $3) AND {Durably}
+        SELECT octet_length(payload), substring(payload FROM $3 FOR $4) FROM tansu_entry
+        WHERE log = $1 AND number = $2 AND {OnLog(5)}
         """;
 
-    private readonly PostgresSnapshots _snapshots = new(connections, name, id, notice);
-    private long _end;
+    /// <summary>Deletes the lowest entries first, so that the remaining ones have no gaps.</summary>
+    private static readonly string Trim =
+        $"""
+        DELETE FROM tansu_entry
+        WHERE log = $1 AND number < least($2, (SELECT min(number) FROM tansu_entry WHERE log = $1) + $3)
+            AND {OnLog(4)} AND {Durably}
+        """;
+
+    private readonly PostgresSnapshots _snapshots = new(connections, name, id, options.OnDamage);
+    private readonly LastSeenEntry _seen = connections.Guard.Watch(id, name);
+    private OwnCommit? _lastCommit;
+    private long _durableUntil;
     private int _disposed;
 
     public string Name => name;
@@ -116,7 +129,7 @@ internal sealed class PostgresEventLog(
                             $"{connections.Description}: log {name} is missing from table tansu_log", 0);
                 }
 
-                return new PostgresEventLog(connections, name, id.Value, announcer, options.OnDamage);
+                return new PostgresEventLog(connections, name, id.Value, announcer, options);
             },
             CancellationToken.None);
 
@@ -138,20 +151,19 @@ internal sealed class PostgresEventLog(
 
         using var headBytes = new OnePiece(head);
         using var payloadBytes = new OnePiece(payload);
+        var (headMemory, payloadMemory) = (headBytes.Memory, payloadBytes.Memory);
+        var uploads = connections.Guard.Uploads;
         var isSent = false;
         try
         {
             var connection = await connections.OpenAsync(work).ConfigureAwait(false);
             await using (connection.ConfigureAwait(false))
             {
-                using var command = connection.Command(
-                    Append,
-                    Parameter(id),
-                    Parameter(number),
-                    Parameter(headBytes.Memory),
-                    Parameter(payloadBytes.Memory));
                 isSent = true;
-                if (await command.ExecuteNonQueryAsync(work.Token).ConfigureAwait(false) == 0)
+                if (!await connections.RunCheckedAsync(
+                    connection,
+                    (open, token) => InsertAsync(open, number, headMemory, payloadMemory, token),
+                    work.Token).ConfigureAwait(false))
                 {
                     return AppendOutcome.Conflict;
                 }
@@ -168,7 +180,9 @@ internal sealed class PostgresEventLog(
             throw translated;
         }
 
-        NoteSeen(number);
+        _seen.Note(number, head);
+        Volatile.Write(ref _durableUntil, number);
+        connections.Guard.NoteEntryAfter(uploads);
         announcer.Announce(name);
         return AppendOutcome.Appended;
     }
@@ -181,12 +195,28 @@ internal sealed class PostgresEventLog(
         ObjectDisposedException.ThrowIf(IsDisposed, this);
         ArgumentOutOfRangeException.ThrowIfNegative(after);
         ArgumentOutOfRangeException.ThrowIfLessThan(maxEntries, 1);
-        return await connections.RunAsync(
+        var (heads, tail, hasSynchronousStandby) = await connections.RunAsync(
             $"Reading log {name}",
             HeadBytesAtOnce,
             (connection, token) => ReadHeadsAsync(connection, after, maxEntries, token),
             cancellationToken).ConfigureAwait(false);
+
+        // A commit whose wait for the standby was cancelled is visible, although a failover would lose it.
+        if (hasSynchronousStandby && !options.IsReadOnly
+            && heads.Count > 0 && heads[^1].Number > Volatile.Read(ref _durableUntil))
+        {
+            await connections.RunAsync(
+                $"Waiting for the synchronous standby to confirm entry {tail} of log {name}",
+                0,
+                (connection, token) => Guarded(connection, AwaitStandby).RunAsync(token),
+                cancellationToken).ConfigureAwait(false);
+            Volatile.Write(ref _durableUntil, tail);
+        }
+
+        return heads;
     }
+
+    public void NoteEntry(EntryHead head) => _seen.Note(head.Number, new(head.Head));
 
     public async ValueTask ReadPayloadAsync(
         long number,
@@ -199,9 +229,9 @@ internal sealed class PostgresEventLog(
             $"Reading entry {number} of log {name}",
             destination.Length,
             (connection, token) => ReadRangeAsync(
-                connection.Command(
+                Guarded(
+                    connection,
                     Payload,
-                    Parameter(id),
                     Parameter(number),
                     Parameter(Math.Clamp(position, 0, MaxPartBytes) + 1),
                     Parameter(destination.Length)),
@@ -237,7 +267,7 @@ internal sealed class PostgresEventLog(
             $"Trimming log {name}",
             TrimEntriesAtOnce * (long)HeadBytesAtOnce / 16,
             (connection, token) =>
-                connection.Command(Trim, Parameter(id), Parameter(below), Parameter(TrimEntriesAtOnce)).RunAsync(token),
+                Guarded(connection, Trim, Parameter(below), Parameter(TrimEntriesAtOnce)).RunAsync(token),
             cancellationToken).ConfigureAwait(false) > 0)
         {
         }
@@ -306,35 +336,72 @@ internal sealed class PostgresEventLog(
         }
     }
 
-    /// <summary>
-    /// Notes that this broker has seen an entry. If the log ever ends before it, the server has lost commits.
-    /// </summary>
-    private void NoteSeen(long number)
+    /// <summary>Makes the statement that appends an entry by compare-and-swap.</summary>
+    /// <remarks>
+    /// Of two concurrent appends, the second waits for the first one's lock on the log's row. It then reads the row
+    /// again, finds another tail, and inserts nothing.
+    /// </remarks>
+    private static string AppendIf(string condition) =>
+        $"""
+        WITH advanced AS (UPDATE tansu_log SET tail = $2 WHERE id = $1 AND tail = $2 - 1 AND {condition} RETURNING id)
+        INSERT INTO tansu_entry (log, number, head, payload) SELECT id, $2, $3, $4 FROM advanced
+        WHERE {Durably}
+        RETURNING xmin::text
+        """;
+
+    /// <summary>Makes a command whose parameters are the log's id, the given ones, and those of the guard.</summary>
+    private NpgsqlCommand Guarded(
+        NpgsqlConnection connection, string statement, params ReadOnlySpan<NpgsqlParameter> own) =>
+        connections.Guard.CommandOnLog(connection, statement, _seen, [Parameter(id), .. own]);
+
+    /// <summary>Runs the statement that appends an entry; false after a conflict.</summary>
+    private async Task<bool> InsertAsync(
+        NpgsqlConnection connection,
+        long number,
+        ReadOnlyMemory<byte> head,
+        ReadOnlyMemory<byte> payload,
+        CancellationToken cancellationToken)
     {
-        for (var end = Volatile.Read(ref _end); number > end;)
+        NpgsqlParameter[] entry = [Parameter(number), Parameter(head), Parameter(payload)];
+        using var command = Interlocked.Exchange(ref _lastCommit, null) is { } last && last.Number == number - 1
+            ? connection.Command(
+                AppendAfterOwn, [Parameter(id), .. entry, Parameter(last.Transaction), connections.Guard.Server()])
+            : Guarded(connection, Append, entry);
+        var row = await command.ExecuteReaderAsync(cancellationToken).ConfigureAwait(false);
+        await using (row.ConfigureAwait(false))
         {
-            var found = Interlocked.CompareExchange(ref _end, number, end);
-            end = found == end ? number : found;
+            var transaction = await row.ReadAsync(cancellationToken).ConfigureAwait(false) ? row.GetString(0) : null;
+
+            // The commit follows the row. Disposing the reader would wait for it without a time limit.
+            await row.NextResultAsync(cancellationToken).ConfigureAwait(false);
+            _lastCommit = transaction is null ? null : new OwnCommit(number, transaction);
+            return transaction is not null;
         }
     }
 
-    private async Task<EntryHeads> ReadHeadsAsync(
+    private async Task<(EntryHeads Heads, long Tail, bool HasSynchronousStandby)> ReadHeadsAsync(
         NpgsqlConnection connection,
         long after,
         int maxEntries,
         CancellationToken cancellationToken)
     {
-        // Read this before the statement runs, so that the statement sees at least as much.
-        var end = Volatile.Read(ref _end);
-        using var command = connection.Command(Heads, Parameter(id), Parameter(after), Parameter(maxEntries), Parameter(HeadBytesAtOnce));
+        using var command =
+            Guarded(connection, Heads, Parameter(after), Parameter(maxEntries), Parameter(HeadBytesAtOnce));
         var row = await command.ExecuteReaderAsync(cancellationToken).ConfigureAwait(false);
         await using (row.ConfigureAwait(false))
         {
             var heads = new List<EntryHead>();
             long? tail = null;
+            var hasSynchronousStandby = false;
             while (await row.ReadAsync(cancellationToken).ConfigureAwait(false))
             {
-                tail = row.GetInt64(0);
+                if (tail is null)
+                {
+                    tail = row.GetInt64(0);
+                    hasSynchronousStandby = row.GetBoolean(4);
+                    _seen.Note(tail.Value, new(row.IsDBNull(5) ? [] : row.GetFieldValue<byte[]>(5)));
+                }
+
                 if (!row.IsDBNull(1))
                 {
                     heads.Add(new EntryHead(row.GetInt64(1), row.GetFieldValue<byte[]>(2), row.GetInt32(3)));
@@ -347,21 +414,15 @@ internal sealed class PostgresEventLog(
                     $"{connections.Description}: log {name} has disappeared from table tansu_log. Restore the database from a backup.");
             }
 
-            if (tail < end)
-            {
-                throw new StoreRefusedException(
-                    $"{connections.Description}: log {name} ends with entry {tail}, but this broker has seen entry {end}: the server has lost commits, by a failover "
-                    + "to a standby that was behind or by restoring a backup. Stop all brokers, then start them again: they go on with what is there.");
-            }
-
-            NoteSeen(tail.Value);
-
             // Stop before a row that was lost. The next read begins there, and reports it.
             List<EntryHead> whole = [.. heads.TakeWhile((head, index) => head.Number == after + 1 + index)];
             var isEnd = whole.Count > 0 && whole[^1].Number >= tail;
             return after < tail && whole.Count == 0
                 ? throw new EntryMissingException(name, after + 1)
-                : new EntryHeads(whole, isEnd);
+                : (new EntryHeads(whole, isEnd), tail.Value, hasSynchronousStandby);
         }
     }
+
+    /// <summary>An entry that this store has appended, and the id of its transaction.</summary>
+    private sealed record OwnCommit(long Number, string Transaction);
 }

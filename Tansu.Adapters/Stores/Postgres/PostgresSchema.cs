@@ -104,8 +104,8 @@ internal static class PostgresSchema
     /// <param name="host">The server.</param>
     /// <param name="options">The store's options.</param>
     /// <param name="cancellationToken">Abandons the call. The tables then exist completely or not at all.</param>
-    /// <returns>Whether a pooler lets connections share sessions.</returns>
-    public static async Task<bool> PrepareAsync(
+    /// <returns>Whether a pooler lets connections share sessions, and the server's identity.</returns>
+    public static async Task<(bool SharesSessions, PostgresProcess Process)> PrepareAsync(
         NpgsqlDataSource source,
         PostgresSettings settings,
         PostgresHost host,
@@ -138,7 +138,8 @@ internal static class PostgresSchema
                 await CloseTablesAsync(connection, store, options.OnNotice, cancellationToken).ConfigureAwait(false);
             }
 
-            return sharesSessions;
+            var process = await PostgresProcess.ReadAsync(connection, store, cancellationToken).ConfigureAwait(false);
+            return (sharesSessions, process);
         }
     }
 

@@ -120,7 +120,8 @@ internal static class PostgresSearch
             : new Answer(new PostgresFound(host, PostgresFound.AreSessionsShared(settings, host, connection, processId), timeline), "", null);
     }
 
-    private static async Task<long> ReadTimelineAsync(NpgsqlConnection connection, CancellationToken cancellationToken)
+    /// <summary>Reads the timeline of a primary server; 0 if it has none.</summary>
+    public static async Task<long> ReadTimelineAsync(NpgsqlConnection connection, CancellationToken cancellationToken)
     {
         try
         {
@@ -129,7 +130,7 @@ internal static class PostgresSearch
                     ? timeline
                     : 0;
         }
-        catch (PostgresException)
+        catch (PostgresException error) when (!PostgresErrors.IsOfConnection(error))
         {
             // Servers that only resemble PostgreSQL have no such file.
             return 0;

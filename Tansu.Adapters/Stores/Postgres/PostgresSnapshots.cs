@@ -2,6 +2,7 @@ using System.Buffers;
 using Npgsql;
 using Tansu.Codec.Records;
 using static Tansu.Adapters.Stores.PostgresCommands;
+using static Tansu.Adapters.Stores.PostgresGuard;
 
 namespace Tansu.Adapters.Stores;
 
@@ -13,22 +14,27 @@ internal sealed class PostgresSnapshots(PostgresConnections connections, string 
     /// </summary>
     private const long ExpectedBytes = 64 * 1024 * 1024;
 
-    private const string Save =
+    private static readonly string Save =
         $"""
         INSERT INTO tansu_snapshot (log, number, crc32c, content)
-        SELECT $1, $2, $3, $4 FROM tansu_log WHERE id = $1 AND tail >= $2 AND {Durably}
+        SELECT $1, $2, $3, $4 FROM tansu_log WHERE id = $1 AND tail >= $2 AND {OnLog(5)} AND {Durably}
         ON CONFLICT (log, number) DO UPDATE SET crc32c = excluded.crc32c, content = excluded.content
         """;
 
-    private const string DropOld =
+    private static readonly string DropOld =
         $"""
         DELETE FROM tansu_snapshot
-        WHERE log = $1 AND {Durably}
+        WHERE log = $1 AND {OnLog(2)} AND {Durably}
             AND number < (SELECT min(number) FROM (SELECT number FROM tansu_snapshot WHERE log = $1 ORDER BY number DESC LIMIT 2) AS newest)
         """;
 
-    private const string Load =
-        "SELECT number, crc32c, content FROM tansu_snapshot WHERE log = $1 AND number < $2 ORDER BY number DESC LIMIT 1";
+    private static readonly string Load =
+        $"""
+        SELECT number, crc32c, content FROM tansu_snapshot
+        WHERE log = $1 AND number < $2 AND {OnLog(3)} ORDER BY number DESC LIMIT 1
+        """;
+
+    private readonly LastSeenEntry _seen = connections.Guard.Watch(id, name);
 
     public async Task SaveAsync(long number, ReadOnlySequence<byte> content, CancellationToken cancellationToken)
     {
@@ -70,8 +76,10 @@ internal sealed class PostgresSnapshots(PostgresConnections connections, string 
         ReadOnlyMemory<byte> content,
         CancellationToken cancellationToken)
     {
-        var save = connection.Command(
+        var save = connections.Guard.CommandOnLog(
+            connection,
             Save,
+            _seen,
             Parameter(id),
             Parameter(number),
             Parameter((long)Crc32C.Compute(content.Span)),
@@ -81,7 +89,8 @@ internal sealed class PostgresSnapshots(PostgresConnections connections, string 
             return false;
         }
 
-        await connection.Command(DropOld, Parameter(id)).RunAsync(cancellationToken).ConfigureAwait(false);
+        await connections.Guard.CommandOnLog(connection, DropOld, _seen, Parameter(id))
+            .RunAsync(cancellationToken).ConfigureAwait(false);
         return true;
     }
 
@@ -90,7 +99,8 @@ internal sealed class PostgresSnapshots(PostgresConnections connections, string 
         long belowNumber,
         CancellationToken cancellationToken)
     {
-        using var command = connection.Command(Load, Parameter(id), Parameter(belowNumber));
+        using var command =
+            connections.Guard.CommandOnLog(connection, Load, _seen, Parameter(id), Parameter(belowNumber));
         var row = await command.ExecuteReaderAsync(cancellationToken).ConfigureAwait(false);
         await using (row.ConfigureAwait(false))
         {

@@ -16,10 +16,13 @@ public sealed class PostgresStore : IStore, ILogSignal
     private readonly Dictionary<string, Task<PostgresEventLog>> _logs = new(StringComparer.Ordinal);
     private bool _disposed;
 
-    private PostgresStore(PostgresSettings settings, PostgresFound found, StoreOptions options)
+    private PostgresStore(PostgresSettings settings, PostgresFound found, PostgresProcess process, StoreOptions options)
     {
         _options = options;
-        _connections = new PostgresConnections(settings, found, options.RequestTimeout, options.OnNotice);
+        _connections = new PostgresConnections(settings, found, options.RequestTimeout, options.OnNotice)
+        {
+            Guard = new PostgresGuard(settings.Description, process, options.EndsAtFailover),
+        };
         _announcer = new LogAnnouncer(_connections, options.OnNotice);
         _listener = new LogListener(_connections, OpenLogNames, _announcer, options.OnNotice);
         Blobs = new PostgresBlobs(_connections);
@@ -42,6 +45,12 @@ public sealed class PostgresStore : IStore, ILogSignal
 
     /// <inheritdoc/>
     public IBlobStore? Marks => Blobs;
+
+    /// <inheritdoc cref="PostgresGuard.Timeline"/>
+    public long Timeline => _connections.Guard.Timeline;
+
+    /// <inheritdoc cref="PostgresGuard.Ended"/>
+    public Task RolledBack => _connections.Guard.Ended;
 
     /// <summary>
     /// Opens a database, and creates the tables if necessary. Any number of brokers may do so at the same time.
@@ -68,11 +77,12 @@ public sealed class PostgresStore : IStore, ILogSignal
         {
             var found = settings.Hosts.Count == 1
                 ? new PostgresFound(settings.Hosts[0], SharesSessions: false, Timeline: 0)
-                : await PostgresSearch.FindAsync(settings, timeline: 0, limit.Token).ConfigureAwait(false);
+                : await PostgresSearch.FindAsync(settings, options.MinTimeline, limit.Token).ConfigureAwait(false);
             var source = PostgresServer.Unpooled(settings, found.Host, keepAliveSeconds: 0);
             await using (source.ConfigureAwait(false))
             {
-                var sharesSessions = await PostgresSchema.PrepareAsync(source, settings, found.Host, options, limit.Token).ConfigureAwait(false);
+                var (sharesSessions, process) = await PostgresSchema
+                    .PrepareAsync(source, settings, found.Host, options, limit.Token).ConfigureAwait(false);
 
                 // Report these only after a success, because a start may repeat the opening many times.
                 foreach (var notice in settings.Notices)
@@ -80,7 +90,7 @@ public sealed class PostgresStore : IStore, ILogSignal
                     options.OnNotice?.Invoke(notice);
                 }
 
-                return new PostgresStore(settings, found with { SharesSessions = sharesSessions }, options);
+                return new PostgresStore(settings, found with { SharesSessions = sharesSessions }, process, options);
             }
         }
         catch (Exception error) when (PostgresErrors.IsOfDriver(error) && !cancellationToken.IsCancellationRequested)

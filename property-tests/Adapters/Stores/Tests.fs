@@ -49,6 +49,7 @@ let tests =
         PostgresUrls.tests
         PostgresPoolers.tests
         PostgresHosts.tests
+        PostgresRollbacks.tests
         PostgresProviders.tests
         Azure.tests
         AzureTokens.tests

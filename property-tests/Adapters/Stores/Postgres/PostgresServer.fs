@@ -241,6 +241,19 @@ type Server private (directory: string, port: int, environment: (string * string
     /// Makes this standby the primary.
     member this.Promote() = this.Run "promote"
 
+    /// Stops this server, and starts the files of a stopped standby at its address, as a managed database does. Without
+    /// a promotion the timeline stays, as after the restore of a disk snapshot.
+    member this.ReplaceBy(standby: Server, isPromoted: bool) =
+        task {
+            this.Stop()
+            let data = Path.Combine(directory, "data")
+            Directory.Delete(data, true)
+            Directory.Move(Path.Combine(standby.Directory, "data"), data)
+            File.Move(Path.Combine(data, "standby.signal"), Path.Combine(data, if isPromoted then "recovery.signal" else "unused"))
+            File.WriteAllText(Path.Combine(data, "postgresql.auto.conf"), "restore_command = 'false'\nhot_standby = off\n")
+            do! this.StartAgain()
+        }
+
 /// Server that most tests share, each with a database of its own.
 let shared = lazy Server.Start()
 
