@@ -30,6 +30,7 @@ module Catalog =
         DataStore = ValueNone
         HasSchemaLog = false
         EpochStarts = [||]
+        StoreTimeline = 0L
         Lake = LakeRules.initial
         History = HistoryRules.initial
         DefaultConfigs = Map.empty
@@ -82,6 +83,9 @@ module Catalog =
 
             if state.RetentionEpoch > 0L then
                 yield RetentionEpochRaised state.RetentionEpoch
+
+            if state.StoreTimeline <> 0L then
+                yield StoreTimelineNoted state.StoreTimeline
 
             yield! Seq.map EpochStarted state.EpochStarts
             yield! Seq.map LakeChanged (LakeRules.events state.Lake)
@@ -211,6 +215,7 @@ module Catalog =
         | DataStoreAttached dataStore -> { state with DataStore = ValueSome dataStore }
         | SchemaLogAdded -> { state with HasSchemaLog = true }
         | EpochStarted start -> { state with EpochStarts = Array.append state.EpochStarts [| start |] }
+        | StoreTimelineNoted timeline -> { state with StoreTimeline = timeline }
         | LakeChanged event -> { state with Lake = LakeRules.evolve state.Lake event }
         | HistoryChanged event -> withHistory event state
         | ChangeRecorded record -> { state with Trail = Audit.add record state.Trail }
@@ -675,3 +680,11 @@ module Catalog =
             { Events = [| ProducerIdsAllocated(first, count) |]; Reply = ProducerIdBlock(first, count) }
         | RegisterNode(host, port, leaseMs) -> registerNode context.NowMs state host port leaseMs
         | DeregisterNode nodeId -> deregisterNode state nodeId
+        | NoteStoreTimeline(timeline, ends) -> {
+            Events = Rollback.decideTimeline context.NowMs state timeline ends
+            Reply = CatalogDone
+          }
+        | NoteRollback(seenEpoch, ends) -> {
+            Events = Rollback.decideLoss context.NowMs state seenEpoch ends
+            Reply = CatalogDone
+          }

@@ -146,6 +146,7 @@ let describe (before: CatalogState) (event: CatalogEvent) : AuditedChange list =
     | RetentionEpochRaised _
     | SchemaLogAdded
     | EpochStarted _
+    | StoreTimelineNoted _
     | LakeChanged _
     | TopicRemovalConfirmed _
     | ProducerIdsAllocated _

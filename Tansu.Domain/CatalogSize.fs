@@ -128,6 +128,7 @@ let growth (event: CatalogEvent) (before: CatalogState) (after: CatalogState) =
     | ShardsAdded _
     | DataStoreAttached _
     | SchemaLogAdded
+    | StoreTimelineNoted _
     | LakeChanged _
     | HistoryChanged _
     | TopicRemovalConfirmed _
@@ -160,5 +161,7 @@ let rec precedence (command: CatalogCommand) =
     | SetHistory _
     | AbandonRestore _
     | AllocateProducerIds _
+    | NoteStoreTimeline _
+    | NoteRollback _
     | RegisterNode _
     | DeregisterNode _ -> Precedence.Upkeep

@@ -1,6 +1,7 @@
 // The state, commands, events and replies of the catalog. Catalog.fs has the rules.
 namespace Tansu.Domain
 
+open System
 open System.Collections.Immutable
 
 /// The shards of a topic's partitions that were created after shards were added.
@@ -109,8 +110,10 @@ type CatalogState = {
     DataStore: DataStore voption
     /// Whether the store has the log of schemas. Until then brokers do not look for it.
     HasSchemaLog: bool
-    /// The leader epochs with which this cluster and its sources have begun as copies, the oldest first.
+    /// The leader epochs with which this cluster and its sources have begun or continued, the oldest first.
     EpochStarts: EpochStart[]
+    /// The database's timeline on which brokers last opened the cluster; 0 if unknown, and for other stores.
+    StoreTimeline: int64
     /// Lakes and tables.
     Lake: LakeState
     /// The length of the history, deleted topics, and restores under way.
@@ -255,6 +258,11 @@ type CatalogCommand =
     | RegisterNode of host: string * port: int * leaseMs: int64
     /// End the lease of a node that leaves. Its address keeps the id.
     | DeregisterNode of nodeId: int
+    /// Note the database's timeline. A change begins a leader epoch at these end offsets.
+    | NoteStoreTimeline of timeline: int64 * ends: Map<Guid, int64[]>
+    /// Begin a leader epoch because the store has lost commits that a broker saw in `seenEpoch`, unless later epochs
+    /// already report these end offsets.
+    | NoteRollback of seenEpoch: int * ends: Map<Guid, int64[]>
 
 /// Events of the catalog.
 type CatalogEvent =
@@ -295,8 +303,10 @@ type CatalogEvent =
     | DataStoreAttached of dataStore: DataStore
     /// The store has the log of schemas from now on.
     | SchemaLogAdded
-    /// The cluster has begun as a copy, with a new leader epoch.
+    /// The cluster has a new leader epoch, as a copy or after a rollback.
     | EpochStarted of start: EpochStart
+    /// Brokers have opened the cluster on this timeline of the database.
+    | StoreTimelineNoted of timeline: int64
     /// A lake or a table has changed.
     | LakeChanged of event: LakeEvent
     /// The catalog's part of the history has changed.

@@ -63,6 +63,7 @@ module FormatLevel =
             FirstVersion = "0.4.0"
             Brings = [|
                 "log entries that identify their predecessor, so that two histories of a log are never mixed"
+                "a new leader epoch after a database failover, so that consumers and tables notice lost records"
             |]
         }
     |]

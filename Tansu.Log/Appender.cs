@@ -40,7 +40,8 @@ internal sealed class Appender<TState, TCommand, TEvent, TReply>(
     {
         try
         {
-            head = codec.EncodeEntry(commitId, nowMs, round.Events, round.State, options.Peers?.Self.Address);
+            head = codec.EncodeEntry(
+                commitId, fold.Current.CommitId, nowMs, round.Events, round.State, options.Peers?.Self.Address);
         }
         catch (KafkaFormatException tooLong)
         {

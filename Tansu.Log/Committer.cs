@@ -82,7 +82,7 @@ internal sealed class Committer<TState, TCommand, TEvent, TReply>(
             switch (await appender.AppendAsync(known.EntryNumber + 1, commitId, head, round, written))
             {
                 case Attempt.Ours:
-                    Publish(round, known, nowMs, begun, head.Length);
+                    Publish(round, commitId, nowMs, begun, head.Length);
                     Release(round, head, written.Find(static payload => payload.DataObject is null));
                     turn.Won();
                     var bytes = head.Length + written.Sum(static payload => (long)payload.Length);
@@ -116,10 +116,15 @@ internal sealed class Committer<TState, TCommand, TEvent, TReply>(
 
     /// <summary>Makes the state after a round the current one, since its entry is in the store.</summary>
     private void Publish(
-        Round<TState, TCommand, TEvent, TReply> round, Published<TState> known, long nowMs, long begun, int headLength)
+        Round<TState, TCommand, TEvent, TReply> round, CommitId commitId, long nowMs, long begun, int headLength)
     {
+        var known = fold.Current;
         var number = known.EntryNumber + 1;
-        var published = new Published<TState>(round.State, number, nowMs) { Size = known.Size + round.Growth };
+        var published = new Published<TState>(round.State, number, nowMs)
+        {
+            CommitId = commitId,
+            Size = known.Size + round.Growth,
+        };
         fold.ProvenEnd.Note(begun, number);
         fold.PublishOwn(published, round.Events, headLength, round.HasForwarded);
         router?.Forwarder.OnEntry(number, fold.Self);

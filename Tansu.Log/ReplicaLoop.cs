@@ -141,7 +141,7 @@ internal sealed class ReplicaLoop<TState, TCommand, TEvent, TReply>(
             // Fail everything that waits for the loop. The outcome of a commit under way is unknown, so no command gets
             // a definite answer.
             var stopped = failure is OperationCanceledException && stopping.IsCancellationRequested;
-            var reason = stopped || failure is ClusterMovedException
+            var reason = stopped || failure is ClusterMovedException or StoreRolledBackException
                 ? new TimeoutException($"The broker stopped before the outcome in log {fold.LogName} was known.")
                 : failure;
             round?.Fail(reason);

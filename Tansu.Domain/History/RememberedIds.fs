@@ -2,13 +2,15 @@ namespace Tansu.Domain
 
 open System
 
-/// The leader epoch with which a copy has begun.
+/// The leader epoch with which a copy has begun, or a cluster continues after a rollback of its store.
 type EpochStart = {
     /// The epoch of all partitions from then on.
     StartedEpoch: int
     /// Whether the copy is a promoted standby, which has taken the place of its source.
     IsPromotion: bool
-    /// The end offsets of the partitions at that time, by topic id.
+    /// Whether the cluster continues in the same store, which may have lost its last commits.
+    IsRollback: bool
+    /// The end offsets of the partitions at that time, by topic id; -1 for one that a rollback has not shortened.
     EndsAtStart: Map<Guid, int64[]>
 }
 
@@ -52,6 +54,11 @@ module RememberedIds =
         else
             starts[starts.Length - 1].StartedEpoch
 
+    /// The leader epoch with which the cluster has begun in its store. Rollbacks do not change it, so that a database
+    /// failover never passes for the promotion of a standby.
+    let storeEpoch (starts: EpochStart[]) =
+        starts |> Array.filter (fun start -> not start.IsRollback) |> leaderEpoch
+
     /// The leader epoch of a new copy. Clients ignore a lower epoch, so a later copy gets a higher one.
     let epochOfCopy (nowMs: int64) (starts: EpochStart[]) =
         max (leaderEpoch starts + 1) (int ((nowMs - BeginningMs) / 1000L))
@@ -59,11 +66,18 @@ module RememberedIds =
     /// The offset up to which a partition still has the records that a consumer has read in a leader epoch (KIP-320).
     /// A later topic has no such end, though an undelete may give it committed offsets of an earlier epoch.
     let endOfEpoch (starts: EpochStart[]) (epoch: int) (key: TopicPartition) (highWatermark: int64) =
-        starts
-        |> Array.tryFind (fun start -> start.StartedEpoch > epoch)
-        |> Option.bind (fun start -> start.EndsAtStart.TryFind key.TopicId.Value)
-        |> Option.map (fun ends -> defaultArg (Array.tryItem key.Partition ends) 0L)
-        |> Option.defaultValue highWatermark
+        let rollbacks, copies =
+            starts
+            |> Array.filter (fun start -> start.StartedEpoch > epoch)
+            |> Array.partition _.IsRollback
+
+        let ends =
+            Array.append rollbacks (Array.truncate 1 copies)
+            |> Array.choose (fun start -> start.EndsAtStart.TryFind key.TopicId.Value)
+            |> Array.map (fun ends -> defaultArg (Array.tryItem key.Partition ends) 0L)
+            |> Array.filter (fun offset -> offset >= 0L)
+
+        if ends.Length = 0 then highWatermark else Array.min ends
 
     /// The reply to a heartbeat in a copy, which may lack the member's group or have it in an earlier kind. Clients
     /// give up after GROUP_ID_NOT_FOUND, and join again after UNKNOWN_MEMBER_ID.

@@ -92,16 +92,6 @@ let endTransactions
 
     List.fold (fun state event -> Shard.evolve state event context) marked offsetEnds
 
-/// Makes a function that finds the end offset of a partition in the states of all shards.
-let private endOffsets (states: seq<ShardState>) =
-    let ends = Dictionary<TopicPartition, int64>()
-
-    for state in states do
-        for KeyValue(key, partition) in state.Partitions do
-            ends[key] <- partition.HighWatermark
-
-    fun (key: TopicPartition) -> snd (ends.TryGetValue key)
-
 /// Moves a group's positions back to the ends of their partitions, where they lie beyond.
 let private withinEnds (endOf: TopicPartition -> int64) (group: Group) =
     let progressOf topicId number (one: SharePartition) =
@@ -130,7 +120,7 @@ let private withinEnds (endOf: TopicPartition -> int64) (group: Group) =
 
 /// The positions of all groups in a restored topic. The states are those of `only`, with their transactions ended.
 let positions (topic: Topic) (states: ShardState[]) : GroupPositions[] =
-    let endOf = endOffsets states
+    let endOf = Rollback.endOffsets states
     let keyOf number : TopicPartition = { TopicId = topic.Id; Partition = number }
 
     let ofGroup groupId (group: Group) = {
@@ -188,7 +178,7 @@ let levelOfCopy (latest: CatalogState) (shards: seq<ShardState>) =
 /// The shards of a copy. Their transactions must have ended. Other producers stay known: a retry is then no duplicate,
 /// and a producer whose later records the copy lacks gets an error.
 let shardsOfCopy (level: int) (momentMs: int64) (nowMs: int64) (states: ShardState[]) =
-    let endOf = endOffsets states
+    let endOf = Rollback.endOffsets states
 
     let emptied (group: Group) =
         let removal = MembersRemoved(Seq.toArray group.Members.Keys)
@@ -260,7 +250,7 @@ let catalogOfCopy
     (past: CatalogState)
     (shards: ShardState[])
     =
-    let level, endOf = levelOfCopy latest shards, endOffsets shards
+    let level = levelOfCopy latest shards
 
     let events = [
         for topic in past.TopicsById.Values do
@@ -271,12 +261,8 @@ let catalogOfCopy
             EpochStarted {
                 StartedEpoch = RememberedIds.epochOfCopy record.ChangedAtMs latest.EpochStarts
                 IsPromotion = false
-                EndsAtStart =
-                    Map [
-                        for KeyValue(id, topic) in past.TopicsById ->
-                            id.Value,
-                            Array.init topic.PartitionCount (fun number -> endOf { TopicId = id; Partition = number })
-                    ]
+                IsRollback = false
+                EndsAtStart = Rollback.endsByTopic past shards
             }
 
         ChangeRecorded record
@@ -291,6 +277,7 @@ let catalogOfCopy
             RetentionEpoch = 0L
             BrokerConfigs = Map.empty
             DataStore = ValueNone
+            StoreTimeline = 0L
             Lake = { LakeRules.initial with RecordOrigins = past.Lake.RecordOrigins }
             Security = securityOfCopy latest.Security past.Security
             History = { HistoryRules.initial with KeptMs = past.History.KeptMs }

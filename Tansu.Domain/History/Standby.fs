@@ -143,6 +143,7 @@ module StandbyRules =
         source with
             Nodes = Map.map (fun _ -> hasLeft) source.Nodes
             DataStore = own.DataStore
+            StoreTimeline = own.StoreTimeline
     }
 
     /// The event that a standby takes for one of the catalog; null for none. So renewed leases leave it idle.
@@ -151,6 +152,7 @@ module StandbyRules =
         | NodeRegistered node when own.Nodes.TryFind node.Id = Some(hasLeft node) -> null
         | NodeRegistered node -> NodeRegistered(hasLeft node)
         | NodeLeaseCut _
+        | StoreTimelineNoted _
         | DataStoreAttached _ -> null
         | _ -> event
 
@@ -268,18 +270,24 @@ module StandbyRules =
 
     /// The first offset of a partition in a fenced store that the promoted cluster lacks, or has aborted.
     let firstLostOffset (old: CatalogState) (promoted: CatalogState) (key: TopicPartition) (now: Partition) =
-        RememberedIds.endOfEpoch promoted.EpochStarts (RememberedIds.leaderEpoch old.EpochStarts) key 0L
+        let copies =
+            promoted.EpochStarts |> Array.filter (fun start -> not start.IsRollback)
+
+        RememberedIds.endOfEpoch copies (RememberedIds.storeEpoch old.EpochStarts) key 0L
         |> beforeAborted now
 
-    let private promotions (catalog: CatalogState) =
-        catalog.EpochStarts |> Array.filter _.IsPromotion
+    let private failovers (catalog: CatalogState) =
+        catalog.EpochStarts
+        |> Array.filter (fun start -> start.IsPromotion || start.IsRollback)
 
-    /// The leader epochs that the cluster's tables may name: 0, and that of each promotion. A restored backup has none
-    /// of its own, since its source may still write the tables.
+    /// The leader epochs that the cluster's tables may name: 0, and that of each promotion and rollback. A restored
+    /// backup has none of its own, since its source may still write the tables.
     let tableEpochs (catalog: CatalogState) =
-        promotions catalog |> Array.map _.StartedEpoch |> Array.append [| 0 |]
+        failovers catalog |> Array.map _.StartedEpoch |> Array.append [| 0 |]
 
-    /// The offset from which the rows of a table of this epoch may be of records that a promotion has lost or aborted.
+    /// The offset from which the rows of a table of this epoch may be of records that a failover has lost or aborted.
+    /// A transaction that is open now may have lost its commit.
     let firstLostRow (catalog: CatalogState) (tableEpoch: int) (key: TopicPartition) (now: Partition) =
-        RememberedIds.endOfEpoch (promotions catalog) tableEpoch key Int64.MaxValue
+        RememberedIds.endOfEpoch (failovers catalog) tableEpoch key Int64.MaxValue
         |> beforeAborted now
+        |> min (Partition.lastStableOffset now)

@@ -190,13 +190,14 @@ public sealed class StoreChecker(Func<StoreOptions, Task<IStore>> openAsync, Sto
                 _hasShardEntries |= known.EntryNumber > 0;
                 await RequireWholeAsync(
                     known.EntryNumber, () => LogGuard.FindObjectAsync(store.Blobs, name, cancellationToken));
+                HistoryCheck.FindReusedOffsets(name, known.State, Note);
                 await (ReadsRecords
                     ? CheckRecordsAsync(name, known.State, reader, suspects, findings.Enqueue, cancellationToken)
                     : Task.CompletedTask);
             }
 
             var stored = new StoredLog(await opened.OpenLogAsync(name, cancellationToken), patience);
-            await CheckHistoryAsync(name, stored, Note, cancellationToken);
+            await HistoryCheck.RunAsync(name, stored, Note, cancellationToken);
         }
         catch (StoreRefusedException refused)
         {
@@ -237,30 +238,6 @@ public sealed class StoreChecker(Func<StoreOptions, Task<IStore>> openAsync, Sto
         {
             // The check of the shard reports this.
             return false;
-        }
-    }
-
-    /// <summary>Reads the older snapshots and entries. A start needs them if the newest snapshot is lost.</summary>
-    private static async Task CheckHistoryAsync(
-        string name, StoredLog stored, Action<string> note, CancellationToken cancellationToken)
-    {
-        try
-        {
-            await foreach (var snapshot in stored.SnapshotsAsync(cancellationToken).Where(
-                static snapshot => snapshot.Problem is not null))
-            {
-                note($"snapshot {snapshot.Number} of log {name} cannot be read: {snapshot.Problem}");
-            }
-
-            await foreach (var entry in stored.EntriesAsync(0, cancellationToken).Where(
-                static entry => entry.Problem is not null))
-            {
-                note($"entry {entry.Number} of log {name} cannot be read: {entry.Problem}");
-            }
-        }
-        catch (Exception failure) when (failure is EntryMissingException or StoreRefusedException)
-        {
-            note($"{failure.Message} Brokers start without it, from a later snapshot.");
         }
     }
 

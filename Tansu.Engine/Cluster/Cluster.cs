@@ -13,6 +13,7 @@ using Tansu.Engine.Lake;
 using Tansu.Engine.Nodes;
 using Tansu.Engine.Reading;
 using Tansu.Engine.Restoring;
+using Tansu.Engine.Rollbacks;
 using Tansu.Engine.Schemas;
 using Tansu.Engine.Shares;
 using Tansu.Engine.Standby;
@@ -102,8 +103,15 @@ public sealed class Cluster : IAsyncDisposable
         }));
 
         var schemaBytes = Math.Min(32 * 1024 * 1024, options.StateBytes / 12);
-        Task<SchemaLog> OpenSchemasAsync(CancellationToken token) => SchemaLog.OpenAsync(
-            store, options, logs.ReplicaOptions, schemaBytes, logs.ShardOpener.IsCopy, token);
+        async Task<SchemaLog> OpenSchemasAsync(CancellationToken token)
+        {
+            var isCopy = logs.ShardOpener.IsCopy;
+            var opened = await SchemaLog.OpenAsync(
+                store, options, logs.ReplicaOptions, schemaBytes, isCopy, () => catalog.State.Level, token);
+            _ = EndOnRollbackAsync(opened.Replica.Completion);
+            return opened;
+        }
+
         Schemas = new SchemaRegistry(catalog, OpenSchemasAsync, Work, schemaBytes, MaxCatalogAge, options);
         _tables = Lake is null ? null : new TableKeeper(
             catalog, shards, nodes, Peers, Schemas, new TableOptions(options, Lake, Self.Id, options.LakeMemoryBytes));
@@ -269,10 +277,34 @@ public sealed class Cluster : IAsyncDisposable
     public static async Task<Cluster> OpenAsync(
         IStore store, ClusterOptions options, CancellationToken cancellationToken)
     {
-        var logs = await ClusterOpener.OpenAsync(store, options, cancellationToken);
-        var cluster = new Cluster(logs, options);
-        cluster.Start(logs.Store, logs.Cuts);
-        return cluster;
+        try
+        {
+            var logs = await ClusterOpener.OpenAsync(store, options, cancellationToken);
+            var cluster = new Cluster(logs, options);
+            if (logs.Recovery is { HasLoss: true } recovery)
+            {
+                await recovery.AbortIncompleteAsync(cluster.Transactions, options.StartTimeout)
+                    .WaitAsync(cancellationToken);
+            }
+
+            cluster.Start(logs.Store, logs.Cuts);
+            return cluster;
+        }
+        catch (TimeoutException late)
+        {
+            throw new StoreUnavailableException($"Opening the cluster in {store.Description} timed out.", late);
+        }
+    }
+
+    /// <summary>Summarizes this broker's states, for <see cref="ClusterOptions.BeforeRollback"/>.</summary>
+    public ViewBeforeRollback Summarize()
+    {
+        var shards = _shards.Select(static shard => shard.Current).ToArray();
+        return new ViewBeforeRollback(
+            Rollback.summarize(Catalog, Array.ConvertAll(shards, static shard => shard.State)),
+            SeenEnd.Of(_catalog.Replica.Current),
+            SeenEnd.Of(Schemas.Log?.Replica.Current),
+            Array.ConvertAll(shards, SeenEnd.Of));
     }
 
     /// <summary>
@@ -556,6 +588,13 @@ public sealed class Cluster : IAsyncDisposable
 
             Peers.Start(Self.Id, _options.Rack);
         }
+    }
+
+    /// <summary>Fails the cluster after a rollback of a log whose other failures affect only its own users.</summary>
+    private async Task EndOnRollbackAsync(Task log)
+    {
+        await log.Settled();
+        _runner.Watch(log.Exception?.InnerException is StoreRolledBackException ? log : null);
     }
 
     /// <summary>Reads a log's new entry soon, because the store signals an append.</summary>

@@ -8,6 +8,7 @@ using Tansu.Engine.Lake;
 using Tansu.Engine.Nodes;
 using Tansu.Engine.Reading;
 using Tansu.Engine.Restoring;
+using Tansu.Engine.Rollbacks;
 using Tansu.Log;
 
 namespace Tansu.Engine;
@@ -24,7 +25,8 @@ internal sealed record OpenedLogs(
     LeaseCuts Cuts,
     ShardSet Shards,
     ShardOpener ShardOpener,
-    ClusterNodes Nodes);
+    ClusterNodes Nodes,
+    RollbackRecovery? Recovery);
 
 /// <summary>Opens and checks the logs of a cluster. Then registers this broker's node.</summary>
 internal static class ClusterOpener
@@ -119,8 +121,6 @@ internal static class ClusterOpener
         await starting.Settled();
         var opened = await catalog;
         await starting;
-        shardOpener.LeaderEpoch = RememberedIds.leaderEpoch(opened.Current.State.EpochStarts);
-        shards.ForEach(shard => shard.Reader.LeaderEpoch = shardOpener.LeaderEpoch);
         if (await UnusedCopy.IsUnfinishedAsync(store, identity, opened.Current, options.Patience, cancellationToken))
         {
             // Look again: another broker may have registered and written meanwhile.
@@ -176,9 +176,24 @@ internal static class ClusterOpener
             await ReadAddedAsync(shards, options.StoreTimeout).WaitAsync(cancellationToken);
         }
 
-        var catalogLog = new CatalogLog(opened, guard, shards);
+        var catalogLog = new CatalogLog(opened, guard, shards, options.StoreTimeline);
+        RollbackRecovery? recovery = null;
+        if (!options.IsReadOnly)
+        {
+            await catalogLog.NoteTimelineAsync(options.StartTimeout).WaitAsync(cancellationToken);
+            if (options.BeforeRollback is { } before)
+            {
+                recovery = new(before, catalogLog, shards, PastCluster.Of(store, identity, options.Patience), options);
+                await recovery.ReportAsync(options.StartTimeout, cancellationToken).WaitAsync(cancellationToken);
+                shardOpener.HasLostCommits = recovery.HasLoss;
+            }
+        }
+
+        shardOpener.LeaderEpoch = shards.PinLeaderEpoch();
+        shards.ForEach(shard => shard.Reader.LeaderEpoch = shardOpener.LeaderEpoch);
         var nodes = new ClusterNodes(self, registry, catalogLog);
-        return new OpenedLogs(identity, store, parent, replicaOptions, catalogLog, cuts, shards, shardOpener, nodes);
+        return new OpenedLogs(
+            identity, store, parent, replicaOptions, catalogLog, cuts, shards, shardOpener, nodes, recovery);
     }
 
     /// <summary>
@@ -187,7 +202,7 @@ internal static class ClusterOpener
     /// </summary>
     private static async Task<Node> RegisterFirstAsync(CatalogReplica catalog, NodeRegistry registry, ClusterOptions options, string store)
     {
-        var limit = options.Patience.Limit > options.StoreTimeout ? options.Patience.Limit : options.StoreTimeout;
+        var limit = options.StartTimeout;
         try
         {
             Task<CatalogReply> SubmitAsync(CatalogCommand command, TimeSpan timeout) => catalog.SubmitAsync(command, Payload.None, timeout);

@@ -4,6 +4,7 @@ using Tansu.Adapters.Links;
 using Tansu.Adapters.Stores;
 using Tansu.Domain;
 using Tansu.Engine.Restoring;
+using Tansu.Engine.Rollbacks;
 using Tansu.Engine.Standby;
 using Tansu.Log;
 
@@ -22,6 +23,15 @@ public sealed record ClusterOptions : CommonOptions
 
     /// <summary>The format level of a new cluster. An existing one keeps its own.</summary>
     public int NewClusterLevel { get; init; } = FormatLevel.Highest;
+
+    /// <summary>The timeline of the database on which the store was opened; 0 for a store without timelines.</summary>
+    public long StoreTimeline { get; init; }
+
+    /// <summary>This broker's earlier view, if it reloads after a rollback of the store; otherwise null.</summary>
+    public ViewBeforeRollback? BeforeRollback { get; init; }
+
+    /// <summary>The longest wait for each write of a start.</summary>
+    internal TimeSpan StartTimeout => Patience.Limit > StoreTimeout ? Patience.Limit : StoreTimeout;
 
     /// <summary>The host that clients are told to connect to (<c>--advertised-listener-url</c>).</summary>
     public required string AdvertisedHost { get; init; }

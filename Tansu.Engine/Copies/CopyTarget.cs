@@ -25,7 +25,7 @@ internal sealed class CopyTarget : IAsyncDisposable
     private readonly Guid _writer = RandomGuid.Next();
 
     /// <summary>The last entry of each log when it was read, so that no write of a broker is ever replaced.</summary>
-    private readonly Dictionary<string, long> _ends = new(StringComparer.Ordinal);
+    private readonly Dictionary<string, (long Number, CommitId Id)> _ends = new(StringComparer.Ordinal);
 
     private CopyTarget(IStore store, ClusterObject identity, CopyRequest request, ClusterMoment moment)
     {
@@ -104,7 +104,7 @@ internal sealed class CopyTarget : IAsyncDisposable
     public async Task<long> FindProvenUntilAsync(int index, CancellationToken cancellationToken)
     {
         var log = await _past.ShardAsync(index, cancellationToken);
-        var last = await log.FindEntryAsync(_ends.GetValueOrDefault(log.Log.Name), cancellationToken);
+        var last = await log.FindEntryAsync(_ends.GetValueOrDefault(log.Log.Name).Number, cancellationToken);
         return MomentMs is { } momentMs && last?.Restored is not null ? momentMs - Cut.MostSkewMs : 0;
     }
 
@@ -137,7 +137,7 @@ internal sealed class CopyTarget : IAsyncDisposable
 
         // A broker registers in the catalog before it writes to a shard.
         var catalogLog = await _past.CatalogAsync(cancellationToken);
-        if ((await catalogLog.ReadHeadsAsync(_ends[StoredLog.CatalogName], 1, cancellationToken)).Count > 0)
+        if ((await catalogLog.ReadHeadsAsync(_ends[StoredLog.CatalogName].Number, 1, cancellationToken)).Count > 0)
         {
             throw Changed();
         }
@@ -151,9 +151,10 @@ internal sealed class CopyTarget : IAsyncDisposable
 
         if (schemas is var (state, log))
         {
-            var registry = await CopyTextsAsync(state, log, entries, cancellationToken);
+            var registryCodec = new RegistryCodec(() => catalog.Level);
+            var registry = await CopyTextsAsync(state, log, registryCodec, entries, cancellationToken);
             var texts = SchemaTexts.OldestEntry(registry);
-            finishing.Add(await ReplaceAsync(SchemaLog.Name, new RegistryCodec(), registry, texts));
+            finishing.Add(await ReplaceAsync(SchemaLog.Name, registryCodec, registry, texts));
         }
 
         finishing.Add(await ReplaceAsync(StoredLog.CatalogName, new CatalogCodec(_past.Settings), catalog));
@@ -172,7 +173,7 @@ internal sealed class CopyTarget : IAsyncDisposable
         {
             var codec = new EntryCodec<TState, TEvent>(logCodec, name);
             var number = await AppendAsync(
-                name, id => codec.EncodeRestored(id, momentMs, replacing), cancellationToken);
+                name, (id, previous) => codec.EncodeRestored(id, previous, momentMs, replacing), cancellationToken);
             return async () =>
             {
                 await (Store.Marks is { } marks
@@ -181,7 +182,8 @@ internal sealed class CopyTarget : IAsyncDisposable
                 if (number > 1)
                 {
                     var opened = await Store.OpenLogAsync(name, cancellationToken);
-                    using var snapshot = codec.EncodeSnapshot(new Published<TState>(replacing, number, momentMs));
+                    using var snapshot = codec.EncodeSnapshot(
+                        new Published<TState>(replacing, number, momentMs) { CommitId = _ends[name].Id });
                     await opened.SaveSnapshotAsync(number, snapshot.Payload(), cancellationToken);
                     await opened.TrimAsync(Math.Min(number, oldestEntry), cancellationToken);
                 }
@@ -303,7 +305,7 @@ internal sealed class CopyTarget : IAsyncDisposable
             throw new RestoreException($"{Store.Description} is damaged: {lost.Message} Name an empty place.", lost);
         }
 
-        _ends[log.Log.Name] = latest.EntryNumber;
+        _ends[log.Log.Name] = (latest.EntryNumber, latest.CommitId);
         return latest.State is CatalogState { Nodes.IsEmpty: false } ? throw Changed()
             : latest.TimeMs <= _moment.TimeMs ? latest
             : throw new RestoreException(
@@ -337,14 +339,20 @@ internal sealed class CopyTarget : IAsyncDisposable
 
     /// <summary>Appends the texts that the target's log lacks. Returns the registry that refers to them.</summary>
     private async Task<RegistryState> CopyTextsAsync(
-        RegistryState state, IEventLog source, Dictionary<Guid, long> entries, CancellationToken cancellationToken)
+        RegistryState state,
+        IEventLog source,
+        RegistryCodec registryCodec,
+        Dictionary<Guid, long> entries,
+        CancellationToken cancellationToken)
     {
-        var codec = new EntryCodec<RegistryState, RegistryEvent>(new RegistryCodec(), SchemaLog.Name);
+        var codec = new EntryCodec<RegistryState, RegistryEvent>(registryCodec, SchemaLog.Name);
         await foreach (var texts in SchemaTexts.ReadLackingAsync(
             state, source, entries, _request.Patience, cancellationToken))
         {
             var number = await AppendAsync(
-                SchemaLog.Name, id => codec.EncodeEntry(id, _moment.TimeMs, [.. texts], state), cancellationToken);
+                SchemaLog.Name,
+                (id, previous) => codec.EncodeEntry(id, previous, _moment.TimeMs, [.. texts], state),
+                cancellationToken);
             texts.ForEach(one => entries[one.schemaGuid] = number);
         }
 
@@ -353,14 +361,16 @@ internal sealed class CopyTarget : IAsyncDisposable
 
     /// <summary>Appends an entry after the known end of a log, and returns its number.</summary>
     private async Task<long> AppendAsync(
-        string name, Func<CommitId, ReadOnlyMemory<byte>> encode, CancellationToken cancellationToken)
+        string name, Func<CommitId, CommitId, ReadOnlyMemory<byte>> encode, CancellationToken cancellationToken)
     {
-        var number = _ends[name] + 1;
-        var head = encode(new CommitId(_writer, number));
+        var number = _ends[name].Number + 1;
+        var id = new CommitId(_writer, number);
+        var head = encode(id, _ends[name].Id);
         var isAppended = await _request.Patience.RunAsync(
             async () => await SingleAppend.TryAsync(
                 await Store.OpenLogAsync(name, cancellationToken), number, head, default, cancellationToken),
             cancellationToken);
-        return _ends[name] = isAppended ? number : throw Changed();
+        _ends[name] = isAppended ? (number, id) : throw Changed();
+        return number;
     }
 }

@@ -12,7 +12,7 @@ using CatalogReplica = Replica<CatalogState, CatalogCommand, CatalogEvent, Catal
 /// deleted topics. The catalog's event is the decision, so any broker can do the rest after a crash. Safe to use from
 /// any thread. Each asynchronous call throws <see cref="TimeoutException"/> if the store does not answer in time.
 /// </summary>
-internal sealed class CatalogLog(CatalogReplica replica, LogGuard? guard, ShardSet shards)
+internal sealed class CatalogLog(CatalogReplica replica, LogGuard? guard, ShardSet shards, long storeTimeline)
 {
     public CatalogReplica Replica => replica;
 
@@ -66,14 +66,29 @@ internal sealed class CatalogLog(CatalogReplica replica, LogGuard? guard, ShardS
     public Task FinishRemovalsAsync(TimeSpan timeout) =>
         TopicRemoval.FinishAsync(replica, shards, State.TopicsBeingRemoved.Values, timeout);
 
-    /// <summary>Raises the level of each shard that is below the catalog's, which keeps older brokers out.</summary>
+    /// <summary>
+    /// Raises the level of each shard that is below the catalog's, which keeps older brokers out. Also notes the
+    /// timeline, which lower levels cannot store.
+    /// </summary>
     public Task FinishUpgradeAsync(TimeSpan timeout)
     {
         var level = State.Level;
         var command = ShardCommand.NewRaiseShardLevel(level);
         return Task.WhenAll(shards
             .Where(shard => shard.Current.State.Level < level)
-            .Select(async shard => await shard.SubmitAsync(command, Payload.None, timeout)));
+            .Select(async shard => await shard.SubmitAsync(command, Payload.None, timeout))
+            .Append(NoteTimelineAsync(timeout)));
+    }
+
+    /// <summary>Notes the database's timeline if it is new. After a failover, that begins a leader epoch.</summary>
+    public async Task NoteTimelineAsync(TimeSpan timeout)
+    {
+        if (Rollback.isNewTimeline(State, storeTimeline))
+        {
+            await CatchUpWithShardsAsync(timeout);
+            var ends = Rollback.endsByTopic(State, shards.Select(static shard => shard.Current.State));
+            await SubmitAsync(CatalogCommand.NewNoteStoreTimeline(storeTimeline, ends), timeout);
+        }
     }
 
     /// <summary>Raises the retention epoch of those shards that are behind, which keeps older plans out.</summary>

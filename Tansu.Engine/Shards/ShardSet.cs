@@ -30,6 +30,7 @@ internal sealed class ShardSet(
     private CatalogReplica? _catalog;
     private Action<ClusterShard>? _onOpened;
     private Task? _opening;
+    private int? _leaderEpoch;
 
     /// <summary>The open shards, by number. The array never changes.</summary>
     public ClusterShard[] All => _shards;
@@ -92,6 +93,18 @@ internal sealed class ShardSet(
         _ = Notice();
     }
 
+    /// <summary>
+    /// Returns the leader epoch for the readers. Cached batches carry it, so a later rollback's epoch fails
+    /// <see cref="Completion"/>, and the broker reloads.
+    /// </summary>
+    public int PinLeaderEpoch()
+    {
+        lock (_gate)
+        {
+            return _leaderEpoch ??= RememberedIds.leaderEpoch(_catalog!.Current.State.EpochStarts);
+        }
+    }
+
     /// <summary>Calls back for each open shard, and for each later one before any request can reach it.</summary>
     public void ForEach(Action<ClusterShard> onOpened)
     {
@@ -151,6 +164,13 @@ internal sealed class ShardSet(
             if (FindMissingStore(newest) is { } refusal)
             {
                 _completion.TrySetException(refusal);
+            }
+
+            if (newest is { EpochStarts: [.., { IsRollback: true } start] } && start.StartedEpoch > _leaderEpoch)
+            {
+                _completion.TrySetException(new StoreRolledBackException(
+                    $"another broker has detected a rollback, and has begun leader epoch {start.StartedEpoch}"));
+                return null;
             }
 
             if (newest is not null && !Has(newest))

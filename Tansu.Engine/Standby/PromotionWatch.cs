@@ -23,5 +23,5 @@ internal sealed class PromotionWatch(FollowedCluster cluster, StorePair stores, 
         return isLost && await stores.HasOtherTakenOverAsync(_atStart, stopping) ? StoreRole.Fenced : null;
     }
 
-    private static int EpochOf(FollowedCluster of) => RememberedIds.leaderEpoch(of.Catalog.State.EpochStarts);
+    private static int EpochOf(FollowedCluster of) => RememberedIds.storeEpoch(of.Catalog.State.EpochStarts);
 }

@@ -6,6 +6,7 @@ using Tansu.Adapters.Threads;
 using Tansu.CommandLine;
 using Tansu.Domain;
 using Tansu.Engine;
+using Tansu.Engine.Rollbacks;
 using Tansu.Engine.Standby;
 using Tansu.Host.Core;
 using Tansu.Host.Memory;
@@ -53,6 +54,7 @@ internal sealed class Broker(BrokerCore core, IStore stores, Task completion) : 
     /// <param name="cancellationToken">Gives up the start.</param>
     /// <param name="openStore">Opens a store in place of the one that the options name.</param>
     /// <param name="switched">The stores after a switch, which need no look and no check.</param>
+    /// <param name="beforeRollback">See <see cref="ClusterOptions.BeforeRollback"/>.</param>
     /// <exception cref="StoreRefusedException">The store cannot be used; the message says why and what to
     /// do.</exception>
     /// <exception cref="StoreUnavailableException">The store has not answered for as long as a start may take
@@ -66,7 +68,8 @@ internal sealed class Broker(BrokerCore core, IStore stores, Task completion) : 
         Action<long>? onSnapshot,
         CancellationToken cancellationToken,
         Func<StoreOptions, Task<IStore>>? openStore = null,
-        StorePair? switched = null)
+        StorePair? switched = null,
+        ViewBeforeRollback? beforeRollback = null)
     {
         var (isReadOnly, hasStandby) = (false, options.Has(BrokerFlags.StandbyStore));
         for (var tries = 1; ; tries++)
@@ -76,13 +79,17 @@ internal sealed class Broker(BrokerCore core, IStore stores, Task completion) : 
                 var pair = switched ?? await ChooseAsync(options, log, timeProvider, cancellationToken);
                 Task<Broker> RunAsync(CancellationToken token) => StartOnceAsync(
                     options, memory, listeners, log, timeProvider, onSnapshot, openStore,
-                    new(pair, IsChecked: switched is not null, isReadOnly), token);
+                    new(pair, IsChecked: switched is not null, isReadOnly, beforeRollback), token);
                 return await (pair?.StartAsync(RunAsync, cancellationToken) ?? RunAsync(cancellationToken));
             }
             catch (ClusterMovedException moved) when (tries < MostStarts
                 && (hasStandby || moved.Role is StoreRole.Following or StoreRole.Fenced or StoreRole.Open))
             {
                 (isReadOnly, switched) = (!hasStandby && moved.Role != StoreRole.Open, null);
+            }
+            catch (StoreRolledBackException rollback) when (tries < MostStarts)
+            {
+                log.Warning("Opening the store again: {Reason:l}", rollback.Message);
             }
         }
     }
@@ -121,12 +128,17 @@ internal sealed class Broker(BrokerCore core, IStore stores, Task completion) : 
         var trouble = new TroubleNotice(Notice, timeProvider);
         var (url, dataUrl) = (options.Get(BrokerFlags.StorageEngine), options.Get(BrokerFlags.DataStore));
         var storeOptions = StoreOptionsOf(options, log, timeProvider);
-        var (pair, isChecked, isReadOnly) = attempt;
+        var (pair, isChecked, isReadOnly, beforeRollback) = attempt;
         (url, dataUrl) = pair is null ? (url, dataUrl) : (pair.Own.Url, pair.Own.DataUrl);
         var patience = StoreUrl.PatienceWith(url, dataUrl, StorePatience.OfStart, trouble.Tell, timeProvider);
+        var ofLogs = storeOptions with
+        {
+            KeepsRoom = true,
+            EndsAtFailover = true,
+            MinTimeline = beforeRollback?.NewTimeline ?? 0,
+        };
         var store = await patience.RunAsync(
-            () => openStore?.Invoke(storeOptions)
-                ?? StoreUrl.OpenAsync(url, storeOptions with { KeepsRoom = true }, cancellationToken),
+            () => openStore?.Invoke(storeOptions) ?? StoreUrl.OpenAsync(url, ofLogs, cancellationToken),
             cancellationToken);
         var stores = store;
         ILinkNetwork? links = null;
@@ -145,6 +157,8 @@ internal sealed class Broker(BrokerCore core, IStore stores, Task completion) : 
                 Lake = lake,
                 Stores = pair,
                 IsReadOnly = isReadOnly,
+                StoreTimeline = (store as PostgresStore)?.Timeline ?? 0,
+                BeforeRollback = beforeRollback,
                 TimeProvider = timeProvider,
                 Patience = patience,
                 OnCompacted = text => log.Information("{Compacted:l}", text),
@@ -170,6 +184,12 @@ internal sealed class Broker(BrokerCore core, IStore stores, Task completion) : 
             links?.Dispose();
             await (lake?.DisposeAsync() ?? default);
             await stores.DisposeAsync();
+            if (store is PostgresStore { RolledBack: { IsFaulted: true } rolledBack })
+            {
+                // The commands of the start have only reported an unknown outcome.
+                await rolledBack;
+            }
+
             throw;
         }
     }
@@ -253,7 +273,7 @@ internal sealed class Broker(BrokerCore core, IStore stores, Task completion) : 
             var cluster = await opening;
             await await Task.WhenAny(meeting, Task.Delay(RegionPatience, options.TimeProvider, cancellationToken));
             var end = cluster.Completion;
-            var lost = (store as FileStore)?.Lost ?? end;
+            var lost = (store as FileStore)?.Lost ?? (store as PostgresStore)?.RolledBack ?? end;
             return (cluster, Task.WhenAny(RefusalOfAsync(meeting, end), lost, end).Unwrap());
         }
         catch (Exception failure)
@@ -292,5 +312,5 @@ internal sealed class Broker(BrokerCore core, IStore stores, Task completion) : 
     }
 
     /// <summary>The knowledge that a start has from a switch, or from the attempts before it.</summary>
-    private sealed record Attempt(StorePair? Pair, bool IsChecked, bool IsReadOnly);
+    private sealed record Attempt(StorePair? Pair, bool IsChecked, bool IsReadOnly, ViewBeforeRollback? BeforeRollback);
 }

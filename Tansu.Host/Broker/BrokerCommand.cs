@@ -5,6 +5,7 @@ using Tansu.Adapters.Threads;
 using Tansu.Codec.Platform;
 using Tansu.CommandLine;
 using Tansu.Domain;
+using Tansu.Engine.Rollbacks;
 using Tansu.Engine.Standby;
 using Tansu.Host.Core;
 using Tansu.Host.Handlers;
@@ -92,17 +93,19 @@ public static class BrokerCommand
 
         Listener[] bound = [.. listeners.All.Select(static listener => listener.Listener)];
         StorePair? switched = null;
+        ViewBeforeRollback? beforeRollback = null;
         Guid? formerHolder = null;
         while (await ServeStoreAsync().ConfigureAwait(false))
         {
-            // The ports stay bound through a switch or a promotion, so clients wait instead of being refused.
+            // The ports stay bound while the broker opens the cluster again, so clients wait instead of being refused.
         }
 
-        // Returns whether the cluster has moved.
+        // Returns whether the cluster has moved, or its store has rolled back.
         async Task<bool> ServeStoreAsync()
         {
-            var started = await StartAsync(options, heapBytes, memory, bound, switched, log, signalled)
+            var started = await StartAsync(options, heapBytes, memory, bound, switched, beforeRollback, log, signalled)
                 .ConfigureAwait(false);
+            beforeRollback = null;
             var broker = started.Core;
             _ = formerHolder is { } former ? broker.Cluster.VacateSharesAsync(former) : null;
             formerHolder = broker.Cluster.Shares.HolderId;
@@ -132,22 +135,37 @@ public static class BrokerCommand
 
             log.Debug("The heap may grow to {HeapBytes} bytes: {Memory}", heapBytes, memory);
 
-            if (await UntilAsync(started.Completion, signalled).ConfigureAwait(false) is { } moved)
+            if (await UntilAsync(started.Completion, signalled).ConfigureAwait(false) is not { } change)
             {
-                log.Information("Opening the cluster again, because its store {Change:l}", moved.Change);
-                startedAt = Stopwatch.GetTimestamp();
-                metrics.Close();
-                metricsListener?.Serve();
-                var isSwitch = moved.Role == StoreRole.Closed;
-                var requests = isSwitch ? listeners.SuspendAsync(HeadStart) : listeners.PauseAsync(HeadStart);
-                switched = await started.LeaveStoreAsync(moved.Role, requests).ConfigureAwait(false);
-                return true;
+                log.Information("Stopping");
+                metrics.Stop();
+                await StopAsync(listeners, started, log).ConfigureAwait(false);
+                return false;
             }
 
-            log.Information("Stopping");
-            metrics.Stop();
-            await StopAsync(listeners, started, log).ConfigureAwait(false);
-            return false;
+            startedAt = Stopwatch.GetTimestamp();
+            metrics.Close();
+            metricsListener?.Serve();
+            await LeaveAsync(started, change).ConfigureAwait(false);
+            return true;
+        }
+
+        async Task LeaveAsync(Broker broker, StoreRefusedException change)
+        {
+            if (change is ClusterMovedException moved)
+            {
+                log.Information("Opening the cluster again, because its store {Change:l}", moved.Change);
+                var isSwitch = moved.Role == StoreRole.Closed;
+                var requests = isSwitch ? listeners.SuspendAsync(HeadStart) : listeners.PauseAsync(HeadStart);
+                switched = await broker.LeaveStoreAsync(moved.Role, requests).ConfigureAwait(false);
+            }
+            else if (change is StoreRolledBackException rollback)
+            {
+                log.Warning("Reloading the cluster; clients wait or retry meanwhile. {Reason:l}", rollback.Message);
+                var requests = listeners.SuspendAsync(HeadStart);
+                switched = await broker.LeaveStoreAsync(StoreRole.Open, requests).ConfigureAwait(false);
+                beforeRollback = broker.Core.Cluster.Summarize() with { NewTimeline = rollback.Timeline };
+            }
         }
     }
 
@@ -182,6 +200,7 @@ public static class BrokerCommand
         MemoryPlan memory,
         Listener[] listeners,
         StorePair? switched,
+        ViewBeforeRollback? beforeRollback,
         Logger log,
         CancellationToken signalled)
     {
@@ -191,7 +210,8 @@ public static class BrokerCommand
         {
             // Do not wait for a cancelled start to end: it leaves nothing to clean up.
             var starting = Broker.StartAsync(
-                options, memory, listeners, log, TimeProvider.System, heap.Expect, signalled, switched: switched);
+                options, memory, listeners, log, TimeProvider.System, heap.Expect, signalled,
+                switched: switched, beforeRollback: beforeRollback);
             return await starting.WaitAsync(signalled).ConfigureAwait(false);
         }
         finally
@@ -271,8 +291,8 @@ public static class BrokerCommand
         await broker.DisposeAsync().ConfigureAwait(false);
     }
 
-    // Ends with an exception if a log can no longer be used, which ends the broker. A move does not.
-    private static async Task<ClusterMovedException?> UntilAsync(Task cluster, CancellationToken signalled)
+    // Ends with an exception if a log can no longer be used, which ends the broker. Returns a move or a rollback.
+    private static async Task<StoreRefusedException?> UntilAsync(Task cluster, CancellationToken signalled)
     {
         var stop = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         using var registration = signalled.UnsafeRegister(_ => stop.TrySetResult(), null);
@@ -281,9 +301,9 @@ public static class BrokerCommand
             await (await Task.WhenAny(stop.Task, cluster).ConfigureAwait(false)).ConfigureAwait(false);
             return null;
         }
-        catch (ClusterMovedException moved)
+        catch (StoreRefusedException change) when (change is ClusterMovedException or StoreRolledBackException)
         {
-            return moved;
+            return change;
         }
     }
 

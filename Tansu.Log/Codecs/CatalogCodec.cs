@@ -43,6 +43,7 @@ public sealed class CatalogCodec(CatalogSettings settings) : ILogCodec<CatalogSt
         RetentionEpochRaised = 100,
         EpochStarted = 108,
         OriginsNoted = 112,
+        StoreTimelineNoted = 113,
     }
 
     /// <inheritdoc/>
@@ -153,8 +154,15 @@ public sealed class CatalogCodec(CatalogSettings settings) : ILogCodec<CatalogSt
                 {
                     Epoch = start.StartedEpoch,
                     IsPromotion = start.IsPromotion,
+                    IsRollback = start.IsRollback,
                     Topics = Maps.ToArray(start.EndsAtStart, static (id, ends) =>
                         new EpochStartedEvent.Topic { TopicId = id, EndOffsets = ends }),
+                });
+                break;
+            case CatalogEvent.StoreTimelineNoted { timeline: var timeline }:
+                EventFrame.Write(writer, level, (sbyte)EventType.StoreTimelineNoted, new StoreTimelineNotedEvent
+                {
+                    Timeline = timeline,
                 });
                 break;
             case { IsSchemaLogAdded: true }:
@@ -272,7 +280,11 @@ public sealed class CatalogCodec(CatalogSettings settings) : ILogCodec<CatalogSt
                 return CatalogEvent.NewEpochStarted(new EpochStart(
                     started.Epoch,
                     started.IsPromotion,
+                    started.IsRollback,
                     Maps.Of(started.Topics.Select(static one => (one.TopicId, one.EndOffsets)))));
+            case EventType.StoreTimelineNoted:
+                return CatalogEvent.NewStoreTimelineNoted(
+                    EventFrame.Read<StoreTimelineNotedEvent>(ref reader).Timeline);
             case EventType.SchemaLogAdded:
                 EventFrame.Read<SchemaLogAddedEvent>(ref reader);
                 return CatalogEvent.SchemaLogAdded;

@@ -36,10 +36,19 @@ internal static class EventFrame
         WriteVersioned(writer, level, message);
     }
 
+    public static void WriteVersioned<T>(KafkaWriter writer, int level, T message)
+        where T : IStoredMessage<T>
+    {
+        var version = VersionAt<T>(level);
+        writer.WriteInt8((sbyte)version);
+        message.Write(writer, version);
+    }
+
+    /// <summary>The newest version of a message that a format level allows.</summary>
     /// <exception cref="InvalidOperationException">
     /// The level has no such message. A rule has forgotten to refuse its command.
     /// </exception>
-    public static void WriteVersioned<T>(KafkaWriter writer, int level, T message)
+    public static short VersionAt<T>(int level)
         where T : IStoredMessage<T>
     {
         var version = T.HighestVersion;
@@ -51,8 +60,7 @@ internal static class EventFrame
             }
         }
 
-        writer.WriteInt8((sbyte)version);
-        message.Write(writer, version);
+        return version;
     }
 
     /// <exception cref="KafkaFormatException">The version is unknown or the bytes are damaged.</exception>

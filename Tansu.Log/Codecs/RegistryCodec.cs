@@ -1,13 +1,17 @@
 using System.Text;
 using Tansu.Codec;
 using Tansu.Codec.Storage;
+using Tansu.Domain;
 using Tansu.Domain.Schemas;
 using OwnMode = Microsoft.FSharp.Core.FSharpValueOption<Tansu.Domain.Schemas.RegistryMode>;
 
 namespace Tansu.Log;
 
 /// <summary>Encodes the events and the state of the log of schemas as the messages of <c>spec/storage</c>.</summary>
-internal sealed class RegistryCodec : ILogCodec<RegistryState, RegistryEvent>
+/// <param name="clusterLevel">
+/// Returns the cluster's format level, since the registry's state has none. A reader can leave it out.
+/// </param>
+internal sealed class RegistryCodec(Func<int>? clusterLevel = null) : ILogCodec<RegistryState, RegistryEvent>
 {
     /// <summary>First byte of a stored event. Never use a number again for another event.</summary>
     private enum EventType : sbyte
@@ -31,7 +35,8 @@ internal sealed class RegistryCodec : ILogCodec<RegistryState, RegistryEvent>
         var other => throw new KafkaFormatException($"its event of type {(sbyte)other} is not known"),
     };
 
-    public int LevelOf(RegistryState state) => Registry.Level;
+    public int LevelOf(RegistryState state) =>
+        clusterLevel?.Invoke() >= Rollback.Level ? Rollback.Level : Registry.Level;
 
     public void WriteEvent(KafkaWriter writer, int level, RegistryEvent value)
     {

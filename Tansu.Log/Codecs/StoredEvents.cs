@@ -26,6 +26,7 @@ internal static class StoredEvents
         CatalogCodec.EventType.ListenersChanged => Read<ListenersChangedEvent>(ref reader),
         CatalogCodec.EventType.ChangeRecorded => Read<ChangeRecordedEvent>(ref reader),
         CatalogCodec.EventType.SchemaLogAdded => Read<SchemaLogAddedEvent>(ref reader),
+        CatalogCodec.EventType.StoreTimelineNoted => Read<StoreTimelineNotedEvent>(ref reader),
         CatalogCodec.EventType.EpochStarted => Read<EpochStartedEvent>(ref reader),
         CatalogCodec.EventType.HistorySet => Read<HistorySetEvent>(ref reader),
         CatalogCodec.EventType.DeletionNoted => Read<DeletionNotedEvent>(ref reader),

@@ -191,13 +191,13 @@ internal sealed class PastLog<TState, TEvent>(
     public Task<EntryHeads> ReadHeadsAsync(long after, int maxEntries, CancellationToken cancellationToken) =>
         patience.RunAsync(() => log.ReadHeadsAsync(after, maxEntries, cancellationToken).AsTask(), cancellationToken);
 
-    private Published<TState> Apply(Published<TState> before, long number, Entry<TEvent> entry) => new(
-        _codec.RestoredBy(entry, number) ?? evolve(before.State, entry.Events, new EntryContext(number, entry.TimeMs)),
-        number,
-        entry.TimeMs)
+    private Published<TState> Apply(Published<TState> before, long number, Entry<TEvent> entry)
     {
-        Note = entry.Note,
-    };
+        LogChain.Require(log.Name, before.CommitId, number, entry);
+        var state = _codec.RestoredBy(entry, number)
+            ?? evolve(before.State, entry.Events, new EntryContext(number, entry.TimeMs));
+        return new(state, number, entry.TimeMs) { CommitId = entry.CommitId, Note = entry.Note };
+    }
 
     private async IAsyncEnumerable<(long Number, Entry<TEvent> Entry)> EntriesAsync(
         long after, [EnumeratorCancellation] CancellationToken cancellationToken)

@@ -205,6 +205,7 @@ internal sealed class LogFold<TState, TCommand, TEvent, TReply>
         var entry = _codec.DecodeEntry(head);
         _observer.OnAppending(head.Number, entry.Events, written);
         Apply(head, entry, isPrepared: true, isAskedFor);
+        _log.NoteEntry(head);
     }
 
     /// <summary>Makes a state the current one. This broker's entry that leads to it is in the store.</summary>
@@ -256,15 +257,23 @@ internal sealed class LogFold<TState, TCommand, TEvent, TReply>
             throw new ClusterMovedException(note.Role, note.OtherUrl);
         }
 
+        if (_isOpened && entry.Previous.Contradicts(_current.CommitId))
+        {
+            throw new StoreRolledBackException(
+                $"entry {head.Number} of log {_log.Name} does not continue the entries that this broker has seen");
+        }
+
+        LogChain.Require(_log.Name, _current.CommitId, head.Number, entry);
         if (_codec.RestoredBy(entry, head.Number) is { } restored)
         {
-            SkipTo(new Published<TState>(restored, head.Number, entry.TimeMs) { Note = entry.Note });
+            SkipTo(new(restored, head.Number, entry.TimeMs) { CommitId = entry.CommitId, Note = entry.Note });
             return;
         }
 
         var (state, growth) = Decider.Evolve(_current.State, entry.Events, new EntryContext(head.Number, entry.TimeMs));
         var published = new Published<TState>(state, head.Number, entry.TimeMs)
         {
+            CommitId = entry.CommitId,
             Size = _current.Size + growth,
             Note = entry.Note,
         };

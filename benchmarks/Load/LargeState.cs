@@ -68,16 +68,16 @@ internal sealed class LargeState
     {
         await using var store = await FileStore.OpenAsync(directory, StoreOptions.Default, CancellationToken.None);
         await using var catalog = await store.OpenLogAsync("catalog", CancellationToken.None);
-        await catalog.TryAppendAsync(1, Sequence(CatalogCodec.EncodeEntry(new CommitId(_writer, 1), TimeMs, [], Catalog.initial)), default, CancellationToken.None);
+        await catalog.TryAppendAsync(1, Sequence(CatalogCodec.EncodeEntry(new CommitId(_writer, 1), default, TimeMs, [], Catalog.initial)), default, CancellationToken.None);
         await catalog.SaveSnapshotAsync(1, Sequence(_catalog), CancellationToken.None);
         await using var shard = await store.OpenLogAsync("shard-0", CancellationToken.None);
-        await shard.TryAppendAsync(1, Sequence(ShardCodec.EncodeEntry(new CommitId(_writer, 1), TimeMs, [], Shard.initial)), default, CancellationToken.None);
+        await shard.TryAppendAsync(1, Sequence(ShardCodec.EncodeEntry(new CommitId(_writer, 1), default, TimeMs, [], Shard.initial)), default, CancellationToken.None);
         await shard.SaveSnapshotAsync(1, Sequence(_shard), CancellationToken.None);
         var next = 0;
         for (var (number, written) = (2L, 0); written < eventBytes; number++)
         {
             var events = Enumerable.Range(next, EventsInEntry).Select(NextBatch).ToList();
-            var entry = ShardCodec.EncodeEntry(new CommitId(_writer, number), TimeMs, events, Shard.initial);
+            var entry = ShardCodec.EncodeEntry(new CommitId(_writer, number), default, TimeMs, events, Shard.initial);
             await shard.TryAppendAsync(number, Sequence(entry), default, CancellationToken.None);
             next += EventsInEntry;
             written += entry.Length;

@@ -114,7 +114,7 @@ internal static class RetainedBenchmark
     private static async Task<long> SaveAsync(IEventLog log, PretendedShard pretended)
     {
         var entries = new EntryCodec<ShardState, ShardEvent>(new ShardCodec(), log.Name);
-        var head = entries.EncodeEntry(new CommitId(Guid.NewGuid(), 1), 1, [], Shard.initial);
+        var head = entries.EncodeEntry(new CommitId(Guid.NewGuid(), 1), default, 1, [], Shard.initial);
         await log.TryAppendAsync(1, new ReadOnlySequence<byte>(head), ReadOnlySequence<byte>.Empty, CancellationToken.None);
         using var encoded = entries.EncodeSnapshot(new Published<ShardState>(pretended.MakeState(), 1, 1));
         await log.SaveSnapshotAsync(1, encoded.Payload(), CancellationToken.None);

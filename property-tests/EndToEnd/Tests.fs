@@ -41,6 +41,7 @@ let tests =
             Backup.tests
             SharedHistory.tests
             testList "standby" [ Switches.tests; Promotions.tests; StandbyReaders.tests ]
+            DatabaseFailover.tests
             Mirroring.tests
             Operating.tests
             Engines.tests

@@ -110,8 +110,7 @@ let private noteEntries (fields: Fields) (log: IEventLog) =
             Expect.isNull entry.Problem $"entry {entry.Number} of {log.Name}"
             let! heads = log.ReadHeadsAsync(entry.Number - 1L, 1, none)
             let mutable reader = reader heads[0].Head
-            LevelMark.Read &reader |> ignore
-            noteMessage fields (EntryHeader.Read(&reader, EntryHeader.HighestVersion))
+            noteMessage fields (LevelMark.ReadHeader<EntryHeader> &reader)
 
             for event in entry.Events do
                 noteMessage fields event.Fields
@@ -123,8 +122,7 @@ let private noteEntries (fields: Fields) (log: IEventLog) =
 /// Adds the fields of a snapshot's header. Returns the bytes of its state.
 let private noteHeader (fields: Fields) (content: ReadOnlyMemory<byte>) =
     let mutable reader = reader content
-    LevelMark.Read &reader |> ignore
-    noteMessage fields (SnapshotHeader.Read(&reader, SnapshotHeader.HighestVersion))
+    noteMessage fields (LevelMark.ReadHeader<SnapshotHeader> &reader)
     content.Slice(content.Length - reader.Remaining)
 
 let private bytesOf (store: IStore) (name: string) (position: int64) (length: int) =

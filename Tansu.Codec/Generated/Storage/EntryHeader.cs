@@ -5,8 +5,8 @@
 
 namespace Tansu.Codec.Storage;
 
-/// <summary>The header of every entry. The events follow it.</summary>
-/// <remarks>Versions 0, all flexible.</remarks>
+/// <summary>The header of every entry. The events follow it. The format level of the entry selects the version.</summary>
+/// <remarks>Versions 0 to 1, all flexible.</remarks>
 public sealed class EntryHeader : IStoredMessage<EntryHeader>
 {
     /// <inheritdoc/>
@@ -16,13 +16,13 @@ public sealed class EntryHeader : IStoredMessage<EntryHeader>
     public static short LowestVersion => 0;
 
     /// <inheritdoc/>
-    public static short HighestVersion => 0;
+    public static short HighestVersion => 1;
 
     /// <inheritdoc/>
     public static short FirstFlexibleVersion => 0;
 
     /// <inheritdoc/>
-    public static ReadOnlySpan<byte> FormatLevels => [1];
+    public static ReadOnlySpan<byte> FormatLevels => [1, 4];
 
     /// <summary>A random number that identifies the broker process that wrote the entry.</summary>
     public Guid WriterNonce { get; set; }
@@ -36,6 +36,14 @@ public sealed class EntryHeader : IStoredMessage<EntryHeader>
     /// <summary>The number of events that follow.</summary>
     public int EventCount { get; set; }
 
+    /// <summary>The WriterNonce of the previous entry; zero for the first entry, or after a snapshot of version 0.</summary>
+    /// <remarks>Only in version 1.</remarks>
+    public Guid PreviousNonce { get; set; }
+
+    /// <summary>The CommitNumber of the previous entry.</summary>
+    /// <remarks>Only in version 1.</remarks>
+    public long PreviousCommitNumber { get; set; }
+
     /// <summary>The host:port at which that process accepts links. A hint that is part of no state: version 0.1.0 skips it.</summary>
     /// <remarks>Tagged field 0.</remarks>
     public string? LinkAddress { get; set; }
@@ -43,12 +51,20 @@ public sealed class EntryHeader : IStoredMessage<EntryHeader>
     /// <inheritdoc/>
     public static EntryHeader Read(ref KafkaReader reader, short version)
     {
-        MessageVersion.RequireReadable("EntryHeader", version, 0, 0);
+        MessageVersion.RequireReadable("EntryHeader", version, 0, 1);
         var message = new EntryHeader();
         message.WriterNonce = reader.ReadUuid();
         message.CommitNumber = reader.ReadInt64();
         message.TimeMs = reader.ReadInt64();
         message.EventCount = reader.ReadInt32();
+        if (version >= 1)
+        {
+            message.PreviousNonce = reader.ReadUuid();
+        }
+        if (version >= 1)
+        {
+            message.PreviousCommitNumber = reader.ReadInt64();
+        }
         for (var left = reader.ReadTagCount(); left > 0; left--)
         {
             switch (reader.ReadTag(out var end))
@@ -73,11 +89,19 @@ public sealed class EntryHeader : IStoredMessage<EntryHeader>
     public void Write(KafkaWriter writer, short version)
     {
         ArgumentNullException.ThrowIfNull(writer);
-        MessageVersion.RequireWritable("EntryHeader", version, 0, 0);
+        MessageVersion.RequireWritable("EntryHeader", version, 0, 1);
         writer.WriteUuid(WriterNonce);
         writer.WriteInt64(CommitNumber);
         writer.WriteInt64(TimeMs);
         writer.WriteInt32(EventCount);
+        if (version >= 1)
+        {
+            writer.WriteUuid(PreviousNonce);
+        }
+        if (version >= 1)
+        {
+            writer.WriteInt64(PreviousCommitNumber);
+        }
         var tags = 0u;
         if (LinkAddress is not null)
         {

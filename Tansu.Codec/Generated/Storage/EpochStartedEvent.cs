@@ -7,8 +7,8 @@ using System.Text.Json;
 
 namespace Tansu.Codec.Storage;
 
-/// <summary>The cluster has begun as a restore, a fork or a promoted standby, with a new leader epoch.</summary>
-/// <remarks>Versions 0, all flexible.</remarks>
+/// <summary>A new leader epoch has begun: with a restore, a fork, a promoted standby, or a rollback of the store.</summary>
+/// <remarks>Versions 0 to 1, all flexible.</remarks>
 public sealed class EpochStartedEvent : IStoredMessage<EpochStartedEvent>, IDescribed
 {
     /// <inheritdoc/>
@@ -18,13 +18,13 @@ public sealed class EpochStartedEvent : IStoredMessage<EpochStartedEvent>, IDesc
     public static short LowestVersion => 0;
 
     /// <inheritdoc/>
-    public static short HighestVersion => 0;
+    public static short HighestVersion => 1;
 
     /// <inheritdoc/>
     public static short FirstFlexibleVersion => 0;
 
     /// <inheritdoc/>
-    public static ReadOnlySpan<byte> FormatLevels => [3];
+    public static ReadOnlySpan<byte> FormatLevels => [3, 4];
 
     /// <summary>The leader epoch of all partitions from then on.</summary>
     public int Epoch { get; set; }
@@ -32,13 +32,17 @@ public sealed class EpochStartedEvent : IStoredMessage<EpochStartedEvent>, IDesc
     /// <summary>Whether the cluster has taken the place of its source, and so owns its tables.</summary>
     public bool IsPromotion { get; set; }
 
-    /// <summary>The topics that the copy has begun with.</summary>
+    /// <summary>The topics that the epoch has begun with.</summary>
     public Topic[] Topics { get; set; } = [];
+
+    /// <summary>Whether the cluster continues in the same store, which may have lost its last commits.</summary>
+    /// <remarks>Only in version 1.</remarks>
+    public bool IsRollback { get; set; }
 
     /// <inheritdoc/>
     public static EpochStartedEvent Read(ref KafkaReader reader, short version)
     {
-        MessageVersion.RequireReadable("EpochStartedEvent", version, 0, 0);
+        MessageVersion.RequireReadable("EpochStartedEvent", version, 0, 1);
         var message = new EpochStartedEvent();
         message.Epoch = reader.ReadInt32();
         message.IsPromotion = reader.ReadBoolean();
@@ -59,6 +63,10 @@ public sealed class EpochStartedEvent : IStoredMessage<EpochStartedEvent>, IDesc
                 message.Topics = [];
             }
         }
+        if (version >= 1)
+        {
+            message.IsRollback = reader.ReadBoolean();
+        }
         reader.SkipTags();
         return message;
     }
@@ -67,13 +75,17 @@ public sealed class EpochStartedEvent : IStoredMessage<EpochStartedEvent>, IDesc
     public void Write(KafkaWriter writer, short version)
     {
         ArgumentNullException.ThrowIfNull(writer);
-        MessageVersion.RequireWritable("EpochStartedEvent", version, 0, 0);
+        MessageVersion.RequireWritable("EpochStartedEvent", version, 0, 1);
         writer.WriteInt32(Epoch);
         writer.WriteBoolean(IsPromotion);
         writer.WriteCount(Topics.Length, true);
         foreach (var element in Topics)
         {
             element.Write(writer, version);
+        }
+        if (version >= 1)
+        {
+            writer.WriteBoolean(IsRollback);
         }
         writer.WriteUnsignedVarint(0);
     }
@@ -92,15 +104,16 @@ public sealed class EpochStartedEvent : IStoredMessage<EpochStartedEvent>, IDesc
             json.WriteEndObject();
         }
         json.WriteEndArray();
+        json.WriteBoolean("isRollback", IsRollback);
     }
 
-    /// <summary>The topics that the copy has begun with.</summary>
+    /// <summary>The topics that the epoch has begun with.</summary>
     public sealed class Topic
     {
         /// <summary>The topic's id.</summary>
         public Guid TopicId { get; set; }
 
-        /// <summary>The end offset of each partition at that time.</summary>
+        /// <summary>The end offset of each partition at that time; -1 for one that a rollback has not shortened.</summary>
         public long[] EndOffsets { get; set; } = [];
 
         internal static Topic Read(ref KafkaReader reader, short version)

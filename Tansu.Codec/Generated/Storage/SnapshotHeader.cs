@@ -5,8 +5,8 @@
 
 namespace Tansu.Codec.Storage;
 
-/// <summary>The header of every snapshot. The state follows it.</summary>
-/// <remarks>Versions 0, all flexible.</remarks>
+/// <summary>The header of every snapshot. The state follows it. The format level of the snapshot selects the version.</summary>
+/// <remarks>Versions 0 to 1, all flexible.</remarks>
 public sealed class SnapshotHeader : IStoredMessage<SnapshotHeader>
 {
     /// <inheritdoc/>
@@ -16,13 +16,13 @@ public sealed class SnapshotHeader : IStoredMessage<SnapshotHeader>
     public static short LowestVersion => 0;
 
     /// <inheritdoc/>
-    public static short HighestVersion => 0;
+    public static short HighestVersion => 1;
 
     /// <inheritdoc/>
     public static short FirstFlexibleVersion => 0;
 
     /// <inheritdoc/>
-    public static ReadOnlySpan<byte> FormatLevels => [1];
+    public static ReadOnlySpan<byte> FormatLevels => [1, 4];
 
     /// <summary>The last entry whose events are in the state.</summary>
     public long EntryNumber { get; set; }
@@ -30,13 +30,29 @@ public sealed class SnapshotHeader : IStoredMessage<SnapshotHeader>
     /// <summary>The time of that entry, in milliseconds since 1970.</summary>
     public long TimeMs { get; set; }
 
+    /// <summary>The WriterNonce of that entry.</summary>
+    /// <remarks>Only in version 1.</remarks>
+    public Guid WriterNonce { get; set; }
+
+    /// <summary>The CommitNumber of that entry.</summary>
+    /// <remarks>Only in version 1.</remarks>
+    public long CommitNumber { get; set; }
+
     /// <inheritdoc/>
     public static SnapshotHeader Read(ref KafkaReader reader, short version)
     {
-        MessageVersion.RequireReadable("SnapshotHeader", version, 0, 0);
+        MessageVersion.RequireReadable("SnapshotHeader", version, 0, 1);
         var message = new SnapshotHeader();
         message.EntryNumber = reader.ReadInt64();
         message.TimeMs = reader.ReadInt64();
+        if (version >= 1)
+        {
+            message.WriterNonce = reader.ReadUuid();
+        }
+        if (version >= 1)
+        {
+            message.CommitNumber = reader.ReadInt64();
+        }
         reader.SkipTags();
         return message;
     }
@@ -45,9 +61,17 @@ public sealed class SnapshotHeader : IStoredMessage<SnapshotHeader>
     public void Write(KafkaWriter writer, short version)
     {
         ArgumentNullException.ThrowIfNull(writer);
-        MessageVersion.RequireWritable("SnapshotHeader", version, 0, 0);
+        MessageVersion.RequireWritable("SnapshotHeader", version, 0, 1);
         writer.WriteInt64(EntryNumber);
         writer.WriteInt64(TimeMs);
+        if (version >= 1)
+        {
+            writer.WriteUuid(WriterNonce);
+        }
+        if (version >= 1)
+        {
+            writer.WriteInt64(CommitNumber);
+        }
         writer.WriteUnsignedVarint(0);
     }
 }

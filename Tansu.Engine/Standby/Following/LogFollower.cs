@@ -66,6 +66,9 @@ internal abstract class LogFollower<TState, TEvent>(
     private PayloadPlan _payload = new();
     private long _headBytes;
 
+    /// <summary>The id of the source's entry at <see cref="Position"/>, if known.</summary>
+    private CommitId _takenId;
+
     /// <summary>The end of the standby's log after which the source's entries could not be followed.</summary>
     private long _stuckAt = -1;
 
@@ -106,13 +109,14 @@ internal abstract class LogFollower<TState, TEvent>(
             return;
         }
 
-        if (entry > source.End.Entry
-            || ((await source.Past.FindEntryAsync(entry, cancellationToken))?.TimeMs ?? timeMs) != timeMs)
+        var taken = entry > source.End.Entry ? null : await source.Past.FindEntryAsync(entry, cancellationToken);
+        if (entry > source.End.Entry || (taken?.TimeMs ?? timeMs) != timeMs)
         {
             throw scope.SourceIsOlder($"entry {entry} of log {source.Log.Name}");
         }
 
         Position = IsStuck ? Position : note.Followed;
+        _takenId = taken?.CommitId ?? default;
     }
 
     public virtual Task CopyObjectsAsync(CancellationToken cancellationToken) => Task.CompletedTask;
@@ -130,6 +134,7 @@ internal abstract class LogFollower<TState, TEvent>(
         };
         await target.ReplaceAsync(state, note, known.TimeMs, cancellationToken);
         Position = note.Followed;
+        _takenId = known.CommitId;
         Upkeep?.OnAppended(headBytes: 0, hasPayload: true);
         Upkeep?.WantSnapshot();
     }
@@ -144,6 +149,7 @@ internal abstract class LogFollower<TState, TEvent>(
             foreach (var head in heads.Count > 0 ? heads : throw new EntryMissingException(source.Log.Name, lastEntry))
             {
                 var entry = source.Past.Codec.DecodeEntry(head);
+                LogChain.Require(source.Log.Name, _takenId, head.Number, entry);
                 if (entry.TimeMs > lastTimeMs)
                 {
                     return;
@@ -163,6 +169,7 @@ internal abstract class LogFollower<TState, TEvent>(
                 _events.AddRange(Translate(head, entry.Events, _payload));
                 _headBytes += _events.Count > 0 ? head.Head.Length : 0;
                 Position = (head.Number, entry.TimeMs);
+                _takenId = entry.CommitId;
             }
         }
     });

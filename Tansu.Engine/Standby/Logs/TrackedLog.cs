@@ -99,11 +99,12 @@ internal sealed class TrackedLog<TState, TEvent>(PastLog<TState, TEvent> past) :
     {
         var number = after.EntryNumber;
         Invariant.Require(number == Latest.EntryNumber + 1, "an entry follows the state that it was made from");
-        var head = past.Codec.EncodeNoted(new(_writer, ++_commits), after.TimeMs, after.Note!, events, after.State);
+        var id = new CommitId(_writer, ++_commits);
+        var head = past.Codec.EncodeNoted(id, Latest.CommitId, after.TimeMs, after.Note!, events, after.State);
         try
         {
             var isAppended = await SingleAppend.TryAsync(Log, number, head, payload, token);
-            Latest = isAppended ? after : Latest;
+            Latest = isAppended ? after with { CommitId = id } : Latest;
             return isAppended;
         }
         catch (EntryMissingException)

@@ -52,7 +52,7 @@ internal sealed class TrackedStore
         Identity.StoreId,
         Catalog.End.Entry == 0 && Identity.StoreId != Guid.Empty ? StoreRole.Following : Catalog.Role,
         Catalog.Note?.OtherId ?? Guid.Empty,
-        RememberedIds.leaderEpoch(Catalog.Latest.State.EpochStarts));
+        RememberedIds.storeEpoch(Catalog.Latest.State.EpochStarts));
 
     /// <summary>Names the store and its role, for messages.</summary>
     public string Description =>
@@ -112,7 +112,10 @@ internal sealed class TrackedStore
 
         if (Catalog.Latest.State.HasSchemaLog)
         {
-            Schemas ??= new(await _past.SchemasAsync(cancellationToken)) { Place = SchemasPlace };
+            Schemas ??= new(await _past.SchemasAsync(cancellationToken, () => Catalog.Latest.State.Level))
+            {
+                Place = SchemasPlace,
+            };
         }
     }
 

@@ -3,7 +3,7 @@ using Tansu.Codec;
 namespace Tansu.Host.Fetching;
 
 /// <summary>
-/// The leader epoch is the same for every partition, and changes only with a restore or a fork. Leadership does not
+/// The leader epoch is the same for every partition, and changes only with a copy or a rollback. Leadership does not
 /// change hands, because every broker may write (see docs/decisions/0002).
 /// </summary>
 internal static class LeaderEpochs

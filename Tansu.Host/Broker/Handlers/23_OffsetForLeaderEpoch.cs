@@ -9,7 +9,7 @@ namespace Tansu.Host.Handlers;
 
 /// <summary>
 /// OffsetForLeaderEpoch (API key 23, KIP-101, KIP-320). Version 3 brought the replica id, 4 is flexible. The present
-/// leader epoch ends at the high watermark, and an earlier one where a restore or a fork has begun.
+/// leader epoch ends at the high watermark, and an earlier one where a copy or a rollback has begun the next.
 /// </summary>
 internal sealed class OffsetForLeaderEpochHandler(TopicAccess broker) : Handler<OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse>
 {

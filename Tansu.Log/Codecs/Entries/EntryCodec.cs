@@ -8,6 +8,9 @@ namespace Tansu.Log;
 /// <summary>A decoded entry.</summary>
 internal sealed record Entry<TEvent>(CommitId CommitId, long TimeMs, IReadOnlyList<TEvent> Events, string? LinkAddress)
 {
+    /// <summary>The id of the previous entry; unknown below format level 4.</summary>
+    public CommitId Previous { get; init; }
+
     /// <summary>The encoded state with which a restore or a fork has replaced the log's; otherwise null.</summary>
     public ReadOnlyMemory<byte>? Restored { get; init; }
 
@@ -33,10 +36,15 @@ internal sealed class EntryCodec<TState, TEvent>(ILogCodec<TState, TEvent> codec
     /// the level, and never append after it.
     /// </summary>
     public ReadOnlyMemory<byte> EncodeEntry(
-        CommitId commitId, long timeMs, List<TEvent> events, TState after, string? linkAddress = null)
+        CommitId commitId,
+        CommitId previous,
+        long timeMs,
+        List<TEvent> events,
+        TState after,
+        string? linkAddress = null)
     {
         var level = codec.LevelOf(after);
-        using var writer = Begin(level, commitId, timeMs, events.Count, linkAddress);
+        using var writer = Begin(level, commitId, previous, timeMs, events.Count, linkAddress);
         foreach (var happened in events)
         {
             codec.WriteEvent(writer, level, happened);
@@ -46,20 +54,20 @@ internal sealed class EntryCodec<TState, TEvent>(ILogCodec<TState, TEvent> codec
     }
 
     /// <summary>Encodes a head that replaces the log's whole state.</summary>
-    public ReadOnlyMemory<byte> EncodeRestored(CommitId commitId, long timeMs, TState state)
+    public ReadOnlyMemory<byte> EncodeRestored(CommitId commitId, CommitId previous, long timeMs, TState state)
     {
         var level = codec.LevelOf(state);
-        using var writer = Begin(level, commitId, timeMs, eventCount: 1, linkAddress: null);
+        using var writer = Begin(level, commitId, previous, timeMs, eventCount: 1, linkAddress: null);
         EventFrame.WriteRestored(writer, level, EncodeState(state));
         return HeadChecksum.Seal(writer, level);
     }
 
     /// <summary>Encodes a head with a note, and then events. Without a list, the head replaces the state.</summary>
     public ReadOnlyMemory<byte> EncodeNoted(
-        CommitId commitId, long timeMs, StandbyNote note, List<TEvent>? events, TState after)
+        CommitId commitId, CommitId previous, long timeMs, StandbyNote note, List<TEvent>? events, TState after)
     {
         var level = Math.Max(StandbyRules.Level, codec.LevelOf(after));
-        using var writer = Begin(level, commitId, timeMs, 1 + (events?.Count ?? 1), linkAddress: null);
+        using var writer = Begin(level, commitId, previous, timeMs, 1 + (events?.Count ?? 1), linkAddress: null);
         EventFrame.WriteNote(writer, level, note.ToStored());
         events?.ForEach(happened => codec.WriteEvent(writer, level, happened));
         if (events is null)
@@ -104,8 +112,7 @@ internal sealed class EntryCodec<TState, TEvent>(ILogCodec<TState, TEvent> codec
         try
         {
             var reader = new KafkaReader(HeadChecksum.Open(head.Head), MaxStoredElements);
-            LevelMark.Read(ref reader);
-            var header = EntryHeader.Read(ref reader, EntryHeader.HighestVersion);
+            var header = LevelMark.ReadHeader<EntryHeader>(ref reader);
             var events = new List<TEvent>(Math.Clamp(header.EventCount, 0, reader.Remaining));
             var note = EventFrame.ReadNote(ref reader);
             var count = header.EventCount - (note is null ? 0 : 1);
@@ -119,6 +126,7 @@ internal sealed class EntryCodec<TState, TEvent>(ILogCodec<TState, TEvent> codec
             var commitId = new CommitId(header.WriterNonce, header.CommitNumber);
             return new Entry<TEvent>(commitId, header.TimeMs, events, header.LinkAddress)
             {
+                Previous = new CommitId(header.PreviousNonce, header.PreviousCommitNumber),
                 Restored = restored?.State,
                 Note = note is null ? null : StandbyNote.Of(note),
             };
@@ -133,8 +141,13 @@ internal sealed class EntryCodec<TState, TEvent>(ILogCodec<TState, TEvent> codec
     public KafkaWriter EncodeSnapshot(Published<TState> published)
     {
         var writer = new KafkaWriter();
-        LevelMark.Write(writer, codec.LevelOf(published.State));
-        new SnapshotHeader { EntryNumber = published.EntryNumber, TimeMs = published.TimeMs }.Write(writer, SnapshotHeader.HighestVersion);
+        LevelMark.WriteHeader(writer, codec.LevelOf(published.State), new SnapshotHeader
+        {
+            EntryNumber = published.EntryNumber,
+            TimeMs = published.TimeMs,
+            WriterNonce = published.CommitId.WriterNonce,
+            CommitNumber = published.CommitId.CommitNumber,
+        });
         codec.WriteState(writer, published.State);
         return writer;
     }
@@ -143,13 +156,15 @@ internal sealed class EntryCodec<TState, TEvent>(ILogCodec<TState, TEvent> codec
     public Published<TState> DecodeSnapshot(ReadOnlyMemory<byte> content)
     {
         var reader = new KafkaReader(content, MaxStoredElements);
-        LevelMark.Read(ref reader);
-        var header = SnapshotHeader.Read(ref reader, SnapshotHeader.HighestVersion);
+        var header = LevelMark.ReadHeader<SnapshotHeader>(ref reader);
         try
         {
             var state = codec.ReadState(ref reader);
             reader.RequireEnd();
-            return new Published<TState>(state, header.EntryNumber, header.TimeMs);
+            return new Published<TState>(state, header.EntryNumber, header.TimeMs)
+            {
+                CommitId = new CommitId(header.WriterNonce, header.CommitNumber),
+            };
         }
         catch (ArgumentException damage)
         {
@@ -158,19 +173,21 @@ internal sealed class EntryCodec<TState, TEvent>(ILogCodec<TState, TEvent> codec
         }
     }
 
-    private static KafkaWriter Begin(int level, CommitId commitId, long timeMs, int eventCount, string? linkAddress)
+    private static KafkaWriter Begin(
+        int level, CommitId commitId, CommitId previous, long timeMs, int eventCount, string? linkAddress)
     {
         var writer = new KafkaWriter();
-        LevelMark.Write(writer, level);
         var header = new EntryHeader
         {
             WriterNonce = commitId.WriterNonce,
             CommitNumber = commitId.CommitNumber,
             TimeMs = timeMs,
             EventCount = eventCount,
+            PreviousNonce = previous.WriterNonce,
+            PreviousCommitNumber = previous.CommitNumber,
             LinkAddress = linkAddress,
         };
-        header.Write(writer, EntryHeader.HighestVersion);
+        LevelMark.WriteHeader(writer, level, header);
         return writer;
     }
 

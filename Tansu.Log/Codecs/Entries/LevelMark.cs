@@ -22,6 +22,23 @@ internal static class LevelMark
         }
     }
 
+    /// <summary>Writes the mark, and then a header in the version of that level.</summary>
+    public static void WriteHeader<T>(KafkaWriter writer, int level, T header)
+        where T : IStoredMessage<T>
+    {
+        Write(writer, level);
+        header.Write(writer, EventFrame.VersionAt<T>(level));
+    }
+
+    /// <summary>Reads the mark, and returns the header after it.</summary>
+    /// <exception cref="KafkaFormatException">The level is too high, or the bytes are corrupt.</exception>
+    public static T ReadHeader<T>(ref KafkaReader reader)
+        where T : IStoredMessage<T>
+    {
+        var version = EventFrame.VersionAt<T>(Read(ref reader));
+        return T.Read(ref reader, version);
+    }
+
     /// <returns>The level.</returns>
     /// <exception cref="KafkaFormatException">
     /// The level is too high for this program, or the bytes are damaged.

@@ -9,6 +9,9 @@ namespace Tansu.Log;
 /// <param name="TimeMs">The time of that entry, in milliseconds since 1970.</param>
 public sealed record Published<TState>(TState State, long EntryNumber, long TimeMs)
 {
+    /// <summary>The id of the last entry; unknown after a snapshot below format level 4.</summary>
+    public CommitId CommitId { get; init; }
+
     /// <summary>The memory of the state.</summary>
     public StateSize Size { get; init; }
 

@@ -15,7 +15,13 @@ public sealed class StoredEntry
     public required long TimeMs { get; init; }
 
     /// <summary>The writer's nonce and the number of its commit; empty if they cannot be read.</summary>
-    public required string CommitId { get; init; }
+    public string CommitId => TimeMs < 0 ? "" : $"{Id.WriterNonce:N}/{Id.CommitNumber}";
+
+    /// <summary>The entry's id; unknown if it cannot be read.</summary>
+    public required CommitId Id { get; init; }
+
+    /// <summary>The id of the previous entry; unknown below format level 4.</summary>
+    public required CommitId PreviousId { get; init; }
 
     /// <summary>The length of the head, in bytes.</summary>
     public required int HeadBytes { get; init; }
@@ -38,6 +44,9 @@ public sealed class StoredSnapshot
 
     /// <summary>The time of that entry, in milliseconds since 1970; -1 if it cannot be read.</summary>
     public required long TimeMs { get; init; }
+
+    /// <summary>The id of that entry; unknown below format level 4.</summary>
+    public required CommitId EntryId { get; init; }
 
     /// <summary>The snapshot's length.</summary>
     public required int Bytes { get; init; }
@@ -159,16 +168,12 @@ public sealed class StoredLog(IEventLog log, StorePatience patience)
     private StoredEntry Decode(EntryHead head)
     {
         var events = new List<StoredEvent>();
-        var timeMs = -1L;
-        var commitId = "";
+        var header = new EntryHeader { TimeMs = -1 };
         string? problem = null;
         try
         {
             var reader = new KafkaReader(HeadChecksum.Open(head.Head), MaxStoredElements);
-            LevelMark.Read(ref reader);
-            var header = EntryHeader.Read(ref reader, EntryHeader.HighestVersion);
-            timeMs = header.TimeMs;
-            commitId = $"{header.WriterNonce:N}/{header.CommitNumber}";
+            header = LevelMark.ReadHeader<EntryHeader>(ref reader);
             for (var index = 0; index < header.EventCount; index++)
             {
                 events.Add(log.Name switch
@@ -192,8 +197,9 @@ public sealed class StoredLog(IEventLog log, StorePatience patience)
         return new StoredEntry
         {
             Number = head.Number,
-            TimeMs = timeMs,
-            CommitId = commitId,
+            TimeMs = header.TimeMs,
+            Id = new CommitId(header.WriterNonce, header.CommitNumber),
+            PreviousId = new CommitId(header.PreviousNonce, header.PreviousCommitNumber),
             HeadBytes = head.Head.Length,
             PayloadBytes = head.PayloadLength,
             Events = events,
@@ -203,14 +209,13 @@ public sealed class StoredLog(IEventLog log, StorePatience patience)
 
     private StoredSnapshot Decode(Snapshot snapshot)
     {
-        var timeMs = -1L;
+        var header = new SnapshotHeader { TimeMs = -1 };
         KeyValuePair<string, long>[] counts = [];
         string? problem = null;
         try
         {
             var reader = new KafkaReader(snapshot.Content, MaxStoredElements);
-            LevelMark.Read(ref reader);
-            timeMs = SnapshotHeader.Read(ref reader, SnapshotHeader.HighestVersion).TimeMs;
+            header = LevelMark.ReadHeader<SnapshotHeader>(ref reader);
             counts = log.Name switch
             {
                 CatalogName => CountsOf(EventFrame.Read<CatalogSnapshot>(ref reader)),
@@ -227,7 +232,8 @@ public sealed class StoredLog(IEventLog log, StorePatience patience)
         return new StoredSnapshot
         {
             Number = snapshot.Number,
-            TimeMs = timeMs,
+            TimeMs = header.TimeMs,
+            EntryId = new CommitId(header.WriterNonce, header.CommitNumber),
             Bytes = snapshot.Content.Length,
             Counts = counts,
             Problem = problem,

@@ -397,7 +397,10 @@ let private codecs =
             let codec = EntryCodec<ShardState, ShardEvent>(ShardCodec(), "shard-0")
             let producerIds = Array.init (KafkaReader.DefaultMaxElements + 1) int64
             let events = Collections.Generic.List [ ProducersExpired(partition 0, producerIds) ]
-            let head = codec.EncodeEntry(CommitId(Guid.Empty, 1L), 1L, events, Shard.initial)
+
+            let head =
+                codec.EncodeEntry(CommitId(Guid.Empty, 1L), CommitId(), 1L, events, Shard.initial)
+
             let entry = codec.DecodeEntry(EntryHead(1L, head, 0))
             Expect.equal entry.Events.Count 1 "the event"
 

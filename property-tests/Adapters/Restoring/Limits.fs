@@ -369,7 +369,12 @@ let private copying = [
             let codec = Tansu.Log.EntryCodec(Tansu.Log.ShardCodec(), "shard-0")
 
             let head =
-                codec.EncodeRestored(Unchecked.defaultof<_>, world.Clock.NowMs + 5L, Shard.initial)
+                codec.EncodeRestored(
+                    Unchecked.defaultof<_>,
+                    Unchecked.defaultof<_>,
+                    world.Clock.NowMs + 5L,
+                    Shard.initial
+                )
 
             Expect.equal
                 (wait (log.TryAppendAsync(2L, ReadOnlySequence head, ReadOnlySequence.Empty, none).AsTask()))
@@ -440,5 +445,6 @@ let tests =
         Backups.tests
         Standbys.tests
         RunningClients.tests
+        LostCommits.tests
         yield! erasing @ keeping @ copying
     ]

@@ -42,14 +42,14 @@ let private withFollower (world: World) (broker: Broker) (act: Follower -> unit)
         finish (session.DisposeAsync().AsTask())
 
 /// Does what a broker's jobs do, with a new follower: a round, and then the upkeep.
-let private follow world broker =
+let follow world broker =
     withFollower world broker (fun follower ->
         finish (follower.CatchUpAsync none)
         finish (follower.SealAsync(false, none))
         finish (follower.ReleaseEntriesAsync none)
         wait (follower.TidyAsync(false, none)) |> ignore)
 
-let private promote (world: World) =
+let promote (world: World) =
     let promotion =
         Promotion(world.Place "standby", { ActingPrincipal = "test"; ActingAddress = "here" })
 

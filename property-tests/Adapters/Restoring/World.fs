@@ -133,7 +133,7 @@ let private batchesIn (bytes: ReadOnlyMemory<byte>) =
     List.ofSeq found
 
 /// A broker without sockets and cache. To dispose it is to kill it.
-type Broker(world: World, name: string, ?eraseWithin: TimeSpan, ?level: int, ?wrap: IStore -> IStore, ?standby: string)
+type Broker(world: World, name: string, ?eraseWithin: TimeSpan, ?level: int, ?wrap: IStore -> IStore, ?standby: string, ?timeline: int64, ?before: Rollbacks.ViewBeforeRollback)
     =
     let store =
         wait (world.Open.Invoke(world.Url name, StoreOptions.Default, none))
@@ -147,6 +147,8 @@ type Broker(world: World, name: string, ?eraseWithin: TimeSpan, ?level: int, ?wr
             AdvertisedPort = 9092,
             ShardCount = 3,
             NewClusterLevel = defaultArg level FormatLevel.Highest,
+            StoreTimeline = defaultArg timeline 0L,
+            BeforeRollback = Option.toObj before,
             CommitInterval = TimeSpan.Zero,
             GarbageGrace = TimeSpan.Zero,
             EraseWithin = defaultArg eraseWithin (TimeSpan.FromDays 1.0),

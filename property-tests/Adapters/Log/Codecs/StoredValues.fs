@@ -58,7 +58,11 @@ let private epochAt (level: int) (epoch: int64) =
 
 /// Leaves out the parts of a catalog that a level does not have.
 let private catalogAt (level: int) (catalog: CatalogState) =
-    let catalog = { catalog with RetentionEpoch = epochAt level catalog.RetentionEpoch }
+    let catalog = {
+        catalog with
+            RetentionEpoch = epochAt level catalog.RetentionEpoch
+            StoreTimeline = (if level < Rollback.Level then 0L else catalog.StoreTimeline)
+    }
 
     if level > 2 then
         { catalog with Level = level }
@@ -111,6 +115,7 @@ let private mend (level: int) (value: obj) : obj =
     | :? IndexPage as page -> pageAt level page
     | :? PageToFree as freed when level = 1 -> { freed with Listed = [||] }
     | :? CommittedOffset as offset when level < 3 -> box { offset with RetentionSeconds = 0 }
+    | :? EpochStart as start when level < Rollback.Level -> { start with IsRollback = false }
     | :? Ledger when level = 1 -> Ledger.empty
     | :? ShardState as shard -> withObjects shard
     | :? CatalogState as catalog -> withIndexes catalog
@@ -382,7 +387,9 @@ let tests =
         <| fun () ->
             expectEventsKept catalogCodec 1 (catalogEvents @ catalogEventsOnlyOfLevel1)
             expectEventsKept catalogCodec 2 (catalogEvents @ catalogEventsOfLevel2)
-            expectEventsKept catalogCodec 3 (catalogEvents @ catalogEventsOfLevel2 @ catalogEventsOfLevel3)
+            let ofLevel3 = catalogEvents @ catalogEventsOfLevel2 @ catalogEventsOfLevel3
+            expectEventsKept catalogCodec 3 ofLevel3
+            expectEventsKept catalogCodec 4 (ofLevel3 @ [ 113, "StoreTimelineNoted" ])
 
         testCase "phases of groups and states of transactions keep their numbers"
         <| fun () ->

@@ -1,0 +1,211 @@
+/// A store that loses its last commits: the chain of entries, the leader epoch, and the report of the loss.
+module Tansu.PropertyTests.Restoring.LostCommits
+
+open System
+open Expecto
+open Tansu.Adapters.Stores
+open Tansu.Domain
+open Tansu.Engine
+open Tansu.Engine.Schemas
+open Tansu.Log
+open Tansu.PropertyTests.Restoring.World
+open Tansu.PropertyTests.Stores.Helpers
+
+let private timeout = TimeSpan.FromMinutes 1.0
+
+let private storeOf (world: World) name =
+    wait (world.Open.Invoke(world.Url name, StoreOptions.Default, none))
+
+let private logOf world store name =
+    wait ((storeOf world store).OpenLogAsync(name, none).AsTask())
+
+let private entriesOf (log: IEventLog) =
+    List.ofSeq (Threading.Tasks.TaskAsyncEnumerableExtensions.ToBlockingEnumerable(StoredLog(log, StorePatience.None).EntriesAsync(0L, none)))
+
+/// Appends to each log of one store the entries with higher numbers from another, as replication does.
+let private replicate world source target =
+    let cluster = wait ((storeOf world source).FindClusterAsync(none).AsTask())
+    wait ((storeOf world target).GetOrCreateClusterAsync(ReadOnlyMemory cluster, none).AsTask()) |> ignore
+
+    for name in [ "catalog"; "shard-0"; "shard-1"; "shard-2" ] do
+        let from, into = logOf world source name, logOf world target name
+
+        for number, head, length in wait (readAllHeads from (int64 (entriesOf into).Length)) do
+            let outcome = wait (tryAppend into number head (wait (readPayload from number 0 length)))
+            Expect.equal outcome AppendOutcome.Appended "replicated"
+
+let private produce (world: World) (broker: Broker) partition count =
+    for _ in 1..count do
+        world.Clock.Pass 1L
+        broker.Produce(broker.Topic "orders", partition, 0uy, "tea")
+
+/// Runs a test with a broker on `source`, which has 4 records in partition 0. The store `replica` has only 2.
+let private withLaggingReplica name (level: int) (body: World -> Broker -> unit) =
+    testCase name (fun () ->
+        use world = new World(false)
+        use source = new Broker(world, "source", level = level, timeline = 1L)
+        source.Create("orders", 2, [])
+        produce world source 0 2
+        produce world source 1 1
+        replicate world "source" "replica"
+        produce world source 0 2
+        body world source)
+
+/// The offset at which a consumer from before the rollback has to continue, if it has read beyond it.
+let private endOfFirstEpoch (broker: Broker) partition =
+    let topic = broker.Topic "orders"
+    let key: TopicPartition = { TopicId = topic.Id; Partition = partition }
+    RememberedIds.endOfEpoch broker.Cluster.Catalog.EpochStarts 0 key (broker.Partition(topic, partition).HighWatermark)
+
+let private lossesIn (broker: Broker) =
+    broker.Notices |> List.filter _.StartsWith("Offsets")
+
+let private lossOfTwo = [ "Offsets 2 to 3 of orders-0 were lost by the store; new records reuse these offsets." ]
+
+/// Writes three other records to the replica, and appends the last one to the source's different history.
+let private mixHistories (world: World) (level: int) =
+    use other = new Broker(world, "replica", level = level)
+    produce world other 0 3
+    replicate world "replica" "source"
+
+let private chain = [
+    for level in [ 3; 4 ] do
+        testCase $"entries and snapshots of a cluster, its standby and its backup are chained at level 4 only: {level}" (fun () ->
+            use world = new World(false)
+            use source = new Broker(world, "source", level = level)
+            source.Create("orders", 1, [])
+
+            for round in 1..2 do
+                produce world source 0 5
+                let schema = SchemaRequest("AVRO", $$"""{"type":"fixed","name":"F","size":{{round}}}""", [||])
+                wait (source.Cluster.Schemas.Registrar.RegisterAsync($"s{round}", schema)) |> ignore
+                Standbys.follow world source
+                world.Copy("source", "backup", None, false) |> ignore
+
+            for store, name in List.allPairs [ "source"; "standby"; "backup" ] [ "catalog"; "shard-0"; "schemas" ] do
+                let entries = entriesOf (logOf world store name)
+                Expect.equal ((List.last entries).PreviousId <> CommitId()) (level = 4) $"a link in {name} of {store}"
+
+                for before, entry in List.pairwise entries do
+                    Expect.equal entry.PreviousId (if level = 4 then before.Id else CommitId()) $"{name} of {store}"
+
+            let log = logOf world "source" "shard-0"
+            let snapshot = wait (log.LoadSnapshotAsync(Int64.MaxValue, none).AsTask())
+            let last = entriesOf log |> List.find (fun entry -> entry.Number = snapshot.Number)
+            let codec = EntryCodec<ShardState, ShardEvent>(ShardCodec(), "shard-0")
+            Expect.equal (codec.DecodeSnapshot snapshot.Content).CommitId (if level = 4 then last.Id else CommitId()) "the snapshot")
+
+    withLaggingReplica "a running broker that meets an entry of another history stops" 4 (fun world source ->
+        mixHistories world 4
+        Expect.throwsT<TimeoutException> (fun () -> produce world source 0 1) "no acknowledgement"
+        Expect.throwsT<StoreRolledBackException> (fun () -> finish source.Cluster.Completion) "the reason"
+        Expect.equal (source.Partition(source.Topic "orders", 0).HighWatermark) 4L "the entry is not applied")
+
+    withLaggingReplica "a start, a backup and a check all reject a log that mixes two histories" 4 (fun world _ ->
+        mixHistories world 4
+        let broken = "entry 5 of log shard-0 does not continue entry 4"
+        let names (error: exn) = Expect.stringContains error.Message broken "the message"
+        Expect.throwsC (fun () -> new Broker(world, "source") |> ignore) names
+        Expect.throwsC (fun () -> world.Copy("source", "backup", None, false) |> ignore) names
+        Expect.exists (Backups.check world "source") _.Problem.Contains(broken) "the check")
+
+    testCase "without the chain, a check still finds an offset that was assigned twice" (fun () ->
+        let chunk entry : Chunk = {
+            BaseOffset = 0L
+            LastOffset = 0L
+            Source = InlineEntry entry
+            Position = 0
+            Length = 70
+            MaxTimestampMs = 0L
+        }
+
+        let partition = { Partition.empty with Chunks = ChunkList.CreateRange [ chunk 1L; chunk 2L ] }
+        let key: TopicPartition = { TopicId = TopicId Guid.Empty; Partition = 0 }
+        let state = { Shard.initial with Partitions = Shard.initial.Partitions.SetItem(key, partition) }
+        let findings = ResizeArray<string>()
+        Checking.HistoryCheck.FindReusedOffsets("shard-0", state, Action<string> findings.Add)
+        Expect.stringContains (Seq.exactlyOne findings) "assigns offset 0 twice" "the finding")
+]
+
+let private epochs = [
+    withLaggingReplica "the first broker on a new timeline begins the epoch, whatever its clock shows" 4 (fun world source ->
+        let before = source.Cluster.Summarize()
+
+        do
+            world.Clock.SkewMs <- -3_600_000L
+            use first = new Broker(world, "replica", timeline = 2L)
+            produce world first 0 3
+            world.Clock.SkewMs <- 0L
+
+        use late = new Broker(world, "replica", timeline = 2L, before = before)
+        Expect.equal late.Cluster.Catalog.EpochStarts.Length 1 "epochs"
+        Expect.equal (endOfFirstEpoch late 0, endOfFirstEpoch late 1) (2L, 1L) "the ends of the old epoch"
+        Expect.equal (lossesIn late) lossOfTwo "the report")
+
+    for level in 1..4 do
+        withLaggingReplica $"without a new timeline, a broker that saw the lost commits reports them at level {level}" level (fun world source ->
+            let before = source.Cluster.Summarize()
+
+            do
+                use unaware = new Broker(world, "replica", timeline = 1L)
+                produce world unaware 0 3
+
+            for _ in 1..2 do
+                use late = new Broker(world, "replica", timeline = 1L, before = before)
+                Expect.equal (lossesIn late) lossOfTwo "the report"
+                Expect.equal late.Cluster.Catalog.EpochStarts.Length (if level = 4 then 1 else 0) "epochs"
+                Expect.equal (endOfFirstEpoch late 0) (if level = 4 then 2L else 5L) "the shortened partition"
+                produce world late 1 1
+                Expect.equal (endOfFirstEpoch late 1) (late.Partition(late.Topic "orders", 1).HighWatermark) "the other one")
+
+    withLaggingReplica "a running broker reloads when another one begins an epoch" 4 (fun world source ->
+        use unaware = new Broker(world, "replica")
+        use _late = new Broker(world, "replica", before = source.Cluster.Summarize())
+        unaware.Create("other", 1, [])
+        Expect.throwsT<StoreRolledBackException> (fun () -> finish unaware.Cluster.Completion) "the reason")
+
+    withLaggingReplica "a cluster that rises to level 4 notes its timeline, and begins no epoch" 3 (fun _ source ->
+        Expect.equal source.Cluster.Catalog.StoreTimeline 0L "level 3"
+        source.Submit(RaiseClusterLevel(4, false)) |> ignore
+        finish (source.Cluster.FinishUpgradeAsync timeout)
+        Expect.equal source.Cluster.Catalog.StoreTimeline 1L "level 4"
+        Expect.isEmpty source.Cluster.Catalog.EpochStarts "epochs")
+
+    withLaggingReplica "a standby keeps following after a failover without loss" 4 (fun world source ->
+        Standbys.follow world source
+        use reloaded = new Broker(world, "source", timeline = 2L, before = source.Cluster.Summarize())
+        Expect.isEmpty (lossesIn reloaded) "the report"
+        produce world reloaded 0 1
+        Standbys.follow world reloaded
+        use promoted = Standbys.promote world
+        Expect.equal (promoted.Read(promoted.Topic "orders", 0)).Length 5 "the records"
+        Expect.equal promoted.Cluster.Catalog.StoreTimeline 0L "the source's timeline is not copied")
+]
+
+let private transactions = [
+    for lostPart in [ "nothing"; "a record"; "its beginning" ] do
+        withLaggingReplica $"an open transaction is aborted only if it is incomplete: it has lost {lostPart}" 3 (fun world source ->
+            let replicateIf part = if lostPart = part then replicate world "source" "replica"
+            let coordinator, topic = source.Cluster.Transactions, source.Topic "orders"
+            wait (coordinator.InitializeAsync("pay", 60_000, -1L, -1s, timeout)) |> ignore
+            let producer = coordinator.Find "pay"
+            replicateIf "its beginning"
+
+            let addition: TransactionAddition = {
+                ProducerId = producer.ProducerId
+                ProducerEpoch = producer.ProducerEpoch
+                Partitions = [| struct ({ TopicId = topic.Id; Partition = 1 }, source.Cluster.ShardOf(topic, 1).Index) |]
+                Groups = [||]
+                BumpsEpoch = false
+            }
+
+            wait (coordinator.AddAsync("pay", addition, timeout)) |> ignore
+            replicateIf "a record"
+            source.Produce(topic, 1, 0uy, "debit", (producer.ProducerId, 0, (coordinator.Find "pay").Number))
+            replicateIf "nothing"
+            use reloaded = new Broker(world, "replica", timeline = 2L, before = source.Cluster.Summarize())
+            let reply = wait (reloaded.Cluster.Transactions.AddAsync("pay", addition, timeout))
+            Expect.equal reply.IsInTransaction (lostPart = "nothing") "the producer can continue")
+]
+
+let tests = testList "lost commits" (chain @ epochs @ transactions)
