@@ -101,8 +101,8 @@ type BatchToAppend = {
     /// The number of the producer's transaction that the batch belongs to; 0 for none. `Transaction.ThisOne` means the
     /// transaction that the same command adds to.
     Transaction: int64
-    /// Whether the batch is transactional and its client speaks transactions v2 (KIP-890). Sequences then start at 0 in
-    /// every transaction.
+    /// Whether an unknown producer must start at sequence 0: in transactions v2 (KIP-890), which bump the epoch for
+    /// every transaction, and where `FirstBatch` requires it. The inter-broker protocol fixes the field's name.
     BumpsEpoch: bool
 }
 
@@ -260,7 +260,7 @@ module Partition =
             batch.LastOffsetDelta < back && back <= producer.EarlierSequences)
 
     /// Judges a batch by the rules of Kafka's ProducerAppendInfo: the reply, and whether the batch is new. An unknown
-    /// producer may start at any sequence, since its state may have expired. In transactions v2 it must start at 0.
+    /// producer may start at any sequence, since its state may have expired, unless the batch has `BumpsEpoch`.
     let judge
         (nowMs: int64)
         (expirationMs: int64)

@@ -34,6 +34,14 @@ module RememberedIds =
     let nextProducerId (nowMs: int64) (counted: int64) =
         max counted ((nowMs - BeginningMs) * ProducerIdsPerMs)
 
+    /// The time at which a producer id's block was reserved. Versions before 0.3.0 counted from 0, so their ids have no
+    /// time and stay far below 2^40.
+    let timeOfProducerId (producerId: int64) =
+        if producerId < (1L <<< 40) then
+            ValueNone
+        else
+            ValueSome(BeginningMs + producerId / ProducerIdsPerMs)
+
     /// The count with which a copy begins. The random gap helps if a clock was wrong, and with brokers that only count.
     let producerIdOfCopy (nowMs: int64) (random: int) (counted: int64) =
         nextProducerId nowMs counted

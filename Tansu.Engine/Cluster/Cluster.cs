@@ -73,7 +73,8 @@ public sealed class Cluster : IAsyncDisposable
         }
 
         Work = new WorkBudget(options.WorkBytes, options.TimeProvider);
-        ProducerIds = new ProducerIdSource(catalog.Replica, options.ProducerIdBlockSize);
+        ProducerIds = new ProducerIdSource(
+            catalog.Replica, options.ProducerIdBlockSize, options.ProducerIdExpirationMs, options.TimeProvider);
         Transactions = new TransactionCoordinator(shards, ProducerIds.NextAsync, new TransactionCoordinatorOptions
         {
             IsShared = store.Limits.IsShared,

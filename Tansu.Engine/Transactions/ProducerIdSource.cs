@@ -9,17 +9,32 @@ namespace Tansu.Engine.Transactions;
 /// the broker ends, because ids are plentiful and writes are not.
 /// </summary>
 public sealed class ProducerIdSource(
-    Replica<CatalogState, CatalogCommand, CatalogEvent, CatalogReply> catalog, int blockSize)
+    Replica<CatalogState, CatalogCommand, CatalogEvent, CatalogReply> catalog,
+    int blockSize,
+    long expirationMs,
+    TimeProvider clock)
 {
+    /// <summary>An id carries the time of its block, and a new producer must not look old enough to expire.</summary>
+    private readonly long _maxBlockAgeMs = expirationMs / 10;
+
     private readonly Lock _lock = new();
     private Task _reserving = Task.CompletedTask;
     private long _next;
     private long _end;
+    private long _reservedAtMs;
 
     /// <summary>Returns a producer id that nobody else has or will get.</summary>
     /// <exception cref="TimeoutException">A new block was needed, and the store did not answer in time.</exception>
     public async ValueTask<long> NextAsync(TimeSpan timeout)
     {
+        lock (_lock)
+        {
+            if (clock.GetUtcNow().ToUnixTimeMilliseconds() - _reservedAtMs > _maxBlockAgeMs)
+            {
+                _next = _end;
+            }
+        }
+
         while (true)
         {
             Task reserving;
@@ -47,6 +62,7 @@ public sealed class ProducerIdSource(
             Invariant.Require(_next == _end, "a block of producer ids is used up before the next one comes");
             Invariant.Require(block.firstProducerId >= _end, "no producer id is handed out twice");
             (_next, _end) = (block.firstProducerId, block.firstProducerId + block.count);
+            _reservedAtMs = clock.GetUtcNow().ToUnixTimeMilliseconds();
         }
     }
 }

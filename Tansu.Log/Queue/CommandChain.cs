@@ -23,7 +23,7 @@ public sealed class CommandChain
     public bool IsBroken => _reason is not null;
 
     /// <summary>
-    /// Whether idempotent producers use the chain. If so, a command that a full store refuses breaks the chain.
+    /// Whether idempotent producers use the chain. If so, every command that fails breaks the chain.
     /// Producers without sequence numbers need no new connection then.
     /// </summary>
     public bool HasSequences { get; set; }
@@ -35,5 +35,6 @@ public sealed class CommandChain
 
     /// <summary>Abandons all commands of the chain that have not reached the store.</summary>
     /// <param name="refusal">The store's refusal, if the command certainly did not take effect.</param>
-    public void Break(StoreUnavailableException? refusal = null) => Interlocked.CompareExchange(ref _reason, refusal ?? (Exception)GivenUp, null);
+    internal void Break(StoreUnavailableException? refusal = null) =>
+        Interlocked.CompareExchange(ref _reason, refusal ?? (Exception)GivenUp, null);
 }

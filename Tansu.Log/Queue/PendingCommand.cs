@@ -89,6 +89,17 @@ internal class PendingCommand<TCommand, TReply>(TCommand command, Payload payloa
         Fail(reason);
     }
 
+    /// <summary>Fails the command. No later sequenced batch of its chain may take its place.</summary>
+    public override void Fail(Exception reason)
+    {
+        if (chain is { HasSequences: true } && !Task.IsCompleted)
+        {
+            chain.Break(reason as StoreUnavailableException);
+        }
+
+        base.Fail(reason);
+    }
+
     /// <summary>Refuses a command for want of room in store or memory: it did not take effect and never will.</summary>
     public void Refuse(StoreUnavailableException refusal)
     {

@@ -17,8 +17,20 @@ namespace Tansu.Host.Access;
 /// <summary>Topics, with the budgets and counters that producing and fetching need.</summary>
 internal sealed class RecordAccess(BrokerCore broker) : TopicAccess(broker)
 {
+    private readonly long _firstProducerIdSinceStart = broker.Cluster.Catalog.NextProducerId;
+
     /// <summary>Whether the cluster has ever had a second node, to which a partition's leader could move.</summary>
     public bool MayLeadersMove => Broker.Cluster.Catalog.Nodes.Count > 1;
+
+    /// <inheritdoc cref="FirstBatch.isGapCertain"/>
+    public bool IsGapCertain(long producerId, Topic topic, ClusterShard shard) => FirstBatch.isGapCertain(
+        Math.Max(NowMs, shard.Replica.Current.TimeMs),
+        ProducerIdExpirationMs,
+        _firstProducerIdSinceStart,
+        producerId,
+        topic,
+        Broker.Cluster.Catalog,
+        Broker.Cluster.Shards.Select(static one => one.Replica.Current.State));
 
     /// <summary>Whether a topic that a request found before is still in the catalog.</summary>
     public bool StillHas(Topic topic) => Broker.Cluster.Catalog.TopicsById.ContainsKey(topic.Id);

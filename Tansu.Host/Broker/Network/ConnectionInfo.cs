@@ -123,6 +123,9 @@ public sealed record ConnectionInfo(long Id, string RemoteAddress, string Listen
     /// </summary>
     public CommandChain Commands { get; } = new();
 
+    /// <summary>The sequenced batches that have arrived, but have not joined <see cref="Commands"/>.</summary>
+    internal BatchOrder Batches { get; } = new();
+
     /// <summary>
     /// Delays the start of the connection's next request until a task has completed. The handler of a pipelined API
     /// calls this before it first awaits.

@@ -11,6 +11,7 @@ using Tansu.Engine.Transactions;
 using Tansu.Host.Access;
 using Tansu.Host.Aliases;
 using Tansu.Host.Fetching;
+using Tansu.Host.Network;
 using Tansu.Host.Requests;
 using Tansu.Log;
 
@@ -38,6 +39,9 @@ internal sealed class ProducePlan(
     /// <summary>Whether a shard has removed a topic that this broker's catalog still has.</summary>
     private bool _isCatalogOld;
 
+    /// <summary>Whether the connection's <see cref="BatchOrder"/> has the request's batches.</summary>
+    private bool _isTracked;
+
     /// <summary>The watch of the request's connection; null on a fast store.</summary>
     public ProducerWatch? Watch { get; init; }
 
@@ -64,6 +68,7 @@ internal sealed class ProducePlan(
     /// </summary>
     public void Judge(ProduceRequest request)
     {
+        _isTracked = BatchOrder.IsTracked(request);
         var topics = new ProduceResponse.TopicProduceResponse[request.TopicData.Length];
         for (var index = 0; index < topics.Length; index++)
         {
@@ -175,6 +180,7 @@ internal sealed class ProducePlan(
         {
             for (var index = 0; index < pending.Length; index++)
             {
+                CheckOrder(_parts[index]);
                 pending[index] = _parts[index].Submit(_transaction, timeout, chain);
             }
         }
@@ -292,12 +298,6 @@ internal sealed class ProducePlan(
         if (recordAccess.DataStore?.Judge(shard) is { } full)
         {
             Refuse(answer, ErrorCode.KafkaStorageError, full.Message);
-            if (header.ProducerId >= 0)
-            {
-                // The producer's next batch must not be taken for its first.
-                context.Connection.Commands.Break(full);
-            }
-
             return;
         }
 
@@ -335,6 +335,7 @@ internal sealed class ProducePlan(
         }
 
         var batch = new Batch(
+            topic,
             partition,
             header.LastOffsetDelta,
             maxTimestampMs,
@@ -405,6 +406,41 @@ internal sealed class ProducePlan(
         return added;
     }
 
+    /// <summary>Marks the batches that the shard must not accept as their producer's first.</summary>
+    private void CheckOrder(ShardPart part)
+    {
+        var nowMs = recordAccess.NowMs;
+        foreach (ref var batch in CollectionsMarshal.AsSpan(part.Batches))
+        {
+            if (!_isTracked || batch.ProducerId < 0)
+            {
+                continue;
+            }
+
+            if (context.Connection.Batches.Submit(KeyOf(batch), batch.BaseSequence) is { } arrival
+                && batch.BaseSequence != 0
+                && FirstBatch.needsPredecessor(
+                    nowMs, recordAccess.ProducerIdExpirationMs, arrival, batch.ProducerId, batch.Topic,
+                    part.Shard.Partition(batch.Partition)))
+            {
+                batch = batch with { Guarded = arrival };
+            }
+            else
+            {
+                context.Connection.Batches.Forget(KeyOf(batch));
+            }
+        }
+    }
+
+    private BatchOrder.Key KeyOf(in Batch batch) => byId
+        ? new("", batch.Topic.Id.Value, batch.Partition.Partition, batch.ProducerId)
+        : new(batch.Topic.Name, Guid.Empty, batch.Partition.Partition, batch.ProducerId);
+
+    /// <summary>Whether a guarded batch that is out of order gets an error that every client simply retries.</summary>
+    private bool AsksForRetry(ClusterShard shard, in Batch batch) =>
+        !(batch.IsTransactional && _transaction!.Producer.BumpsEpoch)
+        && (batch.Guarded == BatchArrival.AfterGap || !recordAccess.IsGapCertain(batch.ProducerId, batch.Topic, shard));
+
     private async ValueTask<bool> FillAsync(ShardPart part, Task<ShardReply> pending, TimeSpan timeout)
     {
         try
@@ -474,6 +510,17 @@ internal sealed class ProducePlan(
     private void Fill(ClusterShard shard, in Batch batch, AppendReply reply)
     {
         var answer = batch.Answer;
+        if (batch.Guarded is not null && (reply.IsAppended || reply.refusal!.IsOutOfOrderSequence))
+        {
+            if (!reply.IsAppended && AsksForRetry(shard, batch))
+            {
+                Refuse(answer, ErrorCode.NotEnoughReplicas, "The producer's previous batch may be missing; retry.");
+                return;
+            }
+
+            context.Connection.Batches.Forget(KeyOf(batch));
+        }
+
         if (reply.IsAppended)
         {
             recordAccess.Produced.Add(batch.LastOffsetDelta + 1L, batch.Records.Length);
@@ -504,6 +551,7 @@ internal sealed class ProducePlan(
 
     /// <summary>A valid batch and the place of its answer.</summary>
     private readonly record struct Batch(
+        Topic Topic,
         TopicPartition Partition,
         int LastOffsetDelta,
         long MaxTimestampMs,
@@ -516,6 +564,9 @@ internal sealed class ProducePlan(
         ProduceResponse.PartitionProduceResponse Answer)
     {
         public ReadOnlyMemory<byte> Records => Recompression?.Result ?? Sent;
+
+        /// <summary>The batch's arrival if the partition must know its producer; otherwise null.</summary>
+        public BatchArrival? Guarded { get; init; }
     }
 
     /// <summary>The batches of the request that one command brings to a shard.</summary>
@@ -547,7 +598,7 @@ internal sealed class ProducePlan(
                     batch.ProducerEpoch,
                     batch.BaseSequence,
                     batch.IsTransactional ? transaction!.Number : 0,
-                    batch.IsTransactional && transaction!.Producer.BumpsEpoch);
+                    batch.Guarded is not null || (batch.IsTransactional && transaction!.Producer.BumpsEpoch));
             }
 
             // A part without transactional batches must not add partitions to the transaction.

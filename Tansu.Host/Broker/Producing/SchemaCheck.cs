@@ -67,11 +67,6 @@ internal sealed record SchemaCheck(
             foreach (var check in all.Skip(done))
             {
                 check.Answer.ErrorCode = isLate ? ErrorCode.RequestTimedOut : ErrorCode.KafkaStorageError;
-                if (check.Validation.Header.ProducerId >= 0)
-                {
-                    // The producer sends this batch again, so its next batch must not be taken for its first.
-                    context.Connection.Commands.Break(failure as StoreUnavailableException);
-                }
             }
         }
     }

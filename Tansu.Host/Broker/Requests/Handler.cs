@@ -2,6 +2,7 @@ using System.Diagnostics;
 using Tansu.Adapters.Memory;
 using Tansu.Adapters.Stores;
 using Tansu.Codec;
+using Tansu.Codec.Messages;
 using Tansu.Host.Network;
 using Tansu.Host.Usage;
 
@@ -268,6 +269,11 @@ internal abstract class Handler<TRequest, TResponse> : Handler
 
         try
         {
+            if (request is ProduceRequest produce)
+            {
+                context.NoteBatches(produce);
+            }
+
             if (!IsPipelined && RenewPermissions is { } renew && !Permissions.Needs.IsEmpty)
             {
                 await renew();

@@ -1,5 +1,6 @@
 using System.Net;
 using Tansu.Codec;
+using Tansu.Codec.Messages;
 using Tansu.Host.Network;
 using Tansu.Host.Quotas;
 using Tansu.Host.Usage;
@@ -113,6 +114,11 @@ internal sealed class RequestContext(
             RequestMemory = await memory;
             reply = start();
         }
+        catch
+        {
+            Connection.Batches.NoteUnreadRequest();
+            throw;
+        }
         finally
         {
             // A handler that holds the next request for longer has taken the source.
@@ -120,6 +126,19 @@ internal sealed class RequestContext(
         }
 
         return await reply;
+    }
+
+    /// <summary>Notes the batches of a Produce request, whichever handler gets it.</summary>
+    public void NoteBatches(ProduceRequest request)
+    {
+        if (IsOutline)
+        {
+            Connection.Batches.NoteUnreadRequest();
+        }
+        else
+        {
+            Connection.Batches.Arrive(request);
+        }
     }
 
     /// <summary>Whether the broker closes the connection after the reply.</summary>
