@@ -64,6 +64,7 @@ module FormatLevel =
             Brings = [|
                 "log entries that identify their predecessor, so that two histories of a log are never mixed"
                 "a new leader epoch after a database failover, so that consumers and tables notice lost records"
+                "a LogAppendTime that never goes backwards, even if several brokers write to one partition"
             |]
         }
     |]

@@ -90,7 +90,7 @@ type BatchToAppend = {
     Length: int
     /// The number of records minus one.
     LastOffsetDelta: int
-    /// The largest record timestamp, in milliseconds since 1970.
+    /// The largest record timestamp, in milliseconds since 1970, or `AppendTime.Unassigned`.
     MaxTimestampMs: int64
     /// The producer's id; -1 when the batch is not idempotent.
     ProducerId: int64

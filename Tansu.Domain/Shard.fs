@@ -224,8 +224,15 @@ module Shard =
 
                 match reply with
                 | Appended(baseOffset, _) when isNew ->
-                    let accepted =
-                        appended context (context.PayloadPositions.Span[index]) baseOffset batch
+                    let position = context.PayloadPositions.Span[index]
+
+                    let timed =
+                        if batch.MaxTimestampMs = AppendTime.Unassigned && state.Level >= AppendTime.Level then
+                            { batch with MaxTimestampMs = AppendTime.assign context position current }
+                        else
+                            batch
+
+                    let accepted = appended context position baseOffset timed
 
                     events.Add(BatchAppended accepted)
 

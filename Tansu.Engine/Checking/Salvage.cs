@@ -51,7 +51,7 @@ internal sealed record Salvage(byte[] Before, OffsetSpan? Lost, byte[] After)
         if (isTiled && before.Count == batches.Count)
         {
             // Only base offsets are damaged. Without gaps between the batches they follow from the first.
-            BatchOffsets.Place(bytes, chunk.BaseOffset);
+            BatchOffsets.Place(bytes, chunk.BaseOffset, chunk.MaxTimestampMs);
             return OffsetsIn(batches) == chunk.LastOffset - chunk.BaseOffset + 1
                 ? new Salvage(bytes, null, [])
                 : None(chunk.BaseOffset, chunk.LastOffset);
@@ -121,5 +121,5 @@ internal sealed record Salvage(byte[] Before, OffsetSpan? Lost, byte[] After)
         batches.Sum(static batch => batch.Header.LastOffsetDelta + 1L);
 
     private static Chunk Part(Chunk chunk, long baseOffset, long lastOffset) =>
-        new(baseOffset, lastOffset, chunk.Source, 0, 0, 0);
+        new(baseOffset, lastOffset, chunk.Source, 0, 0, chunk.MaxTimestampMs);
 }

@@ -3,8 +3,8 @@ using Tansu.Codec.Records;
 namespace Tansu.Engine.Reading;
 
 /// <summary>
-/// Sets the fields of stored batches that only a broker knows: base offset and leader epoch. The batches' CRC covers
-/// neither.
+/// Sets the fields of stored batches that only a broker knows: base offset, leader epoch and a deferred
+/// LogAppendTime. The batches' CRC covers only the time.
 /// </summary>
 internal static class BatchOffsets
 {
@@ -14,16 +14,28 @@ internal static class BatchOffsets
     /// <summary>Sets the base offsets of consecutive batches.</summary>
     /// <param name="bytes">Whole batches, end to end, that have been checked.</param>
     /// <param name="baseOffset">The offset of the first record.</param>
+    /// <param name="maxTimestampMs">The largest timestamp of the batches, according to the log.</param>
     /// <param name="leaderEpoch">The leader epoch.</param>
-    public static void Place(Span<byte> bytes, long baseOffset, int leaderEpoch = LeaderEpoch)
+    public static void Place(Span<byte> bytes, long baseOffset, long maxTimestampMs, int leaderEpoch = LeaderEpoch)
     {
         var next = baseOffset;
         while (RecordBatchHeader.TryRead(bytes, out var header) && header.TotalLength <= bytes.Length)
         {
-            RecordBatchEditor.SetBaseOffset(bytes, next);
-            RecordBatchEditor.SetPartitionLeaderEpoch(bytes, leaderEpoch);
+            PlaceOne(bytes, next, maxTimestampMs, leaderEpoch);
             next += header.LastOffsetDelta + 1L;
             bytes = bytes[header.TotalLength..];
         }
+    }
+
+    /// <summary>Sets the fields of the first batch in the bytes, as <see cref="Place"/> does for all.</summary>
+    public static void PlaceOne(Span<byte> bytes, long baseOffset, long maxTimestampMs, int leaderEpoch)
+    {
+        if (DeferredAppendTime.IsMarked(bytes))
+        {
+            RecordBatchEditor.SetLogAppendTime(bytes, maxTimestampMs);
+        }
+
+        RecordBatchEditor.SetBaseOffset(bytes, baseOffset);
+        RecordBatchEditor.SetPartitionLeaderEpoch(bytes, leaderEpoch);
     }
 }

@@ -10,7 +10,7 @@ namespace Tansu.Engine.Reading;
 /// </summary>
 internal static class ChunkCheck
 {
-    /// <summary>Checks the batches of a chunk, and sets their base offsets and leader epochs.</summary>
+    /// <summary>Checks the batches of a chunk, and sets their base offsets, leader epochs and append times.</summary>
     /// <returns>The finding if the bytes are damaged; otherwise null.</returns>
     public static string? Prepare(Chunk chunk, Span<byte> bytes, int leaderEpoch = BatchOffsets.LeaderEpoch)
     {
@@ -35,8 +35,7 @@ internal static class ChunkCheck
                 return $"the batch at byte {chunk.Position + position} has the base offset {baseOffset}";
             }
 
-            RecordBatchEditor.SetBaseOffset(rest, baseOffset);
-            RecordBatchEditor.SetPartitionLeaderEpoch(rest, leaderEpoch);
+            BatchOffsets.PlaceOne(rest, baseOffset, chunk.MaxTimestampMs, leaderEpoch);
             next = baseOffset + header.LastOffsetDelta + 1;
             position += header.TotalLength;
         }

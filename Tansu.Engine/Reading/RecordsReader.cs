@@ -257,7 +257,8 @@ public sealed class RecordsReader(int shard, IEventLog log, IBlobStore blobs, Re
         {
             if (events[index] is ShardEvent.BatchAppended { batch: var batch } && batch.DataObject == written.DataObject)
             {
-                BatchOffsets.Place(bytes.Slice(batch.Position, batch.Length), batch.BaseOffset, LeaderEpoch);
+                BatchOffsets.Place(
+                    bytes.Slice(batch.Position, batch.Length), batch.BaseOffset, batch.MaxTimestampMs, LeaderEpoch);
             }
         }
 
@@ -390,7 +391,7 @@ public sealed class RecordsReader(int shard, IEventLog log, IBlobStore blobs, Re
         }
 
         var placed = bytes.ToArray();
-        BatchOffsets.Place(placed, chunk.BaseOffset, LeaderEpoch);
+        BatchOffsets.Place(placed, chunk.BaseOffset, chunk.MaxTimestampMs, LeaderEpoch);
         return placed;
     }
 

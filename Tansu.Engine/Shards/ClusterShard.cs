@@ -29,6 +29,9 @@ public sealed record ClusterShard(
     /// <summary>The records of <c>__consumer_offsets</c> about the shard's groups.</summary>
     public required GroupRecords GroupRecords { get; init; }
 
+    /// <summary>Stamps the batches of topics with LogAppendTime.</summary>
+    public AppendClock AppendClock { get; } = new(Replica);
+
     /// <summary>Follows the shard's commits.</summary>
     internal ShardObserver? Observer { get; init; }
 

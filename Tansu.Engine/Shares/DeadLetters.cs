@@ -57,7 +57,6 @@ internal sealed class DeadLetters(
         var maxBytes = (int)Math.Min(MaxBatchBytes, long.Parse(Config(target, "max.message.bytes"), CultureInfo.InvariantCulture));
         var roomBytes = maxBytes - OverheadBytes - Encoding.UTF8.GetByteCount(groupId + source.Name);
         var nowMs = options.TimeProvider.GetUtcNow().ToUnixTimeMilliseconds();
-        var appendTimeMs = Config(target, "message.timestamp.type") == "LogAppendTime" ? nowMs : (long?)null;
         var left = new Queue<DeadLetter>(letters);
         var next = left.TryPeek(out var first) ? first.Dead.First : 0;
         while (left.Count > 0)
@@ -73,7 +72,7 @@ internal sealed class DeadLetters(
         // Returns the number of letters that are complete, and the offset at which the next one goes on.
         async ValueTask<(int Ended, long Next)> WriteBatchAsync()
         {
-            var batch = new RecordBatchBuilder { LogAppendTimeMs = appendTimeMs };
+            var batch = new RecordBatchBuilder();
             using var originals = new Originals(shards.Of(source, key.Partition), key, options.StoreTimeout, work);
             var ended = 0;
             foreach (var letter in left)
@@ -131,14 +130,22 @@ internal sealed class DeadLetters(
     private string Config(Topic topic, string name) =>
         TopicConfig.effective(name, Catalog.configsOf(catalog.State, topic));
 
-    private async Task AppendAsync(Topic target, int sourcePartition, RecordBatchBuilder batch, long nowMs)
+    private Task<ShardReply> AppendAsync(Topic target, int sourcePartition, RecordBatchBuilder batch, long nowMs)
     {
         var (index, bytes) = (sourcePartition % target.PartitionCount, batch.Build());
-        var appended = new BatchToAppend(
-            new TopicPartition(target.Id, index), bytes.Length, batch.RecordCount - 1, nowMs,
-            Absent.ProducerId, Absent.ProducerEpoch, Absent.Sequence, transaction: 0, bumpsEpoch: false);
-        await shards.Of(target, index).Replica.SubmitAsync(
-            ShardCommand.NewAppendBatches([appended]), new Payload([bytes]), options.StoreTimeout);
+        var shard = shards.Of(target, index);
+        return Config(target, "message.timestamp.type") == "LogAppendTime"
+            ? shard.AppendClock.SubmitAsync(nowMs, stamp => SubmitAsync(stamp.Apply(bytes)))
+            : SubmitAsync(nowMs);
+
+        Task<ShardReply> SubmitAsync(long maxTimestampMs)
+        {
+            var appended = new BatchToAppend(
+                new TopicPartition(target.Id, index), bytes.Length, batch.RecordCount - 1, maxTimestampMs,
+                Absent.ProducerId, Absent.ProducerEpoch, Absent.Sequence, transaction: 0, bumpsEpoch: false);
+            var payload = new Payload([bytes], [CompactionPlan.placeInPayload(appended.Partition)]);
+            return shard.Replica.SubmitAsync(ShardCommand.NewAppendBatches([appended]), payload, options.StoreTimeout);
+        }
     }
 
     private void Notice(string text)

@@ -1,3 +1,4 @@
+using Tansu.Codec.Records;
 using Tansu.Domain;
 
 namespace Tansu.Log;
@@ -96,7 +97,7 @@ internal sealed class PayloadLayout
         {
             var from = (int)order[index];
             var isOfRun = index > 0 && order[index] >> 32 == order[index - 1] >> 32;
-            if (isOfRun && run + given[from].Length > MaxRunBytes)
+            if (isOfRun && (run + given[from].Length > MaxRunBytes || !MayShareChunk(slices[count - 1], given[from])))
             {
                 Array.Resize(ref slices, slices.Length + 1);
                 slices[count++] = Gap;
@@ -112,4 +113,8 @@ internal sealed class PayloadLayout
 
         return new PayloadLayout(slices, length);
     }
+
+    /// <summary>A chunk's largest timestamp is the time of its marked batches, so no other batch may join.</summary>
+    private static bool MayShareChunk(ReadOnlyMemory<byte> left, ReadOnlyMemory<byte> right) =>
+        DeferredAppendTime.IsMarked(left.Span) == DeferredAppendTime.IsMarked(right.Span);
 }

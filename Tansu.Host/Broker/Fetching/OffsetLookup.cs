@@ -95,33 +95,39 @@ internal static class OffsetLookup
         return await FirstAtOrAfterAsync(shard, partition.Chunks, timestampMs, fromOffset, cancellationToken);
     }
 
-    /// <summary>
-    /// Finds the time at which a batch was appended to a partition with LogAppendTime. A repeated batch was appended
-    /// before it was stamped.
-    /// </summary>
+    /// <summary>Finds the LogAppendTime that consumers see for an acknowledged batch.</summary>
     /// <param name="shard">The partition's shard.</param>
     /// <param name="partition">The partition, which already has the batch.</param>
     /// <param name="baseOffset">The offset of the batch's first record.</param>
-    /// <param name="stampedMs">The time stamped on the batch, in milliseconds since 1970.</param>
-    public static ValueTask<long> AppendTimeAsync(ClusterShard shard, Partition partition, long baseOffset, long stampedMs)
+    /// <param name="stamp">The stamp of this attempt.</param>
+    /// <param name="isRepeated">Whether the batch is known to have been appended by an earlier attempt.</param>
+    public static ValueTask<long> AppendTimeAsync(
+        ClusterShard shard, Partition partition, long baseOffset, AppendStamp stamp, bool isRepeated)
     {
         var index = partition.Chunks.IndexOf(baseOffset);
-        return index < partition.Chunks.Count && partition.Chunks[index] is var chunk && chunk.BaseOffset <= baseOffset && chunk.MaxTimestampMs < stampedMs
-            ? StoredTimeAsync(shard, chunk, baseOffset, stampedMs)
-            : ValueTask.FromResult(stampedMs);
+        if (!isRepeated
+            && index < partition.Chunks.Count
+            && partition.Chunks[index] is { Source.IsSegment: false } chunk
+            && chunk.BaseOffset <= baseOffset
+            && (stamp.IsProvisional || chunk.MaxTimestampMs >= stamp.TimeMs))
+        {
+            return new(stamp.IsProvisional ? chunk.MaxTimestampMs : stamp.TimeMs);
+        }
+
+        return StoredTimeAsync(shard, partition, baseOffset, stamp.TimeMs);
     }
 
-    private static async ValueTask<long> StoredTimeAsync(ClusterShard shard, Chunk chunk, long baseOffset, long stampedMs)
+    private static async ValueTask<long> StoredTimeAsync(
+        ClusterShard shard, Partition partition, long baseOffset, long stampedMs)
     {
         using var lease = new RecordLease();
         try
         {
-            foreach (var batch in new RecordBatches(await shard.Reader.ReadChunkAsync(chunk, lease, CancellationToken.None)))
+            var read = await shard.Reader.ReadAsync(
+                partition, baseOffset, baseOffset + 1, new ReadLimits(1, true), lease, CancellationToken.None);
+            if (RecordBatchHeader.TryRead(read.Joined().Span, out var header))
             {
-                if (batch.Header.BaseOffset == baseOffset)
-                {
-                    return batch.Header.MaxTimestamp;
-                }
+                return header.MaxTimestamp;
             }
         }
         catch (Exception failure) when (RecordsReader.IsFailure(failure) || failure is RecordFormatException)

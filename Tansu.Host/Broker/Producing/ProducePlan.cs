@@ -88,11 +88,6 @@ internal sealed class ProducePlan(
         }
 
         await SchemaCheck.RunAsync(_schemaChecks, recordAccess, context, timeout);
-        foreach (var check in _schemaChecks.Where(static check => check.Answer.ErrorCode != ErrorCode.None))
-        {
-            check.Answer.LogAppendTimeMs = -1;
-        }
-
         _parts.ForEach(static part => part.Batches.RemoveAll(static batch => batch.Answer.ErrorCode != ErrorCode.None));
         _parts.RemoveAll(static part => part.Batches.Count == 0);
         List<Recompression> left = [.. _parts.SelectMany(static part => part.Batches).Select(static batch => batch.Recompression).OfType<Recompression>()];
@@ -181,7 +176,7 @@ internal sealed class ProducePlan(
             for (var index = 0; index < pending.Length; index++)
             {
                 CheckOrder(_parts[index]);
-                pending[index] = _parts[index].Submit(_transaction, timeout, chain);
+                pending[index] = _parts[index].Submit(_transaction, timeout, chain, recordAccess.NowMs);
             }
         }
 
@@ -306,15 +301,9 @@ internal sealed class ProducePlan(
             return;
         }
 
-        var maxTimestampMs = validation.MaxTimestampMs;
-        if (configs.UsesLogAppendTime)
-        {
-            // The frame belongs to this request, so the batch can be changed in place.
-            RecordBatchEditor.SetLogAppendTime(MemoryMarshal.AsMemory(records).Span, nowMs);
-            answer.LogAppendTimeMs = nowMs;
-            maxTimestampMs = nowMs;
-        }
-        else if (maxTimestampMs != header.MaxTimestamp)
+        // A client must not pass the value that asks the shard for a time.
+        var maxTimestampMs = Math.Max(validation.MaxTimestampMs, AppendTime.Unassigned + 1);
+        if (!configs.UsesLogAppendTime && maxTimestampMs != header.MaxTimestamp)
         {
             // Searches by time trust the header, so correct a wrong timestamp, as Kafka does.
             RecordBatchEditor.SetMaxTimestamp(MemoryMarshal.AsMemory(records).Span, maxTimestampMs);
@@ -339,6 +328,8 @@ internal sealed class ProducePlan(
             partition,
             header.LastOffsetDelta,
             maxTimestampMs,
+            configs.UsesLogAppendTime,
+            EndOffsetBefore: configs.UsesLogAppendTime ? shard.Partition(partition).HighWatermark : 0,
             header.ProducerId,
             header.ProducerEpoch,
             header.BaseSequence,
@@ -468,10 +459,11 @@ internal sealed class ProducePlan(
                     Fill(part.Shard, batch, judged.replies[index]);
                 }
 
-                if (batch.Answer.LogAppendTimeMs >= 0)
+                if (batch.UsesLogAppendTime && batch.Answer.ErrorCode == ErrorCode.None)
                 {
                     batch.Answer.LogAppendTimeMs = await OffsetLookup.AppendTimeAsync(
-                        part.Shard, part.Shard.Partition(batch.Partition), batch.Answer.BaseOffset, batch.MaxTimestampMs);
+                        part.Shard, part.Shard.Partition(batch.Partition), batch.Answer.BaseOffset, part.Stamp,
+                        isRepeated: batch.Answer.BaseOffset < batch.EndOffsetBefore);
                 }
             }
 
@@ -555,6 +547,8 @@ internal sealed class ProducePlan(
         TopicPartition Partition,
         int LastOffsetDelta,
         long MaxTimestampMs,
+        bool UsesLogAppendTime,
+        long EndOffsetBefore,
         long ProducerId,
         short ProducerEpoch,
         int BaseSequence,
@@ -576,9 +570,26 @@ internal sealed class ProducePlan(
 
         public List<Batch> Batches { get; } = [];
 
+        /// <summary>The stamp of the batches with LogAppendTime, once they are submitted.</summary>
+        public AppendStamp Stamp { get; private set; }
+
         public void Add(Batch batch) => Batches.Add(batch);
 
-        public Task<ShardReply> Submit(ProduceTransaction? transaction, TimeSpan timeout, CommandChain chain)
+        public Task<ShardReply> Submit(
+            ProduceTransaction? transaction, TimeSpan timeout, CommandChain chain, long nowMs) =>
+            Batches.Exists(static batch => batch.UsesLogAppendTime)
+                ? StampAndSubmit(transaction, timeout, chain, nowMs)
+                : SubmitCommand(transaction, timeout, chain);
+
+        private Task<ShardReply> StampAndSubmit(
+            ProduceTransaction? transaction, TimeSpan timeout, CommandChain chain, long nowMs) =>
+            shard.AppendClock.SubmitAsync(nowMs, stamp =>
+            {
+                Stamp = stamp;
+                return SubmitCommand(transaction, timeout, chain);
+            });
+
+        private Task<ShardReply> SubmitCommand(ProduceTransaction? transaction, TimeSpan timeout, CommandChain chain)
         {
             var slices = new ReadOnlyMemory<byte>[Batches.Count];
             var groups = new int[Batches.Count];
@@ -593,7 +604,7 @@ internal sealed class ProducePlan(
                     batch.Partition,
                     batch.Records.Length,
                     batch.LastOffsetDelta,
-                    batch.MaxTimestampMs,
+                    batch.UsesLogAppendTime ? Stamp.Apply(batch.Records) : batch.MaxTimestampMs,
                     batch.ProducerId,
                     batch.ProducerEpoch,
                     batch.BaseSequence,
