@@ -211,20 +211,14 @@ let private away =
             let! error = produce desk 1
             Expect.equal error ErrorCode.KafkaStorageError "beyond the backlog"
 
-            // A refused idempotent producer must begin again on a new connection.
-            let idempotent = desk.Connect()
-
-            let numbered =
-                RecordBatchBuilder(ProducerId = 7L, ProducerEpoch = 0s, BaseSequence = 0)
-
-            numbered.Append(DateTimeOffset.UtcNow.ToUnixTimeMilliseconds(), Nullable(), Nullable(), ReadOnlySpan.Empty)
-            let! refused = idempotent.Produce("t", [ 0, numbered.Build() ])
+            let! refused = desk.Produce("t", [ 0, FirstBatches.sequenced 7L 0s 0 ])
             Expect.stringContains refused.Head.ErrorMessage "--data-store-backlog" "the remedy"
-            do! failsWith<exn> "the next request" (fun () -> produce idempotent 1)
 
             data.IsAway <- false
             do! cluster.HousekeepAsync()
             do! cluster.DataStore.MeasureAsync()
+            let! next = desk.Produce("t", [ 0, FirstBatches.sequenced 7L 0s 1 ])
+            Expect.equal next.Head.ErrorCode ErrorCode.NotEnoughReplicas "the next batch does not overtake it"
             do! write desk [ 5 ]
             do! expectRecords desk 0L [ 10; 30_000; 30_000; 5 ]
         })

@@ -15,6 +15,8 @@ let tests =
         Recompressing.tests
         Validating.tests
         LargeProduces.tests
+        FirstBatches.tests
+        AppendTimes.tests
         Copies.tests
         Fetching.tests
         Looking.tests

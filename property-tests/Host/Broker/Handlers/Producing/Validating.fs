@@ -366,10 +366,9 @@ let tests =
 
                 budget.Release budget.LimitBytes
                 Expect.equal (late.Responses[0].PartitionResponses[0].ErrorCode) ErrorCode.RequestTimedOut "code"
-                let next = desk.Produce("users", [ 0, batch 1 ])
-                let! _ = Task.WhenAny next
-                Expect.isTrue next.IsFaulted "the connection is closed"
-                let! repeated = desk.Connect().Produce("users", [ 0, batch 0 ])
+                let! next = desk.Produce("users", [ 0, batch 1 ])
+                Expect.equal next.Head.ErrorCode ErrorCode.NotEnoughReplicas "the next batch"
+                let! repeated = desk.Produce("users", [ 0, batch 0 ])
                 Expect.equal repeated.Head.BaseOffset 0L "offset"
             })
 
