@@ -176,7 +176,8 @@ let private survive name storageEngine environment (disturb: Random -> int -> Ta
             for partition in 0 .. partitions - 1 do
                 let moved = [
                     for found, told in Array.zip read[partition] sent[partition] do
-                        if found <> told then
+                        // An implicit acknowledgement of librdkafka has no offset.
+                        if told >= 0L && found <> told then
                             $"{found} as {told}"
                 ]
 

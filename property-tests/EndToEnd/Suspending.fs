@@ -130,7 +130,10 @@ let private whileProducing bootstrap (disturb: (int -> Task<unit>) -> Task<unit>
         let! sent = Task.WhenAll producing
 
         for offsets in sent do
-            Expect.equal offsets [| for number in 0 .. offsets.Length - 1 -> int64 number |] "each once, in order"
+            for number, offset in Array.indexed offsets do
+                // An implicit acknowledgement of librdkafka has no offset.
+                if offset >= 0L then
+                    Expect.equal offset (int64 number) "each once, in order"
 
         return sent
     }

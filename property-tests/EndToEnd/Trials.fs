@@ -42,6 +42,11 @@ let private checker =
         let sent = [ 0L, "a"; 2L, "b" ]
         Expect.equal (faultsOf 0 sent sent) "" "the same records"
         Expect.stringContains (faultsOf 0 [ 0L, "a"; 0L, "b" ] sent) "acknowledged after" "one offset for two records"
+        let withoutOffset = [ 0L, "a"; -1001L, "b" ]
+        Expect.equal (faultsOf 0 withoutOffset sent) "" "an acknowledgement without an offset"
+
+        for read in [ [ 0L, "a" ]; [ 0L, "a"; 1L, "x" ]; [ 0L, "a"; 0L, "b" ]; sent @ [ 3L, "b" ] ] do
+            Expect.notEqual (faultsOf 0 withoutOffset read) "" $"without an offset: %A{read}"
 
         for read, fault in
             [

@@ -13,6 +13,10 @@ internal sealed class RecordChecker
     private readonly Dictionary<string, Dictionary<int, List<Noted>>> _read = [];
 
     /// <summary>Notes an acknowledged record, in the order of sending. A transaction counts after its commit.</summary>
+    /// <remarks>
+    /// The offset is negative if the acknowledgement had none, as with DUPLICATE_SEQUENCE_NUMBER. The record must still
+    /// be read exactly once, and in order.
+    /// </remarks>
     public void Acknowledge(int partition, long offset, ReadOnlySpan<byte> value) =>
         Note(_acknowledged, partition, offset, value);
 
@@ -26,7 +30,8 @@ internal sealed class RecordChecker
         lock (_gate)
         {
             return _acknowledged.All(sent =>
-                ReadBy(consumer).GetValueOrDefault(sent.Key) is [.., var last] && last.Offset >= sent.Value[^1].Offset);
+                ReadBy(consumer).GetValueOrDefault(sent.Key) is [.., var last] read
+                && (sent.Value[^1].Offset < 0 ? read.Count >= sent.Value.Count : last.Offset >= sent.Value[^1].Offset));
         }
     }
 
@@ -55,12 +60,18 @@ internal sealed class RecordChecker
         {
             var wanted = index < sent.Count ? sent[index].Offset : long.MaxValue;
             var found = index < read.Count ? read[index].Offset : long.MaxValue;
-            var before = index > 0 ? sent[index - 1].Offset : -1;
+            var before = index > 0 ? read[index - 1].Offset : -1;
+            if (wanted < 0)
+            {
+                wanted = index < read.Count ? Math.Max(found, before + 1) : before + 1;
+            }
+
             var fault = wanted <= before ? $"offset {wanted} was acknowledged after offset {before}"
                 : found <= before ? $"offset {found} was read after offset {before}"
                 : found > wanted ? $"the acknowledged record at offset {wanted} is lost"
                 : found < wanted ? $"the record at offset {found} is a duplicate, or of an aborted transaction"
-                : sent[index] != read[index] ? $"offset {found} has another record than was acknowledged"
+                : sent[index] with { Offset = wanted } != read[index]
+                    ? $"offset {found} has another record than was acknowledged"
                 : null;
             if (fault is not null)
             {

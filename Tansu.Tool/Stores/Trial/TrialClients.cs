@@ -117,8 +117,8 @@ internal sealed class TrialClients(IReadOnlyList<BrokerAddress> brokers, RecordC
     {
         for (var index = 0; index < values.Length / RecordBytes; index++)
         {
-            checker.Acknowledge(
-                batch.Partition, batch.BaseOffset + index, values.AsSpan(index * RecordBytes, RecordBytes));
+            var offset = batch.BaseOffset < 0 ? batch.BaseOffset : batch.BaseOffset + index;
+            checker.Acknowledge(batch.Partition, offset, values.AsSpan(index * RecordBytes, RecordBytes));
         }
     }
 

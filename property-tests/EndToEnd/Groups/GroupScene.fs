@@ -65,7 +65,8 @@ let produce bootstrap (acknowledged: Acknowledged) (stop: CancellationToken) =
 
         let! results = (Task.WhenAll deliveries).WaitAsync(patience * 2.0)
 
-        for delivery in results do
+        // An implicit acknowledgement of librdkafka has no offset.
+        for delivery in results |> Array.filter (fun one -> one.Offset.Value >= 0L) do
             Expect.equal
                 (string delivery.Offset.Value)
                 (Encoding.ASCII.GetString delivery.Message.Value)

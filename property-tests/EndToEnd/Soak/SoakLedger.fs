@@ -103,6 +103,9 @@ type Ledger(plan: Plan, anomalies: Anomalies) =
     let latest = Array.create (max 1 plan.keys) -1L
     let mutable acknowledged = 0L
 
+    /// Records that librdkafka acknowledged implicitly, and so without an offset.
+    let unplaced = Array.init plan.partitions (fun _ -> HashSet<int64>())
+
     let claim partition (offset: int64) number isAcknowledged =
         let known = records[partition]
 
@@ -128,11 +131,32 @@ type Ledger(plan: Plan, anomalies: Anomalies) =
                     let key = plan.KeyOf number
                     latest[key] <- max latest[key] offset)
 
+    /// Gives the records without an offset the offsets at which they were read. Those that no consumer has read fill
+    /// the unknown offsets in order.
+    let place (partition: int) =
+        let known, left = records[partition], unplaced[partition]
+
+        lock known (fun () ->
+            for offset in 0 .. known.Count - 1 do
+                if known[offset] < 0L && left.Remove(abs known[offset] - 1L) then
+                    known[offset] <- abs known[offset]
+
+            for number in Seq.sort left do
+                match known.IndexOf 0L with
+                | -1 -> anomalies.Add $"{plan.topic}-{partition}: record {number} was acknowledged and has no offset"
+                | offset -> claim partition (int64 offset) number true
+
+            left.Clear())
+
     member _.Plan = plan
     member _.Acknowledged = System.Threading.Volatile.Read &acknowledged
 
-    member _.Acknowledge(partition, offset, number) =
-        claim partition offset number true
+    member _.Acknowledge(partition: int, offset: int64, number: int64) =
+        if offset >= 0L then
+            claim partition offset number true
+        else
+            lock records[partition] (fun () -> unplaced[partition].Add number |> ignore)
+
         System.Threading.Interlocked.Increment &acknowledged |> ignore
 
     member _.See(partition, offset, number) = claim partition offset number false
@@ -168,6 +192,8 @@ type Ledger(plan: Plan, anomalies: Anomalies) =
     /// Checks that every offset up to the end was acknowledged once.
     member _.Check() =
         for partition in 0 .. plan.partitions - 1 do
+            place partition
+
             for offset in 0 .. records[partition].Count - 1 do
                 match records[partition][offset] with
                 | 0L -> anomalies.Add $"{plan.topic}-{partition}: nobody knows of offset {offset}"
