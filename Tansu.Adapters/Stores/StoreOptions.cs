@@ -50,6 +50,9 @@ public sealed record StoreOptions
     /// <summary>The clock for the store's own timers, and for the ages of objects on the Memory store.</summary>
     public TimeProvider TimeProvider { get; init; } = TimeProvider.System;
 
+    /// <summary>Receives the time in each response of a store behind a network. Stores must not share it.</summary>
+    public StoreClock? Clock { get; init; }
+
     /// <summary>File store: the size in bytes beyond which a log continues in a new file; 64 MiB by default.</summary>
     public long FileRollBytes { get; init; } = 64L * 1024 * 1024;
 

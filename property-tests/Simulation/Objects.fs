@@ -212,9 +212,16 @@ type internal ObjectServer(bucket: Bucket, line: Line, place: ObjectPlace, http:
             scheduler.After(bucket.Process, delay, arrive)
 
         let exchange () =
+            let sentAt = http.Clock.GetTimestamp()
+
             atStore (latency faults) (fun result ->
-                http.Advance bucket.Now.UtcTicks
-                answerAfter (latency faults) result)
+                let date = bucket.Now
+
+                let receive () =
+                    http.Report(sentAt, date)
+                    complete result
+
+                scheduler.After(owner, latency faults, receive))
 
         if isNull owner then
             complete (effect faults)

@@ -14,6 +14,7 @@ internal sealed class AzureContainer(S3Http http, AzureSettings settings) : IObj
     private const string Version = "2019-12-12";
 
     private readonly HttpMessageInvoker _http = new(http, disposeHandler: false);
+    private readonly StoreClock _clock = http.Clock;
 
     // Requests for tokens must not count as requests to the store, and their clock is not the store's.
     private readonly HttpMessageInvoker _tokens = settings.Credential.AsksDirectly
@@ -186,7 +187,10 @@ internal sealed class AzureContainer(S3Http http, AzureSettings settings) : IObj
         var path = key is null ? query : "/" + Uri.EscapeDataString(key).Replace("%2F", "/", StringComparison.Ordinal);
         var request = new HttpRequestMessage(method, _container + path);
         request.Headers.Add("x-ms-version", Version);
-        request.Headers.Add("x-ms-date", DateTimeOffset.UtcNow.ToString("R", CultureInfo.InvariantCulture));
+
+        // Azure rejects a signature that is 15 minutes old, and the rejection reports the current time.
+        var now = DateTimeOffset.UtcNow + _clock.WallClockLag;
+        request.Headers.Add("x-ms-date", now.ToString("R", CultureInfo.InvariantCulture));
         return request;
     }
 

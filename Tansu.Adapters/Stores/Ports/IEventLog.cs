@@ -84,7 +84,10 @@ public interface IEventLog : IAsyncDisposable
     /// <summary>
     /// Fills <paramref name="destination"/> with bytes from the payload of entry <paramref name="number"/>.
     /// </summary>
-    /// <remarks>The store does not verify these bytes, because their reader does.</remarks>
+    /// <remarks>
+    /// The bytes never come from a late write that reused a trimmed number. The store does not verify their checksums,
+    /// because their reader does. After a failure the content of the destination is undefined.
+    /// </remarks>
     /// <param name="number">The number of the entry.</param>
     /// <param name="position">Distance in bytes from the payload's start to the first byte to read.</param>
     /// <param name="destination">

@@ -51,7 +51,11 @@ internal sealed class S3Client : IAsyncDisposable
     public S3Client(ObjectPlace place, StoreOptions options, Func<HttpMessageHandler, HttpMessageHandler>? wrap)
     {
         HttpMessageHandler connections = S3Http.Connections(options.RequestTimeout);
-        _http = new S3Http(wrap is null ? connections : wrap(connections)) { OnNotice = options.OnNotice };
+        _http = new S3Http(wrap is null ? connections : wrap(connections))
+        {
+            OnNotice = options.OnNotice,
+            Clock = options.Clock ?? new StoreClock(options.TimeProvider),
+        };
         _options = options;
         _ranges = new S3Ranges(this);
         _reads = new ReadGate(MaxReads, options.RequestTimeout, options.TimeProvider);
@@ -65,6 +69,11 @@ internal sealed class S3Client : IAsyncDisposable
 
     /// <summary>The store's clock, as of its latest response.</summary>
     public DateTimeOffset StoreTime => _http.StoreTime;
+
+    public StoreClock Clock => _http.Clock;
+
+    /// <inheritdoc cref="S3Http.UndatedResponses"/>
+    public long UndatedResponses => _http.UndatedResponses;
 
     public StoreOptions Options => _options;
 

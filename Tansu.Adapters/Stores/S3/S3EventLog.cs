@@ -18,6 +18,9 @@ internal sealed class S3EventLog : IEventLog
     private readonly S3Snapshots _snapshots;
     private readonly S3Trimmer _trimmer;
     private readonly S3ReadAhead _readAhead;
+    private readonly Lock _gate = new();
+    private readonly CancellationTokenSource _disposal = new();
+    private Task<S3Hint>? _renewal;
     private long _tail;
     private bool _isKnownToBeNew;
 
@@ -29,7 +32,7 @@ internal sealed class S3EventLog : IEventLog
         _client = client;
         Name = name;
         _keys = new S3Keys(client.Settings.Prefix, name);
-        _protection = new S3Protection(options.TimeProvider);
+        _protection = new S3Protection(client);
         _hints = new S3Hints(client, _keys, name, _protection);
         _entries = new S3Entries(client, _keys, name);
         _snapshots = new S3Snapshots(client, _keys, _hints, name);
@@ -39,13 +42,13 @@ internal sealed class S3EventLog : IEventLog
 
     public string Name { get; }
 
-    public bool IsDisposed { get; private set; }
+    public bool IsDisposed => _disposal.IsCancellationRequested;
 
     /// <summary>Declares that the log's name was never used, so that no lookups are necessary.</summary>
     public void AssumeNew()
     {
         _isKnownToBeNew = _isScratch = true;
-        _protection.Learn(1, _protection.Now);
+        _protection.LearnBound(1, _protection.Now);
     }
 
     public async ValueTask<AppendOutcome> TryAppendAsync(
@@ -114,22 +117,8 @@ internal sealed class S3EventLog : IEventLog
     {
         var asked = _protection.Now;
         var reading = _readAhead.ReadAsync(after + 1, maxEntries, cancellationToken);
-        var looks = !_protection.Covers(after + 1);
-        if (looks)
-        {
-            // Read the hint at the same time: an entry is deleted only long after the hint has announced it.
-            var looking = ReadHintAsync(cancellationToken);
-            await Task.WhenAll(reading, looking).ConfigureAwait(false);
-            ThrowIfTrimmed(after + 1, await looking.ConfigureAwait(false));
-        }
-
+        await RequireUntrimmedAsync(after + 1, reading, cancellationToken).ConfigureAwait(false);
         var heads = await reading.ConfigureAwait(false);
-        if (!looks && !_protection.Covers(after + 1))
-        {
-            // The broker was paused during the read. The number may have been trimmed and its entry deleted meanwhile.
-            ThrowIfTrimmed(after + 1, await ReadHintAsync(cancellationToken).ConfigureAwait(false));
-        }
-
         if (heads.Count > 0)
         {
             ExistsUpTo(heads[^1].Number);
@@ -146,7 +135,7 @@ internal sealed class S3EventLog : IEventLog
             _isKnownToBeNew = true;
         }
 
-        _protection.Learn(after + 1, asked);
+        _protection.LearnEnd(after + 1, asked);
         return heads;
     }
 
@@ -157,7 +146,9 @@ internal sealed class S3EventLog : IEventLog
         CancellationToken cancellationToken)
     {
         Check(cancellationToken);
-        await _entries.ReadPayloadAsync(number, position, destination, cancellationToken).ConfigureAwait(false);
+        var reading = _entries.ReadPayloadAsync(number, position, destination, cancellationToken);
+        await RequireUntrimmedAsync(number, reading, cancellationToken).ConfigureAwait(false);
+        await reading.ConfigureAwait(false);
     }
 
     public async ValueTask SaveSnapshotAsync(long number, ReadOnlySequence<byte> content, CancellationToken cancellationToken)
@@ -212,7 +203,7 @@ internal sealed class S3EventLog : IEventLog
 
     public ValueTask DisposeAsync()
     {
-        IsDisposed = true;
+        _disposal.Cancel();
         return ValueTask.CompletedTask;
     }
 
@@ -247,7 +238,7 @@ internal sealed class S3EventLog : IEventLog
     /// </remarks>
     private async Task<AppendOutcome> ConfirmAsync(long number, byte[] content, S3Moment asked, CancellationToken cancellationToken)
     {
-        if (!_protection.Covers(number))
+        if (!_protection.Proves(number))
         {
             try
             {
@@ -269,8 +260,54 @@ internal sealed class S3EventLog : IEventLog
         }
 
         ExistsUpTo(number);
-        _protection.Learn(number, asked);
+        _protection.LearnEnd(number, asked);
         return AppendOutcome.Appended;
+    }
+
+    /// <summary>
+    /// Waits for a read of entries from a number on, and proves that none of them had been deleted before. Otherwise a
+    /// late PUT may have re-created one, and neither its bytes nor an error about its length may reach the caller.
+    /// </summary>
+    /// <exception cref="EntryMissingException">The number is below the trim bound.</exception>
+    private async Task RequireUntrimmedAsync(long number, Task reading, CancellationToken cancellationToken)
+    {
+        // Read the hint at the same time: an entry is deleted only long after the hint has announced it.
+        var renewal = RenewLease(number);
+        await reading.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if (reading.IsCanceled || reading.Exception?.InnerException is StoreUnavailableException)
+        {
+            return;
+        }
+
+        if ((renewal ?? RenewLease(number)) is { } renewing)
+        {
+            ThrowIfTrimmed(number, await renewing.WaitAsync(cancellationToken).ConfigureAwait(false));
+        }
+
+        if (!_protection.Proves(number))
+        {
+            // The bound only grows, so a hint that is requested after the read decides without any clock.
+            ThrowIfTrimmed(number, await ReadHintAsync(cancellationToken).ConfigureAwait(false));
+        }
+    }
+
+    /// <summary>Reads the hint once for all concurrent readers. Returns null if the entry is still leased.</summary>
+    private Task<S3Hint>? RenewLease(long number)
+    {
+        if (_protection.Covers(number))
+        {
+            return null;
+        }
+
+        lock (_gate)
+        {
+            if (_renewal is not { IsCompleted: false })
+            {
+                _renewal = ReadHintAsync(_disposal.Token);
+            }
+
+            return _renewal;
+        }
     }
 
     private async Task<S3Hint> ReadHintAsync(CancellationToken cancellationToken)

@@ -58,7 +58,7 @@ internal sealed class S3Hints(S3Client client, S3Keys keys, string logName, S3Pr
         }
 
         _known = version;
-        protection.Learn(version.Hint.TrimBelow, asked);
+        protection.LearnBound(version.Hint.TrimBelow, asked);
         return version;
     }
 
@@ -87,8 +87,14 @@ internal sealed class S3Hints(S3Client client, S3Keys keys, string logName, S3Pr
             var put = await client.ReplaceAsync(keys.Hint, version.ETag, next.Encode(), cancellationToken).ConfigureAwait(false);
             if (put.IsDone)
             {
-                protection.Learn(next.TrimBelow, asked);
-                return _known = new S3HintVersion(next, put.ETag, client.StoreTime);
+                if (client.UndatedResponses != asked.UndatedResponses)
+                {
+                    // Only the object's last-modified time shows when the grace period began.
+                    return await ReadAsync(cancellationToken).ConfigureAwait(false);
+                }
+
+                protection.LearnBound(next.TrimBelow, asked);
+                return _known = new S3HintVersion(next, put.ETag, client.Clock.StoreTime ?? client.StoreTime);
             }
 
             cancellationToken.ThrowIfCancellationRequested();
@@ -198,7 +204,9 @@ internal sealed class S3Hints(S3Client client, S3Keys keys, string logName, S3Pr
 
         // An entry after the newest snapshot was never trimmed. If it is missing, it is lost.
         var isBeyond = first == 0 || (hint.Newest > 0 && first > hint.Newest);
-        hint = hint with { TrimBelow = isBeyond ? hint.Newest + 1 : first };
+
+        // A late write may have re-created an entry below the known bound, so the listing must not lower that bound.
+        hint = hint with { TrimBelow = Math.Max(isBeyond ? hint.Newest + 1 : first, _known?.Hint.TrimBelow ?? 1) };
         if (client.Options.IsReadOnly)
         {
             client.Options.OnDamage?.Invoke($"Log {logName}: {keys.Hint} {finding}; a broker makes it again.");

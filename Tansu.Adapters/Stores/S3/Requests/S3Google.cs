@@ -19,7 +19,7 @@ namespace Tansu.Adapters.Stores;
 /// (V4, with the same HMAC key). With a workload identity, a token replaces every signature.</para>
 /// </remarks>
 internal sealed class S3Google(
-    HttpMessageHandler inner, AWSCredentials credentials, TokenSource? tokens, TimeProvider clock)
+    HttpMessageHandler inner, AWSCredentials credentials, TokenSource? tokens, StoreClock clock)
     : DelegatingHandler(inner)
 {
     private const string Algorithm = "GOOG4-HMAC-SHA256";
@@ -77,7 +77,7 @@ internal sealed class S3Google(
     private void Sign(HttpRequestMessage request, ImmutableCredentials key)
     {
         RemoveAmazons(request);
-        var now = clock.GetUtcNow();
+        var now = DateTimeOffset.UtcNow + clock.WallClockLag;
         var date = now.ToString("yyyyMMdd", CultureInfo.InvariantCulture);
         var time = now.ToString("yyyyMMdd'T'HHmmss'Z'", CultureInfo.InvariantCulture);
         request.Headers.Add("x-goog-date", time);

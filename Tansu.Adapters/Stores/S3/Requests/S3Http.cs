@@ -12,6 +12,7 @@ internal sealed class S3Http : DelegatingHandler
     private const int MostXmlBytes = 16 * 1024 * 1024;
 
     private long _storeTimeTicks;
+    private long _undatedResponses;
 
     public S3Http(HttpMessageHandler inner)
         : base(inner)
@@ -19,6 +20,12 @@ internal sealed class S3Http : DelegatingHandler
     }
 
     public S3Requests Requests { get; } = new();
+
+    /// <summary>Receives the time of each response.</summary>
+    public required StoreClock Clock { get; init; }
+
+    /// <summary>The number of responses without a Date header that reported a success or a missing object.</summary>
+    public long UndatedResponses => Interlocked.Read(ref _undatedResponses);
 
     /// <summary>Receives lines that an operator should know about the server.</summary>
     public Action<string>? OnNotice { get; init; }
@@ -53,10 +60,15 @@ internal sealed class S3Http : DelegatingHandler
         // Waiting for the server's 100 (Continue) would cost every PUT a round trip.
         request.Headers.ExpectContinue = false;
         Requests.Count(request);
+        var sentAt = Clock.GetTimestamp();
         var response = await base.SendAsync(request, cancellationToken).ConfigureAwait(false);
         if (response.Headers.Date is { } date)
         {
-            Advance(date.UtcTicks);
+            Report(sentAt, date);
+        }
+        else if (response.IsSuccessStatusCode || response.StatusCode == HttpStatusCode.NotFound)
+        {
+            Interlocked.Increment(ref _undatedResponses);
         }
 
         // A cancelled driver disposes a response while it still reads the body. That read would then take bytes of the
@@ -81,20 +93,13 @@ internal sealed class S3Http : DelegatingHandler
         return response;
     }
 
-    /// <summary>Notes the time of a response.</summary>
-    public void Advance(long ticks)
+    /// <inheritdoc cref="StoreClock.Report"/>
+    public void Report(long sentAt, DateTimeOffset storeTime)
     {
-        var known = Interlocked.Read(ref _storeTimeTicks);
-        while (ticks > known)
-        {
-            var seen = Interlocked.CompareExchange(ref _storeTimeTicks, ticks, known);
-            if (seen == known)
-            {
-                return;
-            }
+        Clock.Report(sentAt, storeTime);
 
-            known = seen;
-        }
+        // Keep the last time, not the highest: one wrong date must not end all later grace periods.
+        Interlocked.Exchange(ref _storeTimeTicks, storeTime.UtcTicks);
     }
 }
 

@@ -143,6 +143,9 @@ let private sharing =
             use! store = openWith { at place with wrap = intercept decide }
             let! log = store.OpenLogAsync("shard-0", none)
 
+            // A broker has read the hint before it reads any payload.
+            let! _ = log.LoadSnapshotAsync(Int64.MaxValue, none)
+
             let! parts, together =
                 counted store (fun () ->
                     let reading = [| for part in 0..19 -> readPayload log 1L (part * 1000) 1000 |]
