@@ -8,6 +8,9 @@ public record CommonOptions
     /// <summary>The clock.</summary>
     public TimeProvider TimeProvider { get; init; } = TimeProvider.System;
 
+    /// <summary>The clock to which the store of the logs reports its time; null if there is none.</summary>
+    public StoreClock? StoreClock { get; init; }
+
     /// <summary>Time that background work waits for the store to answer.</summary>
     public TimeSpan StoreTimeout { get; init; } = TimeSpan.FromSeconds(30);
 

@@ -36,6 +36,7 @@ internal sealed class Committer<TState, TCommand, TEvent, TReply>(
         {
             var known = fold.Current;
             await RenewObjectsAsync(round, known);
+            TimeOutAfterFreeze(round);
             round.RefuseWithoutRoom(options.Room.Disk);
             if (!round.IsFence && router is not null && router.TryHandOver(round.Commands))
             {
@@ -110,6 +111,24 @@ internal sealed class Committer<TState, TCommand, TEvent, TReply>(
                     }
 
                     break;
+            }
+        }
+    }
+
+    /// <summary>
+    /// Times out commands that were admitted before the store revealed a freeze, if other brokers have written since.
+    /// Their ACLs may be hours old, and a retry is checked again. Records stay, since acks=0 has no retry.
+    /// </summary>
+    private void TimeOutAfterFreeze(Round<TState, TCommand, TEvent, TReply> round)
+    {
+        var lastOfOthers = fold.LastOfOthers;
+        foreach (var pending in round.Commands)
+        {
+            if (pending.KnownEntry < lastOfOthers
+                && !pending.HasRecords
+                && options.StoreClock?.MissedSince(pending.SubmittedAt) > TimeSpan.Zero)
+            {
+                pending.TimeOut($"The broker was suspended while log {fold.LogName} changed; retry the request.");
             }
         }
     }

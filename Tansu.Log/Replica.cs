@@ -86,8 +86,8 @@ public sealed class Replica<TState, TCommand, TEvent, TReply> : IAsyncDisposable
     public CommitMeasures Measures { get; } = new();
 
     /// <summary>
-    /// The time since <see cref="Current"/> was last known to include the whole log. It is too short after a suspension
-    /// and after a pushed entry that came late. Where that matters, use <see cref="ProvenEnd"/>.
+    /// The time since <see cref="Current"/> was last known to include the whole log. It is too short after a pushed
+    /// entry that came late, and after a freeze until the store responds. There, use <see cref="ProvenEnd"/>.
     /// </summary>
     public TimeSpan Age => _fold.Age;
 
@@ -191,7 +191,11 @@ public sealed class Replica<TState, TCommand, TEvent, TReply> : IAsyncDisposable
         }
 
         var now = _options.TimeProvider.GetTimestamp();
-        var pending = new PendingCommand<TCommand, TReply>(command, payload, chain, isBrief, now) { Timeout = timeout };
+        var pending = new PendingCommand<TCommand, TReply>(command, payload, chain, isBrief, now)
+        {
+            Timeout = timeout,
+            KnownEntry = Current.EntryNumber,
+        };
         _waiting.Commands.Add(pending);
         pending.SetDeadline(timeout, _options.TimeProvider);
         return pending.Task;
@@ -210,7 +214,7 @@ public sealed class Replica<TState, TCommand, TEvent, TReply> : IAsyncDisposable
     /// </summary>
     /// <exception cref="TimeoutException">The store did not answer in time.</exception>
     public Task CatchUpAsync(TimeSpan maxAge, TimeSpan timeout) =>
-        !_options.IsShared || (IsRead && _options.TimeProvider.GetElapsedTime(_fold.ConfirmedAt) <= maxAge)
+        !_options.IsShared || (IsRead && _options.AgeOf(_fold.ConfirmedAt) <= maxAge)
             ? Task.CompletedTask
             : RefreshAsync(maxAge, timeout);
 

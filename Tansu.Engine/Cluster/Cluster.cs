@@ -400,6 +400,13 @@ public sealed class Cluster : IAsyncDisposable
     /// </summary>
     public Task CatalogNotOlderThanAsync(TimeSpan maxAge) => _catalogNews?.NotOlderThanAsync(maxAge) ?? Task.CompletedTask;
 
+    /// <inheritdoc cref="CommonOptions.StoreClock"/>
+    public StoreClock? StoreClock => _options.StoreClock;
+
+    /// <inheritdoc cref="CatalogLog.WasDeletedBeforeAppendAsync"/>
+    public ValueTask<bool> WasDeletedBeforeAppendAsync(ClusterShard shard, TopicId topicId, TimeSpan timeout) =>
+        _catalog.WasDeletedBeforeAppendAsync(shard, topicId, timeout);
+
     /// <summary>Reads other brokers' entries in every log.</summary>
     /// <exception cref="TimeoutException">The store did not answer in time.</exception>
     public Task CatchUpAsync(TimeSpan timeout) => _catalog.CatchUpWithShardsAsync(timeout);

@@ -73,6 +73,7 @@ internal static class ClusterOpener
                 : (store.FirstBlobs, () => known is null ? null : history.LengthOf(known.Current.State)),
             CatchUpSettingsAsync = () => known?.CatchUpAsync(options.StoreTimeout) ?? Task.CompletedTask,
             TimeProvider = options.TimeProvider,
+            StoreClock = options.StoreClock,
             Patience = options.Patience,
             OnNotice = options.OnNotice,
             OnTrouble = options.OnTrouble,

@@ -17,6 +17,14 @@ internal sealed class CatalogNews(Func<TimeSpan> age, Func<TimeSpan, TimeSpan, T
     /// </summary>
     private static readonly TimeSpan Patience = TimeSpan.FromMilliseconds(500);
 
+    /// <summary>
+    /// Requests wait longer after a suspension. Catching up then takes new connections and perhaps a snapshot.
+    /// </summary>
+    private static readonly TimeSpan PatienceAfterSuspension = TimeSpan.FromSeconds(3);
+
+    /// <summary>A running broker reads the catalog more often than this.</summary>
+    private static readonly TimeSpan AgeAfterSuspension = TimeSpan.FromMinutes(5);
+
     private volatile bool _isStoreSilent;
     private int _isLooking;
 
@@ -35,7 +43,7 @@ internal sealed class CatalogNews(Func<TimeSpan> age, Func<TimeSpan, TimeSpan, T
 
         if (known > maxAge && !_isStoreSilent)
         {
-            return LookAsync(maxAge / 2, Patience);
+            return LookAsync(maxAge / 2, known > AgeAfterSuspension ? PatienceAfterSuspension : Patience);
         }
 
         if (Interlocked.Exchange(ref _isLooking, 1) == 0)

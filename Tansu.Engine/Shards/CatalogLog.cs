@@ -14,6 +14,9 @@ using CatalogReplica = Replica<CatalogState, CatalogCommand, CatalogEvent, Catal
 /// </summary>
 internal sealed class CatalogLog(CatalogReplica replica, LogGuard? guard, ShardSet shards, long storeTimeline)
 {
+    /// <summary>The state has every change from before this time. A frozen clock only makes it earlier.</summary>
+    private long _completeAtMs = replica.NowMs;
+
     public CatalogReplica Replica => replica;
 
     /// <summary>Marks the log; null for a store without marks.</summary>
@@ -54,8 +57,37 @@ internal sealed class CatalogLog(CatalogReplica replica, LogGuard? guard, ShardS
     /// <summary>Learns an end of the log that is at most this old.</summary>
     public async Task RefreshAsync(TimeSpan maxAge, TimeSpan timeout)
     {
+        var nowMs = shards.Select(static shard => shard.Current.TimeMs).Append(replica.NowMs).Max();
+        var askedAt = replica.ProvenEnd.Now;
         await replica.RefreshAsync(maxAge, timeout);
         await shards.KeepUpAsync(timeout);
+        if (maxAge == TimeSpan.Zero || replica.ProvenEnd.Since(askedAt) > 0)
+        {
+            Volatile.Write(ref _completeAtMs, nowMs);
+        }
+    }
+
+    /// <summary>
+    /// Checks a topic after a shard has appended its records, which must not be acknowledged if the result is true.
+    /// A shard rejects a deleted topic only for an hour, and a suspended broker's catalog can be older than that.
+    /// </summary>
+    public async ValueTask<bool> WasDeletedBeforeAppendAsync(ClusterShard shard, TopicId topicId, TimeSpan timeout)
+    {
+        // The entry with which the shard forgot the topic has the time of a broker that was awake.
+        if (shard.Replica.Current.TimeMs - Volatile.Read(ref _completeAtMs) > Shard.RemovedTopicMarkMs / 2)
+        {
+            await CatchUpAsync(timeout);
+        }
+
+        var catalog = State;
+        if (catalog.TopicsById.ContainsKey(topicId) || catalog.TopicsBeingRemoved.ContainsKey(topicId))
+        {
+            return false;
+        }
+
+        // The append has brought the partition back, and no other step would remove it.
+        await shard.Replica.SubmitAsync(ShardCommand.NewRemoveTopics([topicId]), Payload.None, timeout);
+        return true;
     }
 
     /// <summary>Drops topics that have just been deleted from their shards.</summary>

@@ -133,12 +133,13 @@ internal sealed class Broker(BrokerCore core, IStore stores, Task completion) : 
         var patience = StoreUrl.PatienceWith(url, dataUrl, StorePatience.OfStart, trouble.Tell, timeProvider);
         var ofLogs = storeOptions with
         {
-            KeepsRoom = true,
+            Clock = new StoreClock(timeProvider),
             EndsAtFailover = true,
             MinTimeline = beforeRollback?.NewTimeline ?? 0,
         };
         var store = await patience.RunAsync(
-            () => openStore?.Invoke(storeOptions) ?? StoreUrl.OpenAsync(url, ofLogs, cancellationToken),
+            () => openStore?.Invoke(ofLogs)
+                ?? StoreUrl.OpenAsync(url, ofLogs with { KeepsRoom = true }, cancellationToken),
             cancellationToken);
         var stores = store;
         ILinkNetwork? links = null;
@@ -160,6 +161,7 @@ internal sealed class Broker(BrokerCore core, IStore stores, Task completion) : 
                 StoreTimeline = (store as PostgresStore)?.Timeline ?? 0,
                 BeforeRollback = beforeRollback,
                 TimeProvider = timeProvider,
+                StoreClock = ofLogs.Clock,
                 Patience = patience,
                 OnCompacted = text => log.Information("{Compacted:l}", text),
                 OnNotice = Notice,

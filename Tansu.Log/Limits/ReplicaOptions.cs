@@ -168,6 +168,13 @@ public sealed record ReplicaOptions
     /// <summary>The clock.</summary>
     public TimeProvider TimeProvider { get; init; } = TimeProvider.System;
 
+    /// <summary>Reveals the time that <see cref="TimeProvider"/> has missed; null if the store reports none.</summary>
+    public StoreClock? StoreClock { get; init; }
+
+    /// <summary>The time since a timestamp, including time for which the machine's clocks were frozen.</summary>
+    internal TimeSpan AgeOf(long timestamp) =>
+        TimeProvider.GetElapsedTime(timestamp) + (StoreClock?.MissedSince(timestamp) ?? TimeSpan.Zero);
+
     /// <summary>The source of random waits and of the writer's nonce. Simulations replace it.</summary>
     public Random Random { get; init; } = Random.Shared;
 

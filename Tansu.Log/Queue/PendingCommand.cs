@@ -22,6 +22,9 @@ internal class PendingCommand<TCommand, TReply>(TCommand command, Payload payloa
     /// <summary>The timestamp of the submission.</summary>
     public long SubmittedAt => submittedAt;
 
+    /// <summary>The newest entry at the submission. A forwarded command has the highest possible number.</summary>
+    public long KnownEntry { get; init; } = long.MaxValue;
+
     /// <summary>The time from the submission to the deadline.</summary>
     public TimeSpan Timeout { get; init; } = System.Threading.Timeout.InfiniteTimeSpan;
 
@@ -110,6 +113,13 @@ internal class PendingCommand<TCommand, TReply>(TCommand command, Payload payloa
 
         _isAbandoned = true;
         Fail(refusal);
+    }
+
+    /// <summary>Times the command out before its deadline.</summary>
+    public void TimeOut(string reason)
+    {
+        OnExpired();
+        Fail(new TimeoutException(reason));
     }
 
     protected override void OnExpired()

@@ -62,7 +62,7 @@ internal sealed class LogFold<TState, TCommand, TEvent, TReply>
     public long ConfirmedAt => Interlocked.Read(ref _confirmedAt);
 
     /// <summary>The time since that moment. Failed reads (<see cref="Postpone"/>) do not count here.</summary>
-    public TimeSpan Age => _options.TimeProvider.GetElapsedTime(Interlocked.Read(ref _endSeenAt));
+    public TimeSpan Age => _options.AgeOf(Interlocked.Read(ref _endSeenAt));
 
     /// <summary>The time for decisions: this broker's clock, or the newest entry's time if that is later.</summary>
     public long NowMs => Math.Max(_options.TimeProvider.GetUtcNow().ToUnixTimeMilliseconds(), _current.TimeMs);

@@ -71,6 +71,39 @@ internal sealed class RecordAccess(BrokerCore broker) : TopicAccess(broker)
     /// <inheritdoc cref="BrokerCore.Fetched"/>
     public RecordTraffic Fetched => Broker.Fetched;
 
+    /// <inheritdoc cref="StoreClock.WallClockLag"/>
+    public long ClockLagMs => (long)(Broker.Cluster.StoreClock?.WallClockLag.TotalMilliseconds ?? 0);
+
+    /// <summary>Whether the header of a batch has a timestamp that is too far in the future for its topic.</summary>
+    public bool HasFutureTimestamp(ProduceRequest request, bool byId)
+    {
+        var nowMs = NowMs;
+        foreach (var data in request.TopicData)
+        {
+            var newestMs = nowMs;
+            foreach (var partition in data.PartitionData)
+            {
+                if (!partition.Records.IsNull && RecordBatchHeader.TryRead(partition.Records[0].Span, out var header))
+                {
+                    newestMs = Math.Max(newestMs, Math.Max(header.BaseTimestamp, header.MaxTimestamp));
+                }
+            }
+
+            if (newestMs > nowMs
+                && Broker.FindTopic(byId, data.TopicId, data.Name) is { } topic
+                && newestMs > ConfigsOf(topic).BatchLimits(nowMs, ClockLagMs, allowsZstd: true).LatestTimestampMs)
+            {
+                return true;
+            }
+        }
+
+        return false;
+    }
+
+    /// <inheritdoc cref="Cluster.WasDeletedBeforeAppendAsync"/>
+    public ValueTask<bool> WasDeletedBeforeAppendAsync(ClusterShard shard, TopicId topicId, TimeSpan timeout) =>
+        Broker.Cluster.WasDeletedBeforeAppendAsync(shard, topicId, timeout);
+
     /// <summary>Begins to count the partitions of a fetch by their topics.</summary>
     public TopicCounter CountFetch(RequestContext context) => new(Broker.Usage, context, isProduce: false);
 

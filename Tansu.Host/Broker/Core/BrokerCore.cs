@@ -52,6 +52,9 @@ internal sealed class BrokerCore(Cluster cluster, BrokerSettings settings, ILogg
     /// <summary>The clock.</summary>
     public TimeProvider TimeProvider => timeProvider;
 
+    /// <summary>The clock by which tokens and sessions expire, even if the machine's clocks were frozen.</summary>
+    public TimeProvider ExpiryClock => cluster.StoreClock ?? timeProvider;
+
     /// <summary>The operations that outlast their requests.</summary>
     public OperationJobs Jobs { get; } = new(timeProvider);
 
@@ -67,7 +70,7 @@ internal sealed class BrokerCore(Cluster cluster, BrokerSettings settings, ILogg
             new KafkaError(Codec.ErrorCode.UnsupportedVersion, "a broker within a test's process answers no surveys"));
 
     /// <summary>Logs clients in.</summary>
-    public Authenticator Logins { get; } = new(settings.Login, cluster, log, timeProvider);
+    public Authenticator Logins { get; } = new(settings.Login, cluster, log, cluster.StoreClock ?? timeProvider);
 
     /// <summary>The memory budget for records that are being read or sent, over all connections.</summary>
     public ByteBudget FetchBudget { get; } = new(settings.FetchMemoryBytes);

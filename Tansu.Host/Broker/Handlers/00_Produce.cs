@@ -53,6 +53,7 @@ internal sealed class ProduceHandler(
         }
 
         var mustWait = NamesUnknown(context, request) || !TryRenewAtOnce()
+            || HasFutureTimestamp(context, request)
             || recordAccess.StateBudget.MustWait(BatchesOf(request))
             || recordAccess.Disk is { MustWait: true };
         var plan = mustWait ? null : Judge(context, request);
@@ -75,7 +76,11 @@ internal sealed class ProduceHandler(
             {
                 await WaitForRoomAsync(context, request);
                 await (NamesUnknown(context, request) ? recordAccess.CatchUpCatalogAsync() : recordAccess.RenewConfigsAndAclsAsync());
-                plan = Judge(context, request);
+
+                // No producer retries INVALID_TIMESTAMP, so first let a response of the store correct a frozen clock.
+                var isClockInDoubt = HasFutureTimestamp(context, request)
+                    && !await recordAccess.CatchUpCatalogWithinAsync(TimeoutOf(request) / 2);
+                plan = Judge(context, request, isClockInDoubt);
             }
 
             await plan.CheckSchemasAsync(TimeoutOf(request) / 2);
@@ -130,7 +135,7 @@ internal sealed class ProduceHandler(
     private static TimeSpan TimeoutOf(ProduceRequest request) =>
         request.TimeoutMs > 0 ? TimeSpan.FromMilliseconds(request.TimeoutMs) : DefaultTimeout;
 
-    private ProducePlan Judge(RequestContext context, ProduceRequest request)
+    private ProducePlan Judge(RequestContext context, ProduceRequest request, bool isClockInDoubt = false)
     {
         if (context.Connection.Commands.IsBroken)
         {
@@ -142,6 +147,7 @@ internal sealed class ProduceHandler(
         var plan = new ProducePlan(recordAccess, transactionAccess, context, context.Version >= FirstVersionWithTopicIds)
         {
             Watch = watches.Of(context),
+            IsClockInDoubt = isClockInDoubt,
         };
         plan.Judge(request);
         return plan;
@@ -227,6 +233,9 @@ internal sealed class ProduceHandler(
 
         return null;
     }
+
+    private bool HasFutureTimestamp(RequestContext context, ProduceRequest request) =>
+        recordAccess.HasFutureTimestamp(request, context.Version >= FirstVersionWithTopicIds);
 
     private bool NamesUnknown(RequestContext context, ProduceRequest request)
     {

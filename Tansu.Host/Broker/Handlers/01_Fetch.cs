@@ -72,28 +72,35 @@ internal sealed class FetchHandler(RecordAccess broker, ClusterAccess clusterAcc
                 return redirection;
             }
 
+            var hasWaited = false;
             if (reader.ShardsBehind() is { Count: > 0 } behind)
             {
+                hasWaited = true;
+
                 // The consumer may have read from another broker, which knew more records.
                 reader.IsEndUnknown = !await broker.CatchUpAsync(TimeSpan.Zero, behind);
             }
 
             if (!reader.IsReady())
             {
+                hasWaited = true;
                 if (request.MaxWaitMs > 0)
                 {
                     var wanted = TimeSpan.FromMilliseconds(request.MaxWaitMs);
                     var longest = reader.IsOfInternalTopics ? NextLook : LongestWait;
                     await WaitAsync(context, reader, wanted < longest ? wanted : longest);
-
-                    // The client may have lost its permission during the wait.
-                    await broker.RenewConfigsAndAclsAsync();
-                    reader.CheckAgain();
                 }
                 else
                 {
                     await broker.CatchUpAsync(NewEnough, reader.Shards());
                 }
+            }
+
+            if (hasWaited)
+            {
+                // The client may have lost its permission during the wait, or in a freeze that the store has revealed.
+                await broker.RenewConfigsAndAclsAsync();
+                reader.CheckAgain();
             }
 
             // Hold the memory for reading until the client has taken the reply.

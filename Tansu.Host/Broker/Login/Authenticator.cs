@@ -298,7 +298,8 @@ internal sealed class Authenticator : IDisposable
 
     private ILoginExchange? Create(string mechanism) => !_settings.Mechanisms.Contains(mechanism, StringComparer.Ordinal) ? null
         : mechanism == PlainExchange.Name ? new PlainExchange(Users, _passwordChecks)
-        : mechanism == BearerExchange.Name && _settings.Tokens is { } tokens ? new BearerExchange(tokens, _tokenKeys!, _timeProvider)
+        : mechanism == BearerExchange.Name && _settings.Tokens is { } tokens
+            ? new BearerExchange(tokens, _tokenKeys!, _timeProvider) { CheckClockAsync = _lookups.LookAsync }
         : ScramMechanism.All.FirstOrDefault(one => one.Name == mechanism) is { } scram ? new ScramExchange(scram, Users)
         : null;
 }

@@ -20,6 +20,9 @@ internal sealed class BearerExchange(TokenSettings settings, TokenKeySource sour
 
     public string Mechanism => Name;
 
+    /// <summary>Sends a request to the store, whose response corrects a clock that was frozen.</summary>
+    public Func<Task> CheckClockAsync { get; init; } = static () => Task.CompletedTask;
+
     public async ValueTask<LoginStep> AnswerAsync(ReadOnlyMemory<byte> message, CancellationToken cancellationToken)
     {
         // The message is `n,a=user,` and then fields, each after a byte of value 1. Its end has two of these bytes.
@@ -70,8 +73,16 @@ internal sealed class BearerExchange(TokenSettings settings, TokenKeySource sour
 
         // Take the claims with the types that they were signed with. The library makes a user of a number.
         using var claims = JsonDocument.Parse(Base64Url.DecodeFromChars(token.EncodedPayload));
+        if (IsEarly(claims.RootElement))
+        {
+            // Clients do not retry a failed authentication.
+            await CheckClockAsync().ConfigureAwait(false);
+        }
+
         return Judge(claims.RootElement);
     }
+
+    private bool IsEarly(JsonElement claims) => TimeOf(claims, "nbf") - settings.ClockSkew > timeProvider.GetUtcNow();
 
     private LoginStep Judge(JsonElement claims)
     {
@@ -86,7 +97,7 @@ internal sealed class BearerExchange(TokenSettings settings, TokenKeySource sour
             return Refuse("an expired token");
         }
 
-        if (TimeOf(claims, "nbf") - settings.ClockSkew > now)
+        if (IsEarly(claims))
         {
             return Refuse("a token that is not valid yet");
         }

@@ -11,7 +11,7 @@ using Tansu.Log;
 namespace Tansu.Host.Producing;
 
 /// <summary>A Produce request of `tansu mirror`, whose batches keep their offsets (docs/decisions/0014).</summary>
-internal sealed class CopyPlan(TopicAccess broker, RequestContext context, bool byId, TimeSpan timeout)
+internal sealed class CopyPlan(RecordAccess broker, RequestContext context, bool byId, TimeSpan timeout)
 {
     /// <summary>The most runs in a request, since each run becomes an event.</summary>
     private const int MaxRuns = 4 * CopiedBatches.MaxPartitions;
@@ -86,7 +86,11 @@ internal sealed class CopyPlan(TopicAccess broker, RequestContext context, bool 
 
             var judged = await shard.Replica.SubmitAsync(ShardCommand.NewAppendCopy(copy), PayloadOf(copy, records), timeout);
             var reply = ((ShardReply.BatchesJudged)judged).replies[0];
-            if (reply.IsAppended)
+            if (reply.IsAppended && await broker.WasDeletedBeforeAppendAsync(shard, topic.Id, timeout))
+            {
+                answer.ErrorCode = Errors.Of(Refusal.UnknownTopicId);
+            }
+            else if (reply.IsAppended)
             {
                 (answer.BaseOffset, answer.LogStartOffset) = (reply.baseOffset, reply.logStartOffset);
             }

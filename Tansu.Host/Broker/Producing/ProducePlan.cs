@@ -45,6 +45,9 @@ internal sealed class ProducePlan(
     /// <summary>The watch of the request's connection; null on a fast store.</summary>
     public ProducerWatch? Watch { get; init; }
 
+    /// <summary>Whether a timestamp is in the future, and the store could not confirm the broker's clock.</summary>
+    public bool IsClockInDoubt { get; init; }
+
     /// <summary>The response as far as it is known.</summary>
     public ProduceResponse Response { get; private set; } = new();
 
@@ -262,10 +265,17 @@ internal sealed class ProducePlan(
         var nowMs = recordAccess.NowMs;
         var configs = recordAccess.ConfigsOf(topic);
         var records = data.Records.Joined();
-        var limits = configs.BatchLimits(nowMs, context.Version >= FirstVersionWithZstd);
+        var limits = configs.BatchLimits(nowMs, recordAccess.ClockLagMs, context.Version >= FirstVersionWithZstd);
         var validation = RecordBatchValidator.Validate(records, limits);
         var shard = recordAccess.ShardOf(topic, data.Index);
         var partition = new TopicPartition(topic.Id, data.Index);
+        if (IsClockInDoubt && validation.Outcome == RecordBatchOutcome.BadTimestamp)
+        {
+            Refuse(answer, ErrorCode.RequestTimedOut, "The broker could not check its clock against storage.");
+            context.Connection.Commands.Break();
+            return;
+        }
+
         if (!validation.IsValid)
         {
             Refuse(answer, Errors.Of(validation.Outcome), Errors.Describe(validation.Outcome));
@@ -453,6 +463,11 @@ internal sealed class ProducePlan(
                         ? ErrorCode.NotEnoughReplicas
                         : TransactionErrorOf(Refusal.InvalidTransactionState);
                     Refuse(batch.Answer, error, null);
+                }
+                else if (judged.replies[index].IsAppended
+                    && await recordAccess.WasDeletedBeforeAppendAsync(part.Shard, batch.Partition.TopicId, timeout))
+                {
+                    Refuse(batch.Answer, UnknownTopic, null);
                 }
                 else
                 {

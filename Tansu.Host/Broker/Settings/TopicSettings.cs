@@ -57,7 +57,7 @@ internal sealed class TopicSettings
     public bool DeletesRecords { get; }
 
     /// <summary>Returns the limits for a batch at this moment.</summary>
-    public RecordBatchLimits BatchLimits(long nowMs, bool allowsZstd)
+    public RecordBatchLimits BatchLimits(long nowMs, long clockLagMs, bool allowsZstd)
     {
         var limits = new RecordBatchLimits
         {
@@ -67,7 +67,10 @@ internal sealed class TopicSettings
             LooksIntoCompressed = SchemaRules.Length > 0,
             StoredCodec = Compression?.Codec,
         };
-        return UsesLogAppendTime ? limits : limits.WithTimestampRange(nowMs, _timestampBeforeMaxMs, _timestampAfterMaxMs);
+
+        // Either clock may be the wrong one, so accept timestamps that suit the machine's or the store's.
+        var afterMaxMs = Math.Min(_timestampAfterMaxMs, long.MaxValue - clockLagMs) + clockLagMs;
+        return UsesLogAppendTime ? limits : limits.WithTimestampRange(nowMs, _timestampBeforeMaxMs, afterMaxMs);
     }
 
     private static long Number(FSharpMap<string, string> configs, string name) =>

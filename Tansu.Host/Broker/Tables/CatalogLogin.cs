@@ -18,7 +18,7 @@ internal sealed class CatalogLogin(BrokerCore broker)
     /// <summary>The grant of RFC 8693, with which Iceberg's Java client renews its token.</summary>
     private const string Exchange = "urn:ietf:params:oauth:grant-type:token-exchange";
 
-    private readonly CatalogTokens _tokens = new(broker.Logins.Users.FindSigningSecret, broker.TimeProvider);
+    private readonly CatalogTokens _tokens = new(broker.Logins.Users.FindSigningSecret, broker.ExpiryClock);
 
     /// <summary>Whether clients need a user. The port lets in no more than the Kafka listeners do.</summary>
     private bool HasLogin =>

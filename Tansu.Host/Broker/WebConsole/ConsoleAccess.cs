@@ -36,9 +36,9 @@ internal sealed class ConsoleAccess(BrokerCore broker, BrokerOptions options)
 
     private readonly byte[] _secret = RandomNumberGenerator.GetBytes(32);
     private readonly ConsoleToken? _consoleToken = ConsoleToken.Of(options, broker);
-    private readonly ConsoleLogin _userLogin = new(broker.Logins.Users.FindSigningSecret, broker.TimeProvider);
+    private readonly ConsoleLogin _userLogin = new(broker.Logins.Users.FindSigningSecret, broker.ExpiryClock);
 
-    private ConsoleLogin TokenLogin => new(_ => _consoleToken?.Secret, broker.TimeProvider);
+    private ConsoleLogin TokenLogin => new(_ => _consoleToken?.Secret, broker.ExpiryClock);
 
     private bool IsProtected =>
         broker.Settings.Acls.HasLogin
