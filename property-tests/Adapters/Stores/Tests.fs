@@ -53,6 +53,8 @@ let tests =
         PostgresProviders.tests
         Azure.tests
         AzureTokens.tests
+        FrozenClocks.tests
+        FrozenBrokers.tests
         testList "s3" [
             S3MockTests.tests
             S3Forms.tests
