@@ -39,8 +39,8 @@ public sealed record StoreOptions
     public bool KeepsRoom { get; init; }
 
     /// <summary>
-    /// PostgreSQL: whether every failover ends the use of the store with <see cref="StoreRolledBackException"/>, even
-    /// if no known entry is lost. A broker needs that, since it also relies on commits that only its peers have seen.
+    /// Whether the caller is a broker, which reloads after <see cref="StoreRolledBackException"/>. S3 and Azure then
+    /// look for rollbacks. PostgreSQL then reports every failover, since a broker relies on its peers' commits too.
     /// </summary>
     public bool EndsAtFailover { get; init; }
 

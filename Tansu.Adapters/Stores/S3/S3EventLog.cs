@@ -18,6 +18,7 @@ internal sealed class S3EventLog : IEventLog
     private readonly S3Snapshots _snapshots;
     private readonly S3Trimmer _trimmer;
     private readonly S3ReadAhead _readAhead;
+    private readonly S3Continuity _continuity;
     private readonly Lock _gate = new();
     private readonly CancellationTokenSource _disposal = new();
     private Task<S3Hint>? _renewal;
@@ -38,6 +39,7 @@ internal sealed class S3EventLog : IEventLog
         _snapshots = new S3Snapshots(client, _keys, _hints, name);
         _trimmer = new S3Trimmer(client, _keys, _hints, options.S3TrimGrace);
         _readAhead = new S3ReadAhead(_entries);
+        _continuity = new S3Continuity(client, _entries, _hints, name);
     }
 
     public string Name { get; }
@@ -59,7 +61,9 @@ internal sealed class S3EventLog : IEventLog
     {
         Check(cancellationToken);
         ArgumentOutOfRangeException.ThrowIfZero(head.Length, nameof(head));
-        if (number < 1 || !await CanBeNextAsync(number, cancellationToken).ConfigureAwait(false))
+        var canBeNext = number < 1 ? Task.FromResult(false) : CanBeNextAsync(number, cancellationToken);
+        await Task.WhenAll(_continuity.VerifyAsync(cancellationToken), canBeNext).ConfigureAwait(false);
+        if (!await canBeNext.ConfigureAwait(false))
         {
             return AppendOutcome.Conflict;
         }
@@ -117,10 +121,12 @@ internal sealed class S3EventLog : IEventLog
     {
         var asked = _protection.Now;
         var reading = _readAhead.ReadAsync(after + 1, maxEntries, cancellationToken);
-        await RequireUntrimmedAsync(after + 1, reading, cancellationToken).ConfigureAwait(false);
+        await RequireValidAsync(after + 1, reading, cancellationToken).ConfigureAwait(false);
         var heads = await reading.ConfigureAwait(false);
+        _continuity.NoteContact(asked.Timestamp);
         if (heads.Count > 0)
         {
+            NoteEntry(heads[^1]);
             ExistsUpTo(heads[^1].Number);
             return heads;
         }
@@ -139,6 +145,8 @@ internal sealed class S3EventLog : IEventLog
         return heads;
     }
 
+    public void NoteEntry(EntryHead head) => _continuity.Seen.Note(head.Number, new(head.Head));
+
     public async ValueTask ReadPayloadAsync(
         long number,
         int position,
@@ -147,7 +155,7 @@ internal sealed class S3EventLog : IEventLog
     {
         Check(cancellationToken);
         var reading = _entries.ReadPayloadAsync(number, position, destination, cancellationToken);
-        await RequireUntrimmedAsync(number, reading, cancellationToken).ConfigureAwait(false);
+        await RequireValidAsync(number, reading, cancellationToken).ConfigureAwait(false);
         await reading.ConfigureAwait(false);
     }
 
@@ -247,6 +255,8 @@ internal sealed class S3EventLog : IEventLog
                     _client.Notice($"Log {Name}: this broker was paused while it wrote entry {number}, which is trimmed by now; what became of it is unknown.");
                     return AppendOutcome.Unknown;
                 }
+
+                await _continuity.VerifyAsync(cancellationToken).ConfigureAwait(false);
             }
             catch (Exception failure) when (failure is StoreUnavailableException or OperationCanceledException)
             {
@@ -257,11 +267,23 @@ internal sealed class S3EventLog : IEventLog
         if (S3Frame.TryRead(content, out var frame))
         {
             _entries.Remember(frame);
+            _continuity.Seen.Note(number, new(content, S3Frame.Size, frame.HeadLength));
         }
 
         ExistsUpTo(number);
         _protection.LearnEnd(number, asked);
+        _continuity.NoteContact(asked.Timestamp);
         return AppendOutcome.Appended;
+    }
+
+    /// <summary>Waits for a read, and checks that neither a trim nor a rollback has replaced its entries.</summary>
+    private async Task RequireValidAsync(long number, Task reading, CancellationToken cancellationToken)
+    {
+        var verifying = _continuity.VerifyAsync(cancellationToken);
+        await Task.WhenAll(verifying, RequireUntrimmedAsync(number, reading, cancellationToken)).ConfigureAwait(false);
+
+        // The response may have revealed that the machine's clocks were frozen.
+        await _continuity.VerifyAsync(cancellationToken).ConfigureAwait(false);
     }
 
     /// <summary>

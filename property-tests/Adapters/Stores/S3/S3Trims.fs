@@ -57,6 +57,38 @@ let private pausedBefore name (clock: #TimeProvider) (pause: #TimeProvider -> un
             do! expectReload log
         })
 
+let private rolledBack = [
+    for name, lastEntry in [ "shorter", 3L; "equally long", 5L; "longer", 7L ] do
+        testCaseTask $"after an outage a broker does not use a bucket with another history that is {name}" (fun () ->
+            task {
+                use mock = new S3Mock.S3Mock(S3Mock.ordinary)
+                let clock = TwoClocks()
+                let options = StoreOptions(TimeProvider = clock, EndsAtFailover = true)
+                use! store = openFrom (mock.Endpoint 0) { at "test/blobs/x" with options = options }
+                let! log = store.OpenLogAsync("shard-0", none)
+                do! appendRange log 1L 4L
+                clock.Monotonic <- TimeSpan.FromMinutes 2.0
+                do! appendNext log 5L
+
+                // The outer store's objects are the inner store's keys.
+                use! outer = openFrom (mock.Endpoint 0) (at "test")
+                do! outer.Blobs.DeleteAsync([| for number in 4..5 -> $"x/shard-0/entries/{number:D20}" |], none)
+                use! fresh = openFrom (mock.Endpoint 0) (at "test/blobs/x")
+                let! current = fresh.OpenLogAsync("shard-0", none)
+
+                for number in 4L .. lastEntry do
+                    let! outcome = tryAppend current number [| 99uy |] (payloadOf number)
+                    Expect.equal outcome AppendOutcome.Appended "the new history"
+
+                clock.Monotonic <- TimeSpan.FromMinutes 4.0
+                do! failsWith<StoreRolledBackException> "an append" (fun () -> tryAppend log 6L [| 1uy |] [||])
+                do! failsWith<StoreRolledBackException> "heads" (fun () -> readHeads log 5L 1)
+                do! failsWith<StoreRolledBackException> "a payload" (fun () -> readPayload log 4L 0 0)
+                let! heads = readAllHeads current 0L
+                Expect.hasLength heads (int lastEntry) "nothing was added"
+            })
+]
+
 type private Moment =
     | BeforeSending
     | AfterSending
@@ -246,6 +278,7 @@ let private growing =
 
 let tests =
     testList "trims" [
+        yield! rolledBack
         pausedBefore "both clocks went on" (ShiftedTime TimeSpan.Zero) (fun clock ->
             clock.Passed <- TimeSpan.FromSeconds 11.0)
         pausedBefore "only the wall clock went on" (TwoClocks()) (fun clock -> clock.Now <- clock.Now.AddHours(2.0))
