@@ -56,7 +56,8 @@ internal sealed class PostgresEventLog(
         SELECT tail, number, head, payload_length, current_setting('synchronous_standby_names') <> '',
             CASE WHEN tail > $6 THEN (
                 SELECT substring(head FROM 1 FOR {EntryHead.IdentityBytes}) FROM tansu_entry
-                WHERE log = $1 AND number = (SELECT tail FROM tansu_log WHERE id = $1)) END
+                WHERE log = $1 AND number = (SELECT tail FROM tansu_log WHERE id = $1)) END,
+            statement_timestamp()
         FROM tansu_log LEFT JOIN (
             SELECT number, head, octet_length(payload) AS payload_length,
                 sum(octet_length(head)) OVER (ORDER BY number) - octet_length(head) AS bytes_before
@@ -346,7 +347,7 @@ internal sealed class PostgresEventLog(
         WITH advanced AS (UPDATE tansu_log SET tail = $2 WHERE id = $1 AND tail = $2 - 1 AND {condition} RETURNING id)
         INSERT INTO tansu_entry (log, number, head, payload) SELECT id, $2, $3, $4 FROM advanced
         WHERE {Durably}
-        RETURNING xmin::text
+        RETURNING xmin::text, statement_timestamp()
         """;
 
     /// <summary>Makes a command whose parameters are the log's id, the given ones, and those of the guard.</summary>
@@ -367,10 +368,15 @@ internal sealed class PostgresEventLog(
             ? connection.Command(
                 AppendAfterOwn, [Parameter(id), .. entry, Parameter(last.Transaction), connections.Guard.Server()])
             : Guarded(connection, Append, entry);
+        var sentAt = options.Clock?.GetTimestamp() ?? 0;
         var row = await command.ExecuteReaderAsync(cancellationToken).ConfigureAwait(false);
         await using (row.ConfigureAwait(false))
         {
             var transaction = await row.ReadAsync(cancellationToken).ConfigureAwait(false) ? row.GetString(0) : null;
+            if (transaction is not null)
+            {
+                options.Clock?.Report(sentAt, row.GetDateTime(1));
+            }
 
             // The commit follows the row. Disposing the reader would wait for it without a time limit.
             await row.NextResultAsync(cancellationToken).ConfigureAwait(false);
@@ -387,6 +393,7 @@ internal sealed class PostgresEventLog(
     {
         using var command =
             Guarded(connection, Heads, Parameter(after), Parameter(maxEntries), Parameter(HeadBytesAtOnce));
+        var sentAt = options.Clock?.GetTimestamp() ?? 0;
         var row = await command.ExecuteReaderAsync(cancellationToken).ConfigureAwait(false);
         await using (row.ConfigureAwait(false))
         {
@@ -400,6 +407,7 @@ internal sealed class PostgresEventLog(
                     tail = row.GetInt64(0);
                     hasSynchronousStandby = row.GetBoolean(4);
                     _seen.Note(tail.Value, new(row.IsDBNull(5) ? [] : row.GetFieldValue<byte[]>(5)));
+                    options.Clock?.Report(sentAt, row.GetDateTime(6));
                 }
 
                 if (!row.IsDBNull(1))

@@ -149,10 +149,26 @@ let private unconfirmed =
             do! expectHeads ofOther 1L 3L
         })
 
+let private reportsTime =
+    testCaseTask "appends and reads reveal the time that a broker's clock has missed" (fun () ->
+        task {
+            let! database = withTwoEntries shared.Value
+
+            for request in [ (fun log -> appendNext log 3L); (fun log -> expectHeads log 4L 3L) ] do
+                let clock = StoreClock TimeProvider.System
+                clock.Report(clock.GetTimestamp(), DateTimeOffset.UtcNow.AddHours -2.0)
+                let before = clock.GetTimestamp()
+                use! store = PostgresStore.OpenAsync(shared.Value.Url database, StoreOptions(Clock = clock), none)
+                let! log = openLogPatiently store
+                do! request log
+                Expect.isGreaterThan (clock.GetElapsedTime before).TotalHours 1.9 "elapsed hours"
+        })
+
 let tests =
     testList "postgres rollbacks" [
         replaced true "a promoted replica"
         replaced false "a restored disk"
         restoredInPlace
         unconfirmed
+        reportsTime
     ]
