@@ -17,6 +17,9 @@ namespace Tansu.Host.Access;
 /// <summary>Topics, with the budgets and counters that producing and fetching need.</summary>
 internal sealed class RecordAccess(BrokerCore broker) : TopicAccess(broker)
 {
+    /// <summary>A timestamp that is further ahead has the wrong unit, and says nothing about the clock.</summary>
+    private const long LongestFreezeMs = 366L * 24 * 3_600_000;
+
     private readonly long _firstProducerIdSinceStart = broker.Cluster.Catalog.NextProducerId;
 
     /// <summary>Whether the cluster has ever had a second node, to which a partition's leader could move.</summary>
@@ -74,8 +77,11 @@ internal sealed class RecordAccess(BrokerCore broker) : TopicAccess(broker)
     /// <inheritdoc cref="StoreClock.WallClockLag"/>
     public long ClockLagMs => (long)(Broker.Cluster.StoreClock?.WallClockLag.TotalMilliseconds ?? 0);
 
-    /// <summary>Whether the header of a batch has a timestamp that is too far in the future for its topic.</summary>
-    public bool HasFutureTimestamp(ProduceRequest request, bool byId)
+    /// <summary>
+    /// Finds a timestamp so far ahead that the broker's clock may have been frozen. Returns its lead in milliseconds,
+    /// or 0. With LogAppendTime any timestamp is valid, so only a lead beyond <paramref name="checkedLeadMs"/> counts.
+    /// </summary>
+    public long FindSuspectLead(ProduceRequest request, bool byId, long checkedLeadMs)
     {
         var nowMs = NowMs;
         foreach (var data in request.TopicData)
@@ -89,15 +95,21 @@ internal sealed class RecordAccess(BrokerCore broker) : TopicAccess(broker)
                 }
             }
 
-            if (newestMs > nowMs
-                && Broker.FindTopic(byId, data.TopicId, data.Name) is { } topic
-                && newestMs > ConfigsOf(topic).BatchLimits(nowMs, ClockLagMs, allowsZstd: true).LatestTimestampMs)
+            var leadMs = newestMs - nowMs;
+            if (leadMs > 0 && Broker.FindTopic(byId, data.TopicId, data.Name) is { } topic)
             {
-                return true;
+                var configs = ConfigsOf(topic);
+                var isSuspect = configs.UsesLogAppendTime
+                    ? leadMs < LongestFreezeMs && leadMs - checkedLeadMs > configs.HarmfulLagMs
+                    : newestMs > configs.BatchLimits(nowMs, ClockLagMs, allowsZstd: true).LatestTimestampMs;
+                if (isSuspect)
+                {
+                    return leadMs;
+                }
             }
         }
 
-        return false;
+        return 0;
     }
 
     /// <inheritdoc cref="Cluster.WasDeletedBeforeAppendAsync"/>

@@ -53,7 +53,7 @@ internal sealed class ProduceHandler(
         }
 
         var mustWait = NamesUnknown(context, request) || !TryRenewAtOnce()
-            || HasFutureTimestamp(context, request)
+            || SuspectLeadOf(context, request) > 0
             || recordAccess.StateBudget.MustWait(BatchesOf(request))
             || recordAccess.Disk is { MustWait: true };
         var plan = mustWait ? null : Judge(context, request);
@@ -76,11 +76,7 @@ internal sealed class ProduceHandler(
             {
                 await WaitForRoomAsync(context, request);
                 await (NamesUnknown(context, request) ? recordAccess.CatchUpCatalogAsync() : recordAccess.RenewConfigsAndAclsAsync());
-
-                // No producer retries INVALID_TIMESTAMP, so first let a response of the store correct a frozen clock.
-                var isClockInDoubt = HasFutureTimestamp(context, request)
-                    && !await recordAccess.CatchUpCatalogWithinAsync(TimeoutOf(request) / 2);
-                plan = Judge(context, request, isClockInDoubt);
+                plan = Judge(context, request, isClockInDoubt: !await TryCheckClockAsync(context, request));
             }
 
             await plan.CheckSchemasAsync(TimeoutOf(request) / 2);
@@ -234,8 +230,27 @@ internal sealed class ProduceHandler(
         return null;
     }
 
-    private bool HasFutureTimestamp(RequestContext context, ProduceRequest request) =>
-        recordAccess.HasFutureTimestamp(request, context.Version >= FirstVersionWithTopicIds);
+    private long SuspectLeadOf(RequestContext context, ProduceRequest request) => recordAccess.FindSuspectLead(
+        request, context.Version >= FirstVersionWithTopicIds, context.Connection.CheckedLeadMs);
+
+    /// <summary>
+    /// Lets a response of the store reveal a frozen clock, since no producer retries INVALID_TIMESTAMP. False if the
+    /// store does not respond in time.
+    /// </summary>
+    private async ValueTask<bool> TryCheckClockAsync(RequestContext context, ProduceRequest request)
+    {
+        if (SuspectLeadOf(context, request) is > 0 and var leadMs)
+        {
+            if (!await recordAccess.CatchUpCatalogWithinAsync(TimeoutOf(request) / 2))
+            {
+                return false;
+            }
+
+            context.Connection.CheckedLeadMs = Math.Max(0, leadMs - recordAccess.ClockLagMs);
+        }
+
+        return true;
+    }
 
     private bool NamesUnknown(RequestContext context, ProduceRequest request)
     {

@@ -123,6 +123,9 @@ public sealed record ConnectionInfo(long Id, string RemoteAddress, string Listen
     /// </summary>
     public CommandChain Commands { get; } = new();
 
+    /// <summary>The lead of the client's timestamps when the broker last checked its own clock for them.</summary>
+    internal long CheckedLeadMs { get; set; }
+
     /// <summary>The sequenced batches that have arrived, but have not joined <see cref="Commands"/>.</summary>
     internal BatchOrder Batches { get; } = new();
 

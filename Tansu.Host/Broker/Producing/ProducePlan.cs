@@ -269,10 +269,17 @@ internal sealed class ProducePlan(
         var validation = RecordBatchValidator.Validate(records, limits);
         var shard = recordAccess.ShardOf(topic, data.Index);
         var partition = new TopicPartition(topic.Id, data.Index);
-        if (IsClockInDoubt && validation.Outcome == RecordBatchOutcome.BadTimestamp)
+        if (IsClockInDoubt && (configs.UsesLogAppendTime || validation.Outcome == RecordBatchOutcome.BadTimestamp))
         {
             Refuse(answer, ErrorCode.RequestTimedOut, "The broker could not check its clock against storage.");
-            context.Connection.Commands.Break();
+            return;
+        }
+
+        // The store and the producer agree that the clock lags, so retention would delete the records too early.
+        if (configs.UsesLogAppendTime
+            && Math.Min(recordAccess.ClockLagMs, Math.Max(validation.MaxTimestampMs, 0) - nowMs) > configs.HarmfulLagMs)
+        {
+            Refuse(answer, ErrorCode.RequestTimedOut, "The broker's clock is behind; retry when it is synchronized.");
             return;
         }
 

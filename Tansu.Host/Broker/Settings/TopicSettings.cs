@@ -29,6 +29,9 @@ internal sealed class TopicSettings
         var cleanup = CleanupModule.ofConfigs(configs);
         _isCompacted = cleanup.Compacts;
         DeletesRecords = cleanup.Deletes;
+        HarmfulLagMs = cleanup is { Deletes: true, RetentionMs: >= 0 }
+            ? Math.Clamp(cleanup.RetentionMs / 2, 60_000, 3_600_000)
+            : long.MaxValue;
         UsesLogAppendTime = TopicConfig.effective("message.timestamp.type", configs) == "LogAppendTime";
         Compression = TopicConfig.effective("compression.type", configs) switch
         {
@@ -52,6 +55,9 @@ internal sealed class TopicSettings
 
     /// <summary>Whether records get the broker's time instead of the producer's.</summary>
     public bool UsesLogAppendTime { get; }
+
+    /// <summary>A LogAppendTime that lags by more than this would noticeably shorten the retention.</summary>
+    public long HarmfulLagMs { get; }
 
     /// <summary>Whether old records may be deleted (<c>cleanup.policy</c> has <c>delete</c>).</summary>
     public bool DeletesRecords { get; }

@@ -179,6 +179,16 @@ let tests =
                 Expect.equal response.Responses[0].PartitionResponses[0].ErrorCode ErrorCode.RequestTimedOut "produce"
             })
 
+        sceneTest "no record gets a LogAppendTime that both the store and its producer contradict" (fun scene ->
+            task {
+                let! _ = deleteTopic scene.sleeper
+                let! _ = scene.sleeper.Create("t", 1, [ "message.timestamp.type", "LogAppendTime" ])
+                do! expectProduce (scene.sleeper.Connect()) (batchIn 5.0) ErrorCode.None
+                sleep scene
+                do! expectProduce scene.sleeper (batchIn 2.0) ErrorCode.RequestTimedOut
+                do! expectProduce scene.sleeper (batchIn 0.0) ErrorCode.None
+            })
+
         for level in 1 .. Tansu.Domain.FormatLevel.Highest do
             sceneTestWith
                 level
