@@ -62,7 +62,8 @@ public sealed class BrokerHealth
 
     /// <summary>The reason why this broker leaves its work to others, in a few words; null if it does not.</summary>
     public string? Problem =>
-        _registry.IsWithdrawn ? "cut off from the other brokers"
+        _isolation.HasLostStore ? "cut off from the store and the other brokers"
+        : _registry.IsWithdrawn ? "cut off from the other brokers"
         : _peers.IsUnwell && _peers.Well.Any() ? $"{_comparison.Doubted} fail or are slow, unlike at other brokers"
         : null;
 

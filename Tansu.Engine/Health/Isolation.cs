@@ -11,7 +11,8 @@ namespace Tansu.Engine.Health;
 /// </summary>
 /// <remarks>
 /// The catalog has the proof: an entry in which a former peer renews the lease of another node than its own. If all
-/// links are cut, there is no such entry, and all brokers go on.
+/// links are cut, there is no such entry, and all brokers go on. A broker that has also lost its store can read no
+/// proof, and needs none: it cannot serve any client.
 /// </remarks>
 internal sealed class Isolation(
     Peers peers, CatalogLog catalog, ClusterNodes nodes, NodeLease lease, TimeSpan leaseTime, CommonOptions options)
@@ -22,18 +23,25 @@ internal sealed class Isolation(
     /// <summary>The catalog is read often for this long after the last link is lost.</summary>
     private static readonly TimeSpan Alert = TimeSpan.FromSeconds(4);
 
+    /// <summary>The store counts as lost when a read of the catalog takes longer than this.</summary>
+    private static readonly TimeSpan StorePatience = TimeSpan.FromSeconds(3);
+
     private static readonly TimeSpan LookEvery = TimeSpan.FromMilliseconds(250);
 
     private readonly Lock _lock = new();
     private readonly TimeProvider _clock = options.TimeProvider;
     private long? _aloneSince;
     private long? _provenAt;
+    private volatile bool _hasLostStore;
 
     /// <summary>The value of <see cref="_aloneSince"/> after which the catalog has been read.</summary>
     private long? _readAfter;
 
-    /// <summary>Is called when the node has withdrawn or is back.</summary>
+    /// <summary>Is called when the node has withdrawn, has lost its store, or is back.</summary>
     public required Action OnChanged { get; init; }
+
+    /// <summary>Whether the broker has lost all its links, and cannot read the store either.</summary>
+    public bool HasLostStore => _hasLostStore && peers.Linked.Count == 0;
 
     public Job Job => field ??= new("isolation", RunAsync) { FirstPause = Pause.UntilWoken };
 
@@ -91,9 +99,13 @@ internal sealed class Isolation(
             _ = (isCutOff ? lease.CutAsync(nodes.Self.Id) : lease.RenewAsync()).Settled();
         }
 
-        if (!isCutOff && alone < Alert)
+        // The lease job reads the catalog regularly, so a store that works gets no further request after the alert.
+        var isOverdue = _hasLostStore || catalog.Replica.Age > nodes.Registry.LookInterval + Grace;
+        if ((!isCutOff && alone < Alert) || (alone is not null && isOverdue))
         {
-            await catalog.CatchUpAsync(Grace).WaitAsync(stopping).Settled();
+            var reading = catalog.CatchUpAsync(StorePatience);
+            await reading.WaitAsync(stopping).Settled();
+            NoteStore(isLost: reading.IsFaulted);
             lock (_lock)
             {
                 _readAfter = aloneSince;
@@ -102,7 +114,17 @@ internal sealed class Isolation(
             return Pause.AtMost(LookEvery);
         }
 
-        return isCutOff ? Pause.AtMost(Grace) : Pause.UntilWoken;
+        NoteStore(isLost: false);
+        return isCutOff || (alone is not null && nodes.Registry.HasLiveOthers) ? Pause.AtMost(Grace) : Pause.UntilWoken;
+    }
+
+    private void NoteStore(bool isLost)
+    {
+        if (_hasLostStore != isLost)
+        {
+            _hasLostStore = isLost;
+            OnChanged();
+        }
     }
 
     private TimeSpan? Since(long? timestamp) => timestamp is { } at ? _clock.GetElapsedTime(at) : null;
