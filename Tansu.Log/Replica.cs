@@ -180,7 +180,7 @@ public sealed class Replica<TState, TCommand, TEvent, TReply> : IAsyncDisposable
     /// not known in time: the command may still take effect, and the payload's memory must never be used again. The
     /// task fails with <see cref="EntryTooLargeException"/> if the events are too large for an entry, and with
     /// <see cref="StoreUnavailableException"/> if the store or the memory for states is full. The command then has not
-    /// taken effect and never will.
+    /// taken effect and never will. The command of a stale request (<see cref="RequestTicket"/>) times out at once.
     /// </returns>
     public Task<TReply> SubmitAsync(
         TCommand command, Payload payload, TimeSpan timeout, CommandChain? chain = null, bool isBrief = false)
@@ -195,6 +195,7 @@ public sealed class Replica<TState, TCommand, TEvent, TReply> : IAsyncDisposable
         {
             Timeout = timeout,
             KnownEntry = Current.EntryNumber,
+            Ticket = RequestTicket.Current,
         };
         _waiting.Commands.Add(pending);
         pending.SetDeadline(timeout, _options.TimeProvider);

@@ -29,8 +29,10 @@ internal sealed class ReplicaLoop<TState, TCommand, TEvent, TReply>(
     /// <summary>Begins to look out for other brokers, once the log is read.</summary>
     public void NoteRead()
     {
+        options.Disruptions?.NoteOpened(fold.Current.TimeMs);
         fold.OnEntryOfOther = (entryNumber, writerId) =>
         {
+            options.Disruptions?.NoteEntry(fold.Current.TimeMs);
             links?.Router.Forwarder.OnEntry(entryNumber, writerId);
             if (_company.TryNote(entryNumber, writerId))
             {

@@ -1,5 +1,6 @@
 using Tansu.Adapters.Stores;
 using Tansu.Adapters.Threads;
+using Tansu.Log;
 
 namespace Tansu.Engine.Background;
 
@@ -105,6 +106,7 @@ internal sealed class JobRunner(CommonOptions options) : IAsyncDisposable
 
     private async Task RunAsync(Job job, CancellationToken stopping)
     {
+        RequestTicket.Exempt();
         using var waking = stopping.Register(job.Wake);
         var clock = options.TimeProvider;
         var fresh = new Backoff(job.Backoff.First, job.Backoff.Longest, clock, Random.Shared);

@@ -64,6 +64,7 @@ internal static class ClusterOpener
             IsShared = store.Limits.IsShared,
             ReadsStandby = options.IsReadOnly,
             IsReadOnly = options.IsReadOnly,
+            Disruptions = options.Disruptions,
             Peers = options.Links is { } links
                 ? new Peers(links, RandomGuid.Next(), CommandWire.Dialects, options.TimeProvider, options.OnNotice)
                 : null,

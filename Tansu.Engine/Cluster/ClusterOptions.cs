@@ -161,6 +161,9 @@ public sealed record ClusterOptions : CommonOptions
     /// <summary>Opens links to other brokers (<c>--link-url</c>); null for none. The open cluster owns it.</summary>
     public ILinkNetwork? Links { get; init; }
 
+    /// <summary>The record by which stale requests are recognized; null to drop none.</summary>
+    public Disruptions? Disruptions { get; init; }
+
     /// <summary>The lake for the tables of topics (<c>--lake-url</c>); null for none. The caller closes it.</summary>
     public LakeConnection? Lake { get; init; }
 

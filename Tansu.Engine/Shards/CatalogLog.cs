@@ -102,11 +102,12 @@ internal sealed class CatalogLog(CatalogReplica replica, LogGuard? guard, ShardS
     /// Raises the level of each shard that is below the catalog's, which keeps older brokers out. Also notes the
     /// timeline, which lower levels cannot store.
     /// </summary>
-    public Task FinishUpgradeAsync(TimeSpan timeout)
+    public async Task FinishUpgradeAsync(TimeSpan timeout)
     {
+        RequestTicket.Exempt();
         var level = State.Level;
         var command = ShardCommand.NewRaiseShardLevel(level);
-        return Task.WhenAll(shards
+        await Task.WhenAll(shards
             .Where(shard => shard.Current.State.Level < level)
             .Select(async shard => await shard.SubmitAsync(command, Payload.None, timeout))
             .Append(NoteTimelineAsync(timeout)));
@@ -126,6 +127,7 @@ internal sealed class CatalogLog(CatalogReplica replica, LogGuard? guard, ShardS
     /// <summary>Raises the retention epoch of those shards that are behind, which keeps older plans out.</summary>
     public async Task SpreadEpochAsync(IEnumerable<ClusterShard> among, TimeSpan timeout)
     {
+        RequestTicket.Exempt();
         var epoch = State.RetentionEpoch;
         var command = ShardCommand.NewRaiseShardEpoch(epoch);
         try

@@ -27,6 +27,7 @@ internal static class TopicRemoval
         IEnumerable<Topic> topics,
         TimeSpan timeout)
     {
+        RequestTicket.Exempt();
         TopicId[] removed = [.. topics.Select(static topic => topic.Id)];
 
         // Each command is awaited by itself, so that the simulation's brokers stay on their thread.

@@ -198,6 +198,8 @@ internal sealed class ShareLockTable(ShareOptions options)
     /// <summary>Stores outcomes. If that fails, their records are delivered again.</summary>
     private async Task<ShareOutcome> StoreAsync(Hold hold, FSharpList<ShareRange> outcomes, FSharpList<DeadLetter> dead)
     {
+        // The locks are already released, and the log rejects the outcomes of a former holder.
+        RequestTicket.Exempt();
         try
         {
             // Write dead letters first: a failure in between repeats them, but loses none.

@@ -55,6 +55,7 @@ public sealed class ProducerIdSource(
 
     private async Task ReserveAsync(TimeSpan timeout)
     {
+        RequestTicket.Exempt();
         var command = CatalogCommand.NewAllocateProducerIds(blockSize);
         var block = (CatalogReply.ProducerIdBlock)await catalog.SubmitAsync(command, Payload.None, timeout);
         lock (_lock)

@@ -214,6 +214,7 @@ public sealed class TransactionCoordinator
     /// <exception cref="TimeoutException">The outcome was not known in time.</exception>
     public async Task FinishAsync(string transactionalId, TimeSpan timeout)
     {
+        RequestTicket.Exempt();
         if (Find(transactionalId) is not { } transaction || !TransactionModule.isPrepared(transaction))
         {
             return;

@@ -1,4 +1,5 @@
 using Tansu.Adapters.Stores;
+using Tansu.Log;
 
 namespace Tansu.Engine.Work;
 
@@ -19,10 +20,17 @@ internal sealed class OwnThreads(string name, int count) : SynchronizationContex
     public async Task<T> RunAsync<T>(Func<Task<T>> work)
     {
         var ended = new TaskCompletionSource<T>(TaskCreationOptions.RunContinuationsAsynchronously);
+        var ticket = RequestTicket.Current;
         Post(state => _ = TellAsync(), null);
         return await ended.Task;
 
-        async Task<T> BeginAsync() => await work();
+        async Task<T> BeginAsync()
+        {
+            // The caller's execution context does not flow to these threads.
+            ticket?.Enter();
+            return await work();
+        }
+
         async Task TellAsync() => ended.SetFromTask(await Task.WhenAny(BeginAsync()));
     }
 

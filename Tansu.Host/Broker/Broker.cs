@@ -55,6 +55,7 @@ internal sealed class Broker(BrokerCore core, IStore stores, Task completion) : 
     /// <param name="openStore">Opens a store in place of the one that the options name.</param>
     /// <param name="switched">The stores after a switch, which need no look and no check.</param>
     /// <param name="beforeRollback">See <see cref="ClusterOptions.BeforeRollback"/>.</param>
+    /// <param name="disruptions">The record by which stale requests are recognized.</param>
     /// <exception cref="StoreRefusedException">The store cannot be used; the message says why and what to
     /// do.</exception>
     /// <exception cref="StoreUnavailableException">The store has not answered for as long as a start may take
@@ -69,7 +70,8 @@ internal sealed class Broker(BrokerCore core, IStore stores, Task completion) : 
         CancellationToken cancellationToken,
         Func<StoreOptions, Task<IStore>>? openStore = null,
         StorePair? switched = null,
-        ViewBeforeRollback? beforeRollback = null)
+        ViewBeforeRollback? beforeRollback = null,
+        Disruptions? disruptions = null)
     {
         var (isReadOnly, hasStandby) = (false, options.Has(BrokerFlags.StandbyStore));
         for (var tries = 1; ; tries++)
@@ -78,7 +80,7 @@ internal sealed class Broker(BrokerCore core, IStore stores, Task completion) : 
             {
                 var pair = switched ?? await ChooseAsync(options, log, timeProvider, cancellationToken);
                 Task<Broker> RunAsync(CancellationToken token) => StartOnceAsync(
-                    options, memory, listeners, log, timeProvider, onSnapshot, openStore,
+                    options, memory, listeners, log, timeProvider, onSnapshot, openStore, disruptions,
                     new(pair, IsChecked: switched is not null, isReadOnly, beforeRollback), token);
                 return await (pair?.StartAsync(RunAsync, cancellationToken) ?? RunAsync(cancellationToken));
             }
@@ -121,6 +123,7 @@ internal sealed class Broker(BrokerCore core, IStore stores, Task completion) : 
         TimeProvider timeProvider,
         Action<long>? onSnapshot,
         Func<StoreOptions, Task<IStore>>? openStore,
+        Disruptions? disruptions,
         Attempt attempt,
         CancellationToken cancellationToken)
     {
@@ -156,6 +159,7 @@ internal sealed class Broker(BrokerCore core, IStore stores, Task completion) : 
             var clusterOptions = BrokerWiring.ClusterOf(settings, memory, (store as FileStore)?.Room) with
             {
                 Lake = lake,
+                Disruptions = disruptions,
                 Stores = pair,
                 IsReadOnly = isReadOnly,
                 StoreTimeline = (store as PostgresStore)?.Timeline ?? 0,

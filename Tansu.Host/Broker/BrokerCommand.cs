@@ -80,7 +80,8 @@ public static class BrokerCommand
             .Where(listener => listener.Encrypts || options.EncryptsHttp)
             .Select(static listener => listener.Told.Host);
         using var tls = ServerTls.From(options.Tls, hosts, log, TimeProvider.System);
-        var network = BrokerWiring.NetworkOf(options, memory) with { Tls = tls };
+        using var disruptions = new Disruptions(TimeProvider.System);
+        var network = BrokerWiring.NetworkOf(options, memory) with { Tls = tls, Disruptions = disruptions };
 
         // Bind the addresses first, so that a second broker started by mistake fails before it touches the store.
         var listeners = new KafkaListeners(network, log);
@@ -88,8 +89,8 @@ public static class BrokerCommand
         listeners.Bind(options.Listeners);
         var began = TimeProvider.System.GetUtcNow() - Stopwatch.GetElapsedTime(startedAt);
         var metrics = new BrokerMetrics(version, began, listeners.All);
-        await using var metricsListener = StartMetrics(options, tls, metrics, log);
-        await using var registryPort = StartRegistry(options, tls, metrics, log);
+        await using var metricsListener = StartMetrics(options, tls, metrics, disruptions, log);
+        await using var registryPort = StartRegistry(options, tls, metrics, disruptions, log);
 
         Listener[] bound = [.. listeners.All.Select(static listener => listener.Listener)];
         StorePair? switched = null;
@@ -103,7 +104,8 @@ public static class BrokerCommand
         // Returns whether the cluster has moved, or its store has rolled back.
         async Task<bool> ServeStoreAsync()
         {
-            var started = await StartAsync(options, heapBytes, memory, bound, switched, beforeRollback, log, signalled)
+            var started = await StartAsync(
+                    options, heapBytes, memory, bound, switched, beforeRollback, disruptions, log, signalled)
                 .ConfigureAwait(false);
             beforeRollback = null;
             var broker = started.Core;
@@ -201,6 +203,7 @@ public static class BrokerCommand
         Listener[] listeners,
         StorePair? switched,
         ViewBeforeRollback? beforeRollback,
+        Disruptions disruptions,
         Logger log,
         CancellationToken signalled)
     {
@@ -211,7 +214,7 @@ public static class BrokerCommand
             // Do not wait for a cancelled start to end: it leaves nothing to clean up.
             var starting = Broker.StartAsync(
                 options, memory, listeners, log, TimeProvider.System, heap.Expect, signalled,
-                switched: switched, beforeRollback: beforeRollback);
+                switched: switched, beforeRollback: beforeRollback, disruptions: disruptions);
             return await starting.WaitAsync(signalled).ConfigureAwait(false);
         }
         finally
@@ -222,7 +225,7 @@ public static class BrokerCommand
 
     // Another broker on this machine may have the default port. The broker then runs without metrics.
     private static MetricsListener? StartMetrics(
-        BrokerOptions options, ServerTls? tls, BrokerMetrics metrics, Logger log)
+        BrokerOptions options, ServerTls? tls, BrokerMetrics metrics, Disruptions disruptions, Logger log)
     {
         if (options.Get(BrokerFlags.MetricsListenerUrl) is not { } address)
         {
@@ -238,7 +241,8 @@ public static class BrokerCommand
                 options.Get(BrokerFlags.MetricsAuthentication),
                 metrics,
                 log,
-                TimeProvider.System);
+                TimeProvider.System,
+                disruptions);
             var console = options.Get(BrokerFlags.WebConsole) ? $" and the console at {listener.Address.Browsed}/" : "";
             log.Information("Metrics and health on {MetricsListener}{Console:l}", listener.Address.Url, console);
             return listener;
@@ -250,7 +254,8 @@ public static class BrokerCommand
         }
     }
 
-    private static HttpPort? StartRegistry(BrokerOptions options, ServerTls? tls, BrokerMetrics metrics, Logger log)
+    private static HttpPort? StartRegistry(
+        BrokerOptions options, ServerTls? tls, BrokerMetrics metrics, Disruptions disruptions, Logger log)
     {
         if (options.Get(BrokerFlags.SchemaRegistryListenerUrl) is not { } address)
         {
@@ -258,7 +263,10 @@ public static class BrokerCommand
         }
 
         var perAddress = options.Get(BrokerFlags.MaxConnectionsPerIp);
-        var port = new HttpPort(address, "--schema-registry-listener-url", tls, perAddress, log, TimeProvider.System);
+        var port = new HttpPort(address, "--schema-registry-listener-url", tls, perAddress, log, TimeProvider.System)
+        {
+            Disruptions = disruptions,
+        };
         var site = new RegistrySite(() => metrics.Broker, options, port.IsLoopback);
         port.Start(_ => site);
         log.Information("Schema registry on {RegistryListener}, at {RegistryUrl:l}", port.Address.Url, port.Address.Browsed);

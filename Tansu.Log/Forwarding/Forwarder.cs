@@ -114,6 +114,7 @@ internal sealed class Forwarder<TCommand, TReply>(string service, ReplicaOptions
         foreach (var pending in commands)
         {
             var timeLeft = pending.TimeLeft(options.TimeProvider);
+            pending.AbandonIfStale(hasOtherWriter: true);
             if (pending.IsAbandoned)
             {
                 pending.Drop();

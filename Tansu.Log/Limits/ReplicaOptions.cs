@@ -34,6 +34,9 @@ public sealed record ReplicaOptions
     /// <summary>The links to other brokers; null without links. All replicas of one broker share the object.</summary>
     public Peers? Peers { get; init; }
 
+    /// <summary>The record by which stale requests are recognized; null to drop none.</summary>
+    public Disruptions? Disruptions { get; init; }
+
     /// <summary>
     /// Spreads the writers of several logs: this log belongs to the linked broker at this place in the order of their
     /// ids, counted round. With 0 the log stays with its writer.

@@ -31,6 +31,9 @@ internal class PendingCommand<TCommand, TReply>(TCommand command, Payload payloa
     /// <summary>The commands that this one must not overtake; null if there are none.</summary>
     public CommandChain? Chain => chain;
 
+    /// <summary>The ticket of the client's request; null for the broker's own work and forwarded commands.</summary>
+    public RequestTicket? Ticket { get; init; }
+
     /// <summary>Whether another broker has submitted the command.</summary>
     public virtual bool IsForwarded => false;
 
@@ -72,6 +75,25 @@ internal class PendingCommand<TCommand, TReply>(TCommand command, Payload payloa
     public TimeSpan TimeLeft(TimeProvider clock) => Timeout == System.Threading.Timeout.InfiniteTimeSpan
         ? Timeout
         : TimeSpan.FromTicks(Math.Max(0, (Timeout - clock.GetElapsedTime(submittedAt)).Ticks));
+
+    /// <summary>Abandons the command if its request is stale. No append with it may be in flight.</summary>
+    /// <param name="hasOtherWriter">Whether the command is about to be forwarded.</param>
+    public void AbandonIfStale(bool hasOtherWriter)
+    {
+        if (IsAbandoned || Ticket?.MustDrop(hasOtherWriter) != true)
+        {
+            return;
+        }
+
+        // Without sequence numbers the chain stays intact, so that later records with acks=0 are stored.
+        if (chain is { HasSequences: true })
+        {
+            chain.Break();
+        }
+
+        _isAbandoned = true;
+        Fail(new TimeoutException(RequestTicket.Reason));
+    }
 
     /// <summary>Fails an abandoned command. Its submitter must not get a definite answer.</summary>
     public virtual void Drop()

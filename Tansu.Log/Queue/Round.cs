@@ -67,6 +67,8 @@ internal sealed class Round<TState, TCommand, TEvent, TReply>(
         _asked.Clear();
         foreach (var pending in commands)
         {
+            pending.AbandonIfStale(hasOtherWriter: false);
+
             // Leave abandoned commands out: their submitters know of no outcome, and their upload may have been cut
             // short. Read once, since it may change at any time.
             if (pending.IsAbandoned)

@@ -18,6 +18,8 @@ let tests =
         ProxyTests.tests
         QuotaTests.tests
         ApiVersionsTests.tests
+        StaleCommands.tests
+        StaleRequests.tests
         MetricsTests.tests
         MechanismTests.tests
         GuessingTests.tests

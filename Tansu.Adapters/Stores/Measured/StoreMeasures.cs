@@ -26,6 +26,9 @@ public sealed class StoreMeasures(TimeProvider clock)
     /// <summary>Follow the reads and the writes of entries and objects.</summary>
     internal (IRequestWatch? Reads, IRequestWatch? Writes) Watches { get; set; }
 
+    /// <summary>Receives the duration of each request, or null for a failure, before its caller continues.</summary>
+    internal Action<StoreRequestKind, TimeSpan?>? OnEnded { get; set; }
+
     /// <summary>All kinds of requests.</summary>
     public static ReadOnlySpan<StoreRequestKind> Kinds =>
     [
@@ -53,6 +56,7 @@ public sealed class StoreMeasures(TimeProvider clock)
         {
             var result = await Begin(request).ConfigureAwait(false);
             _kinds[(int)kind].Add(clock.GetElapsedTime(begun), bytes);
+            OnEnded?.Invoke(kind, result is AppendOutcome.Unknown ? null : clock.GetElapsedTime(begun));
             if (result is AppendOutcome.Unknown)
             {
                 Outage?.Failed(begun);
@@ -81,6 +85,7 @@ public sealed class StoreMeasures(TimeProvider clock)
         {
             await Begin(request).ConfigureAwait(false);
             _kinds[(int)kind].Add(clock.GetElapsedTime(begun), bytes);
+            OnEnded?.Invoke(kind, clock.GetElapsedTime(begun));
             Outage?.Succeeded();
             WatchOf(kind)?.OnAnswered(clock.GetElapsedTime(begun), bytes);
         }
@@ -123,6 +128,7 @@ public sealed class StoreMeasures(TimeProvider clock)
         // A full store still answers, so there is no outage.
         if (failure is not StoreUnavailableException { IsFull: true })
         {
+            OnEnded?.Invoke(kind, null);
             Outage?.Failed(begun);
         }
     }

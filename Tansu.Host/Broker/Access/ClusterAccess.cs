@@ -6,6 +6,7 @@ using Tansu.Host.Core;
 using Tansu.Host.Login;
 using Tansu.Host.Quotas;
 using Tansu.Host.Requests;
+using Tansu.Log;
 
 namespace Tansu.Host.Access;
 
@@ -57,4 +58,16 @@ internal sealed class ClusterAccess(BrokerCore broker) : CatalogAccess(broker)
     /// <summary>The settings that a group has for itself, to check a change of them.</summary>
     public IReadOnlyDictionary<string, string> OwnConfigsOfGroup(string groupId) =>
         Catalog.ownerConfigs(Broker.Cluster.Catalog, ConfigOwner.NewOneGroup(groupId));
+
+    /// <summary>Checks the current request before work that does not pass through a log as its command.</summary>
+    public async Task<bool> IsRequestStaleAsync()
+    {
+        if (RequestTicket.Current is not { } ticket)
+        {
+            return false;
+        }
+
+        var isUnsure = ticket.IsDelayed && !await Broker.CatchUpAsync(TimeSpan.Zero, Broker.Cluster.Shards);
+        return ticket.MustDrop(hasOtherWriter: isUnsure);
+    }
 }

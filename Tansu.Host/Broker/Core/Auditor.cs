@@ -35,6 +35,7 @@ internal static class Auditor
     public static async Task RecordAsync(
         this BrokerCore broker, Actor actor, AuditedChange[] changes, long begunAtMs = long.MaxValue)
     {
+        RequestTicket.Exempt();
         Log(broker, actor, changes);
         try
         {

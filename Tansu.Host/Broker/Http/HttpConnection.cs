@@ -9,6 +9,7 @@ using System.Text;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Http.Features;
 using Tansu.Host.Network;
+using Tansu.Log;
 
 namespace Tansu.Host.Http;
 
@@ -18,7 +19,8 @@ namespace Tansu.Host.Http;
 /// checks do.
 /// </remarks>
 #pragma warning disable CA1001, CA2213 // Kestrel may abort late, so the deadline is cancelled and never disposed.
-internal sealed class HttpConnection(Socket socket, TimeProvider timeProvider) : ConnectionContext
+internal sealed class HttpConnection(Socket socket, TimeProvider timeProvider, Disruptions? disruptions)
+    : ConnectionContext
 {
     /// <summary>The time for the head of a request, and again for the body and the answer.</summary>
     public static readonly TimeSpan Patience = TimeSpan.FromSeconds(5);
@@ -43,6 +45,9 @@ internal sealed class HttpConnection(Socket socket, TimeProvider timeProvider) :
     /// <summary>The principal of the client's certificate; null if it has shown none.</summary>
     public string? Principal { get; private set; }
 
+    /// <summary>Issues the requests' permissions to write; null if no request is dropped as stale.</summary>
+    public SocketTickets? Tickets { get; private set; }
+
     public override string ConnectionId { get; set; } = "";
 
     public override IFeatureCollection Features { get; } = new FeatureCollection();
@@ -66,6 +71,7 @@ internal sealed class HttpConnection(Socket socket, TimeProvider timeProvider) :
     {
         ConnectionClosed = _deadline.Token;
         Features.Set(this);
+        Tickets = disruptions is null ? null : new(socket, disruptions, timeProvider, Abort);
         using var stop = stopping.Register(Abort);
         using var late = ConnectionClosed.Register(Shut);
         try

@@ -4,6 +4,7 @@ using Serilog;
 using Serilog.Events;
 using Tansu.CommandLine;
 using Tansu.Host.Network;
+using Tansu.Log;
 
 namespace Tansu.Host.Http;
 
@@ -54,6 +55,9 @@ internal sealed class HttpPort : IAsyncDisposable
 
     /// <summary>The host from the settings, and the port that was bound.</summary>
     public HttpAddress Address { get; }
+
+    /// <summary>The record by which stale requests are recognized; null to drop none.</summary>
+    public Disruptions? Disruptions { get; init; }
 
     /// <summary>Whether only this machine can reach the port.</summary>
     public bool IsLoopback => IPAddress.IsLoopback(((IPEndPoint)_socket.LocalEndPoint!).Address);
@@ -123,7 +127,7 @@ internal sealed class HttpPort : IAsyncDisposable
         try
         {
             var server = await _server!.Value;
-            await new HttpConnection(socket, _timeProvider).RunAsync(server, _tls, _stopping.Token);
+            await new HttpConnection(socket, _timeProvider, Disruptions).RunAsync(server, _tls, _stopping.Token);
         }
         catch (TlsRefusedException refused)
         {

@@ -89,6 +89,7 @@ internal sealed class HttpServer : IHttpApplication<IFeatureCollection>, IAsyncD
     {
         var connection = context.GetRequiredFeature<HttpConnection>();
         var sent = context.GetRequiredFeature<IHttpRequestFeature>();
+        using var ticket = connection.Tickets?.Next().Enter();
         try
         {
             var site = _siteOf(sent.RawTarget.Split('?', 2)[0]);
@@ -102,6 +103,11 @@ internal sealed class HttpServer : IHttpApplication<IFeatureCollection>, IAsyncD
             };
             connection.CloseAfter(site.Timeout + HttpConnection.Patience);
             var answer = await AskAsync(exchange, site, request);
+            if (connection.Tickets is { IsStale: true })
+            {
+                context.GetRequiredFeature<IHttpResponseFeature>().Headers.Connection = "close";
+            }
+
             using var watch = exchange.WatchSending(answer);
             await SendAsync(context, answer, withBody: request.Method != "HEAD", connection.ConnectionClosed);
             connection.CloseAfter(IdleTimeout);

@@ -2,6 +2,7 @@ using Serilog;
 using Tansu.CommandLine;
 using Tansu.Host.Memory;
 using Tansu.Host.Network;
+using Tansu.Log;
 
 namespace Tansu.Host.Http;
 
@@ -25,15 +26,26 @@ internal sealed class MetricsListener : IHttpSite, IAsyncDisposable
     /// <param name="metrics">The metrics.</param>
     /// <param name="log">The broker's log.</param>
     /// <param name="timeProvider">The clock.</param>
+    /// <param name="disruptions">The record by which stale requests are recognized.</param>
     /// <exception cref="ListenException">
     /// The address is in use, belongs to another machine, or is not allowed.
     /// </exception>
     public MetricsListener(
-        HttpAddress address, ServerTls? tls, int maxPerAddress, MetricsAuth auth, BrokerMetrics metrics, ILogger log, TimeProvider timeProvider)
+        HttpAddress address,
+        ServerTls? tls,
+        int maxPerAddress,
+        MetricsAuth auth,
+        BrokerMetrics metrics,
+        ILogger log,
+        TimeProvider timeProvider,
+        Disruptions? disruptions = null)
     {
         _metrics = metrics;
         _login = new HttpLogin(auth, metrics);
-        _port = new HttpPort(address, "--metrics-listener-url", tls, maxPerAddress, log, timeProvider);
+        _port = new HttpPort(address, "--metrics-listener-url", tls, maxPerAddress, log, timeProvider)
+        {
+            Disruptions = disruptions,
+        };
         _port.Start(path => Array.Find(_sites, site => site.Has(path)) ?? this);
     }
 

@@ -1,6 +1,7 @@
 using System.Net;
 using Tansu.CommandLine;
 using Tansu.Host.Memory;
+using Tansu.Log;
 
 namespace Tansu.Host.Network;
 
@@ -9,6 +10,9 @@ public sealed record NetworkOptions
 {
     /// <summary>The shortest request: API key, version, correlation id and a null client id.</summary>
     public const int MinRequestBytes = 10;
+
+    /// <summary>The record by which stale requests are recognized; null to drop none.</summary>
+    public Disruptions? Disruptions { get; init; }
 
     /// <summary>The largest request allowed, in bytes after the length. 100 MiB.</summary>
     public int MaxRequestBytes { get; init; } = MemoryPlan.UsualRequestBytes;

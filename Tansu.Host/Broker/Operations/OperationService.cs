@@ -41,6 +41,17 @@ internal sealed class OperationService(
             await access.CatchUpCatalogAsync();
         }
 
+        if (call.Operation.Changes && mayStartChange && await access.IsRequestStaleAsync())
+        {
+            throw OperationRefusal.Of(ErrorCode.RequestTimedOut, RequestTicket.Reason);
+        }
+
+        // A job of many steps outlasts its request, and must not stop halfway when the client hangs up.
+        if (call.Operation is not SetHistoryLength)
+        {
+            RequestTicket.Exempt();
+        }
+
         // Dumps and the past name all topics and groups. A client with Alter can give itself any other ACL.
         return call.Operation switch
         {

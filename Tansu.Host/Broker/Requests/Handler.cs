@@ -258,6 +258,8 @@ internal abstract class Handler<TRequest, TResponse> : Handler
 
     private async ValueTask<Reply?> RespondAsync(RequestContext context, TRequest request)
     {
+        // A producer with acks=0 never retries, so its records are stored however late they are.
+        using var ticket = request is ProduceRequest { Acks: 0 } ? null : context.Ticket?.Enter();
         var begun = Stopwatch.GetTimestamp();
         var clock = new RequestClock(this, context);
         context.Clock = clock;

@@ -4,6 +4,7 @@ using Tansu.Codec.Messages;
 using Tansu.Host.Network;
 using Tansu.Host.Quotas;
 using Tansu.Host.Usage;
+using Tansu.Log;
 
 namespace Tansu.Host.Requests;
 
@@ -28,6 +29,9 @@ internal sealed class RequestContext(
 
     /// <summary>The timestamp at which the request began to arrive; null if it is not known.</summary>
     public long? ArrivedAt => frame?.ArrivedAt;
+
+    /// <inheritdoc cref="FrameBuffer.Ticket"/>
+    public RequestTicket? Ticket => frame?.Ticket;
 
     /// <summary>The log of slow requests; null if they are not logged.</summary>
     public SlowRequestLog? SlowRequests { get; init; }

@@ -20,6 +20,7 @@ internal sealed class Connection
     private readonly RequestGate _gate;
     private readonly NetworkOptions _options;
     private readonly ReplyQueue _replies;
+    private readonly SocketTickets? _tickets;
     private volatile IRequestProcessor _processor;
     private bool _isRecognized;
 
@@ -40,6 +41,7 @@ internal sealed class Connection
         (_info, _processor, _options, _gate, Log) = (info, processor, options, resources.Gate, log);
         Wire = new Wire(socket, info.Login, processor.TakesOutlines, options, resources);
         _replies = new ReplyQueue(Wire, options, log);
+        _tickets = options.Disruptions is { } known ? new(socket, known, options.TimeProvider, CloseStale) : null;
         info.IsClientGone = Wire.IsClientGone;
         if (info.Login is { } login)
         {
@@ -166,6 +168,14 @@ internal sealed class Connection
         Wire.Abort();
     }
 
+    private void CloseStale()
+    {
+        Log.Closing(
+            "{Reason:l}",
+            "a stale write was dropped, because the broker or its store stalled and the client may have moved on");
+        Wire.Stop();
+    }
+
     /// <summary>Does the TLS handshake. False if it has failed, which the log says.</summary>
     private async Task<bool> HandshakeAsync(TlsConnection tls)
     {
@@ -210,6 +220,7 @@ internal sealed class Connection
         {
             while (await Wire.Reader.ReadLengthAsync().ConfigureAwait(false) is { } length && !Wire.IsStopping)
             {
+                var ticket = _tickets?.Next();
                 if (_info.HeldBackMs > 0)
                 {
                     await UntilLetGoAsync().ConfigureAwait(false);
@@ -238,6 +249,7 @@ internal sealed class Connection
                 var reading = isTooLarge ? ReadOutlineAsync(length) : Wire.Reader.ReadFrameAsync(length, Wire.Closed);
                 var frame = await reading.ConfigureAwait(false);
                 frame.ArrivedAt = _info.LastRequestAt = arrivedAt;
+                frame.Ticket = ticket;
                 await UntilMayStartAsync(frame).ConfigureAwait(false);
                 var reply = Start(frame);
 

@@ -1,5 +1,6 @@
 using Tansu.Adapters.Memory;
 using Tansu.Adapters.Threads;
+using Tansu.Log;
 
 namespace Tansu.Host.Network;
 
@@ -39,6 +40,9 @@ public sealed class FrameBuffer : IDisposable
     /// The <see cref="System.Diagnostics.Stopwatch"/> timestamp at which the request began to arrive; null if unknown.
     /// </summary>
     public long? ArrivedAt { get; set; }
+
+    /// <summary>The request's permission to write; null if it did not come from a socket.</summary>
+    public RequestTicket? Ticket { get; set; }
 
     /// <summary>The length of the whole request in bytes.</summary>
     public int Length => _length;

@@ -1,0 +1,154 @@
+using System.Buffers.Binary;
+using Tansu.Adapters.Links;
+using Tansu.Adapters.Stores;
+using Tansu.Domain.Writers;
+
+namespace Tansu.Log;
+
+/// <summary>
+/// Records when this process stalled or lost its store, and when it learned of other brokers' writes. Sends no store
+/// request. Safe to use from any thread. See docs/internals/stale-requests.md.
+/// </summary>
+public sealed class Disruptions : IDisposable
+{
+    private const string TimeService = "time";
+
+    /// <summary>Readings closer together than this take no lock.</summary>
+    private const long ResolutionMs = 50;
+
+    private static readonly TimeSpan Tick = TimeSpan.FromMilliseconds(250);
+
+    private readonly Lock _lock = new();
+    private readonly TimeProvider _clock;
+    private readonly long _startedAt;
+    private readonly ITimer _timer;
+    private volatile Reading _last;
+    private long _disruptedAtMs;
+    private long _othersWroteAtMs;
+    private long _newestEntryMs;
+
+    /// <summary>Starts a timer, whose missed ticks reveal a stall.</summary>
+    public Disruptions(TimeProvider clock)
+    {
+        (_clock, _startedAt) = (clock, clock.GetTimestamp());
+        var nowMs = clock.GetUtcNow().ToUnixTimeMilliseconds();
+        _last = new(nowMs, nowMs, default);
+        _timer = clock.CreateTimer(_ => NowMs(), null, Tick, Tick);
+    }
+
+    internal Stall LastStall => _last.Stall;
+
+    internal long DisruptedAtMs => Volatile.Read(ref _disruptedAtMs);
+
+    /// <summary>The latest time at which a known entry of another broker may have been written.</summary>
+    internal long OthersWroteAtMs => Volatile.Read(ref _othersWroteAtMs);
+
+    /// <summary>The latest timestamp in such an entry.</summary>
+    internal long NewestEntryMs => Volatile.Read(ref _newestEntryMs);
+
+    /// <summary>
+    /// Reads the timeline: the monotonic clock, moved forward to the latest time that any clock has shown. So a
+    /// suspension is one jump, whichever clock reveals it first.
+    /// </summary>
+    /// <param name="shownMs">A time that another machine's clock has shown, in milliseconds since 1970.</param>
+    public long NowMs(long shownMs = 0)
+    {
+        shownMs = Math.Max(shownMs, _clock.GetUtcNow().ToUnixTimeMilliseconds());
+        var last = _last;
+        var nowMs = Math.Max(shownMs, last.OriginMs + ElapsedMs());
+        return nowMs - last.AtMs < ResolutionMs ? nowMs : Advance(shownMs);
+    }
+
+    /// <inheritdoc/>
+    public void Dispose() => _timer.Dispose();
+
+    /// <summary>Notes an entry of another broker, which may have been written just now.</summary>
+    internal void NoteEntry(long timeMs)
+    {
+        Raise(ref _othersWroteAtMs, NowMs(timeMs));
+        Raise(ref _newestEntryMs, timeMs);
+    }
+
+    /// <summary>
+    /// Notes the last entry of a log that was just opened. Its own time counts, since it may be this broker's from
+    /// before a restart.
+    /// </summary>
+    internal void NoteOpened(long timeMs)
+    {
+        NowMs(timeMs);
+        Raise(ref _othersWroteAtMs, timeMs);
+        Raise(ref _newestEntryMs, timeMs);
+    }
+
+    /// <summary>Follows the store requests that a write can wait for.</summary>
+    internal void Watch(StoreMeasures? store)
+    {
+        // A lost update of an average does no harm.
+        var usualMs = new long[StoreMeasures.Kinds.Length];
+        store?.OnEnded = (kind, took) =>
+        {
+            if (kind is not (StoreRequestKind.Append or StoreRequestKind.ReadEntries or StoreRequestKind.PutObject))
+            {
+                return;
+            }
+
+            ref var usual = ref usualMs[(int)kind];
+            var tookMs = (long?)took?.TotalMilliseconds;
+            if (tookMs is null || Staleness.isHang(usual, tookMs.Value))
+            {
+                Raise(ref _disruptedAtMs, NowMs());
+            }
+
+            usual = Staleness.usualAfter(usual, tookMs ?? usual);
+        };
+    }
+
+    /// <summary>
+    /// Exchanges the time on each new link. A resumed broker could otherwise forward commands before it reads an entry.
+    /// </summary>
+    internal void Watch(Peers? peers)
+    {
+        peers?.Listen(
+            TimeService, (_, body) => NowMs(BinaryPrimitives.TryReadInt64BigEndian(body.Span, out var ms) ? ms : 0));
+        peers?.Changed += (card, change) =>
+        {
+            if (change == PeerChange.Linked)
+            {
+                Span<byte> body = stackalloc byte[sizeof(long)];
+                BinaryPrimitives.WriteInt64BigEndian(body, _clock.GetUtcNow().ToUnixTimeMilliseconds());
+                peers.Find(card.Id)?.Send(TimeService, body);
+            }
+        };
+    }
+
+    private long Advance(long shownMs)
+    {
+        lock (_lock)
+        {
+            var (last, elapsedMs) = (_last, ElapsedMs());
+            var nowMs = Math.Max(shownMs, last.OriginMs + elapsedMs);
+            if (nowMs - last.AtMs >= Staleness.TakeoverMs)
+            {
+                Raise(ref _disruptedAtMs, nowMs);
+            }
+
+            _last = new(nowMs, nowMs - elapsedMs, Staleness.afterGap(last.AtMs, nowMs, last.Stall));
+            return nowMs;
+        }
+    }
+
+    private long ElapsedMs() => (long)_clock.GetElapsedTime(_startedAt).TotalMilliseconds;
+
+    private void Raise(ref long atMs, long toMs)
+    {
+        lock (_lock)
+        {
+            Volatile.Write(ref atMs, Math.Max(atMs, toMs));
+        }
+    }
+
+    /// <param name="AtMs">The time of the reading.</param>
+    /// <param name="OriginMs">The time at which the monotonic clock showed this object's creation.</param>
+    /// <param name="Stall">The last stall up to the reading.</param>
+    private sealed record Reading(long AtMs, long OriginMs, Stall Stall);
+}
