@@ -52,9 +52,11 @@ internal sealed class CommandWire(ReleasedForms? released = null, bool dropsNewF
     private readonly Dictionary<Type, int> _numbers = [];
     private readonly Queue<(Type Type, string Path)> _waiting = new();
     private readonly List<string> _forms = [];
+    private Version? _version;
 
+    /// <summary>Includes the version, since a release with the same forms still has older rules and levels.</summary>
     private string Dialect =>
-        Convert.ToHexString(SHA256.HashData(Encoding.UTF8.GetBytes(string.Join('\n', _forms))))[..16];
+        $"{_version}/{Convert.ToHexString(SHA256.HashData(Encoding.UTF8.GetBytes(string.Join('\n', _forms))))[..16]}";
 
     /// <summary>Returns the source for the compiled domain at this path.</summary>
     /// <exception cref="SpecException">
@@ -99,6 +101,7 @@ internal sealed class CommandWire(ReleasedForms? released = null, bool dropsNewF
     private CommandWire Walk(string domainPath, params string[] kinds)
     {
         var domain = Assembly.LoadFrom(domainPath);
+        _version = domain.GetName().Version;
         foreach (var root in Logs.SelectMany(log => kinds.Select(kind => log + kind)))
         {
             var type = domain.GetType($"Tansu.Domain.{root}", throwOnError: true)!;

@@ -96,16 +96,18 @@ let tests =
         travels catalog.WriteCommand catalog.ReadCommand
         travels catalog.WriteReply catalog.ReadReply
 
+        testCase "the last release counts as older, even if no command has changed since"
+        <| fun () -> Expect.notEqual CommandWire.Dialects.Own CommandWire.Dialects.Released "dialects"
+
         testCase "a writer of the last release gets no command that it would misread or judge by older rules"
         <| fun () ->
             let positions = AnyValues.any<GroupPositions> id (Random 1)
 
             let commands = [
                 ForgetExpired, true
-                Destroy(0L, 0L, ForgetExpired), false
+                Destroy(0L, 0L, ForgetExpired), true
                 RaiseShardLevel FormatLevel.Highest, false
-                RestorePositions { positions with SettledPositions = [||] }, true
-                RestorePositions { positions with SettledPositions = [| partition 0, [] |] }, false
+                RestorePositions { positions with SettledPositions = [| partition 0, [] |] }, true
             ]
 
             Expect.equal
@@ -118,13 +120,14 @@ let tests =
         inFleet "a broker hands records to an older writer, and takes the log over for a newer command"
         <| fun fleet ->
             task {
+                fleet.Level <- FormatLevel.Highest - 1
                 let! writer, _ = fleet.Join()
                 let! newer, _ = fleet.Join(dialects = Tansu.Adapters.Links.Dialects("another", "1"))
                 let! _ = append newer (partition 0) 1
                 Expect.isFalse newer.replica.IsWriter "after records"
 
                 let! _ =
-                    newer.replica.SubmitAsync(Destroy(0L, Int64.MaxValue, CollectObjects 1L), Payload.None, patience)
+                    newer.replica.SubmitAsync(RaiseShardLevel FormatLevel.Highest, Payload.None, patience)
 
                 let! _ = append writer (partition 0) 1
                 Expect.isTrue newer.replica.IsWriter "after the command, and the other broker's records"

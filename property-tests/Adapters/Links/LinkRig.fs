@@ -76,6 +76,9 @@ type Fleet() =
     /// The place of the broker that should write the log, in the order in which the brokers join.
     member val WriterPlace = 0 with get, set
 
+    /// The format level at which the log begins.
+    member val Level = Tansu.Domain.FormatLevel.Highest with get, set
+
     /// Opens a replica, and waits until it is linked with all others. The first one becomes the writer.
     member this.Join(?rack: string, ?dialects: Dialects) =
         task {
@@ -95,7 +98,8 @@ type Fleet() =
                     Peers = links.Peers
                 )
 
-            let! one = openWith linked 10_000_000L space
+            let store = new MemoryStore(space, StoreOptions.Default)
+            let! one = openAtLevel this.Level store id linked 10_000_000L
             members.Add((one, links))
 
             if opened.Count = 1 then

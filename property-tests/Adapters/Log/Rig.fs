@@ -42,7 +42,13 @@ type Member = {
 }
 
 /// Opens a member whose object store is wrapped by `wrap`.
-let openOn (store: IStore) (wrap: IBlobStore -> IBlobStore) (options: ReplicaOptions) (cacheBytes: int64) =
+let openAtLevel
+    (level: int)
+    (store: IStore)
+    (wrap: IBlobStore -> IBlobStore)
+    (options: ReplicaOptions)
+    (cacheBytes: int64)
+    =
     task {
         let blobs = wrap store.Blobs
         let! inner = store.OpenLogAsync("shard-0", CancellationToken.None)
@@ -55,7 +61,7 @@ let openOn (store: IStore) (wrap: IBlobStore -> IBlobStore) (options: ReplicaOpt
             ShardReplica.OpenAsync(
                 log,
                 blobs,
-                ShardDecider settings,
+                ShardDecider(settings, level),
                 ShardCodec(),
                 Tansu.Engine.ShardObserver(reader, waiters),
                 options,
@@ -64,6 +70,9 @@ let openOn (store: IStore) (wrap: IBlobStore -> IBlobStore) (options: ReplicaOpt
 
         return { log = log; replica = replica; reader = reader; cache = cache; waiters = waiters; blobs = blobs }
     }
+
+let openOn (store: IStore) wrap options cacheBytes =
+    openAtLevel FormatLevel.Highest store wrap options cacheBytes
 
 let openThrough wrap options cacheBytes (space: MemorySpace) =
     openOn (new MemoryStore(space, StoreOptions.Default)) wrap options cacheBytes
