@@ -11,8 +11,6 @@ namespace Tansu.Engine.Shares;
 /// </summary>
 internal sealed class ShareLinks
 {
-    /// <summary>The service of 0.2.0, whose requests end before the session.</summary>
-    private const string OlderService = "share";
     private const string Service = "share-session";
     private const string LastChances = "share-last-chances";
 
@@ -25,7 +23,6 @@ internal sealed class ShareLinks
         _peers = peers;
         _table = table;
         peers.Serve(Service, ServeAsync);
-        peers.Serve(OlderService, ServeAsync);
         peers.Serve(LastChances, (_, request) => Task.FromResult<ReadOnlyMemory<byte>>(
             new[] { byte.CreateSaturating(table.CountLastChances(DecodeAsk(request))) }));
     }
@@ -33,7 +30,7 @@ internal sealed class ShareLinks
     /// <summary>Counts a member's last chances at the linked brokers. A silent broker counts as having none.</summary>
     public async Task<int> CountLastChancesAsync(ShareAsk member, TimeSpan timeout)
     {
-        var request = Encode(member, isOlder: false);
+        var request = Encode(member);
         var calls = _peers.Linked.Select(peer => _peers.CallAsync(peer, LastChances, request, timeout)).ToArray();
         await Task.WhenAll(calls).Settled();
         return calls.Sum(static call => call.IsCompletedSuccessfully ? call.Result.Span[0] : 0);
@@ -52,8 +49,7 @@ internal sealed class ShareLinks
             // The commit of a fetch's acknowledgements so spares the holder a read for the same fetch's records.
             var end = _table.EndOf(ask.GroupId);
             var sentAt = end.Now;
-            var (service, request) = (peer.Card.IsOlder ? OlderService : Service, Encode(ask, peer.Card.IsOlder));
-            var answer = DecodeAnswer(await _peers.CallAsync(peer, service, request, timeout));
+            var answer = DecodeAnswer(await _peers.CallAsync(peer, Service, Encode(ask), timeout));
             end.Note(sentAt, answer.EndEntry);
             return answer;
         }
@@ -71,7 +67,7 @@ internal sealed class ShareLinks
         return Encode(await _table.AskAsync(ask) with { EndEntry = end.Since(cameAt) });
     }
 
-    private static byte[] Encode(ShareAsk ask, bool isOlder)
+    private static byte[] Encode(ShareAsk ask)
     {
         using var writer = new KafkaWriter();
         writer.WriteString(ask.GroupId, compact: true);
@@ -92,20 +88,16 @@ internal sealed class ShareLinks
             new ShareRange(one.FirstAcknowledged, one.LastAcknowledged, (short)one.Verdict))]);
         Write(writer, ask.Gaps);
         writer.WriteBoolean(ask.ReleasesAll);
-        if (!isOlder)
-        {
-            writer.WriteInt64(ask.Session);
-            writer.WriteInt64(ask.AgeMs);
-            writer.WriteInt16(ask.MostDeliveries);
-        }
-
+        writer.WriteInt64(ask.Session);
+        writer.WriteInt64(ask.AgeMs);
+        writer.WriteInt16(ask.MostDeliveries);
         return writer.ToArray();
     }
 
     private static ShareAsk DecodeAsk(ReadOnlyMemory<byte> bytes)
     {
         var reader = new KafkaReader(bytes);
-        var ask = new ShareAsk(
+        return new ShareAsk(
             reader.ReadString(compact: true),
             reader.ReadString(compact: true),
             new TopicPartition(TopicId.NewTopicId(reader.ReadUuid()), reader.ReadInt32()))
@@ -118,9 +110,6 @@ internal sealed class ShareLinks
                 new Acknowledgement(one.First, one.Last, (AcknowledgeType)one.Deliveries))],
             Gaps = ReadRanges(ref reader),
             ReleasesAll = reader.ReadBoolean(),
-        };
-        return reader.Remaining == 0 ? ask : ask with
-        {
             Session = reader.ReadInt64(),
             AgeMs = reader.ReadInt64(),
             MostDeliveries = reader.ReadInt16(),
