@@ -367,7 +367,7 @@ let paired (random: Random) (control: Control) =
 
     {
         drawn with
-            FirstLevel = FormatLevel.Highest
+            FirstLevel = max StandbyRules.Level drawn.FirstLevel
             BrokerPatience = drawn.BrokerPatience + seconds 3.0
             LongestPause = min drawn.LongestPause (seconds 90.0)
             // Reading ahead into the tiny cache would make the last reader take minutes.

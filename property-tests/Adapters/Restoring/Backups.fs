@@ -315,8 +315,10 @@ let private levels = [
             copy.Cluster.Catalog.Level, copy.Cluster.Shards[2].Replica.Current.State.Level
 
         Expect.equal (levelsOf "first") (2, 2) "brokers of 0.2.0 can open it"
-        broker.Submit(RaiseClusterLevel(3, false)) |> ignore
-        Expect.equal (levelsOf "second") (3, 3) "after the upgrade")
+
+        for level in 3 .. FormatLevel.Highest do
+            broker.Submit(RaiseClusterLevel(level, false)) |> ignore
+            Expect.equal (levelsOf $"level-{level}") (level, level) "after an upgrade")
 ]
 
 let private foreign = [

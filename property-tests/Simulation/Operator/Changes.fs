@@ -156,10 +156,10 @@ let operator (cluster: Cluster) =
                 do! upgrade cluster client 2
 
             // Some runs change everything at level 2, where a change of settings only narrows the race.
-            let isExact = settings.FirstLevel = FormatLevel.Highest || random.Next 2 = 0
+            let isExact = settings.FirstLevel >= Shard.EpochLevel || random.Next 2 = 0
 
-            if isExact && settings.FirstLevel < FormatLevel.Highest then
-                do! upgrade cluster client FormatLevel.Highest
+            if isExact && settings.FirstLevel < Shard.EpochLevel then
+                do! upgrade cluster client Shard.EpochLevel
 
             do! grow cluster client
 
@@ -176,7 +176,7 @@ let operator (cluster: Cluster) =
             if settings.Has Feature.ChangedSettings then
                 do! changeSettings cluster client isExact
 
-            if not isExact then
+            if settings.FirstLevel < FormatLevel.Highest then
                 do! upgrade cluster client FormatLevel.Highest
         }
 

@@ -13,6 +13,8 @@ open Tansu.PropertyTests.Replica.ScriptedLog
 open Tansu.PropertyTests.Handlers.Desk
 open Tansu.PropertyTests.Handlers.TransactionRig
 
+let private formatLevel = int16 Tansu.Domain.FormatLevel.Highest
+
 let private describe (desk: Desk) (id: string) =
     task {
         let! response =
@@ -353,12 +355,12 @@ let tests =
                             "share.version", 2s
                             "streams.version", 1s
                             "transaction.version", 2s
-                            "tansu.format.level", 3s
+                            "tansu.format.level", formatLevel
                             "tansu.shard.count", 1s
                         ]
                         "in force"
 
-                    Expect.equal response.FinalizedFeaturesEpoch 2L "known"
+                    Expect.equal response.FinalizedFeaturesEpoch (int64 formatLevel - 1L) "known"
 
                     Expect.equal
                         [
@@ -373,7 +375,7 @@ let tests =
                                 "share.version", 0s, 2s
                                 "streams.version", 0s, 1s
                                 "transaction.version", 0s, 2s
-                            "tansu.format.level", 1s, 3s
+                            "tansu.format.level", 1s, formatLevel
                             "tansu.shard.count", 1s, 1024s
                         ]
                         "level 0 is for version 4"
