@@ -20,18 +20,26 @@ let private logOf world store name =
     wait ((storeOf world store).OpenLogAsync(name, none).AsTask())
 
 let private entriesOf (log: IEventLog) =
-    List.ofSeq (Threading.Tasks.TaskAsyncEnumerableExtensions.ToBlockingEnumerable(StoredLog(log, StorePatience.None).EntriesAsync(0L, none)))
+    List.ofSeq (
+        Threading.Tasks.TaskAsyncEnumerableExtensions.ToBlockingEnumerable(
+            StoredLog(log, StorePatience.None).EntriesAsync(0L, none)
+        )
+    )
 
 /// Appends to each log of one store the entries with higher numbers from another, as replication does.
 let private replicate world source target =
     let cluster = wait ((storeOf world source).FindClusterAsync(none).AsTask())
-    wait ((storeOf world target).GetOrCreateClusterAsync(ReadOnlyMemory cluster, none).AsTask()) |> ignore
+
+    wait ((storeOf world target).GetOrCreateClusterAsync(ReadOnlyMemory cluster, none).AsTask())
+    |> ignore
 
     for name in [ "catalog"; "shard-0"; "shard-1"; "shard-2" ] do
         let from, into = logOf world source name, logOf world target name
 
         for number, head, length in wait (readAllHeads from (int64 (entriesOf into).Length)) do
-            let outcome = wait (tryAppend into number head (wait (readPayload from number 0 length)))
+            let outcome =
+                wait (tryAppend into number head (wait (readPayload from number 0 length)))
+
             Expect.equal outcome AppendOutcome.Appended "replicated"
 
 let private produce (world: World) (broker: Broker) partition count =
@@ -60,7 +68,9 @@ let private endOfFirstEpoch (broker: Broker) partition =
 let private lossesIn (broker: Broker) =
     broker.Notices |> List.filter _.StartsWith("Offsets")
 
-let private lossOfTwo = [ "Offsets 2 to 3 of orders-0 were lost by the store; new records reuse these offsets." ]
+let private lossOfTwo = [
+    "Offsets 2 to 3 of orders-0 were lost by the store; new records reuse these offsets."
+]
 
 /// Writes three other records to the replica, and appends the last one to the source's different history.
 let private mixHistories (world: World) (level: int) =
@@ -70,30 +80,48 @@ let private mixHistories (world: World) (level: int) =
 
 let private chain = [
     for level in [ 3; 4 ] do
-        testCase $"entries and snapshots of a cluster, its standby and its backup are chained at level 4 only: {level}" (fun () ->
-            use world = new World(false)
-            use source = new Broker(world, "source", level = level)
-            source.Create("orders", 1, [])
+        testCase
+            $"entries and snapshots of a cluster, its standby and its backup are chained at level 4 only: {level}"
+            (fun () ->
+                use world = new World(false)
+                use source = new Broker(world, "source", level = level)
+                source.Create("orders", 1, [])
 
-            for round in 1..2 do
-                produce world source 0 5
-                let schema = SchemaRequest("AVRO", $$"""{"type":"fixed","name":"F","size":{{round}}}""", [||])
-                wait (source.Cluster.Schemas.Registrar.RegisterAsync($"s{round}", schema)) |> ignore
-                Standbys.follow world source
-                world.Copy("source", "backup", None, false) |> ignore
+                for round in 1..2 do
+                    produce world source 0 5
 
-            for store, name in List.allPairs [ "source"; "standby"; "backup" ] [ "catalog"; "shard-0"; "schemas" ] do
-                let entries = entriesOf (logOf world store name)
-                Expect.equal ((List.last entries).PreviousId <> CommitId()) (level = 4) $"a link in {name} of {store}"
+                    let schema =
+                        SchemaRequest("AVRO", $$"""{"type":"fixed","name":"F","size":{{round}}}""", [||])
 
-                for before, entry in List.pairwise entries do
-                    Expect.equal entry.PreviousId (if level = 4 then before.Id else CommitId()) $"{name} of {store}"
+                    wait (source.Cluster.Schemas.Registrar.RegisterAsync($"s{round}", schema))
+                    |> ignore
 
-            let log = logOf world "source" "shard-0"
-            let snapshot = wait (log.LoadSnapshotAsync(Int64.MaxValue, none).AsTask())
-            let last = entriesOf log |> List.find (fun entry -> entry.Number = snapshot.Number)
-            let codec = EntryCodec<ShardState, ShardEvent>(ShardCodec(), "shard-0")
-            Expect.equal (codec.DecodeSnapshot snapshot.Content).CommitId (if level = 4 then last.Id else CommitId()) "the snapshot")
+                    Standbys.follow world source
+                    world.Copy("source", "backup", None, false) |> ignore
+
+                for store, name in List.allPairs [ "source"; "standby"; "backup" ] [ "catalog"; "shard-0"; "schemas" ] do
+                    let entries = entriesOf (logOf world store name)
+
+                    Expect.equal
+                        ((List.last entries).PreviousId <> CommitId())
+                        (level = 4)
+                        $"a link in {name} of {store}"
+
+                    for before, entry in List.pairwise entries do
+                        Expect.equal
+                            entry.PreviousId
+                            (if level = 4 then before.Id else CommitId())
+                            $"{name} of {store}"
+
+                let log = logOf world "source" "shard-0"
+                let snapshot = wait (log.LoadSnapshotAsync(Int64.MaxValue, none).AsTask())
+                let last = entriesOf log |> List.find (fun entry -> entry.Number = snapshot.Number)
+                let codec = EntryCodec<ShardState, ShardEvent>(ShardCodec(), "shard-0")
+
+                Expect.equal
+                    (codec.DecodeSnapshot snapshot.Content).CommitId
+                    (if level = 4 then last.Id else CommitId())
+                    "the snapshot")
 
     withLaggingReplica "a running broker that meets an entry of another history stops" 4 (fun world source ->
         mixHistories world 4
@@ -104,7 +132,10 @@ let private chain = [
     withLaggingReplica "a start, a backup and a check all reject a log that mixes two histories" 4 (fun world _ ->
         mixHistories world 4
         let broken = "entry 5 of log shard-0 does not continue entry 4"
-        let names (error: exn) = Expect.stringContains error.Message broken "the message"
+
+        let names (error: exn) =
+            Expect.stringContains error.Message broken "the message"
+
         Expect.throwsC (fun () -> new Broker(world, "source") |> ignore) names
         Expect.throwsC (fun () -> world.Copy("source", "backup", None, false) |> ignore) names
         Expect.exists (Backups.check world "source") _.Problem.Contains(broken) "the check")
@@ -128,35 +159,45 @@ let private chain = [
 ]
 
 let private epochs = [
-    withLaggingReplica "the first broker on a new timeline begins the epoch, whatever its clock shows" 4 (fun world source ->
-        let before = source.Cluster.Summarize()
-
-        do
-            world.Clock.SkewMs <- -3_600_000L
-            use first = new Broker(world, "replica", timeline = 2L)
-            produce world first 0 3
-            world.Clock.SkewMs <- 0L
-
-        use late = new Broker(world, "replica", timeline = 2L, before = before)
-        Expect.equal late.Cluster.Catalog.EpochStarts.Length 1 "epochs"
-        Expect.equal (endOfFirstEpoch late 0, endOfFirstEpoch late 1) (2L, 1L) "the ends of the old epoch"
-        Expect.equal (lossesIn late) lossOfTwo "the report")
-
-    for level in 1..4 do
-        withLaggingReplica $"without a new timeline, a broker that saw the lost commits reports them at level {level}" level (fun world source ->
+    withLaggingReplica
+        "the first broker on a new timeline begins the epoch, whatever its clock shows"
+        4
+        (fun world source ->
             let before = source.Cluster.Summarize()
 
             do
-                use unaware = new Broker(world, "replica", timeline = 1L)
-                produce world unaware 0 3
+                world.Clock.SkewMs <- -3_600_000L
+                use first = new Broker(world, "replica", timeline = 2L)
+                produce world first 0 3
+                world.Clock.SkewMs <- 0L
 
-            for _ in 1..2 do
-                use late = new Broker(world, "replica", timeline = 1L, before = before)
-                Expect.equal (lossesIn late) lossOfTwo "the report"
-                Expect.equal late.Cluster.Catalog.EpochStarts.Length (if level = 4 then 1 else 0) "epochs"
-                Expect.equal (endOfFirstEpoch late 0) (if level = 4 then 2L else 5L) "the shortened partition"
-                produce world late 1 1
-                Expect.equal (endOfFirstEpoch late 1) (late.Partition(late.Topic "orders", 1).HighWatermark) "the other one")
+            use late = new Broker(world, "replica", timeline = 2L, before = before)
+            Expect.equal late.Cluster.Catalog.EpochStarts.Length 1 "epochs"
+            Expect.equal (endOfFirstEpoch late 0, endOfFirstEpoch late 1) (2L, 1L) "the ends of the old epoch"
+            Expect.equal (lossesIn late) lossOfTwo "the report")
+
+    for level in 1..4 do
+        withLaggingReplica
+            $"without a new timeline, a broker that saw the lost commits reports them at level {level}"
+            level
+            (fun world source ->
+                let before = source.Cluster.Summarize()
+
+                do
+                    use unaware = new Broker(world, "replica", timeline = 1L)
+                    produce world unaware 0 3
+
+                for _ in 1..2 do
+                    use late = new Broker(world, "replica", timeline = 1L, before = before)
+                    Expect.equal (lossesIn late) lossOfTwo "the report"
+                    Expect.equal late.Cluster.Catalog.EpochStarts.Length (if level = 4 then 1 else 0) "epochs"
+                    Expect.equal (endOfFirstEpoch late 0) (if level = 4 then 2L else 5L) "the shortened partition"
+                    produce world late 1 1
+
+                    Expect.equal
+                        (endOfFirstEpoch late 1)
+                        (late.Partition(late.Topic "orders", 1).HighWatermark)
+                        "the other one")
 
     withLaggingReplica "a running broker reloads when another one begins an epoch" 4 (fun world source ->
         use unaware = new Broker(world, "replica")
@@ -173,7 +214,10 @@ let private epochs = [
 
     withLaggingReplica "a standby keeps following after a failover without loss" 4 (fun world source ->
         Standbys.follow world source
-        use reloaded = new Broker(world, "source", timeline = 2L, before = source.Cluster.Summarize())
+
+        use reloaded =
+            new Broker(world, "source", timeline = 2L, before = source.Cluster.Summarize())
+
         Expect.isEmpty (lossesIn reloaded) "the report"
         produce world reloaded 0 1
         Standbys.follow world reloaded
@@ -184,28 +228,39 @@ let private epochs = [
 
 let private transactions = [
     for lostPart in [ "nothing"; "a record"; "its beginning" ] do
-        withLaggingReplica $"an open transaction is aborted only if it is incomplete: it has lost {lostPart}" 3 (fun world source ->
-            let replicateIf part = if lostPart = part then replicate world "source" "replica"
-            let coordinator, topic = source.Cluster.Transactions, source.Topic "orders"
-            wait (coordinator.InitializeAsync("pay", 60_000, -1L, -1s, timeout)) |> ignore
-            let producer = coordinator.Find "pay"
-            replicateIf "its beginning"
+        withLaggingReplica
+            $"an open transaction is aborted only if it is incomplete: it has lost {lostPart}"
+            3
+            (fun world source ->
+                let replicateIf part =
+                    if lostPart = part then
+                        replicate world "source" "replica"
 
-            let addition: TransactionAddition = {
-                ProducerId = producer.ProducerId
-                ProducerEpoch = producer.ProducerEpoch
-                Partitions = [| struct ({ TopicId = topic.Id; Partition = 1 }, source.Cluster.ShardOf(topic, 1).Index) |]
-                Groups = [||]
-                BumpsEpoch = false
-            }
+                let coordinator, topic = source.Cluster.Transactions, source.Topic "orders"
+                wait (coordinator.InitializeAsync("pay", 60_000, -1L, -1s, timeout)) |> ignore
+                let producer = coordinator.Find "pay"
+                replicateIf "its beginning"
 
-            wait (coordinator.AddAsync("pay", addition, timeout)) |> ignore
-            replicateIf "a record"
-            source.Produce(topic, 1, 0uy, "debit", (producer.ProducerId, 0, (coordinator.Find "pay").Number))
-            replicateIf "nothing"
-            use reloaded = new Broker(world, "replica", timeline = 2L, before = source.Cluster.Summarize())
-            let reply = wait (reloaded.Cluster.Transactions.AddAsync("pay", addition, timeout))
-            Expect.equal reply.IsInTransaction (lostPart = "nothing") "the producer can continue")
+                let addition: TransactionAddition = {
+                    ProducerId = producer.ProducerId
+                    ProducerEpoch = producer.ProducerEpoch
+                    Partitions = [|
+                        struct ({ TopicId = topic.Id; Partition = 1 }, source.Cluster.ShardOf(topic, 1).Index)
+                    |]
+                    Groups = [||]
+                    BumpsEpoch = false
+                }
+
+                wait (coordinator.AddAsync("pay", addition, timeout)) |> ignore
+                replicateIf "a record"
+                source.Produce(topic, 1, 0uy, "debit", (producer.ProducerId, 0, (coordinator.Find "pay").Number))
+                replicateIf "nothing"
+
+                use reloaded =
+                    new Broker(world, "replica", timeline = 2L, before = source.Cluster.Summarize())
+
+                let reply = wait (reloaded.Cluster.Transactions.AddAsync("pay", addition, timeout))
+                Expect.equal reply.IsInTransaction (lostPart = "nothing") "the producer can continue")
 ]
 
 let tests = testList "lost commits" (chain @ epochs @ transactions)

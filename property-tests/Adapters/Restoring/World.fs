@@ -133,8 +133,17 @@ let private batchesIn (bytes: ReadOnlyMemory<byte>) =
     List.ofSeq found
 
 /// A broker without sockets and cache. To dispose it is to kill it.
-type Broker(world: World, name: string, ?eraseWithin: TimeSpan, ?level: int, ?wrap: IStore -> IStore, ?standby: string, ?timeline: int64, ?before: Rollbacks.ViewBeforeRollback)
-    =
+type Broker
+    (
+        world: World,
+        name: string,
+        ?eraseWithin: TimeSpan,
+        ?level: int,
+        ?wrap: IStore -> IStore,
+        ?standby: string,
+        ?timeline: int64,
+        ?before: Rollbacks.ViewBeforeRollback
+    ) =
     let store =
         wait (world.Open.Invoke(world.Url name, StoreOptions.Default, none))
         |> defaultArg wrap id

@@ -17,7 +17,11 @@ let private failingOver (scene: Scene) =
     let lake = $"{scene.Path}/lake"
     let flags = $"--storage-engine {url} --lake-url file://{lake} --node-lease-ms 2000"
     let slow = scene.Start flags
-    tell slow "topic create t --config tansu.lake=iceberg --config tansu.lake.schema=infer --config tansu.lake.commit.ms=100"
+
+    tell
+        slow
+        "topic create t --config tansu.lake=iceberg --config tansu.lake.schema=infer --config tansu.lake.commit.ms=100"
+
     send slow (rows [ "kept" ])
     use transaction = inTransaction slow
     sendKeyed transaction "payments" [ "", "debit" ]
@@ -25,8 +29,13 @@ let private failingOver (scene: Scene) =
     replica.Stop()
     sendKeyed transaction "payments" [ "", "credit" ]
     send slow (rows [ "lost1"; "lost2" ])
-    let config = Clients.configure (ConsumerConfig(GroupId = "unused", EnableAutoCommit = false)) slow.Process.Bootstrap
-    use consumer = ConsumerBuilder<Ignore, string>(config).SetLogHandler(fun _ _ -> ()).Build()
+
+    let config =
+        Clients.configure (ConsumerConfig(GroupId = "unused", EnableAutoCommit = false)) slow.Process.Bootstrap
+
+    use consumer =
+        ConsumerBuilder<Ignore, string>(config).SetLogHandler(fun _ _ -> ()).Build()
+
     consumer.Assign(TopicPartitionOffset("t", Partition 0, Offset.Beginning))
     expectNext consumer (rows [ "kept"; "lost1"; "lost2" ])
     Lakes.statusWhen slow.Process.Bootstrap "t" (Lakes.is "rows" 3L) |> ignore
@@ -48,7 +57,10 @@ let private failingOver (scene: Scene) =
     Lakes.statusWhen fresh.Process.Bootstrap "t" (Lakes.is "rows" 5L) |> ignore
     let script = $"{Machine.repository}/property-tests/Lake/Readers/rows.py"
     let python = $"{Machine.repository}/artifacts/pyiceberg/bin/python"
-    let found = (shell python [ "-B"; "-E"; "-s"; script; "pyiceberg"; lake; "v"; "t" ] "").Result
+
+    let found =
+        (shell python [ "-B"; "-E"; "-s"; script; "pyiceberg"; lake; "v"; "t" ] "").Result
+
     Expect.sequenceEqual (Array.sort (found.Trim().Split '\n')) [ for value in all -> $"t|{value}" ] "the table"
     scene.Run $"check {url}" |> ignore
 

@@ -60,7 +60,10 @@ let private expectAllRejected url operations (lose: unit -> Task<unit>) =
         let! current = openLogPatiently fresh
         let! _ = appendUntilKnown current (ref 0) 3L [| 99uy |]
         do! expectRollback "the writer" (fun () -> appendUntilKnown written (ref 0) 4L [| 4uy |])
-        do! expectRollback "a broker that got the entry from it" (fun () -> appendUntilKnown pushed (ref 0) 4L [| 4uy |])
+
+        do!
+            expectRollback "a broker that got the entry from it" (fun () ->
+                appendUntilKnown pushed (ref 0) 4L [| 4uy |])
 
         for (name, operation: IStore -> IEventLog -> Task), (store, log) in Seq.zip operations readers do
             do! expectRollback name (fun () -> operation store log)
@@ -68,7 +71,11 @@ let private expectAllRejected url operations (lose: unit -> Task<unit>) =
             do! store.DisposeAsync()
 
         let! heads = readAllHeads current 0L
-        Expect.equal [ for _, head, _ in heads -> head ] [ headOf 1L; headOf 2L; [| 99uy |] ] "the new history is intact"
+
+        Expect.equal
+            [ for _, head, _ in heads -> head ]
+            [ headOf 1L; headOf 2L; [| 99uy |] ]
+            "the new history is intact"
     }
 
 let private withTwoEntries (server: Server) =
@@ -93,7 +100,11 @@ let private replaced (isPromoted: bool) (name: string) =
             do! expectHeads log 1L 2L
             use! uploader = openAsBroker url
             do! uploader.Blobs.PutAsync(DataObjectName.Make("shard-0", 1L, Guid.Empty, 1L), sequence [| 1uy |], none)
-            do! expectAllRejected url (logOperations @ otherOperations) (fun () -> server.ReplaceBy(standby, isPromoted))
+
+            do!
+                expectAllRejected url (logOperations @ otherOperations) (fun () ->
+                    server.ReplaceBy(standby, isPromoted))
+
             do! expectRollback "a broker that has lost only an upload" (fun () -> namesOf uploader.Blobs "")
 
             if isPromoted then
@@ -111,7 +122,10 @@ let private restoredInPlace =
 
             do!
                 expectAllRejected (server.Url database) logOperations (fun () ->
-                    server.Execute(database, "DELETE FROM tansu_entry WHERE number = 3; UPDATE tansu_log SET tail = 2"))
+                    server.Execute(
+                        database,
+                        "DELETE FROM tansu_entry WHERE number = 3; UPDATE tansu_log SET tail = 2"
+                    ))
         })
 
 let private unconfirmed =
@@ -127,13 +141,22 @@ let private unconfirmed =
             let patient = StoreOptions(RequestTimeout = TimeSpan.FromMinutes 1.0)
             use! writer = PostgresStore.OpenAsync(server.Url database, patient, none)
             let! log = openLogPatiently writer
-            use! other = patiently (fun () -> PostgresStore.OpenAsync(server.Url database, hastyOptions, none))
+
+            use! other =
+                patiently (fun () -> PostgresStore.OpenAsync(server.Url database, hastyOptions, none))
+
             let! ofOther = openLogPatiently other
 
             let cancelled (pending: Task<'result>) =
                 task {
                     do! server.UntilAny(database, "wait_event = 'SyncRep'").WaitAsync patience
-                    do! server.Execute("postgres", "SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE wait_event = 'SyncRep'")
+
+                    do!
+                        server.Execute(
+                            "postgres",
+                            "SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE wait_event = 'SyncRep'"
+                        )
+
                     return! pending
                 }
 
@@ -141,7 +164,10 @@ let private unconfirmed =
             Expect.equal outcome AppendOutcome.Unknown "PostgreSQL reports a cancelled wait as a success"
             let! tail = server.Scalar<int64>(database, "SELECT tail FROM tansu_log")
             Expect.equal tail 3L "the commit is visible"
-            let! error = failure<StoreUnavailableException> "the writer" (fun () -> cancelled (readHeads log 2L 1))
+
+            let! error =
+                failure<StoreUnavailableException> "the writer" (fun () -> cancelled (readHeads log 2L 1))
+
             Expect.stringContains error.Message "synchronous standby" "the cause"
             do! failsWith<StoreUnavailableException> "another broker" (fun () -> readHeads ofOther 2L 1)
             do! standby.StartAgain()
@@ -158,7 +184,10 @@ let private reportsTime =
                 let clock = StoreClock TimeProvider.System
                 clock.Report(clock.GetTimestamp(), DateTimeOffset.UtcNow.AddHours -2.0)
                 let before = clock.GetTimestamp()
-                use! store = PostgresStore.OpenAsync(shared.Value.Url database, StoreOptions(Clock = clock), none)
+
+                use! store =
+                    PostgresStore.OpenAsync(shared.Value.Url database, StoreOptions(Clock = clock), none)
+
                 let! log = openLogPatiently store
                 do! request log
                 Expect.isGreaterThan (clock.GetElapsedTime before).TotalHours 1.9 "elapsed hours"

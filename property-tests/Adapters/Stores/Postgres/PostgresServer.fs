@@ -249,8 +249,17 @@ type Server private (directory: string, port: int, environment: (string * string
             let data = Path.Combine(directory, "data")
             Directory.Delete(data, true)
             Directory.Move(Path.Combine(standby.Directory, "data"), data)
-            File.Move(Path.Combine(data, "standby.signal"), Path.Combine(data, if isPromoted then "recovery.signal" else "unused"))
-            File.WriteAllText(Path.Combine(data, "postgresql.auto.conf"), "restore_command = 'false'\nhot_standby = off\n")
+
+            File.Move(
+                Path.Combine(data, "standby.signal"),
+                Path.Combine(data, if isPromoted then "recovery.signal" else "unused")
+            )
+
+            File.WriteAllText(
+                Path.Combine(data, "postgresql.auto.conf"),
+                "restore_command = 'false'\nhot_standby = off\n"
+            )
+
             do! this.StartAgain()
         }
 

@@ -97,7 +97,10 @@ let private ordered name (level: int) (hasTwoBrokers: bool) =
             do! expectTimes one times
             do! expectTimes behind times
             clock.Pass 3_600_000L
-            let! _ = one.Broker.Cluster.Shards[0].Compactor.PassAsync Threading.CancellationToken.None
+
+            let! _ =
+                one.Broker.Cluster.Shards[0].Compactor.PassAsync Threading.CancellationToken.None
+
             Expect.exists (one.Partition("t", 0)).Chunks _.Source.IsSegment "merged"
             use! cold = start space level clock
             do! expectTimes cold times
