@@ -55,6 +55,10 @@ let private directoryIn (parent: string) (archived: string) (clear: unit -> unit
 
     let save archive =
         task {
+            // The reserve is megabytes of random bytes, which a broker writes again.
+            for reserve in Directory.GetFiles(archived, "room.reserve", SearchOption.AllDirectories) do
+                File.Delete reserve
+
             use packed = writing archive
             do! TarFile.CreateFromDirectoryAsync(archived, packed, false)
         }
@@ -82,24 +86,24 @@ let private directory () =
     let parent = Directory.CreateTempSubdirectory("tansu-").FullName
     directoryIn parent (Path.Combine(parent, "store")) (fun () -> remove parent)
 
-/// Folder of a site. A fork names its parent, and a table its files, by their full paths. So the folder is always the
-/// same, and test runs take turns.
-let siteFolder = "/tmp/tansu-site"
+/// Folder of a site or a pair. A fork refers to its parent, and a table to its files, by absolute paths. So the folder
+/// is always the same, and test runs take turns.
+let fixedFolder (name: string) = $"/tmp/tansu-{name}"
 
-let rec private site () =
+let rec private fixedPlace (folder: string) =
     try
         let turn =
-            File.Open(siteFolder + ".lock", FileMode.OpenOrCreate, FileAccess.Read, FileShare.None)
+            File.Open(folder + ".lock", FileMode.OpenOrCreate, FileAccess.Read, FileShare.None)
 
-        remove siteFolder
+        remove folder
 
-        directoryIn siteFolder siteFolder (fun () ->
+        directoryIn folder folder (fun () ->
             if turn.CanRead then
-                remove siteFolder
+                remove folder
                 turn.Dispose())
-    with :? IOException when File.Exists(siteFolder + ".lock") ->
+    with :? IOException when File.Exists(folder + ".lock") ->
         Thread.Sleep 100
-        site ()
+        fixedPlace folder
 
 let private programs = "/usr/lib/postgresql/15/bin"
 
@@ -261,14 +265,18 @@ let private s3 () =
         }
     }
 
-/// Creates an empty place for a kind of store: `file`, `postgres`, `s3`, or `site` for several directories.
-let fresh (kind: string) =
-    match kind with
+/// Returns the kind of store that a name begins with.
+let kindOf (name: string) = name.Split('-')[0]
+
+/// Creates an empty place for a store of kind `file`, `postgres` or `s3`, or for the directories of a `site` or `pair`.
+let fresh (name: string) =
+    match kindOf name with
     | "file" -> Task.FromResult(directory ())
-    | "site" -> Task.FromResult(site ())
+    | "site"
+    | "pair" -> Task.FromResult(fixedPlace (fixedFolder name))
     | "postgres" -> postgres ()
     | "s3" -> s3 ()
-    | _ -> invalidArg (nameof kind) kind
+    | _ -> invalidArg (nameof name) name
 
 /// Lists what an archive holds: files or objects, with the format version from a log file's first bytes, or tables
 /// with rows.

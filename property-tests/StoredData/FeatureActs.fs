@@ -52,7 +52,7 @@ let private call (ports: Ports) (method: string) (path: string) (body: string) =
     }
 
 /// Registers a schema. `more` has further properties of the request. Returns the id.
-let private register (ports: Ports) (subject: string) (schema: string) (more: string) =
+let register (ports: Ports) (subject: string) (schema: string) (more: string) =
     task {
         let body = $$"""{"schema":{{JsonSerializer.Serialize schema}}{{more}}}"""
         let! answer = call ports "POST" $"/subjects/{subject}/versions" body
@@ -91,7 +91,7 @@ let private schemas (ports: Ports) (name: string) =
     }
 
 /// The formats and modes of tables.
-let private tableKinds = [
+let tableKinds = [
     "iceberg", "append"
     "iceberg", "upsert"
     "delta", "append"
@@ -102,7 +102,7 @@ let private tableKinds = [
 let private tableTopic (name: string) (format: string, mode: string) = $"{format}_{mode}_{name}"
 
 /// Returns the state of a topic's table once it has all records.
-let private settledTable (ports: Ports) (topic: string) =
+let settledTable (ports: Ports) (topic: string) =
     let status () =
         task {
             let! ran = Running.run ports.Bootstrap [ "lake"; "status"; topic; "--json" ]
@@ -153,23 +153,25 @@ let private writeOrders (ports: Ports) (name: string) (keys: string list) (isWid
             do! settledTable ports (tableTopic name kind) :> Task
     }
 
+/// Creates a topic with two partitions and a table. `more` has further configs.
+let createTable (real: RealBroker) (topic: string) (format: string, mode: string) (more: string list) =
+    let configs = [
+        $"tansu.lake={format}"
+        $"tansu.lake.mode={mode}"
+        "tansu.lake.commit.ms=100"
+        "retention.ms=-1"
+        yield! more
+    ]
+
+    admin real (String.concat " --config " ($"topic create {topic} --partitions 2" :: configs))
+
 /// Writes tables with the keys a, b and a again, and a dead letter.
 let private tables (real: RealBroker) (ports: Ports) (name: string) =
     task {
         use client = new DistantBroker(ports.Bootstrap)
 
-        for format, mode in tableKinds do
-            let configs =
-                [
-                    $"tansu.lake={format}"
-                    $"tansu.lake.mode={mode}"
-                    "tansu.lake.commit.ms=100"
-                    "retention.ms=-1"
-                ]
-                |> List.map ((+) " --config ")
-                |> String.concat ""
-
-            do! admin real $"topic create {tableTopic name (format, mode)} --partitions 2{configs}"
+        for kind in tableKinds do
+            do! createTable real (tableTopic name kind) kind []
 
         do! writeOrders ports name [ "a"; "b" ] false
 

@@ -51,7 +51,7 @@ let private all = [
 
 let private copy (kept: Kept) =
     task {
-        let! home = fresh (kindOf kept.Name)
+        let! home = fresh kept.Name
         do! home.Fill kept.Archive
         return home
     }
@@ -102,19 +102,23 @@ let private expectsAll (kept: Kept) (logs: string list) (desk: Desk) =
     }
 
 /// Returns the fields and the event counts of a store that is not in use.
-let private read (home: Home) =
+let private read (kept: Kept) (home: Home) =
     task {
         let fields = Fields()
         let readOnly = StoreOptions(IsReadOnly = true)
-        let isSite = home.Engine = Sites.part "store"
+
+        let furtherLogs, furtherStores =
+            match Pairs.tryFind kept.Name with
+            | Some pair -> [ "schemas"; "shard-1" ], [ pair.Part "standby" ]
+            | None when kept.Name = "site" -> [ "schemas"; "shard-2"; "shard-3" ], [ Sites.part "fork" ]
+            | None -> [], []
+
         use! store = home.Open readOnly
+        let! logs = occurring fields store furtherLogs
 
-        let! logs =
-            occurring fields store (if isSite then [ "schemas"; "shard-2"; "shard-3" ] else [])
-
-        if isSite then
-            use! fork = StoreUrl.OpenAsync(Sites.part "fork", readOnly, CancellationToken.None)
-            do! occurring fields fork [] :> Task
+        for url in furtherStores do
+            use! other = StoreUrl.OpenAsync(url, readOnly, CancellationToken.None)
+            do! occurring fields other [] :> Task
 
         return fields, logs
     }
@@ -128,7 +132,7 @@ let private readCopy (kept: Kept) =
     let make () =
         task {
             let! home = copy kept
-            let! found = read home
+            let! found = read kept home
             return home, found
         }
 
@@ -194,7 +198,7 @@ let private opensSite (kept: Kept) =
             compare kept.Expected.Lines (logs @ lines)
 
             do!
-                Sites.serving serve "store" (fun ports ->
+                Sites.serving serve (Sites.flagsOf "store") (fun ports ->
                     task {
                         do! FeatureActs.featuresGoOn ports "anna"
                         let! upgrade = CommandLine.Running.run ports.Bootstrap [ "cluster"; "upgrade" ]
@@ -202,6 +206,19 @@ let private opensSite (kept: Kept) =
                         do! FeatureActs.featuresGoOn ports "bertram"
                     })
 
+            home.Clear()
+        })
+
+/// Compares the values of each store of a pair, and then continues the pair.
+let private opensPair (kept: Kept) (pair: Pairs.Pair) =
+    testCaseTask $"{kept.Name} of {kept.Version} has every value that it had, and continues at both levels" (fun () ->
+        task {
+            let! home, (_, logs) = readCopy kept
+            let clock = clockOf kept.Expected.WrittenUntilMs
+            let! lines = Pairs.pairLines pair (serveAt clock) kept.Expected.WrittenUntilMs
+            compare kept.Expected.Lines (logs @ lines)
+            use program = new Brokers.Program(EndToEnd.RealBroker.tansu, home, 1)
+            do! Pairs.resume pair clock (serveAt clock) program
             home.Clear()
         })
 
@@ -215,7 +232,7 @@ let private opensWithoutSnapshots (kept: Kept) =
             for snapshot in Directory.GetFiles(directory, "snapshot-*", SearchOption.AllDirectories) do
                 File.Delete snapshot
 
-            let! _, logs = read home
+            let! _, logs = read kept home
             do! using kept home (expectsAll kept logs)
             home.Clear()
         })
@@ -266,9 +283,13 @@ let private exceptions: (string * string) list = [
         ] do
         field, "no scene gives it a value yet; only `stored values` tests it"
 
+    for field in [ "Epoch"; "IsPromotion"; "Topics"; "Topics.EndOffsets"; "Topics.TopicId" ] do
+        $"EpochStartedEvent.{field}", "only nested in a catalog's state; the tests of pairs compare the epochs"
+
+    "ShardSnapshot.Groups.Transactions.Offsets.RetentionSeconds", "TxnOffsetCommit has no retention time"
     "EntryHeader.LinkAddress", "a hint for links between brokers, which released versions skip"
     @"file: ^tmp/$", "for files that have no name yet; emptied at the start"
-    @"file: ^room\.reserve$", "no released version writes it, and it holds nothing"
+    @"file: ^room\.reserve$", "random bytes, which archives leave out"
 ]
 
 let private expectNone (what: string) (missing: string seq) =
@@ -279,7 +300,7 @@ let private expectNone (what: string) (missing: string seq) =
         failtest $"{what} that occur nowhere: write stores in which they do (docs/internals/log.md)\n    {missing}"
 
 /// The highest format level of a released version.
-let private releasedLevel = 2
+let private releasedLevel = 3
 
 let private covered =
     testCaseTask "everything that can be stored occurs in the stores of released versions" (fun () ->
@@ -314,7 +335,10 @@ let tests =
         coveredKinds
         Shelving.tests
         for kept in all do
-            if kept.Name = "site" then opensSite kept else opens kept
+            match Pairs.tryFind kept.Name with
+            | Some pair -> Layer.slow (opensPair kept pair)
+            | None when kept.Name = "site" -> opensSite kept
+            | None -> opens kept
 
             if isComplete kept then
                 opensWithoutSnapshots kept

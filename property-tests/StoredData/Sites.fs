@@ -13,13 +13,13 @@ open Tansu.PropertyTests.StoredData.Observing
 open Tansu.PropertyTests.StoredData.TopicActs
 
 /// Returns the URL of a site's part, such as `fork`.
-let part (name: string) = $"file://{siteFolder}/{name}"
+let part (name: string) =
+    $"""file://{fixedFolder "site"}/{name}"""
 
-/// Returns the flags of a broker on the site's store, fork or backup, but for its address.
-let flagsOf (store: string) (registryPort: int) = [
+/// Returns the flags of a broker on the site's store, fork or backup, but for its addresses.
+let flagsOf (store: string) = [
     "--storage-engine"
     part store
-    yield! featureFlags registryPort
     if store = "store" then
         yield! [ "--data-store"; part "data"; "--lake-url"; part "lake" ]
 ]
@@ -42,7 +42,7 @@ let play (program: Program) =
 
         let start (intervalMs: int) =
             SecurityActs.startSecured program (Machine.freePort ()) [
-                yield! flagsOf "store" registryPort
+                yield! flagsOf "store" @ featureFlags registryPort
                 "--compaction-interval"
                 string intervalMs
             ]
@@ -77,12 +77,31 @@ let play (program: Program) =
 /// Starts a broker with these flags at this port, runs the function, and stops the broker.
 type Serving = string list -> int -> (unit -> Task) -> Task
 
-/// Lets a broker on a part of the site serve while `body` runs.
-let serving (serve: Serving) (store: string) (body: Ports -> Task) =
+/// Runs a broker with these flags and a registry while `body` runs.
+let serving (serve: Serving) (flags: string list) (body: Ports -> Task) =
     let port, registryPort = Machine.freePort (), Machine.freePort ()
 
-    serve (flagsOf store registryPort @ [ "--compaction-interval"; "86400000" ]) port (fun () ->
+    serve (flags @ featureFlags registryPort @ [ "--compaction-interval"; "86400000" ]) port (fun () ->
         body { Bootstrap = $"127.0.0.1:{port}"; RegistryPort = registryPort })
+
+/// Returns all that a broker with these flags reports about its store.
+let storeLines (serve: Serving) (flags: string list) (featuresOf: Ports -> Task<string list>) (writtenUntilMs: int64) =
+    task {
+        let lines = ResizeArray<string>()
+
+        do!
+            serving serve flags (fun ports ->
+                task {
+                    use client = new DistantBroker(ports.Bootstrap)
+                    let! usual = observe client (Uri $"tcp://{ports.Bootstrap}").Port writtenUntilMs
+                    let! features = featuresOf ports
+                    let! audit = auditLines ports
+                    // The first line has the broker's address, which is another in each run.
+                    lines.AddRange(usual.Tail @ features @ audit)
+                })
+
+        return List.ofSeq lines
+    }
 
 /// Returns all that brokers answer about the site's store, fork and backup.
 let siteLines (serve: Serving) (writtenUntilMs: int64) =
@@ -90,16 +109,9 @@ let siteLines (serve: Serving) (writtenUntilMs: int64) =
         let lines = ResizeArray<string>()
 
         for store in [ "store"; "fork"; "backup" ] do
-            do!
-                serving serve store (fun ports ->
-                    task {
-                        use client = new DistantBroker(ports.Bootstrap)
-                        let! usual = observe client (Uri $"tcp://{ports.Bootstrap}").Port writtenUntilMs
-                        let! features = featureLines ports (store = "store")
-                        let! audit = auditLines ports
-                        // The first line has the broker's address, which is another in each run.
-                        lines.AddRange($"the {store}" :: usual.Tail @ features @ audit)
-                    })
+            let featuresOf ports = featureLines ports (store = "store")
+            let! found = storeLines serve (flagsOf store) featuresOf writtenUntilMs
+            lines.AddRange($"the {store}" :: found)
 
         return List.ofSeq lines
     }

@@ -50,24 +50,24 @@ let private scenes = [
     }
     { Name = "file-shelved"; Shards = 1; Play = RareScenes.shelved }
     { Name = "site"; Shards = 2; Play = Sites.play }
+    for pair in Pairs.all do
+        { Name = pair.Name; Shards = 1; Play = Pairs.play pair }
 ]
-
-/// Returns the kind of store that a name begins with.
-let kindOf (name: string) = name.Split('-')[0]
 
 /// Returns what the program that wrote a store at this port answers about it.
 let private describe (reader: Program) (name: string) (port: int) (writtenUntilMs: int64) =
     task {
-        if name = "site" then
-            let serve flags port body =
-                task {
-                    use _ = reader.Start(flags, port)
-                    do! (body (): Task)
-                }
-                :> Task
+        let serve flags port body =
+            task {
+                use _ = reader.Start(flags, port)
+                do! (body (): Task)
+            }
+            :> Task
 
-            return! Sites.siteLines serve writtenUntilMs
-        else
+        match Pairs.tryFind name with
+        | Some pair -> return! Pairs.pairLines pair serve writtenUntilMs
+        | None when name = "site" -> return! Sites.siteLines serve writtenUntilMs
+        | None ->
             use real =
                 reader.Start([ "--compaction-interval"; "86400000" ], Machine.freePort (), port)
 
@@ -81,13 +81,13 @@ let private write (command: string list) (version: string) (scene: Scene) =
         let directory = Path.Combine(folder, version)
         Directory.CreateDirectory directory |> ignore
         let archive = Path.Combine(directory, $"{name}.gz")
-        let! home = fresh (kindOf name)
+        let! home = fresh name
         use program = new Program(command, home, scene.Shards)
         let! writtenUntilMs = scene.Play program
         do! home.Save archive
         home.Clear()
         // Let the program that wrote the store describe a copy of it.
-        let! copy = fresh (kindOf name)
+        let! copy = fresh name
         do! copy.Fill archive
         use reader = new Program(command, copy, scene.Shards)
         let logs = ResizeArray<string>()
