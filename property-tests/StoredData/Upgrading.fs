@@ -17,13 +17,17 @@ open Tansu.PropertyTests.StoredData.SecurityActs
 open Tansu.PropertyTests.StoredData.TopicActs
 
 /// The last commit of each released format level.
-let private releases = [ 1, "7038a09"; 2, "c97b0d2f" ]
+let private releases = [ 1, "7038a09"; 2, "c97b0d2f"; 3, "169addf7" ]
 
 /// Builds a released commit. Returns the command that runs it.
 let private releasedProgram (commit: string) =
     Machine.need $"released-{commit}"
 
+    // Skip profiling and most recompiling, as .ci/quickly does, since the processes are short-lived.
     [
+        "env"
+        "DOTNET_TieredPGO=0"
+        "DOTNET_TC_CallCountThreshold=1000"
         "dotnet"
         IO.Path.Combine(Machine.repository, "artifacts", "released", commit, "tansu.dll")
     ]
@@ -139,8 +143,8 @@ let private produceUntil (started: Started) (topic: string) (isOver: unit -> boo
             do! Task.Delay 10
     }
 
-/// Raises the level while both versions take records.
-let private upgradeBeside (older: Started) (newer: Started) =
+/// Raises the level while both versions take records. Only the last release links with this version.
+let private upgradeBeside (links: bool) (older: Started) (newer: Started) =
     task {
         do! admin newer.Real "topic create during --partitions 3 --config retention.ms=-1"
         let isOver = ref false
@@ -158,7 +162,7 @@ let private upgradeBeside (older: Started) (newer: Started) =
 
             do! atLast "both versions take records" (fun () -> min ofOlder.Count ofNewer.Count >= 3)
 
-            if older.Features.IsSome then
+            if links then
                 do! atLast "the versions link" (fun () -> hasForwarded older || hasForwarded newer)
 
             do! admin newer.Real "cluster upgrade --force"
@@ -197,13 +201,23 @@ let private upgrade (releasedLevel: int, commit: string) (kind: string) =
         use scratch = new Scratch()
         let! home = fresh kind
         let! data = fresh (if isShared && releasedLevel > 1 then "s3" else "file")
+        let hasStandby = releasedLevel >= StandbyRules.Level
+        let! standby = fresh (if hasStandby then kind else "file")
         let home = { home with Environment = home.Environment @ data.Environment }
 
-        let places =
+        let places = [
             if releasedLevel > 1 then
-                [ "--data-store"; data.Engine; "--lake-url"; $"file://{scratch.Path}/lake" ]
-            else
-                []
+                yield! [ "--data-store"; data.Engine; "--lake-url"; $"file://{scratch.Path}/lake" ]
+            if hasStandby then
+                yield! [ "--standby-store"; standby.Engine ]
+        ]
+
+        // Each version continues the standby where the other has left it.
+        let stop (started: Started) =
+            if hasStandby then
+                (Pairs.awaitStandby TimeProvider.System started.Real.Bootstrap).Wait()
+
+            stop started
 
         let launch = launch places
         use older = new Program(released, home, 3)
@@ -259,7 +273,7 @@ let private upgrade (releasedLevel: int, commit: string) (kind: string) =
             use other = new Program(tansu, home, 3)
             let beside = launch other (Machine.freePort ())
             use _ = beside.Real
-            do! upgradeBeside third beside
+            do! upgradeBeside (commit = snd (List.last releases)) third beside
             stop beside
         else
             stop third
@@ -297,9 +311,15 @@ let private upgrade (releasedLevel: int, commit: string) (kind: string) =
         do! expectContent "the refused start has changed nothing" upgraded last users
         let! level = levelOf last
         Expect.equal level (int64 FormatLevel.Highest) "the level is raised"
+
+        if hasStandby then
+            do! admin last.Real "standby switch --execute"
+            do! expectContent "the standby has everything" upgraded last users
+
         stop last
         home.Clear()
         data.Clear()
+        standby.Clear()
     }
 
 let private on (release: int * string) (kind: string) =

@@ -16,7 +16,9 @@ echo "building the released commit $commit, which takes about two minutes..."
 sources="$(mktemp -d)"
 trap 'rm -rf "$sources"' EXIT
 git archive "$commit" | tar -x -C "$sources"
-if ! (cd "$sources" && dotnet build Tansu.Host -c Release --nologo -v quiet -p:RunAnalyzers=false) >"$sources/log" 2>&1; then
+# The tests only run the binary, so skip analyzers and debug symbols.
+build=("$PWD/.ci/quickly" dotnet build Tansu.Host -c Release --nologo -v quiet -p:RunAnalyzers=false -p:DebugType=none)
+if ! (cd "$sources" && "${build[@]}") >"$sources/log" 2>&1; then
     cat "$sources/log" >&2
     exit 1
 fi
