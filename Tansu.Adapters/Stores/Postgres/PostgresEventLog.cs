@@ -39,13 +39,17 @@ internal sealed class PostgresEventLog(
         ON CONFLICT DO NOTHING
         """;
 
-    private static readonly string Append = AppendIf(OnLog(5));
+    private static readonly string Append = $"{AppendIf(OnLog(5))} RETURNING statement_timestamp()";
 
     /// <summary>
-    /// Appends after this store's own entry. The transaction that last changed the log's row identifies that entry,
-    /// which saves a busy writer the lookup.
+    /// Appends on the verified server, soon after <see cref="Append"/> by that server's clock. A busy writer so saves
+    /// the lookup and the returned row, which add a tenth to a commit.
     /// </summary>
-    private static readonly string AppendAfterOwn = AppendIf($"xmin::text = $5 AND {OnServer(6)}");
+    private static readonly string AppendAgain =
+        AppendIf("pg_postmaster_start_time() = $5 AND statement_timestamp() < $6");
+
+    /// <summary>Too short to restore the tables of a running server and to write the lost entries again.</summary>
+    private static readonly TimeSpan ProofLifetime = TimeSpan.FromMilliseconds(250);
 
     /// <summary>
     /// Reads heads up to a limit of bytes. The server knows the lengths of external values without reading them, so
@@ -90,7 +94,7 @@ internal sealed class PostgresEventLog(
 
     private readonly PostgresSnapshots _snapshots = new(connections, name, id, options.OnDamage);
     private readonly LastSeenEntry _seen = connections.Guard.Watch(id, name);
-    private OwnCommit? _lastCommit;
+    private volatile Proof? _proof;
     private long _durableUntil;
     private int _disposed;
 
@@ -347,7 +351,6 @@ internal sealed class PostgresEventLog(
         WITH advanced AS (UPDATE tansu_log SET tail = $2 WHERE id = $1 AND tail = $2 - 1 AND {condition} RETURNING id)
         INSERT INTO tansu_entry (log, number, head, payload) SELECT id, $2, $3, $4 FROM advanced
         WHERE {Durably}
-        RETURNING xmin::text, statement_timestamp()
         """;
 
     /// <summary>Makes a command whose parameters are the log's id, the given ones, and those of the guard.</summary>
@@ -363,25 +366,41 @@ internal sealed class PostgresEventLog(
         ReadOnlyMemory<byte> payload,
         CancellationToken cancellationToken)
     {
-        NpgsqlParameter[] entry = [Parameter(number), Parameter(head), Parameter(payload)];
-        using var command = Interlocked.Exchange(ref _lastCommit, null) is { } last && last.Number == number - 1
-            ? connection.Command(
-                AppendAfterOwn, [Parameter(id), .. entry, Parameter(last.Transaction), connections.Guard.Server()])
-            : Guarded(connection, Append, entry);
-        var sentAt = options.Clock?.GetTimestamp() ?? 0;
+        // Expire the proof early here, so that the server seldom has to reject it.
+        if (_proof is { } proof && options.TimeProvider.GetElapsedTime(proof.Timestamp) < ProofLifetime * 0.8)
+        {
+            using var again = connection.Command(
+                AppendAgain,
+                Parameter(id),
+                Parameter(number),
+                Parameter(head),
+                Parameter(payload),
+                connections.Guard.Server(),
+                Parameter(proof.ServerTime + ProofLifetime));
+            if (await again.ExecuteNonQueryAsync(cancellationToken).ConfigureAwait(false) > 0)
+            {
+                return true;
+            }
+        }
+
+        _proof = null;
+        using var command = Guarded(connection, Append, Parameter(number), Parameter(head), Parameter(payload));
+        var (begun, sentAt) = (options.TimeProvider.GetTimestamp(), options.Clock?.GetTimestamp() ?? 0);
         var row = await command.ExecuteReaderAsync(cancellationToken).ConfigureAwait(false);
         await using (row.ConfigureAwait(false))
         {
-            var transaction = await row.ReadAsync(cancellationToken).ConfigureAwait(false) ? row.GetString(0) : null;
-            if (transaction is not null)
+            if (!await row.ReadAsync(cancellationToken).ConfigureAwait(false))
             {
-                options.Clock?.Report(sentAt, row.GetDateTime(1));
+                return false;
             }
+
+            var serverTime = row.GetDateTime(0);
+            options.Clock?.Report(sentAt, serverTime);
 
             // The commit follows the row. Disposing the reader would wait for it without a time limit.
             await row.NextResultAsync(cancellationToken).ConfigureAwait(false);
-            _lastCommit = transaction is null ? null : new OwnCommit(number, transaction);
-            return transaction is not null;
+            _proof = new Proof(begun, serverTime);
+            return true;
         }
     }
 
@@ -431,6 +450,6 @@ internal sealed class PostgresEventLog(
         }
     }
 
-    /// <summary>An entry that this store has appended, and the id of its transaction.</summary>
-    private sealed record OwnCommit(long Number, string Transaction);
+    /// <summary>An append that found the log intact: its local timestamp, and the server's time.</summary>
+    private sealed record Proof(long Timestamp, DateTime ServerTime);
 }

@@ -501,8 +501,7 @@ let private appendOutcomes = [
                 do! expectEntries reader 1L 3L
                 // Remove the last entry, as a failover to an outdated standby does.
                 do! server.Execute(database, "DELETE FROM tansu_entry WHERE number = 3; UPDATE tansu_log SET tail = 2")
-                let! outcome = tryAppend log 4L [| 4uy |] [||]
-                Expect.equal outcome AppendOutcome.Conflict "the next entry"
+                do! failsWith<StoreRolledBackException> "the next entry" (fun () -> tryAppend log 4L [| 4uy |] [||])
 
                 for log in [ log; reader ] do
                     let! refused = failure<StoreRefusedException> "read" (fun () -> readHeads log 3L 10)

@@ -41,7 +41,10 @@ let private expectRollback what (operation: unit -> Task) =
 /// Gives each operation a store that has seen entry 3. `lose` removes that entry, and another broker writes a new one.
 let private expectAllRejected url operations (lose: unit -> Task<unit>) =
     task {
-        use! writer = openUrl url
+        // The writer's clocks are frozen, so only the server can tell that its last append is old.
+        use! writer =
+            PostgresStore.OpenAsync(url, StoreOptions(TimeProvider = Tansu.PropertyTests.Host.ManualTime()), none)
+
         let! written = openLogPatiently writer
         do! appendNext written 3L
         use! linked = openUrl url
@@ -124,7 +127,7 @@ let private restoredInPlace =
                 expectAllRejected (server.Url database) logOperations (fun () ->
                     server.Execute(
                         database,
-                        "DELETE FROM tansu_entry WHERE number = 3; UPDATE tansu_log SET tail = 2"
+                        "DELETE FROM tansu_entry WHERE number = 3; UPDATE tansu_log SET tail = 2; SELECT pg_sleep(0.25)"
                     ))
         })
 
