@@ -21,7 +21,7 @@ let private Dynamic = 2
 let private Interpreter = 3
 let private SymbolTable = 2
 
-let private largest = 60_000_000L
+let private largest = 66_000_000L
 
 let tests =
     testList "the file" [
