@@ -118,6 +118,7 @@ internal sealed class ShardOpener(
             ClaimLease = ClaimLease(options.PassInterval),
             UrgentClaimLease = store.Limits.IsShared ? ClaimLease(TimeSpan.Zero) : TimeSpan.Zero,
             IsUrgent = () => replicaOptions.StateBudget.IsIndexLarge,
+            StoreClock = options.StoreClock,
             MostRest = PassTurn.LeastPauseOf(options.PassInterval) / shardCount,
             StoreTimeout = options.StoreTimeout,
             TimeProvider = options.TimeProvider,

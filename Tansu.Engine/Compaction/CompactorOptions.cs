@@ -91,6 +91,9 @@ public sealed record CompactorOptions
     /// <summary>The longest time to wait for a command.</summary>
     public TimeSpan StoreTimeout { get; init; } = TimeSpan.FromSeconds(30);
 
+    /// <inheritdoc cref="CommonOptions.StoreClock"/>
+    public StoreClock? StoreClock { get; init; }
+
     /// <summary>The clock.</summary>
     public TimeProvider TimeProvider { get; init; } = TimeProvider.System;
 

@@ -382,8 +382,9 @@ type Broker(number: int, world: World) =
         let line, storeTime =
             Controls.line settings.Control scheduler (this.LineTo world.First)
 
-        let storeOptions =
+        let storeOptionsWith (clock: StoreClock) =
             StoreOptions(
+                Clock = clock,
                 OnNotice = note,
                 TimeProvider = storeTime,
                 RequestTimeout = settings.RequestTimeout,
@@ -398,12 +399,20 @@ type Broker(number: int, world: World) =
             Determinism.set options [ nameof options.Lake, world.OpenLake(this.LineTo world.Lake, time) ]
             |> ignore
 
+        let ofLogs =
+            if scheduler.FreezesWallClock then
+                let clock = StoreClock time
+                Determinism.set options [ nameof options.StoreClock, clock ] |> ignore
+                storeOptionsWith clock
+            else
+                storeOptionsWith null
+
         let openData token =
-            world.OpenStore(world.Data, this.LineTo world.Data, storeOptions, token)
+            world.OpenStore(world.Data, this.LineTo world.Data, storeOptionsWith null, token)
 
         task {
             let! first =
-                patience.RunAsync((fun () -> world.OpenStore(world.First, line, storeOptions, none)), none)
+                patience.RunAsync((fun () -> world.OpenStore(world.First, line, ofLogs, none)), none)
 
             let measured: IStore = new MeasuredStore(first, StoreMeasures time)
 

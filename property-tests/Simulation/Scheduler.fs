@@ -47,6 +47,17 @@ and [<Sealed; AllowNullLiteral>] Process internal (scheduler: Scheduler, name: s
     /// Ticks by which the monotonic clock is behind: it stands still while a machine is suspended.
     member val internal SuspendedTicks = 0L with get, set
 
+    /// Ticks by which the wall clock is behind after a freeze, and the time at which it is set.
+    member val internal WallLag = struct (0L, 0L) with get, set
+
+    member internal this.WallLagTicks: int64 =
+        let struct (lagTicks, untilTicks) = this.WallLag
+
+        if (scheduler.NowTicks: int64) < untilTicks then
+            lagTicks
+        else
+            0L
+
     override this.Post(callback, state) =
         scheduler.Enqueue { Owner = this; Callback = callback; State = state }
 
@@ -58,7 +69,7 @@ and [<Sealed>] internal ProcessTime(scheduler: Scheduler, owner: Process, skew: 
     inherit TimeProvider()
 
     override _.GetUtcNow() =
-        DateTimeOffset(2030, 1, 1, 0, 0, 0, TimeSpan.Zero).AddTicks scheduler.NowTicks
+        DateTimeOffset(2030, 1, 1, 0, 0, 0, TimeSpan.Zero).AddTicks(scheduler.NowTicks - owner.WallLagTicks)
         + skew
 
     override _.GetTimestamp() =
@@ -203,12 +214,21 @@ and [<Sealed>] Scheduler(random: Random, maxSteps: int) =
                         this.Resume owner
             )
 
-    member _.Resume(owner: Process) =
+    /// Whether a suspension stops the wall clock too, which is then set ten seconds after the process resumes.
+    member val FreezesWallClock = false with get, set
+
+    member this.Resume(owner: Process) =
         if owner.IsPaused then
             owner.IsPaused <- false
 
             match owner.SuspendedSince with
-            | ValueSome since -> owner.SuspendedTicks <- owner.SuspendedTicks + nowTicks - since
+            | ValueSome since ->
+                owner.SuspendedTicks <- owner.SuspendedTicks + nowTicks - since
+
+                if this.FreezesWallClock then
+                    let struct (lagTicks, untilTicks) = owner.WallLag
+                    let earlierTicks = if since < untilTicks then lagTicks else 0L
+                    owner.WallLag <- struct (earlierTicks + nowTicks - since, nowTicks + 10L * TimeSpan.TicksPerSecond)
             | ValueNone -> ()
 
             if not owner.IsDead then

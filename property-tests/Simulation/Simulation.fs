@@ -228,6 +228,13 @@ let private isBug (thrown: exn) =
     | :? KeyNotFoundException -> true
     | _ -> false
 
+/// The first seeds of two ranges, without and with a standby, in which a suspension freezes both clocks.
+let frozenSeeds = [ 1_500_000_000; Moves.firstSeed + 100_000_000 ]
+
+let private hasFrozenClocks seed =
+    frozenSeeds
+    |> List.exists (fun first -> seed >= first && seed - first < 10_000_000)
+
 /// Runs one seed in this process, which can do nothing else afterwards. With `isTold` it writes out what happens.
 let run (control: Control) (isTold: bool) (seed: int) : Outcome =
     let random = Random seed
@@ -239,7 +246,7 @@ let run (control: Control) (isTold: bool) (seed: int) : Outcome =
         | None -> Draw.settings, live
 
     let settings = { draw random control with IsTold = isTold }
-    let scheduler = Scheduler(random, maxSteps)
+    let scheduler = Scheduler(random, maxSteps, FreezesWallClock = hasFrozenClocks seed)
     let cluster = Cluster(scheduler, settings)
     let main = scheduler.NewProcess("main", TimeSpan.Zero)
     let judge, takePoolWork = cluster.Judge, Determinism.start random

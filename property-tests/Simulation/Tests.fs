@@ -180,6 +180,12 @@ let tests =
                 expectSound [ Workers.run Sound (Moves.firstSeed + 61) ])
         )
 
+        Layer.slow (
+            testCase "leases and grace periods are safe when a suspension freezes both clocks" (fun () ->
+                for first, count in List.zip Run.frozenSeeds [ 48; 4 ] do
+                    expectSound (Workers.runWhile _.Violations.IsEmpty Sound first count))
+        )
+
         testCase "what leaves the scheduler's thread is noticed"
         <| fun () ->
             let scheduler = Scheduler(Random 1, 1000)

@@ -20,6 +20,12 @@ public sealed record CleaningRule
     public required long NowMs { get; init; }
 
     /// <summary>
+    /// The time from which new delete horizons count. It is later than <see cref="NowMs"/> if this machine's clock may
+    /// be behind, so that no tombstone is dropped early.
+    /// </summary>
+    public long LatestMs { get => Math.Max(field, NowMs); init; }
+
+    /// <summary>
     /// Time that a tombstone stays after its first cleaning (<c>delete.retention.ms</c>), in milliseconds; not
     /// negative.
     /// </summary>
@@ -58,5 +64,5 @@ public sealed record CleaningRule
     /// Delete horizon of a batch whose tombstones are cleaned for the first time, in milliseconds since 1970.
     /// </summary>
     internal long NewDeleteHorizonMs =>
-        NowMs > long.MaxValue - DeleteRetentionMs ? long.MaxValue : NowMs + DeleteRetentionMs;
+        LatestMs > long.MaxValue - DeleteRetentionMs ? long.MaxValue : LatestMs + DeleteRetentionMs;
 }

@@ -56,7 +56,12 @@ internal sealed class PartitionCleaner(CompactionScope scope, Cleanups planned)
         Invariant.Require(endOffset <= cleaning.EndOffset, "compaction stops before records that are not cleanable");
 
         // Markers of ended transactions can go as soon as the records that they abort are gone.
-        rule = rule with { EndOffset = endOffset, DropsControlBatch = header => header.BaseOffset < endOffset };
+        rule = rule with
+        {
+            LatestMs = scope.LatestMs,
+            EndOffset = endOffset,
+            DropsControlBatch = header => header.BaseOffset < endOffset,
+        };
         Task<Chunk[]?> Rewrite(Chunk chunk) => RewriteAsync(chunk, rule);
         var markersBelow = MarkersRemovedBelow(rule);
         var pages = scope.Reader.Index.WalkAsync(cleaning.Pages, page => page.BaseOffset < endOffset, scope.Token);

@@ -86,6 +86,10 @@ internal sealed class CompactionScope : IDisposable
 
     public long NowMs => Now.ToUnixTimeMilliseconds();
 
+    /// <summary>The latest time that the log or the store has shown, in milliseconds since 1970.</summary>
+    public long LatestMs =>
+        Math.Max(Replica.Current.TimeMs, Options.StoreClock?.GetUtcNow().ToUnixTimeMilliseconds() ?? 0);
+
     public CompactionCounts Counts { get; private set; }
 
     /// <summary>The time for which this pass may still rest between its jobs.</summary>
