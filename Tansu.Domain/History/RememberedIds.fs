@@ -71,6 +71,9 @@ module RememberedIds =
     let epochOfCopy (nowMs: int64) (starts: EpochStart[]) =
         max (leaderEpoch starts + 1) (int ((nowMs - BeginningMs) / 1000L))
 
+    /// The time at which a leader epoch began, rounded down to a second, in milliseconds since 1970.
+    let timeOfEpoch (epoch: int) = BeginningMs + 1000L * int64 epoch
+
     /// The offset up to which a partition still has the records that a consumer has read in a leader epoch (KIP-320).
     /// A later topic has no such end, though an undelete may give it committed offsets of an earlier epoch.
     let endOfEpoch (starts: EpochStart[]) (epoch: int) (key: TopicPartition) (highWatermark: int64) =

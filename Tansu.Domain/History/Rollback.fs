@@ -22,8 +22,8 @@ type SeenCluster = {
     SeenEpoch: int
     /// The name and the end offsets of each topic, by topic id.
     SeenTopics: Map<Guid, struct (string * int64[])>
-    /// The producer id and epoch of each open transaction.
-    SeenOpen: Set<struct (int64 * int16)>
+    /// The producer epoch of each open transaction, by producer id.
+    SeenOpen: Map<int64, int16>
 }
 
 /// The rules for a store that loses its last commits, as a database does in a failover to an asynchronous replica
@@ -61,11 +61,11 @@ module Rollback =
             endsByTopic catalog shards
             |> Map.map (fun id ends -> struct (catalog.TopicsById[TopicId id].Name, ends))
         SeenOpen =
-            set [
+            Map [
                 for shard in shards do
                     for transaction in shard.Transactions.Values do
                         if Transaction.isOngoing transaction then
-                            struct (transaction.ProducerId, transaction.ProducerEpoch)
+                            transaction.ProducerId, transaction.ProducerEpoch
             ]
     }
 
@@ -107,10 +107,49 @@ module Rollback =
         NoteRollback(seen.SeenEpoch, ends)
 
     /// Whether a producer could commit a transaction of which the store has lost a part. The store may also have lost
-    /// the transaction's beginning. `seenUntilMs` is the time of the last entry that the broker had seen.
+    /// the transaction's beginning, and earlier commits that raised the producer's epoch. `seenUntilMs` is the time of
+    /// the last entry that the broker had seen.
     let mayBeIncomplete (seen: SeenCluster) (seenUntilMs: int64) (transaction: Transaction) =
         (Transaction.isOngoing transaction && transaction.StartTimeMs <= seenUntilMs)
-        || seen.SeenOpen.Contains(struct (transaction.ProducerId, transaction.ProducerEpoch))
+        || seen.SeenOpen.TryFind transaction.ProducerId
+           |> Option.exists (fun seenEpoch -> transaction.ProducerEpoch <= seenEpoch)
+
+    /// The rollbacks of a source that its standby or backup has not followed.
+    let missedBy (copy: CatalogState) (source: CatalogState) =
+        source.EpochStarts
+        |> Array.filter (fun start -> start.IsRollback && not (Array.contains start copy.EpochStarts))
+
+    /// Finds offsets that a shard of a standby or backup has, and that its source has lost in a rollback. This works
+    /// even after the source has reused the offsets and trimmed its log. `copiedAtMs` is the time of the shard's state.
+    let offsetsOnlyInCopy
+        (source: CatalogState)
+        (copy: CatalogState)
+        (copiedAtMs: int64)
+        (shard: ShardState)
+        : string | null =
+        // A standby's shard may be ahead of its catalog, and so have records of the new epoch.
+        let missed =
+            missedBy copy source
+            |> Array.filter (fun start -> copiedAtMs < RememberedIds.timeOfEpoch start.StartedEpoch)
+
+        let onlyInCopy (KeyValue(key: TopicPartition, kept: Partition)) =
+            let shared = RememberedIds.endOfEpoch missed 0 key kept.HighWatermark
+
+            // A backup has a marker of its own for each transaction that was open.
+            let markers =
+                kept.AbortedTransactions
+                |> Seq.filter (fun aborted -> aborted.LastOffset >= shared)
+                |> Seq.length
+
+            match source.TopicsById.TryGetValue key.TopicId with
+            | true, topic when kept.HighWatermark > shared + int64 markers ->
+                Some $"the offsets {shared} to {kept.HighWatermark - 1L} of {topic.Name}-{key.Partition}"
+            | _ -> None
+
+        if missed.Length = 0 then
+            null
+        else
+            Seq.tryPick onlyInCopy shard.Partitions |> Option.toObj
 
     let private epochAfter (nowMs: int64) (state: CatalogState) (seenEpoch: int) (ends: Map<Guid, int64[]>) =
         EpochStarted {

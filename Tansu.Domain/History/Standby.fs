@@ -274,6 +274,7 @@ module StandbyRules =
             promoted.EpochStarts |> Array.filter (fun start -> not start.IsRollback)
 
         RememberedIds.endOfEpoch copies (RememberedIds.storeEpoch old.EpochStarts) key 0L
+        |> min (RememberedIds.endOfEpoch (Rollback.missedBy promoted old) 0 key Int64.MaxValue)
         |> beforeAborted now
 
     let private failovers (catalog: CatalogState) =

@@ -27,7 +27,7 @@ public sealed record ClusterOptions : CommonOptions
     /// <summary>The timeline of the database on which the store was opened; 0 for a store without timelines.</summary>
     public long StoreTimeline { get; init; }
 
-    /// <summary>This broker's earlier view, if it reloads after a rollback of the store; otherwise null.</summary>
+    /// <summary>The broker's earlier view, if it reloads after a rollback of the store; otherwise null.</summary>
     public ViewBeforeRollback? BeforeRollback { get; init; }
 
     /// <summary>The longest wait for each write of a start.</summary>

@@ -265,7 +265,8 @@ internal sealed class CopyTarget : IAsyncDisposable
         {
             var shard = await ReadEndAsync(await _past.ShardAsync(index, cancellationToken), cancellationToken);
             var ofSource = _moment.LatestShards.ElementAtOrDefault(index) ?? Shard.initial;
-            lacking ??= Restoration.offsetsAheadOfSource(_moment.LatestCatalog, ofSource, shard.State);
+            lacking ??= Restoration.offsetsAheadOfSource(_moment.LatestCatalog, ofSource, shard.State)
+                ?? Rollback.offsetsOnlyInCopy(_moment.LatestCatalog, catalog.State, shard.TimeMs, shard.State);
         }
 
         // States do not show every loss, and a backup of 0.2.0 has no such marks.

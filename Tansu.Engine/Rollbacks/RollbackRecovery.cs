@@ -68,7 +68,15 @@ internal sealed class RollbackRecovery(
 
         async Task AbortAsync(string id, Transaction open)
         {
-            await coordinator.InitializeAsync(id, open.TimeoutMs, open.ProducerId, open.ProducerEpoch, timeout);
+            // Lost commits have raised the producer's epoch, so a single step could arrive at exactly that epoch.
+            while ((await coordinator.InitializeAsync(id, open.TimeoutMs, open.ProducerId, open.ProducerEpoch, timeout))
+                .IsProducerReady
+                && coordinator.Find(id) is { } raised
+                && Rollback.mayBeIncomplete(before.Cluster, seenUntilMs, raised))
+            {
+                open = raised;
+            }
+
             options.OnNotice?.Invoke($"Aborted the transaction of {id}, because the store may have lost part of it.");
         }
     }
@@ -88,7 +96,7 @@ internal sealed class RollbackRecovery(
         }
         catch (EntryMissingException)
         {
-            // That state is outside the recovery window. The leader epoch of a failover still has the end offsets.
+            // The state is outside the recovery window. The leader epoch of a failover still has the end offsets.
             return current.State;
         }
     }

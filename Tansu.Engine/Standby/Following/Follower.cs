@@ -236,7 +236,9 @@ internal sealed class Follower(FollowScope scope, Func<bool, CancellationToken, 
         // The entries may be trimmed by which a source is known to have gone back.
         var catalog = Source.Catalog.Latest;
         if (Source.Shards.Zip(Target.Shards, (source, target) =>
-                    Restoration.offsetsAheadOfSource(catalog.State, source.Latest.State, target.Latest.State))
+                    Restoration.offsetsAheadOfSource(catalog.State, source.Latest.State, target.Latest.State)
+                    ?? Rollback.offsetsOnlyInCopy(
+                        catalog.State, Target.Catalog.Latest.State, target.End.TimeMs, target.Latest.State))
                 .FirstOrDefault(static lacking => lacking is not null) is { } lacking)
         {
             throw scope.SourceIsOlder(lacking);

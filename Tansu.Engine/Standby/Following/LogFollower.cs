@@ -19,7 +19,8 @@ internal sealed class FollowScope(TrackedStore source, TrackedStore target, Foll
     /// <summary>Makes the refusal to replace a standby that has more than its source.</summary>
     public RestoreException SourceIsOlder(string lacking) => new(
         $"{source.Url} is older than its standby: it no longer has {lacking}. It was put back from a copy, or has "
-        + $"lost entries. Promote {target.Url}, or name an empty place with --standby-store.");
+        + $"lost entries. Promote {target.Url}, or name an empty place with --standby-store. A promotion discards "
+        + "the records that were written since the loss.");
 }
 
 /// <summary>Gives one log of the standby the events of the source, many entries in one.</summary>

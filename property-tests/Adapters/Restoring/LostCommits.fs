@@ -212,6 +212,32 @@ let private epochs = [
         Expect.equal source.Cluster.Catalog.StoreTimeline 1L "level 4"
         Expect.isEmpty source.Cluster.Catalog.EpochStarts "epochs")
 
+    withLaggingReplica
+        "a standby and a backup keep lost records after the source has reused their offsets"
+        4
+        (fun world source ->
+            Standbys.follow world source
+            world.Copy("source", "backup", None, false) |> ignore
+            world.Clock.Pass 5000L
+            use reloaded = new Broker(world, "replica", timeline = 2L)
+            produce world reloaded 0 30
+            reloaded.Forget 0L
+
+            let names (error: exn) =
+                Expect.stringContains error.Message "the offsets 2 to 3 of orders-0" "the reason"
+
+            Expect.throwsC (fun () -> Standbys.follow world reloaded) names
+            Expect.throwsC (fun () -> world.Copy("replica", "backup", None, false) |> ignore) names
+            use _promoted = Standbys.promote world
+
+            let lost =
+                wait (Standby.LostRecords.FindAsync(world.Place "replica", world.Place "standby", none))
+
+            Expect.equal
+                [ for one in lost -> one.FirstOffset, one.LastOffset ]
+                [ 2L, 31L ]
+                "a promotion discards the new records")
+
     withLaggingReplica "a standby keeps following after a failover without loss" 4 (fun world source ->
         Standbys.follow world source
 
@@ -227,7 +253,7 @@ let private epochs = [
 ]
 
 let private transactions = [
-    for lostPart in [ "nothing"; "a record"; "its beginning" ] do
+    for lostPart in [ "nothing"; "a record"; "its beginning"; "one epoch"; "two epochs" ] do
         withLaggingReplica
             $"an open transaction is aborted only if it is incomplete: it has lost {lostPart}"
             3
@@ -237,9 +263,12 @@ let private transactions = [
                         replicate world "source" "replica"
 
                 let coordinator, topic = source.Cluster.Transactions, source.Topic "orders"
-                wait (coordinator.InitializeAsync("pay", 60_000, -1L, -1s, timeout)) |> ignore
+
+                for part in [ "two epochs"; "one epoch"; "its beginning" ] do
+                    wait (coordinator.InitializeAsync("pay", 60_000, -1L, -1s, timeout)) |> ignore
+                    replicateIf part
+
                 let producer = coordinator.Find "pay"
-                replicateIf "its beginning"
 
                 let addition: TransactionAddition = {
                     ProducerId = producer.ProducerId
@@ -260,7 +289,9 @@ let private transactions = [
                     new Broker(world, "replica", timeline = 2L, before = source.Cluster.Summarize())
 
                 let reply = wait (reloaded.Cluster.Transactions.AddAsync("pay", addition, timeout))
-                Expect.equal reply.IsInTransaction (lostPart = "nothing") "the producer can continue")
+                Expect.equal reply.IsInTransaction (lostPart = "nothing") "the producer can continue"
+                let epoch = (reloaded.Cluster.Transactions.Find "pay").ProducerEpoch
+                Expect.equal (epoch > producer.ProducerEpoch) (lostPart <> "nothing") "its epoch cannot return")
 ]
 
 let tests = testList "lost commits" (chain @ epochs @ transactions)
