@@ -215,6 +215,10 @@ module Partition =
         | true, producer when not (isExpired nowMs expirationMs partition producerId producer) -> ValueSome producer
         | _ -> ValueNone
 
+    /// Whether the partition checks a producer's sequence numbers, because it has its unexpired state.
+    let knowsProducer (nowMs: int64) (expirationMs: int64) (producerId: int64) (partition: Partition) =
+        (findProducer nowMs expirationMs producerId partition).IsSome
+
     /// The reason why a batch cannot belong to a transaction of its producer, if there is one. A late batch must
     /// neither leave a hanging transaction behind (KIP-890) nor become part of the next one.
     let private transactionProblem (batch: BatchToAppend) (partition: Partition) =

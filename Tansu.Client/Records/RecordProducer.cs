@@ -307,8 +307,11 @@ internal sealed partial class RecordProducer : IAsyncDisposable
     }
 
     // A broker may answer with a retriable error, such as a timeout, after it has written the batch.
+    // NOT_ENOUGH_REPLICAS always comes before the write.
     private static bool IsClear(ProduceResponse response) =>
-        response.Responses is [{ PartitionResponses: [{ ErrorCode: var code }] }] && code != ErrorCode.UnknownServerError && !KafkaError.IsRetriable(code);
+        response.Responses is [{ PartitionResponses: [{ ErrorCode: var code }] }]
+        && (code == ErrorCode.NotEnoughReplicas
+            || (code != ErrorCode.UnknownServerError && !KafkaError.IsRetriable(code)));
 
     private static async Task<KafkaClientException?> OutcomeAsync(ProducerBatch batch)
     {

@@ -447,6 +447,11 @@ internal sealed class ProducePlan(
     /// <summary>Whether a guarded batch that is out of order gets an error that every client simply retries.</summary>
     private bool AsksForRetry(ClusterShard shard, in Batch batch) =>
         !(batch.IsTransactional && _transaction!.Producer.BumpsEpoch)
+        && !PartitionModule.knowsProducer(
+            shard.Replica.NowMs,
+            recordAccess.ProducerIdExpirationMs,
+            batch.ProducerId,
+            shard.Partition(batch.Partition))
         && (batch.Guarded == BatchArrival.AfterGap || !recordAccess.IsGapCertain(batch.ProducerId, batch.Topic, shard));
 
     private async ValueTask<bool> FillAsync(ShardPart part, Task<ShardReply> pending, TimeSpan timeout)

@@ -63,6 +63,7 @@ let private rerunning (broker: RealBroker) =
         do! create broker "keyed" [ "--config"; "cleanup.policy=compact" ]
         let produce = "produce keyed --key-separator : --batch-bytes 1"
         let lines = List.init 50 (fun number -> $"{number}:{number}")
+        do! expect produce (List.updateAt 0 "0" lines) 1 [ "--only-lines 1-\n" ]
         do! expect produce (List.updateAt 9 "9" lines) 1 [ "9 records written"; "--only-lines 10-\n" ]
         do! expect $"{produce} --only-lines 10-" lines 0 [ "41 records written" ]
         let! read = consume broker.Bootstrap "keyed" []

@@ -148,10 +148,11 @@ let private rejectOnce (desk: Desk) (sequence: int) : Task =
 let private onOneConnection = [
     scene "no batch overtakes a rejected one, however often that is rejected" (fun _ _ desk ->
         task {
-            for first in [ Int32.MaxValue - 2; 0 ] do
+            // The partition knows the producer in the second round, and then answers as Kafka does.
+            for first, error in [ Int32.MaxValue - 2, retry; 0, outOfOrder ] do
                 for _ in 1..2 do
                     do! rejectOnce desk first
-                    do! expect desk 7L [ first + 1, retry; first + 2, retry ]
+                    do! expect desk 7L [ first + 1, error; first + 2, error ]
 
                 do! expect desk 7L [ first, accepted; first + 1, accepted; first + 2, accepted ]
         })
