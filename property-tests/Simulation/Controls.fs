@@ -196,7 +196,7 @@ module Controls =
         if control = Sound then
             line, line.Owner.Time
         else
-            { line with Put = put }, clock
+            { line with Put = put; HidesTime = (control = NoLookBefore) }, clock
 
     /// Returns the configurations that brokers get for those that an operator has asked for.
     let configsStored control (asked: Map<string, string>) =

@@ -134,11 +134,14 @@ type Line = {
     FaultsFor: string -> Faults
     /// Sends the write of a key. Controls lie about its outcome.
     Put: string -> (unit -> Task<string>) -> Task<string>
+    /// Whether the dates of responses count as too vague to reveal a frozen clock. Only a control sets this.
+    HidesTime: bool
 } with
 
     static member Of(owner: Process, faults: unit -> Faults) = {
         Owner = owner
         FaultsFor = fun _ -> faults ()
+        HidesTime = false
         Put = fun _ send -> send ()
     }
 
@@ -212,7 +215,9 @@ type internal ObjectServer(bucket: Bucket, line: Line, place: ObjectPlace, http:
             scheduler.After(bucket.Process, delay, arrive)
 
         let exchange () =
-            let sentAt = http.Clock.GetTimestamp()
+            let sentAt =
+                http.Clock.GetTimestamp()
+                - (if line.HidesTime then TimeSpan.TicksPerDay else 0L)
 
             atStore (latency faults) (fun result ->
                 let date = bucket.Now
