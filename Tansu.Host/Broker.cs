@@ -1,20 +1,19 @@
 using Serilog;
-using Tansu.Adapters.Lake;
 using Tansu.Adapters.Links;
 using Tansu.Adapters.Stores;
 using Tansu.Adapters.Threads;
+using Tansu.Broker.Core;
+using Tansu.Broker.Memory;
+using Tansu.Broker.Operations;
+using Tansu.Broker.Requests;
+using Tansu.Broker.Settings;
 using Tansu.CommandLine;
 using Tansu.Domain;
 using Tansu.Engine;
 using Tansu.Engine.Rollbacks;
 using Tansu.Engine.Standby;
-using Tansu.Host.Core;
-using Tansu.Host.Memory;
 using Tansu.Host.Network;
-using Tansu.Host.Operations;
-using Tansu.Host.Requests;
-using Tansu.Host.Settings;
-using Tansu.Host.Tables;
+using Tansu.Lake.Storage;
 using Tansu.Log;
 
 namespace Tansu.Host;

@@ -2,22 +2,25 @@ using System.Diagnostics;
 using Serilog.Core;
 using Tansu.Adapters.Stores;
 using Tansu.Adapters.Threads;
+using Tansu.Broker.Core;
+using Tansu.Broker.Handlers;
+using Tansu.Broker.Memory;
+using Tansu.Broker.Network;
+using Tansu.Broker.Requests;
 using Tansu.Codec.Platform;
 using Tansu.CommandLine;
 using Tansu.Domain;
 using Tansu.Engine.Rollbacks;
 using Tansu.Engine.Standby;
-using Tansu.Host.Core;
-using Tansu.Host.Handlers;
 using Tansu.Host.Http;
 using Tansu.Host.Memory;
 using Tansu.Host.Network;
-using Tansu.Host.Requests;
-using Tansu.Host.SchemaApi;
-using Tansu.Host.Surveys;
-using Tansu.Host.Tables;
-using Tansu.Host.WebConsole;
 using Tansu.Log;
+using Tansu.Web.Http;
+using Tansu.Web.SchemaApi;
+using Tansu.Web.Surveys;
+using Tansu.Web.Tables;
+using Tansu.Web.WebConsole;
 
 namespace Tansu.Host;
 
@@ -84,7 +87,7 @@ public static class BrokerCommand
         var network = BrokerWiring.NetworkOf(options, memory) with { Tls = tls, Disruptions = disruptions };
 
         // Bind the addresses first, so that a second broker started by mistake fails before it touches the store.
-        var listeners = new KafkaListeners(network, log);
+        var listeners = new SocketListeners(network, log);
         await using var listenersScope = listeners.ConfigureAwait(false);
         listeners.Bind(options.Listeners);
         var began = TimeProvider.System.GetUtcNow() - Stopwatch.GetElapsedTime(startedAt);
@@ -116,7 +119,8 @@ public static class BrokerCommand
             await BrokerWiring.PrepareLoginsAsync(broker).ConfigureAwait(false);
 
             var apis = HandlerList.Create(broker);
-            using var surveyor = new Surveyor(broker, listeners, metrics, tls);
+            using var surveyor = new Surveyor(
+                broker, listeners, metrics, () => tls?.Certificates.EndingSoon(DateTimeOffset.UtcNow));
             listeners.Start(BrokerWiring.DispatcherOf(broker, apis));
             broker.Cluster.Health?.DismissClients = listeners.Dismiss;
             broker.Cluster.Standby?.HoldClients = listeners.HoldAsync;

@@ -1,12 +1,13 @@
 using Tansu.Adapters.Stores;
+using Tansu.Broker.Core;
+using Tansu.Broker.Memory;
+using Tansu.Broker.Network;
+using Tansu.Broker.Requests;
+using Tansu.Broker.Securing;
+using Tansu.Broker.Settings;
 using Tansu.CommandLine;
 using Tansu.Engine;
-using Tansu.Host.Core;
-using Tansu.Host.Memory;
 using Tansu.Host.Network;
-using Tansu.Host.Requests;
-using Tansu.Host.Securing;
-using Tansu.Host.Settings;
 
 namespace Tansu.Host;
 

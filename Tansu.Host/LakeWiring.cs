@@ -1,9 +1,9 @@
-using Tansu.Adapters.Lake;
 using Tansu.Adapters.Stores;
 using Tansu.CommandLine;
 using Tansu.Lake.Catalogs;
+using Tansu.Lake.Storage;
 
-namespace Tansu.Host.Tables;
+namespace Tansu.Host;
 
 /// <summary>Opens the lake that the flags name.</summary>
 internal static class LakeWiring

@@ -3,7 +3,7 @@ using Serilog;
 using Serilog.Configuration;
 using Serilog.Core;
 using Serilog.Events;
-using Tansu.Host.WebConsole;
+using Tansu.Web.WebConsole;
 using LogLevel = Tansu.CommandLine.LogLevel;
 
 namespace Tansu.Host;

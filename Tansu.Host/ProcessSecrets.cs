@@ -1,7 +1,7 @@
 using System.Text;
 using Tansu.Codec.Platform;
 
-namespace Tansu.Host.Login;
+namespace Tansu.Host;
 
 /// <summary>
 /// Erases secrets where other programs see them. Linux shows the command line to every user of the machine, and the

@@ -1,9 +1,8 @@
 using System.Diagnostics;
+using Tansu.Broker.Settings;
 using Tansu.Codec.Platform;
 using Tansu.CommandLine;
 using Tansu.Host;
-using Tansu.Host.Login;
-using Tansu.Host.Settings;
 using Tansu.Tool;
 using Tansu.Tool.Perf;
 using Tansu.Tool.Records;

@@ -1,8 +1,8 @@
 using System.Diagnostics;
 #if NET10_0_OR_GREATER
-using Broker = Tansu.Testing.Hosting.LocalBroker;
+using BrokerControl = Tansu.Testing.Hosting.LocalBroker;
 #else
-using Broker = Tansu.Testing.Remote.RemoteBroker;
+using BrokerControl = Tansu.Testing.Remote.RemoteBroker;
 #endif
 
 namespace Tansu.Testing;
@@ -57,7 +57,7 @@ public sealed partial class TansuBroker : IAsyncDisposable
     public static Task<TansuBroker> StartAsync(TansuBrokerOptions? options = null) => ApartAsync(async () =>
     {
         options ??= new TansuBrokerOptions();
-        var control = await Broker.StartAsync(new BrokerStart(options, Environment.CurrentDirectory), options.Log);
+        var control = await BrokerControl.StartAsync(new BrokerStart(options, Environment.CurrentDirectory), options.Log);
         return new TansuBroker(control, options.RequiresLogin);
     });
 

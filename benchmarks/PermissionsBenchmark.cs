@@ -4,15 +4,16 @@ using System.Net;
 using Microsoft.FSharp.Collections;
 using Serilog;
 using Tansu.Adapters.Stores;
+using Tansu.Broker.Access;
+using Tansu.Broker.Core;
+using Tansu.Broker.Handlers;
+using Tansu.Broker.Network;
+using Tansu.Broker.Requests;
+using Tansu.Broker.Settings;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
 using Tansu.Engine;
-using Tansu.Host.Access;
-using Tansu.Host.Core;
-using Tansu.Host.Handlers;
 using Tansu.Host.Network;
-using Tansu.Host.Requests;
-using Tansu.Host.Settings;
 
 namespace Tansu.Benchmarks;
 
@@ -116,7 +117,12 @@ internal static class PermissionsBenchmark
             {
                 Authorizer = new AclAuthorizer(new AclSettings(), () => cluster.Catalog),
             };
-            var connection = new ConnectionInfo(1, "bench", "bench", CancellationToken.None) { Principal = User, Address = IPAddress.Loopback };
+            var connection = new ConnectionInfo(1, "bench", "bench", CancellationToken.None)
+            {
+                Principal = User,
+                Address = IPAddress.Loopback,
+                TimeProvider = TimeProvider.System,
+            };
             return new Side(broker, new RequestDispatcher(HandlerList.Create(broker), log), connection);
         }
 

@@ -6,6 +6,7 @@ using System.Net.Security;
 using System.Net.Sockets;
 using System.Security.Cryptography.X509Certificates;
 using Serilog;
+using Tansu.Broker.Network;
 using Tansu.Codec;
 using Tansu.CommandLine;
 using Tansu.Host.Network;
@@ -60,7 +61,7 @@ internal static class TlsBenchmark
         for (var round = 0; round < Rounds; round++)
         {
             double listened;
-            await using (var listener = KafkaListener.Bind(new Endpoint("127.0.0.1", 0), new NetworkOptions { Tls = tls }, log))
+            await using (var listener = SocketAcceptor.Bind(new Endpoint("127.0.0.1", 0), new NetworkOptions { Tls = tls }, log))
             {
                 listener.Start(new SameReply(replyBytes));
                 listened = await DriveAsync(listener.Endpoint.Port, trusted, requestBytes, replyBytes, duration);

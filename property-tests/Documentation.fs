@@ -8,9 +8,9 @@ open Expecto
 open Serilog
 open Tansu.Engine
 open Tansu.Adapters.Stores
-open Tansu.Host.Core
-open Tansu.Host.Handlers
-open Tansu.Host.Settings
+open Tansu.Broker.Core
+open Tansu.Broker.Handlers
+open Tansu.Broker.Settings
 
 let private read (path: string) =
     File.ReadAllText(Path.Combine(Machine.repository, path))

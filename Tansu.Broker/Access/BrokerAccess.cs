@@ -1,12 +1,12 @@
 using Serilog;
 using Serilog.Events;
+using Tansu.Broker.Core;
+using Tansu.Broker.Requests;
+using Tansu.Broker.Settings;
 using Tansu.Codec;
 using Tansu.Domain;
-using Tansu.Host.Core;
-using Tansu.Host.Requests;
-using Tansu.Host.Settings;
 
-namespace Tansu.Host.Access;
+namespace Tansu.Broker.Access;
 
 /// <summary>
 /// The broker as handlers reach it. This class has the settings and the check of ACLs. A handler takes the parts that

@@ -1,8 +1,8 @@
+using Tansu.Broker.Core;
+using Tansu.Broker.Requests;
 using Tansu.Domain;
-using Tansu.Host.Core;
-using Tansu.Host.Requests;
 
-namespace Tansu.Host.Access;
+namespace Tansu.Broker.Access;
 
 /// <summary>Reads the end of the catalog and submits commands to it, for APIs about topics and the cluster.</summary>
 internal abstract class CatalogAccess(BrokerCore broker) : BrokerAccess(broker)

@@ -1,10 +1,10 @@
 using Tansu.Adapters.Stores;
+using Tansu.Broker.Requests;
 using Tansu.Codec;
 using Tansu.Domain;
-using Tansu.Host.Requests;
 using Tansu.Log;
 
-namespace Tansu.Host.Access;
+namespace Tansu.Broker.Access;
 
 /// <summary>The outcome of an administrative request for one topic.</summary>
 /// <param name="Topic">The topic after the change, or before its deletion; null if the request failed.</param>

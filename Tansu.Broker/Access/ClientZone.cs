@@ -1,10 +1,10 @@
 using System.Net;
+using Tansu.Broker.Requests;
+using Tansu.Broker.Settings;
 using Tansu.CommandLine;
 using Tansu.Engine.Nodes;
-using Tansu.Host.Requests;
-using Tansu.Host.Settings;
 
-namespace Tansu.Host.Access;
+namespace Tansu.Broker.Access;
 
 /// <summary>Finds the zone of a client by its <c>client.id</c>, or else by its address.</summary>
 internal static class ClientZone

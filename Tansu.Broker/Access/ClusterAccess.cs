@@ -1,14 +1,14 @@
+using Tansu.Broker.Core;
+using Tansu.Broker.Login;
+using Tansu.Broker.Quotas;
+using Tansu.Broker.Requests;
 using Tansu.Codec;
 using Tansu.Domain;
 using Tansu.Engine;
 using Tansu.Engine.Nodes;
-using Tansu.Host.Core;
-using Tansu.Host.Login;
-using Tansu.Host.Quotas;
-using Tansu.Host.Requests;
 using Tansu.Log;
 
-namespace Tansu.Host.Access;
+namespace Tansu.Broker.Access;
 
 /// <summary>The nodes, users and quotas of the cluster, and the whole broker for a request that may have it.</summary>
 internal sealed class ClusterAccess(BrokerCore broker) : CatalogAccess(broker)

@@ -1,9 +1,9 @@
+using Tansu.Broker.Core;
+using Tansu.Broker.Requests;
 using Tansu.Codec;
 using Tansu.Engine;
-using Tansu.Host.Core;
-using Tansu.Host.Requests;
 
-namespace Tansu.Host.Access;
+namespace Tansu.Broker.Access;
 
 /// <summary>Reads the ends of the shards that hold groups and transactional ids.</summary>
 internal abstract class CoordinatorAccess(BrokerCore broker) : BrokerAccess(broker)

@@ -1,10 +1,9 @@
-using System.Diagnostics;
+using Tansu.Broker.Requests;
 using Tansu.Codec;
 using Tansu.Domain;
-using Tansu.Host.Requests;
 using Tansu.Log;
 
-namespace Tansu.Host.Access;
+namespace Tansu.Broker.Access;
 
 /// <summary>
 /// Asks the coordinators of groups and transactions, and turns refusals and failures of the store into Kafka's error
@@ -90,7 +89,7 @@ internal static class CoordinatorCalls
         Func<CancellationToken, Task<ErrorCode>> ask)
     {
         using var both = CancellationTokenSource.CreateLinkedTokenSource(context.ClientGone, context.Stopping);
-        var begun = Stopwatch.GetTimestamp();
+        var begun = context.Connection.TimeProvider.GetTimestamp();
         try
         {
             return await GuardAsync(() => ask(both.Token));

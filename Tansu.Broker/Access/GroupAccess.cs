@@ -1,11 +1,11 @@
+using Tansu.Broker.Core;
+using Tansu.Broker.Requests;
+using Tansu.Broker.Settings;
 using Tansu.Codec;
 using Tansu.Domain;
 using Tansu.Engine;
-using Tansu.Host.Core;
-using Tansu.Host.Requests;
-using Tansu.Host.Settings;
 
-namespace Tansu.Host.Access;
+namespace Tansu.Broker.Access;
 
 /// <summary>Finds consumer groups for a request.</summary>
 internal sealed class GroupAccess(BrokerCore broker) : CoordinatorAccess(broker)

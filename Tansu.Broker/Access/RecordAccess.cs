@@ -1,5 +1,7 @@
 using Tansu.Adapters.Memory;
 using Tansu.Adapters.Stores;
+using Tansu.Broker.Core;
+using Tansu.Broker.Requests;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Codec.Records;
@@ -8,11 +10,9 @@ using Tansu.Engine;
 using Tansu.Engine.Reading;
 using Tansu.Engine.Schemas;
 using Tansu.Engine.Work;
-using Tansu.Host.Core;
-using Tansu.Host.Requests;
 using Tansu.Log;
 
-namespace Tansu.Host.Access;
+namespace Tansu.Broker.Access;
 
 /// <summary>Topics, with the budgets and counters that producing and fetching need.</summary>
 internal sealed class RecordAccess(BrokerCore broker) : TopicAccess(broker)

@@ -1,10 +1,10 @@
 using System.Collections.Concurrent;
+using Tansu.Broker.Core;
+using Tansu.Broker.Requests;
 using Tansu.Domain;
 using Tansu.Engine.Groups;
-using Tansu.Host.Core;
-using Tansu.Host.Requests;
 
-namespace Tansu.Host.Access;
+namespace Tansu.Broker.Access;
 
 /// <summary>Finds what the catalog has for a consumer or streams group: subscribed topics, and settings.</summary>
 internal sealed class SubscriptionAccess(BrokerCore broker) : TopicAccess(broker)

@@ -1,15 +1,15 @@
 using Microsoft.FSharp.Collections;
+using Tansu.Broker.Core;
+using Tansu.Broker.Requests;
+using Tansu.Broker.Settings;
 using Tansu.Codec;
 using Tansu.Domain;
 using Tansu.Engine;
 using Tansu.Engine.Housekeeping;
 using Tansu.Engine.Lake;
-using Tansu.Host.Core;
-using Tansu.Host.Requests;
-using Tansu.Host.Settings;
 using Tansu.Lake.Writing;
 
-namespace Tansu.Host.Access;
+namespace Tansu.Broker.Access;
 
 /// <summary>Finds topics for a request, and gives the shards and configurations of topics that it has found.</summary>
 internal class TopicAccess(BrokerCore broker) : CatalogAccess(broker)

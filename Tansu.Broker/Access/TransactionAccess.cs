@@ -1,11 +1,11 @@
+using Tansu.Broker.Core;
+using Tansu.Broker.Requests;
 using Tansu.Codec;
 using Tansu.Domain;
 using Tansu.Engine;
 using Tansu.Engine.Transactions;
-using Tansu.Host.Core;
-using Tansu.Host.Requests;
 
-namespace Tansu.Host.Access;
+namespace Tansu.Broker.Access;
 
 /// <summary>Finds transactional ids for a request, and hands out producer ids.</summary>
 internal sealed class TransactionAccess(BrokerCore broker) : CoordinatorAccess(broker)

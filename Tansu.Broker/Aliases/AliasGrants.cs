@@ -1,6 +1,6 @@
-using Tansu.Host.Network;
+using Tansu.Broker.Network;
 
-namespace Tansu.Host.Aliases;
+namespace Tansu.Broker.Aliases;
 
 /// <summary>
 /// Knows which producers are told aliases. A producer is known by its producer id, while it has a connection to this

@@ -1,6 +1,6 @@
 using System.Text.RegularExpressions;
 
-namespace Tansu.Host.Aliases;
+namespace Tansu.Broker.Aliases;
 
 /// <summary>The library inside a client, as far as aliases depend on it.</summary>
 internal enum ClientLibrary

@@ -4,7 +4,7 @@ using System.Numerics;
 using Tansu.Domain;
 using Tansu.Engine.Nodes;
 
-namespace Tansu.Host.Aliases;
+namespace Tansu.Broker.Aliases;
 
 /// <summary>
 /// The further ids under which one producer is told each node, so that it opens more connections. All brokers compute

@@ -1,6 +1,6 @@
 using System.Numerics;
 
-namespace Tansu.Host.Aliases;
+namespace Tansu.Broker.Aliases;
 
 /// <summary>
 /// Finds out whether the producer of a connection is held up by its window: it mostly has five requests under way when

@@ -1,10 +1,10 @@
+using Tansu.Broker.Network;
+using Tansu.Broker.Requests;
 using Tansu.Codec.Records;
 using Tansu.Domain;
 using Tansu.Engine.Nodes;
-using Tansu.Host.Network;
-using Tansu.Host.Requests;
 
-namespace Tansu.Host.Aliases;
+namespace Tansu.Broker.Aliases;
 
 /// <summary>
 /// Watches the Produce requests of one connection. A producer that its window holds up is sent to aliases if it gains

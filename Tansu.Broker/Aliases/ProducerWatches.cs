@@ -1,12 +1,12 @@
 using System.Net;
 using System.Runtime.CompilerServices;
+using Tansu.Broker.Network;
+using Tansu.Broker.Requests;
+using Tansu.Broker.Settings;
 using Tansu.CommandLine;
 using Tansu.Engine.Nodes;
-using Tansu.Host.Network;
-using Tansu.Host.Requests;
-using Tansu.Host.Settings;
 
-namespace Tansu.Host.Aliases;
+namespace Tansu.Broker.Aliases;
 
 /// <summary>Has a <see cref="ProducerWatch"/> for each connection that produces. Safe for any thread.</summary>
 /// <param name="settings">The broker's settings.</param>

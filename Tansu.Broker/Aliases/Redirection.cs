@@ -1,7 +1,7 @@
 using Tansu.Codec.Records;
 using Tansu.Domain;
 
-namespace Tansu.Host.Aliases;
+namespace Tansu.Broker.Aliases;
 
 /// <summary>
 /// Chooses the batches of a connection that get NOT_LEADER_OR_FOLLOWER, so that their producer asks for Metadata. The

@@ -1,7 +1,7 @@
 using Serilog;
-using Tansu.Host.Requests;
+using Tansu.Broker.Requests;
 
-namespace Tansu.Host.Aliases;
+namespace Tansu.Broker.Aliases;
 
 /// <summary>Warns once of each client that its window holds up, and names the cure. Safe for any thread.</summary>
 internal sealed class WindowAdvice(ILogger log)

@@ -1,10 +1,10 @@
 using System.Globalization;
+using Tansu.Broker.Core;
+using Tansu.Broker.Settings;
 using Tansu.CommandLine;
 using Tansu.Domain;
-using Tansu.Host.Core;
-using Tansu.Host.Settings;
 
-namespace Tansu.Host.Configs;
+namespace Tansu.Broker.Configs;
 
 /// <summary>
 /// The broker's configurations as DescribeConfigs shows them: those of Kafka that have an equivalent or a fixed value

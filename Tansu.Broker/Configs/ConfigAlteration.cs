@@ -1,10 +1,10 @@
 using System.Globalization;
+using Tansu.Broker.Access;
+using Tansu.Broker.Requests;
 using Tansu.Codec;
 using Tansu.Domain;
-using Tansu.Host.Access;
-using Tansu.Host.Requests;
 
-namespace Tansu.Host.Configs;
+namespace Tansu.Broker.Configs;
 
 /// <summary>A change of a configuration in a request.</summary>
 /// <param name="Name">The name of the configuration.</param>

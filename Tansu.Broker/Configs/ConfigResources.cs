@@ -1,9 +1,9 @@
 using System.Globalization;
+using Tansu.Broker.Access;
 using Tansu.Codec;
 using Tansu.Domain;
-using Tansu.Host.Access;
 
-namespace Tansu.Host.Configs;
+namespace Tansu.Broker.Configs;
 
 /// <summary>Checks resources for all config APIs.</summary>
 internal static class ConfigResources

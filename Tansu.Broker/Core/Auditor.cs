@@ -1,8 +1,8 @@
+using Tansu.Broker.Requests;
 using Tansu.Domain;
-using Tansu.Host.Requests;
 using Tansu.Log;
 
-namespace Tansu.Host.Core;
+namespace Tansu.Broker.Core;
 
 /// <summary>Submits administrative changes with their author, who is stored in the same entry, and logs them.</summary>
 internal static class Auditor

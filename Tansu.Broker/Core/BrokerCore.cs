@@ -2,21 +2,21 @@ using System.Runtime.CompilerServices;
 using Serilog;
 using Tansu.Adapters.Memory;
 using Tansu.Adapters.Stores;
+using Tansu.Broker.Aliases;
+using Tansu.Broker.Login;
+using Tansu.Broker.Memory;
+using Tansu.Broker.Network;
+using Tansu.Broker.Quotas;
+using Tansu.Broker.Requests;
+using Tansu.Broker.Settings;
+using Tansu.Broker.Usage;
 using Tansu.Client;
 using Tansu.Client.Operations;
 using Tansu.Domain;
 using Tansu.Engine;
 using Tansu.Engine.Groups;
-using Tansu.Host.Aliases;
-using Tansu.Host.Login;
-using Tansu.Host.Memory;
-using Tansu.Host.Network;
-using Tansu.Host.Quotas;
-using Tansu.Host.Requests;
-using Tansu.Host.Settings;
-using Tansu.Host.Usage;
 
-namespace Tansu.Host.Core;
+namespace Tansu.Broker.Core;
 
 /// <summary>
 /// The state that all requests to a broker share: its cluster, settings, clock, users and budgets. Handlers reach it

@@ -1,6 +1,6 @@
 using Tansu.Domain;
 
-namespace Tansu.Host.Core;
+namespace Tansu.Broker.Core;
 
 /// <summary>Finds the offsets from which a group has yet to read.</summary>
 internal static class GroupProgress

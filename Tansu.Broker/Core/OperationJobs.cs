@@ -1,6 +1,6 @@
 using Tansu.Client.Operations;
 
-namespace Tansu.Host.Core;
+namespace Tansu.Broker.Core;
 
 /// <summary>The limits of some jobs. Jobs of one kind never crowd out those of another.</summary>
 /// <param name="MostKnown">The most jobs that a broker runs or remembers.</param>
@@ -105,7 +105,7 @@ internal sealed class OperationJobs(TimeProvider clock)
         }
 
         Array.ForEach(jobs, static job => job.Ending.Cancel());
-        await Task.WhenAll(jobs.Select(static Task (job) => job.Report)).WaitAsync(grace)
+        await Task.WhenAll(jobs.Select(static Task (job) => job.Report)).WaitAsync(grace, clock)
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
 }

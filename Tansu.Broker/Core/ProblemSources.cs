@@ -1,7 +1,7 @@
 using System.Collections.Concurrent;
 using Tansu.Client.Operations;
 
-namespace Tansu.Host.Core;
+namespace Tansu.Broker.Core;
 
 /// <summary>The parts of a broker that add to the cluster's list of problems. Safe for any thread.</summary>
 internal sealed class ProblemSources

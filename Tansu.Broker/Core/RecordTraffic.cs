@@ -1,7 +1,7 @@
 using Tansu.Codec;
 using Tansu.Codec.Records;
 
-namespace Tansu.Host.Core;
+namespace Tansu.Broker.Core;
 
 /// <summary>Counts the records that pass this broker in one direction. Safe for any thread.</summary>
 internal sealed class RecordTraffic

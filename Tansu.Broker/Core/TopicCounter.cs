@@ -1,8 +1,8 @@
+using Tansu.Broker.Requests;
+using Tansu.Broker.Usage;
 using Tansu.Codec;
-using Tansu.Host.Requests;
-using Tansu.Host.Usage;
 
-namespace Tansu.Host.Core;
+namespace Tansu.Broker.Core;
 
 /// <summary>Adds up the partitions of a produce or a fetch, so that each topic's tally is touched once.</summary>
 internal struct TopicCounter(BrokerUsage usage, RequestContext context, bool isProduce)

@@ -1,7 +1,7 @@
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 
-namespace Tansu.Host.Fetching;
+namespace Tansu.Broker.Fetching;
 
 /// <summary>Gathers the partitions of a fetch's response: all of them, or only the changed ones in a session.</summary>
 internal sealed class FetchAnswer(FetchScope scope)

@@ -1,7 +1,7 @@
 using Tansu.Adapters.Memory;
 using Tansu.Adapters.Threads;
 
-namespace Tansu.Host.Fetching;
+namespace Tansu.Broker.Fetching;
 
 /// <summary>The memory that one fetch holds until its reply has been sent.</summary>
 internal sealed class FetchMemory(ByteBudget budget) : IDisposable

@@ -2,7 +2,7 @@ using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
 
-namespace Tansu.Host.Fetching;
+namespace Tansu.Broker.Fetching;
 
 /// <summary>A partition as a fetch names it: with a topic id (version 13 and later) or a name, never both.</summary>
 internal readonly record struct FetchKey(string? TopicName, Guid TopicId, int Partition);

@@ -1,5 +1,7 @@
 using Tansu.Adapters.Stores;
 using Tansu.Adapters.Threads;
+using Tansu.Broker.Access;
+using Tansu.Broker.Requests;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Codec.Records;
@@ -7,10 +9,8 @@ using Tansu.Domain;
 using Tansu.Engine;
 using Tansu.Engine.Groups;
 using Tansu.Engine.Reading;
-using Tansu.Host.Access;
-using Tansu.Host.Requests;
 
-namespace Tansu.Host.Fetching;
+namespace Tansu.Broker.Fetching;
 
 /// <summary>Judges and reads the partitions of one fetch.</summary>
 internal sealed class FetchReader(RecordAccess broker, RequestContext context, FetchScope scope, FetchRequest request)

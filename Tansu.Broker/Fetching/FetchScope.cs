@@ -2,7 +2,7 @@ using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
 
-namespace Tansu.Host.Fetching;
+namespace Tansu.Broker.Fetching;
 
 /// <summary>
 /// The partitions of one Fetch request: named in the request, or remembered by its session (KIP-227). Call

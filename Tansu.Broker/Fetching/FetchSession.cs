@@ -1,4 +1,4 @@
-namespace Tansu.Host.Fetching;
+namespace Tansu.Broker.Fetching;
 
 /// <summary>
 /// The partitions that one consumer fetches, so that requests and responses contain only changes (KIP-227). Only one

@@ -1,6 +1,6 @@
 using System.Security.Cryptography;
 
-namespace Tansu.Host.Fetching;
+namespace Tansu.Broker.Fetching;
 
 /// <summary>
 /// The fetch sessions of this broker's clients, kept in memory only. After a restart or at another broker, clients get

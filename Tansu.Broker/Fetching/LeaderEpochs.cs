@@ -1,6 +1,6 @@
 using Tansu.Codec;
 
-namespace Tansu.Host.Fetching;
+namespace Tansu.Broker.Fetching;
 
 /// <summary>
 /// The leader epoch is the same for every partition, and changes only with a copy or a rollback. Leadership does not

@@ -3,7 +3,7 @@ using Tansu.Domain;
 using Tansu.Engine;
 using Tansu.Engine.Reading;
 
-namespace Tansu.Host.Fetching;
+namespace Tansu.Broker.Fetching;
 
 /// <summary>A record found by its timestamp, or <see cref="None"/>.</summary>
 internal readonly record struct FoundOffset(long Offset, long TimestampMs)

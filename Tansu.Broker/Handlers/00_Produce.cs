@@ -1,12 +1,12 @@
+using Tansu.Broker.Access;
+using Tansu.Broker.Aliases;
+using Tansu.Broker.Producing;
+using Tansu.Broker.Requests;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Codec.Records;
-using Tansu.Host.Access;
-using Tansu.Host.Aliases;
-using Tansu.Host.Producing;
-using Tansu.Host.Requests;
 
-namespace Tansu.Host.Handlers;
+namespace Tansu.Broker.Handlers;
 
 /// <summary>
 /// Produce (API key 0). Version 3 brought record batches (magic 2, the only accepted format), 7 zstd, 8 error messages

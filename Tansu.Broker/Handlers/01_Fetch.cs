@@ -1,11 +1,10 @@
-using System.Diagnostics;
+using Tansu.Broker.Access;
+using Tansu.Broker.Fetching;
+using Tansu.Broker.Requests;
 using Tansu.Codec.Messages;
 using Tansu.Engine;
-using Tansu.Host.Access;
-using Tansu.Host.Fetching;
-using Tansu.Host.Requests;
 
-namespace Tansu.Host.Handlers;
+namespace Tansu.Broker.Handlers;
 
 /// <summary>
 /// Fetch (API key 1). Version 4 brought isolation levels, 5 the log start offset, 7 sessions (KIP-227), 9 leader
@@ -122,7 +121,7 @@ internal sealed class FetchHandler(RecordAccess broker, ClusterAccess clusterAcc
         using var following = Following.Of(reader.Shards());
         using var ended = CancellationTokenSource.CreateLinkedTokenSource(context.Stopping, context.ClientGone);
         var begun = broker.TimeProvider.GetTimestamp();
-        var waitingSince = Stopwatch.GetTimestamp();
+        var waitingSince = context.Connection.TimeProvider.GetTimestamp();
         while (true)
         {
             // Rearm before the check, so that no commit in between is missed.

@@ -1,14 +1,14 @@
+using Tansu.Broker.Access;
+using Tansu.Broker.Fetching;
+using Tansu.Broker.Requests;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Codec.Records;
 using Tansu.Domain;
 using Tansu.Engine.Groups;
 using Tansu.Engine.Reading;
-using Tansu.Host.Access;
-using Tansu.Host.Fetching;
-using Tansu.Host.Requests;
 
-namespace Tansu.Host.Handlers;
+namespace Tansu.Broker.Handlers;
 
 /// <summary>
 /// ListOffsets (API key 2). Version 2 brought isolation levels, 4 leader epochs, 6 flexible encoding, 7 the largest

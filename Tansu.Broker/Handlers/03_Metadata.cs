@@ -1,15 +1,16 @@
 using Microsoft.FSharp.Collections;
+using Tansu.Adapters.Threads;
+using Tansu.Broker.Access;
+using Tansu.Broker.Aliases;
+using Tansu.Broker.Requests;
+using Tansu.Broker.Settings;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.CommandLine;
 using Tansu.Domain;
 using Tansu.Engine.Nodes;
-using Tansu.Host.Access;
-using Tansu.Host.Aliases;
-using Tansu.Host.Requests;
-using Tansu.Host.Settings;
 
-namespace Tansu.Host.Handlers;
+namespace Tansu.Broker.Handlers;
 
 /// <summary>
 /// Metadata (API key 3). In version 0 an empty list asks for all topics; since version 1 null does. Version 4 lets
@@ -152,7 +153,7 @@ internal sealed class MetadataHandler(TopicAccess topicAccess, ClusterAccess clu
             {
                 missing[name] = new NewTopic(
                     name,
-                    TopicId.NewTopicId(Guid.NewGuid()),
+                    TopicId.NewTopicId(RandomGuid.Next()),
                     topicAccess.Settings.Get(BrokerFlags.DefaultPartitions),
                     BrokerSettings.DefaultReplicationFactor,
                     MapModule.Empty<string, string>());

@@ -1,9 +1,9 @@
+using Tansu.Broker.Access;
+using Tansu.Broker.Requests;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
-using Tansu.Host.Access;
-using Tansu.Host.Requests;
 
-namespace Tansu.Host.Handlers;
+namespace Tansu.Broker.Handlers;
 
 /// <summary>Heartbeat (API key 12). Version 3 brought static members (KIP-345), 4 flexible encoding.</summary>
 internal sealed class HeartbeatHandler(GroupAccess broker) : Handler<HeartbeatRequest, HeartbeatResponse>

@@ -1,8 +1,8 @@
+using Tansu.Broker.Login;
+using Tansu.Broker.Requests;
 using Tansu.Codec.Messages;
-using Tansu.Host.Login;
-using Tansu.Host.Requests;
 
-namespace Tansu.Host.Handlers;
+namespace Tansu.Broker.Handlers;
 
 /// <summary>
 /// SaslHandshake (API key 17) begins a login by one mechanism. After version 1 the client sends SaslAuthenticate

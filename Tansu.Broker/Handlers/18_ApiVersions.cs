@@ -1,11 +1,11 @@
 using System.Text.RegularExpressions;
+using Tansu.Broker.Network;
+using Tansu.Broker.Requests;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
-using Tansu.Host.Network;
-using Tansu.Host.Requests;
 
-namespace Tansu.Host.Handlers;
+namespace Tansu.Broker.Handlers;
 
 /// <summary>
 /// ApiVersions (API key 18) names the APIs and versions that are served. Version 3 is flexible and brought the client's

@@ -1,14 +1,15 @@
 using Microsoft.FSharp.Collections;
+using Tansu.Adapters.Threads;
+using Tansu.Broker.Access;
+using Tansu.Broker.Requests;
+using Tansu.Broker.Settings;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.CommandLine;
 using Tansu.Domain;
 using Tansu.Engine.Groups;
-using Tansu.Host.Access;
-using Tansu.Host.Requests;
-using Tansu.Host.Settings;
 
-namespace Tansu.Host.Handlers;
+namespace Tansu.Broker.Handlers;
 
 /// <summary>
 /// CreateTopics (API key 19). Since version 4 partitions and replication factor may be the broker's defaults (-1).
@@ -172,7 +173,7 @@ internal sealed class CreateTopicsHandler(TopicAccess topicAccess, ClusterAccess
             configs = configs.Add(config.Name, config.Value!);
         }
 
-        return new NewTopic(wanted.Name, TopicId.NewTopicId(Guid.NewGuid()), PartitionCountOf(wanted), replicationFactor, configs);
+        return new NewTopic(wanted.Name, TopicId.NewTopicId(RandomGuid.Next()), PartitionCountOf(wanted), replicationFactor, configs);
     }
 
     private static void Refuse(CreateTopicsResponse.CreatableTopicResult result, ErrorCode error, string? message)

@@ -1,13 +1,13 @@
+using Tansu.Broker.Access;
+using Tansu.Broker.Requests;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
 using Tansu.Engine;
 using Tansu.Engine.Groups;
-using Tansu.Host.Access;
-using Tansu.Host.Requests;
 using Tansu.Log;
 
-namespace Tansu.Host.Handlers;
+namespace Tansu.Broker.Handlers;
 
 /// <summary>
 /// DeleteRecords (API key 21, KIP-107) moves log start offsets forward. An offset of -1 stands for the high watermark.

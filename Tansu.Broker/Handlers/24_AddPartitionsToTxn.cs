@@ -1,13 +1,13 @@
+using Tansu.Broker.Access;
+using Tansu.Broker.Core;
+using Tansu.Broker.Requests;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
 using Tansu.Engine.Groups;
 using Tansu.Engine.Transactions;
-using Tansu.Host.Access;
-using Tansu.Host.Core;
-using Tansu.Host.Requests;
 
-namespace Tansu.Host.Handlers;
+namespace Tansu.Broker.Handlers;
 
 /// <summary>
 /// AddPartitionsToTxn (API key 24). Version 2 brought PRODUCER_FENCED, 3 is flexible, 4 brought several transactions

@@ -1,14 +1,14 @@
+using Tansu.Broker.Access;
+using Tansu.Broker.Configs;
+using Tansu.Broker.Operations;
+using Tansu.Broker.Requests;
+using Tansu.Broker.Settings;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.CommandLine;
 using Tansu.Domain;
-using Tansu.Host.Access;
-using Tansu.Host.Configs;
-using Tansu.Host.Operations;
-using Tansu.Host.Requests;
-using Tansu.Host.Settings;
 
-namespace Tansu.Host.Handlers;
+namespace Tansu.Broker.Handlers;
 
 /// <summary>
 /// DescribeConfigs (API key 32). Version 1 brought sources and synonyms (KIP-226), 3 types and documentation (KIP-569),

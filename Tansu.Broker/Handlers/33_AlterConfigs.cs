@@ -1,9 +1,9 @@
+using Tansu.Broker.Access;
+using Tansu.Broker.Configs;
+using Tansu.Broker.Requests;
 using Tansu.Codec.Messages;
-using Tansu.Host.Access;
-using Tansu.Host.Configs;
-using Tansu.Host.Requests;
 
-namespace Tansu.Host.Handlers;
+namespace Tansu.Broker.Handlers;
 
 /// <summary>
 /// AlterConfigs (API key 33, KIP-133) replaces all configurations of a resource. Version 2 is flexible. Kafka

@@ -1,9 +1,9 @@
+using Tansu.Broker.Login;
+using Tansu.Broker.Network;
+using Tansu.Broker.Requests;
 using Tansu.Codec.Messages;
-using Tansu.Host.Login;
-using Tansu.Host.Network;
-using Tansu.Host.Requests;
 
-namespace Tansu.Host.Handlers;
+namespace Tansu.Broker.Handlers;
 
 /// <summary>
 /// SaslAuthenticate (API key 36, KIP-152) carries one message of a login. Version 1 tells the client when it must log

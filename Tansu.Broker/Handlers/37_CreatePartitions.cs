@@ -1,10 +1,10 @@
+using Tansu.Broker.Access;
+using Tansu.Broker.Requests;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
-using Tansu.Host.Access;
-using Tansu.Host.Requests;
 
-namespace Tansu.Host.Handlers;
+namespace Tansu.Broker.Handlers;
 
 /// <summary>CreatePartitions (API key 37, KIP-195). Version 2 is flexible.</summary>
 internal sealed class CreatePartitionsHandler(TopicAccess topicAccess, ClusterAccess clusterAccess)

@@ -1,8 +1,8 @@
+using Tansu.Broker.Requests;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
-using Tansu.Host.Requests;
 
-namespace Tansu.Host.Handlers;
+namespace Tansu.Broker.Handlers;
 
 /// <summary>
 /// ExpireDelegationToken (API key 40, KIP-48). As in Kafka, only clients with a login may use tokens.

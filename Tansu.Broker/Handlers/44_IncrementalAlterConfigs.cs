@@ -1,10 +1,10 @@
+using Tansu.Broker.Access;
+using Tansu.Broker.Configs;
+using Tansu.Broker.Operations;
+using Tansu.Broker.Requests;
 using Tansu.Codec.Messages;
-using Tansu.Host.Access;
-using Tansu.Host.Configs;
-using Tansu.Host.Operations;
-using Tansu.Host.Requests;
 
-namespace Tansu.Host.Handlers;
+namespace Tansu.Broker.Handlers;
 
 /// <summary>
 /// IncrementalAlterConfigs (API key 44, KIP-339) changes single configurations. Version 1 is flexible. The API also

@@ -1,12 +1,12 @@
+using Tansu.Broker.Access;
+using Tansu.Broker.Core;
+using Tansu.Broker.Requests;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
 using Tansu.Engine.Groups;
-using Tansu.Host.Access;
-using Tansu.Host.Core;
-using Tansu.Host.Requests;
 
-namespace Tansu.Host.Handlers;
+namespace Tansu.Broker.Handlers;
 
 /// <summary>
 /// AlterPartitionReassignments (API key 45, KIP-455). Version 1 brought AllowReplicationFactorChange (KIP-860). Every

@@ -1,8 +1,8 @@
+using Tansu.Broker.Access;
+using Tansu.Broker.Requests;
 using Tansu.Codec.Messages;
-using Tansu.Host.Access;
-using Tansu.Host.Requests;
 
-namespace Tansu.Host.Handlers;
+namespace Tansu.Broker.Handlers;
 
 /// <summary>ListPartitionReassignments (API key 46, KIP-455). No partition is ever being moved.</summary>
 internal sealed class ListPartitionReassignmentsHandler(BrokerAccess access)

@@ -1,10 +1,10 @@
+using Tansu.Broker.Access;
+using Tansu.Broker.Requests;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
-using Tansu.Host.Access;
-using Tansu.Host.Requests;
 
-namespace Tansu.Host.Handlers;
+namespace Tansu.Broker.Handlers;
 
 /// <summary>OffsetDelete (API key 47, KIP-496).</summary>
 internal sealed class OffsetDeleteHandler(GroupAccess groupAccess, TopicAccess topicAccess)

@@ -1,10 +1,10 @@
+using Tansu.Broker.Access;
+using Tansu.Broker.Requests;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
-using Tansu.Host.Access;
-using Tansu.Host.Requests;
 
-namespace Tansu.Host.Handlers;
+namespace Tansu.Broker.Handlers;
 
 /// <summary>DescribeClientQuotas (API key 48, KIP-546). Version 1 is flexible.</summary>
 internal sealed class DescribeClientQuotasHandler(ClusterAccess broker) : Handler<DescribeClientQuotasRequest, DescribeClientQuotasResponse>

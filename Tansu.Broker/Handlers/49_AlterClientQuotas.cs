@@ -1,11 +1,11 @@
 using Microsoft.FSharp.Core;
+using Tansu.Broker.Access;
+using Tansu.Broker.Requests;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
-using Tansu.Host.Access;
-using Tansu.Host.Requests;
 
-namespace Tansu.Host.Handlers;
+namespace Tansu.Broker.Handlers;
 
 /// <summary>
 /// AlterClientQuotas (API key 49, KIP-546). Version 1 is flexible. The changes of one entity are made together or not

@@ -1,11 +1,11 @@
+using Tansu.Broker.Access;
+using Tansu.Broker.Login;
+using Tansu.Broker.Requests;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
-using Tansu.Host.Access;
-using Tansu.Host.Login;
-using Tansu.Host.Requests;
 using Result = Tansu.Codec.Messages.DescribeUserScramCredentialsResponse.DescribeUserScramCredentialsResult;
 
-namespace Tansu.Host.Handlers;
+namespace Tansu.Broker.Handlers;
 
 /// <summary>
 /// DescribeUserScramCredentials (API key 50, KIP-554) lists users with their mechanisms, never with their keys.

@@ -1,12 +1,12 @@
 using Microsoft.FSharp.Core;
+using Tansu.Broker.Access;
+using Tansu.Broker.Login;
+using Tansu.Broker.Requests;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
-using Tansu.Host.Access;
-using Tansu.Host.Login;
-using Tansu.Host.Requests;
 
-namespace Tansu.Host.Handlers;
+namespace Tansu.Broker.Handlers;
 
 /// <summary>
 /// AlterUserScramCredentials (API key 51, KIP-554) adds, replaces and deletes users. The client sends a salted

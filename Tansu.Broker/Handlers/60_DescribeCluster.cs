@@ -1,9 +1,9 @@
+using Tansu.Broker.Access;
+using Tansu.Broker.Requests;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
-using Tansu.Host.Access;
-using Tansu.Host.Requests;
 
-namespace Tansu.Host.Handlers;
+namespace Tansu.Broker.Handlers;
 
 /// <summary>
 /// DescribeCluster (API key 60, KIP-700). Version 1 brought endpoint types (KIP-919), 2 fenced brokers (KIP-1073).

@@ -1,10 +1,10 @@
+using Tansu.Broker.Access;
+using Tansu.Broker.Requests;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
-using Tansu.Host.Access;
-using Tansu.Host.Requests;
 
-namespace Tansu.Host.Handlers;
+namespace Tansu.Broker.Handlers;
 
 /// <summary>DescribeTransactions (API key 65, KIP-664) shows the state of transactional ids.</summary>
 internal sealed class DescribeTransactionsHandler(TransactionAccess transactionAccess, TopicAccess topicAccess)

@@ -1,13 +1,14 @@
 using Microsoft.FSharp.Core;
+using Tansu.Adapters.Threads;
+using Tansu.Broker.Access;
+using Tansu.Broker.Requests;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
 using Tansu.Engine;
-using Tansu.Host.Access;
-using Tansu.Host.Requests;
 using Tansu.Log;
 
-namespace Tansu.Host.Handlers;
+namespace Tansu.Broker.Handlers;
 
 /// <summary>
 /// ConsumerGroupHeartbeat (API key 68, KIP-848). Version 1 brought regular expressions, and member ids that the client
@@ -32,7 +33,7 @@ internal sealed class ConsumerGroupHeartbeatHandler(GroupAccess groupAccess, Sub
 
         if (context.Version == 0 && request is { MemberEpoch: 0, MemberId: "" })
         {
-            request.MemberId = Guid.NewGuid().ToString("N");
+            request.MemberId = RandomGuid.Next().ToString("N");
         }
 
         var known = ConsumerState.memberOf(request.MemberId, shard.Groups.Find(request.GroupId) ?? GroupModule.initial);

@@ -1,11 +1,11 @@
+using Tansu.Broker.Access;
+using Tansu.Broker.Requests;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
-using Tansu.Host.Access;
-using Tansu.Host.Requests;
 using static Tansu.Codec.Messages.ConsumerGroupDescribeResponse;
 
-namespace Tansu.Host.Handlers;
+namespace Tansu.Broker.Handlers;
 
 /// <summary>
 /// ConsumerGroupDescribe (API key 69, KIP-848). Version 1 brought the type of a member (KIP-1099). For a classic group

@@ -1,9 +1,10 @@
+using Tansu.Adapters.Threads;
+using Tansu.Broker.Access;
+using Tansu.Broker.Requests;
 using Tansu.Codec.Messages;
 using Tansu.Codec.Records;
-using Tansu.Host.Access;
-using Tansu.Host.Requests;
 
-namespace Tansu.Host.Handlers;
+namespace Tansu.Broker.Handlers;
 
 /// <summary>GetTelemetrySubscriptions (API key 71, KIP-714). This broker asks for no client metrics.</summary>
 internal sealed class GetTelemetrySubscriptionsHandler(BrokerAccess broker)
@@ -13,7 +14,7 @@ internal sealed class GetTelemetrySubscriptionsHandler(BrokerAccess broker)
         RequestContext context,
         GetTelemetrySubscriptionsRequest request) => new(new GetTelemetrySubscriptionsResponse
         {
-            ClientInstanceId = request.ClientInstanceId == Guid.Empty ? Guid.NewGuid() : request.ClientInstanceId,
+            ClientInstanceId = request.ClientInstanceId == Guid.Empty ? RandomGuid.Next() : request.ClientInstanceId,
             AcceptedCompressionTypes =
             [
                 (sbyte)CompressionCodec.Zstd,

@@ -1,10 +1,10 @@
+using Tansu.Broker.Access;
+using Tansu.Broker.Requests;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Codec.Records;
-using Tansu.Host.Access;
-using Tansu.Host.Requests;
 
-namespace Tansu.Host.Handlers;
+namespace Tansu.Broker.Handlers;
 
 /// <summary>
 /// PushTelemetry (API key 72, KIP-714). This broker asks for no metrics. Metrics that come anyway are checked as in

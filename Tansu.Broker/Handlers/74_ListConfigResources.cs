@@ -1,11 +1,11 @@
 using System.Globalization;
+using Tansu.Broker.Access;
+using Tansu.Broker.Core;
+using Tansu.Broker.Requests;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
-using Tansu.Host.Access;
-using Tansu.Host.Core;
-using Tansu.Host.Requests;
 
-namespace Tansu.Host.Handlers;
+namespace Tansu.Broker.Handlers;
 
 /// <summary>
 /// ListConfigResources (API key 74, KIP-1142) lists the resources that have configurations. Version 0 is

@@ -1,11 +1,11 @@
+using Tansu.Broker.Access;
+using Tansu.Broker.Requests;
+using Tansu.Broker.Shares;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
-using Tansu.Host.Access;
-using Tansu.Host.Requests;
-using Tansu.Host.Shares;
 
-namespace Tansu.Host.Handlers;
+namespace Tansu.Broker.Handlers;
 
 /// <summary>
 /// ShareFetch (API key 78, KIP-932). Version 2 brought a strict limit of records (KIP-1206), and renewing locks

@@ -1,10 +1,10 @@
+using Tansu.Broker.Requests;
+using Tansu.Broker.Shares;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
-using Tansu.Host.Requests;
-using Tansu.Host.Shares;
 
-namespace Tansu.Host.Handlers;
+namespace Tansu.Broker.Handlers;
 
 /// <summary>ShareAcknowledge (API key 79, KIP-932). Version 2 brought renewing locks (KIP-1222).</summary>
 internal sealed class ShareAcknowledgeHandler(ShareAccess broker) : Handler<ShareAcknowledgeRequest, ShareAcknowledgeResponse>

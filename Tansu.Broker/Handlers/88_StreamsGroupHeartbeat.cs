@@ -1,17 +1,18 @@
 using System.Globalization;
 using Microsoft.FSharp.Collections;
 using Microsoft.FSharp.Core;
+using Tansu.Adapters.Threads;
+using Tansu.Broker.Access;
+using Tansu.Broker.Requests;
+using Tansu.Broker.Settings;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
 using Tansu.Engine;
-using Tansu.Host.Access;
-using Tansu.Host.Requests;
-using Tansu.Host.Settings;
 using Tansu.Log;
 using static Tansu.Codec.Messages.StreamsGroupHeartbeatResponse;
 
-namespace Tansu.Host.Handlers;
+namespace Tansu.Broker.Handlers;
 
 /// <summary>
 /// StreamsGroupHeartbeat (API key 88, KIP-1071). Version 1 brought the offsets by which warm-up tasks end, the request
@@ -245,7 +246,7 @@ internal sealed class StreamsGroupHeartbeatHandler(GroupAccess groupAccess, Subs
         [
             .. wanted.TakeWhile(topic => context.TryMutate(topic.PartitionCount, isRefusable: true)).Select(static topic => new NewTopic(
                 topic.Name,
-                TopicId.NewTopicId(Guid.NewGuid()),
+                TopicId.NewTopicId(RandomGuid.Next()),
                 topic.PartitionCount,
                 topic.ReplicationFactor > 0 ? topic.ReplicationFactor : BrokerSettings.DefaultReplicationFactor,
                 topic.Configs)),

@@ -1,14 +1,14 @@
 using Microsoft.FSharp.Collections;
+using Tansu.Broker.Access;
+using Tansu.Broker.Requests;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
-using Tansu.Host.Access;
-using Tansu.Host.Requests;
 using static Tansu.Codec.Messages.StreamsGroupDescribeResponse;
 using DescribedGroup = Tansu.Codec.Messages.StreamsGroupDescribeResponse.Group;
 using Group = Tansu.Domain.Group;
 
-namespace Tansu.Host.Handlers;
+namespace Tansu.Broker.Handlers;
 
 /// <summary>
 /// StreamsGroupDescribe (API key 89, KIP-1071). Version 1 brought the topology's description and the assignor's name.

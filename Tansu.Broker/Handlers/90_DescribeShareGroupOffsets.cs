@@ -1,10 +1,10 @@
+using Tansu.Broker.Access;
+using Tansu.Broker.Requests;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
-using Tansu.Host.Access;
-using Tansu.Host.Requests;
 
-namespace Tansu.Host.Handlers;
+namespace Tansu.Broker.Handlers;
 
 /// <summary>DescribeShareGroupOffsets (API key 90, KIP-932). Version 1 brought the lag (KIP-1226).</summary>
 internal sealed class DescribeShareGroupOffsetsHandler(GroupAccess groups, TopicAccess topics)

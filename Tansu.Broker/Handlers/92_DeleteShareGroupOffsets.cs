@@ -1,11 +1,11 @@
+using Tansu.Broker.Access;
+using Tansu.Broker.Requests;
+using Tansu.Broker.Shares;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
-using Tansu.Host.Access;
-using Tansu.Host.Requests;
-using Tansu.Host.Shares;
 
-namespace Tansu.Host.Handlers;
+namespace Tansu.Broker.Handlers;
 
 /// <summary>DeleteShareGroupOffsets (API key 92, KIP-932).</summary>
 internal sealed class DeleteShareGroupOffsetsHandler(GroupAccess groups, TopicAccess topics)

@@ -1,10 +1,10 @@
 using Microsoft.FSharp.Core;
+using Tansu.Broker.Access;
+using Tansu.Broker.Requests;
 using Tansu.Codec;
 using Tansu.Domain;
-using Tansu.Host.Access;
-using Tansu.Host.Requests;
 
-namespace Tansu.Host.Handlers;
+namespace Tansu.Broker.Handlers;
 
 /// <summary>Reads filters and changes permissions, for all APIs about permissions.</summary>
 internal static class Acls

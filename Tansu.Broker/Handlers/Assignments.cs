@@ -1,7 +1,7 @@
 using Tansu.Domain;
 using Tansu.Engine.Nodes;
 
-namespace Tansu.Host.Handlers;
+namespace Tansu.Broker.Handlers;
 
 /// <summary>
 /// Manual assignments of replicas to nodes. Only the number of replicas is stored: the store has all records, so the

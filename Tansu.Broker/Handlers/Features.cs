@@ -1,6 +1,6 @@
 using Tansu.Domain;
 
-namespace Tansu.Host.Handlers;
+namespace Tansu.Broker.Handlers;
 
 /// <summary>A feature of the cluster (KIP-584).</summary>
 /// <param name="Name">The feature's name.</param>

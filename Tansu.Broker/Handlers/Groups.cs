@@ -1,9 +1,9 @@
 using System.Net;
+using Tansu.Broker.Requests;
 using Tansu.Codec;
 using Tansu.Domain;
-using Tansu.Host.Requests;
 
-namespace Tansu.Host.Handlers;
+namespace Tansu.Broker.Handlers;
 
 /// <summary>Writes parts of a consumer group as Kafka does.</summary>
 internal static class Groups

@@ -1,11 +1,11 @@
-using Tansu.Host.Access;
-using Tansu.Host.Aliases;
-using Tansu.Host.Core;
-using Tansu.Host.Operations;
-using Tansu.Host.Requests;
-using Tansu.Host.Shares;
+using Tansu.Broker.Access;
+using Tansu.Broker.Aliases;
+using Tansu.Broker.Core;
+using Tansu.Broker.Operations;
+using Tansu.Broker.Requests;
+using Tansu.Broker.Shares;
 
-namespace Tansu.Host.Handlers;
+namespace Tansu.Broker.Handlers;
 
 /// <summary>Lists the handlers of all APIs. A new handler is added here.</summary>
 internal static class HandlerList

@@ -1,8 +1,8 @@
+using Tansu.Broker.Access;
 using Tansu.Domain;
 using Tansu.Engine.Nodes;
-using Tansu.Host.Access;
 
-namespace Tansu.Host.Handlers;
+namespace Tansu.Broker.Handlers;
 
 /// <summary>
 /// The leader and replicas of each partition, for one response. Placement picks them among the nodes that were live

@@ -1,12 +1,12 @@
+using Tansu.Broker.Access;
+using Tansu.Broker.Fetching;
+using Tansu.Broker.Requests;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.CommandLine;
 using Tansu.Domain;
-using Tansu.Host.Access;
-using Tansu.Host.Fetching;
-using Tansu.Host.Requests;
 
-namespace Tansu.Host.Handlers;
+namespace Tansu.Broker.Handlers;
 
 /// <summary>Sends a consumer that has a <c>client.rack</c> to the replicas in its rack (KIP-392).</summary>
 internal sealed class ReadReplicas(ClusterAccess clusterAccess, TopicAccess topicAccess)

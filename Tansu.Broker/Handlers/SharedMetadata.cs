@@ -1,10 +1,10 @@
 using System.Buffers;
+using Tansu.Broker.Access;
+using Tansu.Broker.Requests;
 using Tansu.Codec.Messages;
 using Tansu.Engine.Nodes;
-using Tansu.Host.Access;
-using Tansu.Host.Requests;
 
-namespace Tansu.Host.Handlers;
+namespace Tansu.Broker.Handlers;
 
 /// <summary>
 /// Writes the topics of a large Metadata response once for all clients that are shown the same. Each request lists its

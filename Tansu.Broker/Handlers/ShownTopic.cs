@@ -1,10 +1,10 @@
 using System.Runtime.CompilerServices;
+using Tansu.Broker.Aliases;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
 using Tansu.Engine.Groups;
-using Tansu.Host.Aliases;
 
-namespace Tansu.Host.Handlers;
+namespace Tansu.Broker.Handlers;
 
 /// <summary>A topic as Metadata shows it to one client.</summary>
 /// <param name="Topic">The topic. A changed topic is a new object, so topics are compared by reference.</param>

@@ -5,7 +5,7 @@ using Tansu.Engine.Groups;
 using static Tansu.Codec.Messages.StreamsGroupHeartbeatRequest;
 using Subtopology = Tansu.Domain.Subtopology;
 
-namespace Tansu.Host.Handlers;
+namespace Tansu.Broker.Handlers;
 
 /// <summary>Checks the parts of StreamsGroupHeartbeat that need no state, and translates them.</summary>
 internal static class StreamsRequests

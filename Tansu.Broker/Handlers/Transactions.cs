@@ -1,7 +1,7 @@
 using Tansu.Codec;
 using Tansu.Domain;
 
-namespace Tansu.Host.Handlers;
+namespace Tansu.Broker.Handlers;
 
 /// <summary>Writes parts of transactions as Kafka does.</summary>
 internal static class Transactions

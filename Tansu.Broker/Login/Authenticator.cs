@@ -2,13 +2,13 @@ using System.Net;
 using System.Text;
 using Serilog;
 using Serilog.Events;
+using Tansu.Broker.Network;
+using Tansu.Broker.Requests;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Engine;
-using Tansu.Host.Network;
-using Tansu.Host.Requests;
 
-namespace Tansu.Host.Login;
+namespace Tansu.Broker.Login;
 
 /// <summary>
 /// Logs clients in, as Kafka does. Until then a connection serves only ApiVersions, SaslHandshake and SaslAuthenticate.

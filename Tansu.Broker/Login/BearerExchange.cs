@@ -2,9 +2,9 @@ using System.Buffers.Text;
 using System.Text;
 using System.Text.Json;
 using Microsoft.IdentityModel.JsonWebTokens;
-using Tansu.Host.Network;
+using Tansu.Broker.Network;
 
-namespace Tansu.Host.Login;
+namespace Tansu.Broker.Login;
 
 /// <summary>The broker's side of one login by OAUTHBEARER (RFC 7628) with a signed token (JWT, RFC 7519).</summary>
 /// <param name="settings">How tokens are judged.</param>

@@ -1,7 +1,7 @@
 using System.Net;
 using System.Net.Sockets;
 
-namespace Tansu.Host.Login;
+namespace Tansu.Broker.Login;
 
 /// <summary>
 /// Decides how long clients wait for the answer to a failed login. Each recent failure of an address doubles the time,

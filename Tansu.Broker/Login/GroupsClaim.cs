@@ -1,7 +1,7 @@
 using System.Text.Json;
-using Tansu.Host.Network;
+using Tansu.Broker.Network;
 
-namespace Tansu.Host.Login;
+namespace Tansu.Broker.Login;
 
 /// <summary>Reads a user's groups from the claims of a token.</summary>
 internal static class GroupsClaim

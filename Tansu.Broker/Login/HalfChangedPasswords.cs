@@ -1,6 +1,6 @@
 using Serilog;
 
-namespace Tansu.Host.Login;
+namespace Tansu.Broker.Login;
 
 /// <summary>
 /// Warns of users whose password was changed or deleted for one variant of SCRAM, while the other variant still takes

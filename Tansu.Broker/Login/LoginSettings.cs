@@ -1,7 +1,7 @@
 using Serilog;
 using Tansu.CommandLine;
 
-namespace Tansu.Host.Login;
+namespace Tansu.Broker.Login;
 
 /// <summary>How clients log in. The names in brackets are Kafka's configurations.</summary>
 internal sealed record LoginSettings

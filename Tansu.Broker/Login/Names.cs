@@ -1,4 +1,4 @@
-namespace Tansu.Host.Login;
+namespace Tansu.Broker.Login;
 
 /// <summary>Shows names from clients in the broker's log.</summary>
 internal static class Names

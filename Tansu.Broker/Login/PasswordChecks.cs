@@ -3,7 +3,7 @@ using System.Security.Cryptography;
 using System.Text;
 using Tansu.Codec;
 
-namespace Tansu.Host.Login;
+namespace Tansu.Broker.Login;
 
 /// <summary>
 /// Checks passwords that clients send as they are. A check keeps a processor busy for a millisecond or more, so only a

@@ -1,7 +1,7 @@
 using System.Text;
-using Tansu.Host.Network;
+using Tansu.Broker.Network;
 
-namespace Tansu.Host.Login;
+namespace Tansu.Broker.Login;
 
 /// <summary>The broker's side of one login by PLAIN (RFC 4616), which checks against the keys for SCRAM.</summary>
 /// <param name="users">The users.</param>

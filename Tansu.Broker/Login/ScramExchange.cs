@@ -1,9 +1,9 @@
 using System.Diagnostics.CodeAnalysis;
 using System.Security.Cryptography;
 using System.Text;
-using Tansu.Host.Network;
+using Tansu.Broker.Network;
 
-namespace Tansu.Host.Login;
+namespace Tansu.Broker.Login;
 
 /// <summary>The broker's side of one login by SCRAM (RFC 5802), without channel binding.</summary>
 /// <param name="mechanism">The variant of SCRAM.</param>

@@ -2,7 +2,7 @@ using System.Numerics;
 using System.Security.Cryptography;
 using Tansu.Domain;
 
-namespace Tansu.Host.Login;
+namespace Tansu.Broker.Login;
 
 /// <summary>
 /// The keys that are derived from a user's password. They can check a password, but nobody can log in with them.

@@ -2,7 +2,7 @@ using System.Security.Cryptography;
 using System.Text;
 using Tansu.Domain;
 
-namespace Tansu.Host.Login;
+namespace Tansu.Broker.Login;
 
 /// <summary>A variant of SCRAM: the name, and the hash with its sizes (RFC 5802, RFC 7677).</summary>
 internal sealed class ScramMechanism

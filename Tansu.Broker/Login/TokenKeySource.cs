@@ -4,7 +4,7 @@ using System.Text.Json;
 using Serilog;
 using Tansu.Codec.Text;
 
-namespace Tansu.Host.Login;
+namespace Tansu.Broker.Login;
 
 /// <summary>
 /// Reads the issuer's public keys from a file or over HTTP, and again when they may have changed. Any thread may use

@@ -1,6 +1,6 @@
 using Tansu.CommandLine;
 
-namespace Tansu.Host.Login;
+namespace Tansu.Broker.Login;
 
 /// <summary>How tokens are judged. The names in brackets are Kafka's, after <c>sasl.oauthbearer.</c></summary>
 internal sealed record TokenSettings

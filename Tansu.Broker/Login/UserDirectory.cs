@@ -2,7 +2,7 @@ using System.Buffers.Binary;
 using System.Security.Cryptography;
 using Tansu.Domain;
 
-namespace Tansu.Host.Login;
+namespace Tansu.Broker.Login;
 
 /// <summary>The users in the catalog, with their keys. Any thread may use it.</summary>
 /// <param name="catalog">Gets the newest catalog that this broker knows.</param>

@@ -1,4 +1,4 @@
-namespace Tansu.Host.Login;
+namespace Tansu.Broker.Login;
 
 /// <summary>
 /// Reads the catalog's end for clients who may have got their password from another broker a moment ago. Anybody can

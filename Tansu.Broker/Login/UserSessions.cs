@@ -1,9 +1,9 @@
 using System.Collections.Concurrent;
 using Serilog.Events;
+using Tansu.Broker.Network;
 using Tansu.Codec;
-using Tansu.Host.Network;
 
-namespace Tansu.Host.Login;
+namespace Tansu.Broker.Login;
 
 /// <summary>
 /// Closes the connections of deleted users, also idle ones and those whose fetch waits. Looks once a second while there

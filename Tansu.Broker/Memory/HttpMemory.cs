@@ -1,7 +1,7 @@
 using Tansu.Adapters.Memory;
 using Tansu.Engine.Work;
 
-namespace Tansu.Host.Memory;
+namespace Tansu.Broker.Memory;
 
 /// <summary>
 /// The memory of all HTTP ports. A request takes it in the order of these budgets, so no two wait for each other.

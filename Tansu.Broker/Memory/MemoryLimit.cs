@@ -1,4 +1,4 @@
-namespace Tansu.Host.Memory;
+namespace Tansu.Broker.Memory;
 
 /// <summary>Divides the memory of the process between the heap and everything else.</summary>
 internal static class MemoryLimit

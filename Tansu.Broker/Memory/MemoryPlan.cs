@@ -1,6 +1,6 @@
 using Tansu.CommandLine;
 
-namespace Tansu.Host.Memory;
+namespace Tansu.Broker.Memory;
 
 /// <summary>
 /// Divides the heap among its uses. Each part has the size that serves a large machine well, or a share of a small

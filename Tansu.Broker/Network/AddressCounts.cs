@@ -2,7 +2,7 @@ using System.Net;
 using System.Runtime.InteropServices;
 using Tansu.Adapters.Threads;
 
-namespace Tansu.Host.Network;
+namespace Tansu.Broker.Network;
 
 /// <summary>Counts the open connections of each address. May be used from any thread.</summary>
 /// <param name="limit">The most connections of one address.</param>

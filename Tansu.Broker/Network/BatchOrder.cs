@@ -3,7 +3,7 @@ using Tansu.Codec.Messages;
 using Tansu.Codec.Records;
 using Tansu.Domain;
 
-namespace Tansu.Host.Network;
+namespace Tansu.Broker.Network;
 
 /// <summary>
 /// Tracks a connection's sequenced batches until they join its command chain. A batch counts as missing from its

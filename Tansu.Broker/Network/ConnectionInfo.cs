@@ -1,9 +1,9 @@
 using System.Net;
-using Tansu.Host.Quotas;
-using Tansu.Host.Usage;
+using Tansu.Broker.Quotas;
+using Tansu.Broker.Usage;
 using Tansu.Log;
 
-namespace Tansu.Host.Network;
+namespace Tansu.Broker.Network;
 
 /// <summary>The properties of a connection, which requests can see.</summary>
 /// <param name="Id">The connection's number, unique in this process.</param>
@@ -50,7 +50,7 @@ public sealed record ConnectionInfo(long Id, string RemoteAddress, string Listen
     /// <summary>The API of the newest request; null before the first.</summary>
     public string? LastApi { get; set; }
 
-    /// <summary>The timestamp of the stopwatch at which the newest request arrived; 0 before the first.</summary>
+    /// <summary>The timestamp at which the newest request arrived; 0 before the first.</summary>
     public long LastRequestAt { get; set; }
 
     /// <summary>The client and the user of the newest request; null before the first.</summary>
@@ -82,7 +82,7 @@ public sealed record ConnectionInfo(long Id, string RemoteAddress, string Listen
     internal ClientLogin? Login { get; private init; }
 
     /// <summary>The clock.</summary>
-    public TimeProvider TimeProvider { get; init; } = TimeProvider.System;
+    public required TimeProvider TimeProvider { get; init; }
 
     /// <summary>The quotas that applied to the newest request; null before there were any.</summary>
     internal ClientQuotas? Quotas { get; private set; }

@@ -1,12 +1,12 @@
-using System.Net;
+using Tansu.Broker.Memory;
 using Tansu.CommandLine;
-using Tansu.Host.Memory;
 using Tansu.Log;
 
-namespace Tansu.Host.Network;
+namespace Tansu.Broker.Network;
 
 /// <summary>The limits of connections and requests. Every queue and every buffer has one.</summary>
-public sealed record NetworkOptions
+/// <param name="TimeProvider">The clock of the timeouts.</param>
+public record ConnectionOptions(TimeProvider TimeProvider)
 {
     /// <summary>The shortest request: API key, version, correlation id and a null client id.</summary>
     public const int MinRequestBytes = 10;
@@ -82,12 +82,6 @@ public sealed record NetworkOptions
     /// <summary>The time for sending earlier replies before a connection with a malformed request is closed.</summary>
     public TimeSpan DrainTimeout { get; init; } = TimeSpan.FromSeconds(3);
 
-    /// <summary>The certificates and rules of TLS; null for connections without TLS.</summary>
-    public ServerTls? Tls { get; init; }
-
-    /// <summary>The addresses of proxies, whose connections must begin with a PROXY header. No other may.</summary>
-    public IReadOnlyList<IPNetwork> Proxies { get; init; } = [];
-
     /// <summary>The time for which a TLS handshake waits for the client, and the time for a PROXY header.</summary>
     public TimeSpan HandshakeTimeout { get; init; } = TimeSpan.FromSeconds(10);
 
@@ -102,13 +96,4 @@ public sealed record NetworkOptions
 
     /// <summary>The time in which a client must log in. Otherwise the connection is closed.</summary>
     public TimeSpan LoginTimeout { get; init; } = TimeSpan.FromSeconds(30);
-
-    /// <summary>The most connections that the operating system holds until they are accepted.</summary>
-    public int Backlog { get; init; } = 512;
-
-    /// <summary>Whether <see cref="ReceiverThreads"/> wait for clients. Otherwise .NET does.</summary>
-    public bool HasReceiverThreads { get; init; } = true;
-
-    /// <summary>The clock of the timeouts.</summary>
-    public TimeProvider TimeProvider { get; init; } = TimeProvider.System;
 }

@@ -2,7 +2,7 @@ using System.Net;
 using Tansu.Adapters.Memory;
 using Tansu.Codec;
 
-namespace Tansu.Host.Network;
+namespace Tansu.Broker.Network;
 
 /// <summary>Answers requests, without knowledge of sockets.</summary>
 public interface IRequestProcessor

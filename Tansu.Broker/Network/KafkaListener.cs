@@ -1,35 +1,27 @@
 using System.Collections.Concurrent;
 using System.Net;
-using System.Net.Sockets;
 using Serilog;
 using Serilog.Events;
 using Tansu.CommandLine;
 
-namespace Tansu.Host.Network;
+namespace Tansu.Broker.Network;
 
-/// <summary>
-/// Accepts connections and serves them. <see cref="Bind(Endpoint, NetworkOptions, ILogger)"/> claims the address.
-/// Clients that connect before <see cref="Start(IRequestProcessor)"/> wait.
-/// </summary>
+/// <summary>Serves the connections of one address. Clients that connect before <see cref="Start"/> wait.</summary>
 public sealed class KafkaListener : IAsyncDisposable
 {
-    private const string Flag = "--listener-url";
-
-    // Accepting has probably failed for want of file descriptors, and trying again at once would keep a core busy.
-    private static readonly TimeSpan AcceptRetryDelay = TimeSpan.FromMilliseconds(100);
-
     /// <summary>
     /// The most refused connections that stay open for a while. Each one takes a file descriptor.
     /// </summary>
     private const int MaxDelayed = 1000;
 
-    private readonly Socket _socket;
-    private readonly NetworkOptions _options;
+    private readonly IAcceptor _acceptor;
+    private readonly ConnectionOptions _options;
     private readonly ILogger _log;
     private readonly RateLimitedLog _complaints;
     private readonly NetworkResources _resources;
     private readonly ConcurrentDictionary<long, Connection> _connections = new();
     private CancellationTokenSource _stopping = new();
+    private IRequestProcessor? _processor;
     private Task _accepting = Task.CompletedTask;
     private int _connectionCount;
     private long _requestErrorCount;
@@ -38,14 +30,15 @@ public sealed class KafkaListener : IAsyncDisposable
     private long _refusedConnectionCount;
     private int _delayedCount;
 
-    private KafkaListener(Socket socket, Listener listener, NetworkOptions options, NetworkResources resources, ILogger log)
+    internal KafkaListener(
+        IAcceptor acceptor, Listener listener, ConnectionOptions options, NetworkResources resources, ILogger log)
     {
-        _socket = socket;
+        _acceptor = acceptor;
         _options = options;
         _log = log;
         _complaints = new RateLimitedLog(log, options.TimeProvider);
         _resources = resources;
-        Listener = listener.At(((IPEndPoint)socket.LocalEndPoint!).Port);
+        Listener = listener;
     }
 
     /// <summary>The listener's name, protocol and addresses, with the port that was bound.</summary>
@@ -77,35 +70,23 @@ public sealed class KafkaListener : IAsyncDisposable
     /// <summary>The open connections.</summary>
     internal IEnumerable<Connection> Connections => _connections.Select(static pair => pair.Value);
 
-    private bool OwnsResources { get; init; }
+    /// <summary>The resources that all listeners share.</summary>
+    internal NetworkResources Resources => _resources;
 
-    /// <summary>Claims an address for the only listener of a broker.</summary>
-    /// <inheritdoc cref="Bind(Listener, NetworkOptions, NetworkResources, ILogger)"/>
-    public static KafkaListener Bind(Endpoint endpoint, NetworkOptions options, ILogger log)
-    {
-        var socket = ListenSocket.Bind(endpoint, options.Backlog, Flag);
-        return new KafkaListener(socket, Listener.Unnamed(ListenerProtocol.Tcp, endpoint), options, new NetworkResources(options), log)
-        {
-            OwnsResources = true,
-        };
-    }
-
-    /// <summary>Claims a listener's address. A host name is looked up, and port 0 takes any free port.</summary>
-    /// <exception cref="ListenException">The address is in use, not of this machine, or not allowed.</exception>
-    internal static KafkaListener Bind(Listener listener, NetworkOptions options, NetworkResources resources, ILogger log) =>
-        new(ListenSocket.Bind(listener.Address, options.Backlog, Flag), listener, options, resources, log);
+    /// <summary>The log for failures that clients can cause.</summary>
+    internal RateLimitedLog Complaints => _complaints;
 
     /// <summary>Begins to accept connections, also after a pause. Those that are still open go on.</summary>
     public void Start(IRequestProcessor processor)
     {
-        _resources.StartThreads();
+        _processor = processor;
         _stopping = _stopping.IsCancellationRequested ? new() : _stopping;
         foreach (var connection in Connections)
         {
             connection.MoveTo(processor, _stopping.Token);
         }
 
-        _accepting = AcceptAllAsync(processor);
+        _accepting = AcceptAsync(processor);
     }
 
     /// <summary>Reads no more from the open connections, and closes each when its pending replies have left.</summary>
@@ -124,7 +105,7 @@ public sealed class KafkaListener : IAsyncDisposable
     public async Task StopAsync(TimeSpan grace)
     {
         await _stopping.CancelAsync().ConfigureAwait(false);
-        _socket.Dispose();
+        _acceptor.Unbind();
         await PauseAsync(grace).ConfigureAwait(false);
     }
 
@@ -152,11 +133,7 @@ public sealed class KafkaListener : IAsyncDisposable
     public async ValueTask DisposeAsync()
     {
         await StopAsync(TimeSpan.Zero).ConfigureAwait(false);
-        if (OwnsResources)
-        {
-            _resources.Dispose();
-        }
-
+        _acceptor.Dispose();
         _stopping.Dispose();
     }
 
@@ -167,99 +144,52 @@ public sealed class KafkaListener : IAsyncDisposable
         await _accepting.ConfigureAwait(false);
     }
 
-    /// <summary>Completes when no more connections can begin, also none whose PROXY header was still to come.</summary>
-    private async Task AcceptAllAsync(IRequestProcessor processor)
+    /// <summary>Closes a new connection, and returns true, if the broker has too many.</summary>
+    internal bool RefuseIfFull(IDisposable connection, IPEndPoint peer)
     {
-        var proxies = new ProxyGate(
-            (socket, client) => Admit(socket, Unmapped(client), processor),
-            _options,
-            _resources,
-            _complaints,
-            _stopping.Token);
-        await AcceptAsync(processor, proxies).ConfigureAwait(false);
-        await proxies.CloseAsync().ConfigureAwait(false);
-    }
+        // Listeners that accept at the same moment may exceed the limit by one connection each.
+        if (_resources.ConnectionCount < _options.MaxConnections)
+        {
+            return false;
+        }
 
-    private async Task AcceptAsync(IRequestProcessor processor, ProxyGate proxies)
-    {
-        using var watching = new StallWatch(Connections, Budget, processor.ReplyBudget).Start(_options);
-        while (!_stopping.IsCancellationRequested)
-        {
-            try
-            {
-                Open(await _socket.AcceptAsync(_stopping.Token).ConfigureAwait(false), processor, proxies);
-            }
-            catch (Exception error) when (_stopping.IsCancellationRequested || error is ObjectDisposedException)
-            {
-                return;
-            }
-#pragma warning disable CA1031 // After any failure, such as too little memory, go on with the next connection.
-            catch (Exception error)
-#pragma warning restore CA1031
-            {
-                _complaints.Write(LogEventLevel.Warning, "Cannot accept a connection on {Listener}: {Reason}", Endpoint.Url, error.Message);
-                await Task.Delay(AcceptRetryDelay, _options.TimeProvider, CancellationToken.None).ConfigureAwait(false);
-            }
-        }
+        const string Why = "Refusing the connection from {RemoteAddress}: {Count} are open";
+        Refuse(connection, Why, peer.ToString(), _resources.ConnectionCount);
+        return true;
     }
-
-    private void Open(Socket socket, IRequestProcessor processor, ProxyGate proxies)
-    {
-        try
-        {
-            var peer = Unmapped((IPEndPoint)socket.RemoteEndPoint!);
-            socket.NoDelay = true;
-            // Listeners that accept at the same moment may exceed the limit by one connection each.
-            if (_resources.ConnectionCount >= _options.MaxConnections)
-            {
-                const string Why = "Refusing the connection from {RemoteAddress}: {Count} are open";
-                Refuse(socket, Why, peer.ToString(), _resources.ConnectionCount);
-            }
-            else if (proxies.IsProxy(peer.Address))
-            {
-                _ = proxies.OpenAsync(socket, peer);
-            }
-            else
-            {
-                Admit(socket, peer, processor);
-            }
-        }
-        catch (SocketException)
-        {
-            // The client has closed the connection right after it was accepted.
-            socket.Dispose();
-        }
-        catch
-        {
-            socket.Dispose();
-            throw;
-        }
-    }
-
-    private static IPEndPoint Unmapped(IPEndPoint endpoint) =>
-        endpoint.Address.IsIPv4MappedToIPv6 ? new IPEndPoint(endpoint.Address.MapToIPv4(), endpoint.Port) : endpoint;
 
     /// <summary>Serves a client, unless its address has or opens too many connections.</summary>
-    private void Admit(Socket socket, IPEndPoint client, IRequestProcessor processor)
+    internal void Admit(ITransport transport, IPEndPoint client, IPEndPoint local)
     {
+        var processor = _processor ?? throw new InvalidOperationException("The listener is not accepting.");
         var (address, remote) = (client.Address, client.ToString());
         if (!_resources.Addresses.TryAdd(address))
         {
             const string Why = "Refusing the connection from {RemoteAddress}: its address has {Count} open";
-            Refuse(socket, Why, remote, _options.MaxConnectionsPerAddress);
+            Refuse(transport, Why, remote, _options.MaxConnectionsPerAddress);
         }
         else if (processor.Admit(address) is { Ticks: > 0 } delay)
         {
             _resources.Addresses.Remove(address);
-            Delay(socket, delay, remote);
+            Delay(transport, delay, remote);
         }
         else
         {
-            Start(socket, address, remote, processor);
+            Serve(transport, address, remote, local, processor);
         }
     }
 
-    private void Start(Socket socket, IPAddress address, string remote, IRequestProcessor processor)
+    private async Task AcceptAsync(IRequestProcessor processor)
+    {
+        using var watching = new StallWatch(Connections, Budget, processor.ReplyBudget).Start(_options);
+        await _acceptor.AcceptAsync(this, _stopping.Token).ConfigureAwait(false);
+
+        // A paused listener must not keep the state of its former store in memory.
+        _processor = null;
+    }
+
+    private void Serve(
+        ITransport transport, IPAddress address, string remote, IPEndPoint local, IRequestProcessor processor)
     {
         try
         {
@@ -267,18 +197,18 @@ public sealed class KafkaListener : IAsyncDisposable
             {
                 Address = address,
                 SpareConnections = () => _resources.SpareConnections(address),
-                LocalEndpoint = Unmapped((IPEndPoint)socket.LocalEndPoint!),
+                LocalEndpoint = local,
                 RequiresLogin = _options.RequiresLogin,
                 TimeProvider = _options.TimeProvider,
             };
             var log = new ConnectionLog(remote, _log, _complaints);
-            var connection = new Connection(socket, info, processor, _options, _resources, log);
+            var connection = new Connection(transport, info, processor, _options, _resources, log);
             _connections[info.Id] = connection;
             Interlocked.Increment(ref _connectionCount);
             _resources.CountConnection(1);
 
             // Strangers must not take the connections of clients that are known.
-            if (_options.RequiresLogin || _options.Tls is not null)
+            if (_options.RequiresLogin || transport.Tls is not null)
             {
                 connection.OnKnown = _resources.Strangers.Add(connection, out var closed);
                 if (closed is not null)
@@ -306,18 +236,18 @@ public sealed class KafkaListener : IAsyncDisposable
         }
     }
 
-    private void Refuse(Socket socket, string why, string remote, int count)
+    private void Refuse(IDisposable connection, string why, string remote, int count)
     {
         Interlocked.Increment(ref _refusedConnectionCount);
         _complaints.Write(LogEventLevel.Warning, why, remote, count);
-        socket.Dispose();
+        connection.Dispose();
     }
 
     /// <summary>
     /// Closes a connection of an address that opens too many, but only after a delay, as Kafka does. Otherwise a client
     /// that tries again at once would keep the broker busy.
     /// </summary>
-    private void Delay(Socket socket, TimeSpan delay, string remote)
+    private void Delay(IDisposable connection, TimeSpan delay, string remote)
     {
         _complaints.Write(
             LogEventLevel.Warning,
@@ -327,7 +257,7 @@ public sealed class KafkaListener : IAsyncDisposable
         if (Interlocked.Increment(ref _delayedCount) > MaxDelayed)
         {
             Interlocked.Decrement(ref _delayedCount);
-            socket.Dispose();
+            connection.Dispose();
             return;
         }
 
@@ -336,7 +266,7 @@ public sealed class KafkaListener : IAsyncDisposable
         async Task CloseLaterAsync()
         {
             await Task.Delay(delay, _options.TimeProvider, _stopping.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            socket.Dispose();
+            connection.Dispose();
             Interlocked.Decrement(ref _delayedCount);
         }
     }

@@ -1,10 +1,10 @@
 using Serilog;
 using Tansu.CommandLine;
 
-namespace Tansu.Host.Network;
+namespace Tansu.Broker.Network;
 
 /// <summary>The listeners of a broker, which share its limits and stop together.</summary>
-internal sealed class KafkaListeners(NetworkOptions options, ILogger log) : IAsyncDisposable
+internal class KafkaListeners(ConnectionOptions options, ILogger log) : IAsyncDisposable
 {
     /// <summary>Requests wait this long for a switch that was announced.</summary>
     private static readonly TimeSpan LongestHold = TimeSpan.FromSeconds(2);
@@ -23,21 +23,12 @@ internal sealed class KafkaListeners(NetworkOptions options, ILogger log) : IAsy
     /// <summary>The open connections of all listeners.</summary>
     internal IEnumerable<Connection> Connections => _all.SelectMany(static listener => listener.Connections);
 
-    /// <summary>Claims the address of each listener.</summary>
-    /// <exception cref="ListenException">An address is in use, not of this machine, or not allowed.</exception>
-    public void Bind(IEnumerable<Listener> listeners)
-    {
-        foreach (var listener in listeners)
-        {
-            var own = options with
-            {
-                Tls = !listener.Encrypts ? null : listener.RequiresLogin ? options.Tls?.ForLogins : options.Tls,
-                RequiresLogin = listener.RequiresLogin,
-                Proxies = [.. listener.Proxies],
-            };
-            _all.Add(KafkaListener.Bind(listener, own, _resources, log));
-        }
-    }
+    /// <summary>Adds a listener whose address is bound.</summary>
+    /// <param name="listener">The listener, with the port that was bound.</param>
+    /// <param name="acceptor">The source of its connections.</param>
+    /// <param name="own">The listener's options, if they differ from the common ones.</param>
+    public void Add(Listener listener, IAcceptor acceptor, ConnectionOptions? own = null) =>
+        _all.Add(new KafkaListener(acceptor, listener, own ?? options, _resources, log));
 
     /// <inheritdoc cref="KafkaListener.Start(IRequestProcessor)"/>
     public void Start(IRequestProcessor processor)
@@ -87,8 +78,6 @@ internal sealed class KafkaListeners(NetworkOptions options, ILogger log) : IAsy
         {
             await listener.DisposeAsync().ConfigureAwait(false);
         }
-
-        _resources.Dispose();
     }
 
     private async Task UntilNoneAsync(Func<Connection, bool> isAwaited, TimeSpan grace)

@@ -1,12 +1,11 @@
 using System.Net;
 
-namespace Tansu.Host.Network;
+namespace Tansu.Broker.Network;
 
 /// <summary>
-/// The resources that all listeners of a broker share: the memory of requests, the limits of connections, and the
-/// threads that wait for clients.
+/// The resources that all listeners of a broker share: the memory of requests and the limits of connections.
 /// </summary>
-internal sealed class NetworkResources(NetworkOptions options) : IDisposable
+internal sealed class NetworkResources(ConnectionOptions options)
 {
     private long _lastConnectionId;
     private int _connectionCount;
@@ -32,9 +31,6 @@ internal sealed class NetworkResources(NetworkOptions options) : IDisposable
     /// <summary>The open connections of each address.</summary>
     public AddressCounts Addresses { get; } = new(options.MaxConnectionsPerAddress);
 
-    /// <summary>The threads that wait for clients; null before the start, and on a system without them.</summary>
-    public ReceiverThreads? Threads { get; private set; }
-
     /// <summary>The number of open connections to all listeners.</summary>
     public int ConnectionCount => Volatile.Read(ref _connectionCount);
 
@@ -47,16 +43,4 @@ internal sealed class NetworkResources(NetworkOptions options) : IDisposable
 
     /// <summary>Gives a connection its number.</summary>
     public long NextConnectionId() => Interlocked.Increment(ref _lastConnectionId);
-
-    /// <summary>Starts the threads that wait for clients, unless another listener has done so.</summary>
-    public void StartThreads()
-    {
-        // Use as many threads as the pool, which includes one for each log whose appends block a thread
-        // (BlockedWorkers).
-        ThreadPool.GetMinThreads(out var workers, out _);
-        Threads ??= options.HasReceiverThreads ? ReceiverThreads.TryStart(workers) : null;
-    }
-
-    /// <summary>Ends the threads. All connections must be closed before.</summary>
-    public void Dispose() => Threads?.Dispose();
 }

@@ -1,7 +1,7 @@
 using Serilog;
 using Serilog.Events;
 
-namespace Tansu.Host.Network;
+namespace Tansu.Broker.Network;
 
 /// <summary>
 /// Writes at most <see cref="LinesPerSecond"/> lines a second, and then the number of lines left out. Lines that any

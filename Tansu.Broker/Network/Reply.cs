@@ -1,6 +1,6 @@
 using Tansu.Codec;
 
-namespace Tansu.Host.Network;
+namespace Tansu.Broker.Network;
 
 /// <summary>A reply that is ready to be sent, with the memory that it refers to.</summary>
 /// <param name="writer">The reply's bytes, disposed with the reply.</param>

@@ -1,4 +1,4 @@
-namespace Tansu.Host.Network;
+namespace Tansu.Broker.Network;
 
 /// <summary>
 /// The open connections whose clients have yet to log in, or to finish their TLS handshake. If there are too many, the

@@ -1,13 +1,13 @@
 using System.Text;
 using Tansu.Adapters.Stores;
+using Tansu.Broker.Core;
+using Tansu.Broker.Requests;
 using Tansu.Client.Operations;
 using Tansu.Codec;
-using Tansu.Host.Core;
-using Tansu.Host.Requests;
 using Tansu.Log;
 using Tansu.Tool.Stores;
 
-namespace Tansu.Host.Operations;
+namespace Tansu.Broker.Operations;
 
 /// <summary>Makes a page of a dump.</summary>
 internal sealed class DumpWork

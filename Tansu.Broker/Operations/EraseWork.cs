@@ -1,10 +1,10 @@
+using Tansu.Broker.Core;
 using Tansu.Client.Operations;
 using Tansu.Domain;
 using Tansu.Engine.Housekeeping;
-using Tansu.Host.Core;
 using Tansu.Tool.Connecting;
 
-namespace Tansu.Host.Operations;
+namespace Tansu.Broker.Operations;
 
 /// <summary>Plans and runs erasures, and describes them for clients.</summary>
 internal static class EraseWork

@@ -1,14 +1,14 @@
 using Microsoft.FSharp.Core;
+using Tansu.Broker.Core;
+using Tansu.Broker.Requests;
 using Tansu.Client.Operations;
 using Tansu.Domain;
 using Tansu.Engine.Groups;
 using Tansu.Engine.Restoring;
-using Tansu.Host.Core;
-using Tansu.Host.Requests;
 using Tansu.Tool.Connecting;
 using Tansu.Tool.Terminal;
 
-namespace Tansu.Host.Operations;
+namespace Tansu.Broker.Operations;
 
 /// <summary>Carries out an operation on the history. A refusal is a <see cref="RestoreException"/>.</summary>
 /// <param name="broker">The broker.</param>

@@ -1,14 +1,14 @@
+using Tansu.Broker.Access;
+using Tansu.Broker.Core;
+using Tansu.Broker.Fetching;
+using Tansu.Broker.Requests;
 using Tansu.Client.Operations;
 using Tansu.Codec.Records;
 using Tansu.Domain;
 using Tansu.Engine;
 using Tansu.Engine.Reading;
-using Tansu.Host.Access;
-using Tansu.Host.Core;
-using Tansu.Host.Fetching;
-using Tansu.Host.Requests;
 
-namespace Tansu.Host.Operations;
+namespace Tansu.Broker.Operations;
 
 /// <summary>Finds the age of a group's first unread records, and the times of its commits.</summary>
 internal static class LagWork
@@ -37,8 +37,8 @@ internal static class LagWork
             topics.Select(static one => MessageBudget.ItemOf(one.Name) + (PartitionBytes * one.PartitionCount)));
         var unread = new List<Unread>();
         var reports = Array.ConvertAll(topics, topic => ReportOf(access, group, topic, unread));
-        using var deadline = CancellationTokenSource.CreateLinkedTokenSource(context.ClientGone);
-        deadline.CancelAfter(Patience);
+        using var timeout = new CancellationTokenSource(Patience, context.Connection.TimeProvider);
+        using var deadline = CancellationTokenSource.CreateLinkedTokenSource(context.ClientGone, timeout.Token);
         foreach (var some in unread.OrderByDescending(static one => one.Lag).Take(MostReads).Chunk(ReadsAtOnce))
         {
             await Task.WhenAll(some.Select(one => FillAsync(one, access.NowMs, deadline.Token)));

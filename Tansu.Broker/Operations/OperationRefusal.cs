@@ -1,7 +1,7 @@
 using Tansu.Client;
 using Tansu.Codec;
 
-namespace Tansu.Host.Operations;
+namespace Tansu.Broker.Operations;
 
 /// <summary>Makes the exceptions that end an operation. The tool gets the same ones from the response.</summary>
 internal static class OperationRefusal

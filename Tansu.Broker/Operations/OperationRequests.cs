@@ -1,11 +1,11 @@
+using Tansu.Broker.Access;
+using Tansu.Broker.Requests;
 using Tansu.Client;
 using Tansu.Client.Operations;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
-using Tansu.Host.Access;
-using Tansu.Host.Requests;
 
-namespace Tansu.Host.Operations;
+namespace Tansu.Broker.Operations;
 
 /// <summary>Finds operations in the requests for configurations, and gives them to the service.</summary>
 internal sealed class OperationRequests(ClusterAccess access, TopicAccess topics)

@@ -1,15 +1,15 @@
+using Tansu.Broker.Access;
+using Tansu.Broker.Core;
+using Tansu.Broker.Requests;
 using Tansu.Client;
 using Tansu.Client.Operations;
 using Tansu.Codec;
 using Tansu.Domain;
 using Tansu.Engine.Lake;
 using Tansu.Engine.Restoring;
-using Tansu.Host.Access;
-using Tansu.Host.Core;
-using Tansu.Host.Requests;
 using Tansu.Log;
 
-namespace Tansu.Host.Operations;
+namespace Tansu.Broker.Operations;
 
 /// <summary>
 /// Carries out Tansu's own operations for one request of the tool or of the console, within the client's ACLs and the

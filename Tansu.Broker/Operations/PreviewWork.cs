@@ -1,13 +1,13 @@
+using Tansu.Broker.Access;
+using Tansu.Broker.Core;
+using Tansu.Broker.Requests;
 using Tansu.Client.Operations;
 using Tansu.Codec;
 using Tansu.Domain;
 using Tansu.Engine.Work;
-using Tansu.Host.Access;
-using Tansu.Host.Core;
-using Tansu.Host.Requests;
 using Tansu.Lake.Writing;
 
-namespace Tansu.Host.Operations;
+namespace Tansu.Broker.Operations;
 
 /// <summary>Answers `tansu lake preview`.</summary>
 internal static class PreviewWork

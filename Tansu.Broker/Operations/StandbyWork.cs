@@ -1,11 +1,11 @@
 using Tansu.Adapters.Stores;
+using Tansu.Broker.Core;
 using Tansu.Client.Operations;
 using Tansu.Engine.Restoring;
 using Tansu.Engine.Standby;
-using Tansu.Host.Core;
 using Tansu.Log;
 
-namespace Tansu.Host.Operations;
+namespace Tansu.Broker.Operations;
 
 /// <summary>Describes the standby for clients and operators, and starts a planned switch.</summary>
 internal static class StandbyWork

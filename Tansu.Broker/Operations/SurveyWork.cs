@@ -1,10 +1,10 @@
+using Tansu.Broker.Access;
+using Tansu.Broker.Core;
+using Tansu.Broker.Requests;
 using Tansu.Client.Operations;
 using Tansu.Codec;
-using Tansu.Host.Access;
-using Tansu.Host.Core;
-using Tansu.Host.Requests;
 
-namespace Tansu.Host.Operations;
+namespace Tansu.Broker.Operations;
 
 /// <summary>Checks a client's survey, and has the broker gather the answers.</summary>
 internal static class SurveyWork

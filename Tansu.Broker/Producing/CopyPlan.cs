@@ -1,14 +1,14 @@
 using Tansu.Adapters.Threads;
+using Tansu.Broker.Access;
+using Tansu.Broker.Requests;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Codec.Records;
 using Tansu.Domain;
 using Tansu.Engine.Groups;
-using Tansu.Host.Access;
-using Tansu.Host.Requests;
 using Tansu.Log;
 
-namespace Tansu.Host.Producing;
+namespace Tansu.Broker.Producing;
 
 /// <summary>A Produce request of `tansu mirror`, whose batches keep their offsets (docs/decisions/0014).</summary>
 internal sealed class CopyPlan(RecordAccess broker, RequestContext context, bool byId, TimeSpan timeout)

@@ -1,6 +1,11 @@
 using System.Runtime.InteropServices;
 using Tansu.Adapters.Stores;
 using Tansu.Adapters.Threads;
+using Tansu.Broker.Access;
+using Tansu.Broker.Aliases;
+using Tansu.Broker.Fetching;
+using Tansu.Broker.Network;
+using Tansu.Broker.Requests;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Codec.Records;
@@ -8,14 +13,9 @@ using Tansu.Domain;
 using Tansu.Engine;
 using Tansu.Engine.Groups;
 using Tansu.Engine.Transactions;
-using Tansu.Host.Access;
-using Tansu.Host.Aliases;
-using Tansu.Host.Fetching;
-using Tansu.Host.Network;
-using Tansu.Host.Requests;
 using Tansu.Log;
 
-namespace Tansu.Host.Producing;
+namespace Tansu.Broker.Producing;
 
 /// <summary>
 /// A Produce request on its way to the shards: the valid batches for each shard, and the places of their answers in the

@@ -1,8 +1,8 @@
 using Tansu.Adapters.Memory;
+using Tansu.Broker.Requests;
 using Tansu.Codec.Records;
-using Tansu.Host.Requests;
 
-namespace Tansu.Host.Producing;
+namespace Tansu.Broker.Producing;
 
 /// <summary>A valid batch that is to get the codec of its topic (<c>compression.type</c>).</summary>
 /// <param name="Batch">The batch as the producer sent it.</param>

@@ -1,16 +1,16 @@
 using System.Collections.Concurrent;
 using System.Runtime.CompilerServices;
 using Tansu.Adapters.Stores;
+using Tansu.Broker.Access;
+using Tansu.Broker.Requests;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Codec.Records;
 using Tansu.Domain.Schemas;
 using Tansu.Engine.Work;
-using Tansu.Host.Access;
-using Tansu.Host.Requests;
 using Tansu.Schemas;
 
-namespace Tansu.Host.Producing;
+namespace Tansu.Broker.Producing;
 
 /// <summary>A valid batch whose records must keep the schema rules of its topic (docs/schemas.md).</summary>
 /// <param name="Topic">The name of the topic.</param>

@@ -5,7 +5,7 @@ using Tansu.Engine.Work;
 using Tansu.Schemas;
 using Tansu.Schemas.Formats;
 
-namespace Tansu.Host.Producing;
+namespace Tansu.Broker.Producing;
 
 /// <summary>Finds the records of one request that break the schema rules of their topics.</summary>
 internal sealed class SchemaValidator(SchemaRegistry registry)

@@ -1,6 +1,6 @@
 using Tansu.Domain;
 
-namespace Tansu.Host.Quotas;
+namespace Tansu.Broker.Quotas;
 
 /// <summary>The quotas of one client, each with what was used of it; null where the client has none.</summary>
 /// <param name="Index">The cluster's quotas, of which these were chosen.</param>

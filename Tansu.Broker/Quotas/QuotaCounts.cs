@@ -1,6 +1,6 @@
 using Tansu.Domain;
 
-namespace Tansu.Host.Quotas;
+namespace Tansu.Broker.Quotas;
 
 /// <summary>Counts the requests and connections that exceeded a quota. Safe to use from any thread.</summary>
 internal sealed class QuotaCounts

@@ -2,7 +2,7 @@ using System.Collections.Concurrent;
 using System.Net;
 using Tansu.Domain;
 
-namespace Tansu.Host.Quotas;
+namespace Tansu.Broker.Quotas;
 
 /// <summary>
 /// Finds the quotas of clients and addresses, and keeps what was used of them. Each broker measures by itself, as in

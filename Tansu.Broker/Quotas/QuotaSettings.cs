@@ -1,4 +1,4 @@
-namespace Tansu.Host.Quotas;
+namespace Tansu.Broker.Quotas;
 
 /// <summary>
 /// The time over which the use of quotas is measured. The names in brackets are Kafka's configurations.

@@ -1,6 +1,6 @@
 using Tansu.Domain;
 
-namespace Tansu.Host.Quotas;
+namespace Tansu.Broker.Quotas;
 
 /// <summary>The use of one quota by the clients that share it. Safe to use from any thread.</summary>
 internal sealed class QuotaUse

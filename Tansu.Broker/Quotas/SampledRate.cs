@@ -1,4 +1,4 @@
-namespace Tansu.Host.Quotas;
+namespace Tansu.Broker.Quotas;
 
 /// <summary>
 /// Measures how much is used per second, as Kafka does: in samples of some seconds, of which the newest count. Used by

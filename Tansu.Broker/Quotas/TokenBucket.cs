@@ -1,4 +1,4 @@
-namespace Tansu.Host.Quotas;
+namespace Tansu.Broker.Quotas;
 
 /// <summary>
 /// Allows bursts of changes that are rare on average (KIP-599). Each second brings new tokens, up to a limit, and a

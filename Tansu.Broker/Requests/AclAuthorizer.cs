@@ -1,7 +1,7 @@
 using Microsoft.FSharp.Collections;
 using Tansu.Domain;
 
-namespace Tansu.Host.Requests;
+namespace Tansu.Broker.Requests;
 
 /// <summary>The settings of one broker about permissions.</summary>
 internal sealed record AclSettings

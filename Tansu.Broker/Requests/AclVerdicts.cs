@@ -1,10 +1,10 @@
 using System.Collections.Concurrent;
 using System.Net;
 using Microsoft.FSharp.Collections;
+using Tansu.Broker.Network;
 using Tansu.Domain;
-using Tansu.Host.Network;
 
-namespace Tansu.Host.Requests;
+namespace Tansu.Broker.Requests;
 
 /// <summary>
 /// The permissions of one state of the catalog, with their verdicts about earlier requests. So a produce request costs

@@ -1,4 +1,4 @@
-namespace Tansu.Host.Requests;
+namespace Tansu.Broker.Requests;
 
 /// <summary>
 /// The permissions that each API asks for, as in Kafka's <c>KafkaApis</c> and <c>ControllerApis</c>. A broker does not

@@ -1,6 +1,6 @@
 using System.Diagnostics.CodeAnalysis;
 
-namespace Tansu.Host.Requests;
+namespace Tansu.Broker.Requests;
 
 /// <summary>
 /// The APIs that the broker serves. ApiVersions answers from this table, so it names exactly the APIs that have

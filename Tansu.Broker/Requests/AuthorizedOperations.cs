@@ -1,4 +1,4 @@
-namespace Tansu.Host.Requests;
+namespace Tansu.Broker.Requests;
 
 /// <summary>The operations that each kind of resource has, for responses that list those a client may do.</summary>
 internal static class AuthorizedOperations

@@ -1,7 +1,7 @@
 using System.Collections.Concurrent;
 using Tansu.Codec;
 
-namespace Tansu.Host.Requests;
+namespace Tansu.Broker.Requests;
 
 /// <summary>Counts error codes. Safe to use from any thread. Only codes that have occurred take memory.</summary>
 internal sealed class ErrorTally : IErrorCounter

@@ -3,7 +3,7 @@ using Tansu.Codec;
 using Tansu.Codec.Records;
 using Tansu.Domain;
 
-namespace Tansu.Host.Requests;
+namespace Tansu.Broker.Requests;
 
 /// <summary>Turns refusals into Kafka's error codes.</summary>
 internal static class Errors

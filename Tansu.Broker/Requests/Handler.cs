@@ -1,12 +1,11 @@
-using System.Diagnostics;
 using Tansu.Adapters.Memory;
 using Tansu.Adapters.Stores;
+using Tansu.Broker.Network;
+using Tansu.Broker.Usage;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
-using Tansu.Host.Network;
-using Tansu.Host.Usage;
 
-namespace Tansu.Host.Requests;
+namespace Tansu.Broker.Requests;
 
 /// <summary>
 /// Serves one Kafka API in a range of versions. One instance serves all connections, from many threads.
@@ -89,9 +88,9 @@ internal abstract class Handler
     }
 
     /// <summary>Counts a response and its errors.</summary>
-    internal void CountResponse(object? response, long begun, Sender? sender = null)
+    internal void CountResponse(object? response, TimeSpan latency, Sender? sender = null)
     {
-        Latency.Record(Stopwatch.GetElapsedTime(begun));
+        Latency.Record(latency);
         (response as IHasErrors)?.CountErrors(_errors);
         if (sender is not null)
         {
@@ -260,7 +259,6 @@ internal abstract class Handler<TRequest, TResponse> : Handler
     {
         // A producer with acks=0 never retries, so its records are stored however late they are.
         using var ticket = request is ProduceRequest { Acks: 0 } ? null : context.Ticket?.Enter();
-        var begun = Stopwatch.GetTimestamp();
         var clock = new RequestClock(this, context);
         context.Clock = clock;
         context.Permissions = Permissions;
@@ -285,7 +283,7 @@ internal abstract class Handler<TRequest, TResponse> : Handler
             clock.Wait();
             var response = await handling;
             clock.Ready();
-            CountResponse(response, begun, context.Sender);
+            CountResponse(response, clock.Latency, context.Sender);
             if (context.Quotas is { } quotas && response is IThrottled throttled)
             {
                 context.Use(quotas.RequestTime, clock.Local.TotalSeconds * 100);

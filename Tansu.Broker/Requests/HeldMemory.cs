@@ -1,6 +1,6 @@
 using Tansu.Adapters.Memory;
 
-namespace Tansu.Host.Requests;
+namespace Tansu.Broker.Requests;
 
 /// <summary>Bytes that a budget has granted. Used by one thread at a time.</summary>
 internal sealed class HeldMemory(ByteBudget budget, long bytes) : IDisposable

@@ -1,4 +1,4 @@
-namespace Tansu.Host.Requests;
+namespace Tansu.Broker.Requests;
 
 /// <summary>Decides which client may do what, as an authorizer of Kafka does.</summary>
 /// <remarks>

@@ -1,7 +1,7 @@
+using Tansu.Broker.Network;
 using Tansu.Codec;
-using Tansu.Host.Network;
 
-namespace Tansu.Host.Requests;
+namespace Tansu.Broker.Requests;
 
 /// <summary>The handler of SaslAuthenticate, which sees each frame of a connection that must authenticate.</summary>
 internal interface ILoginGate

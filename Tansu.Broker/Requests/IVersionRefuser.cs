@@ -1,6 +1,6 @@
-using Tansu.Host.Network;
+using Tansu.Broker.Network;
 
-namespace Tansu.Host.Requests;
+namespace Tansu.Broker.Requests;
 
 /// <summary>A handler that answers versions that it does not serve. Only ApiVersions does.</summary>
 internal interface IVersionRefuser

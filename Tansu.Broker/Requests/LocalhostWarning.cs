@@ -1,12 +1,12 @@
 using System.Net;
 using System.Net.NetworkInformation;
 using Serilog;
+using Tansu.Broker.Network;
 using Tansu.CommandLine;
 using Tansu.Domain;
 using Tansu.Engine.Nodes;
-using Tansu.Host.Network;
 
-namespace Tansu.Host.Requests;
+namespace Tansu.Broker.Requests;
 
 /// <summary>
 /// Warns once when a client on another machine is told to connect to <c>localhost</c>, where it finds no broker.

@@ -2,7 +2,7 @@ using System.Text;
 using Tansu.Adapters.Memory;
 using Tansu.Codec;
 
-namespace Tansu.Host.Requests;
+namespace Tansu.Broker.Requests;
 
 /// <summary>
 /// Limits the memory of the objects that the broker makes of requests, and of responses that list its state. Both can

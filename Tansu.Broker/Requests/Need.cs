@@ -1,4 +1,4 @@
-namespace Tansu.Host.Requests;
+namespace Tansu.Broker.Requests;
 
 /// <summary>A permission that an API asks for, with the permissions that serve as well.</summary>
 /// <param name="Operation">The operation.</param>

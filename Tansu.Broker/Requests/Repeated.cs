@@ -1,4 +1,4 @@
-namespace Tansu.Host.Requests;
+namespace Tansu.Broker.Requests;
 
 /// <summary>Finds what a request names more than once, in a time that grows only with the request's length.</summary>
 internal static class Repeated

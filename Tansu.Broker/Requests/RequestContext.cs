@@ -1,12 +1,12 @@
 using System.Net;
+using Tansu.Broker.Network;
+using Tansu.Broker.Quotas;
+using Tansu.Broker.Usage;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
-using Tansu.Host.Network;
-using Tansu.Host.Quotas;
-using Tansu.Host.Usage;
 using Tansu.Log;
 
-namespace Tansu.Host.Requests;
+namespace Tansu.Broker.Requests;
 
 /// <summary>A request without its content: its client, its connection and its version.</summary>
 /// <param name="connection">The client's connection.</param>
@@ -23,8 +23,14 @@ internal sealed class RequestContext(
     private TaskCompletionSource? _passed;
 
     /// <summary>Creates the context in which the authorizer judges the sender of an HTTP request.</summary>
-    public static RequestContext OfHttp(string principal, IPAddress address, UserGroups groups) => new(
-        new ConnectionInfo(0, "", "", CancellationToken.None) { Principal = principal, Address = address, Groups = groups },
+    public static RequestContext OfHttp(string principal, IPAddress address, UserGroups groups, TimeProvider clock) => new(
+        new ConnectionInfo(0, "", "", CancellationToken.None)
+        {
+            Principal = principal,
+            Address = address,
+            Groups = groups,
+            TimeProvider = clock,
+        },
         0, 0, null);
 
     /// <summary>The timestamp at which the request began to arrive; null if it is not known.</summary>

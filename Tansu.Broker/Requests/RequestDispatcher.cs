@@ -2,12 +2,12 @@ using System.Net;
 using Serilog;
 using Serilog.Events;
 using Tansu.Adapters.Memory;
+using Tansu.Broker.Network;
+using Tansu.Broker.Quotas;
+using Tansu.Broker.Usage;
 using Tansu.Codec;
-using Tansu.Host.Network;
-using Tansu.Host.Quotas;
-using Tansu.Host.Usage;
 
-namespace Tansu.Host.Requests;
+namespace Tansu.Broker.Requests;
 
 /// <summary>
 /// Reads the header of a request and gives the request to the handler of its API. An unknown API or version closes the

@@ -1,6 +1,6 @@
 using Tansu.Adapters.Stores;
 
-namespace Tansu.Host.Requests;
+namespace Tansu.Broker.Requests;
 
 /// <summary>
 /// The times of an API's requests, in the parts that Kafka's metrics have (<c>RequestQueueTimeMs</c> and so on).

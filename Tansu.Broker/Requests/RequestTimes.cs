@@ -1,6 +1,6 @@
 using System.Globalization;
 
-namespace Tansu.Host.Requests;
+namespace Tansu.Broker.Requests;
 
 /// <summary>The parts of one request's time: see <see cref="RequestParts"/>.</summary>
 internal readonly record struct RequestTimes(TimeSpan RequestQueue, TimeSpan Local, TimeSpan Remote, TimeSpan ResponseQueue, TimeSpan ResponseSend)

@@ -1,4 +1,4 @@
-namespace Tansu.Host.Requests;
+namespace Tansu.Broker.Requests;
 
 /// <summary>Submits a command for each item of a request, so that the commands share commits.</summary>
 internal static class SideBySide

@@ -1,8 +1,8 @@
 using System.Globalization;
 using Serilog.Events;
-using Tansu.Host.Network;
+using Tansu.Broker.Network;
 
-namespace Tansu.Host.Requests;
+namespace Tansu.Broker.Requests;
 
 /// <summary>Logs slow requests (<c>--slow-request-ms</c>) at a limited rate. Safe to use from any thread.</summary>
 /// <param name="threshold">The least time of a slow request.</param>

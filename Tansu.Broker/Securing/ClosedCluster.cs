@@ -1,8 +1,8 @@
 using Tansu.Adapters.Stores;
+using Tansu.Broker.Core;
 using Tansu.Domain;
-using Tansu.Host.Core;
 
-namespace Tansu.Host.Securing;
+namespace Tansu.Broker.Securing;
 
 /// <summary>
 /// Stores that a cluster is closed, so that a broker without the same settings does not open it. The authorizer of such

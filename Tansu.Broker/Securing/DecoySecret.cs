@@ -1,8 +1,8 @@
 using System.Security.Cryptography;
+using Tansu.Broker.Core;
 using Tansu.Domain;
-using Tansu.Host.Core;
 
-namespace Tansu.Host.Securing;
+namespace Tansu.Broker.Securing;
 
 /// <summary>
 /// The secret from which salts of unknown users are made. All brokers of a cluster share it: if each had its own,

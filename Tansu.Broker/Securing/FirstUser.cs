@@ -1,12 +1,12 @@
 using Microsoft.FSharp.Collections;
 using Tansu.Adapters.Stores;
+using Tansu.Broker.Core;
+using Tansu.Broker.Login;
 using Tansu.Codec.Text;
 using Tansu.CommandLine;
 using Tansu.Domain;
-using Tansu.Host.Core;
-using Tansu.Host.Login;
 
-namespace Tansu.Host.Securing;
+namespace Tansu.Broker.Securing;
 
 /// <summary>
 /// Creates the first user of a cluster that has none, before the broker serves clients. So nobody else can be first.

@@ -1,12 +1,12 @@
 using Microsoft.FSharp.Collections;
+using Tansu.Broker.Login;
+using Tansu.Broker.Memory;
+using Tansu.Broker.Quotas;
+using Tansu.Broker.Requests;
 using Tansu.CommandLine;
 using Tansu.Domain;
-using Tansu.Host.Login;
-using Tansu.Host.Memory;
-using Tansu.Host.Quotas;
-using Tansu.Host.Requests;
 
-namespace Tansu.Host.Settings;
+namespace Tansu.Broker.Settings;
 
 /// <summary>
 /// The flags of one broker (<see cref="Get"/>), and its limits that have no flag or follow from several. The names in

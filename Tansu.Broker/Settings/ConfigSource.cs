@@ -1,4 +1,4 @@
-namespace Tansu.Host.Settings;
+namespace Tansu.Broker.Settings;
 
 /// <summary>The source of a configuration's value; the numbers are those of DescribeConfigs (KIP-226).</summary>
 internal enum ConfigSource : sbyte

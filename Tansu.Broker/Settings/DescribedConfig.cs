@@ -1,7 +1,7 @@
 using Tansu.Domain;
 using LogLevel = Tansu.CommandLine.LogLevel;
 
-namespace Tansu.Host.Settings;
+namespace Tansu.Broker.Settings;
 
 /// <summary>A place where a configuration can get its value (KIP-226).</summary>
 /// <param name="Name">The configuration's name in that place.</param>

@@ -1,7 +1,7 @@
 using System.Reflection;
 using Tansu.Client;
 
-namespace Tansu.Host.Settings;
+namespace Tansu.Broker.Settings;
 
 /// <summary>The version of this program.</summary>
 internal static class ProgramVersion

@@ -4,7 +4,7 @@ using Tansu.Codec.Records;
 using Tansu.Domain;
 using Tansu.Domain.Schemas;
 
-namespace Tansu.Host.Settings;
+namespace Tansu.Broker.Settings;
 
 /// <summary>
 /// A topic's configurations that every produce request needs. They are parsed once for each change of the topic.

@@ -1,13 +1,13 @@
+using Tansu.Broker.Access;
+using Tansu.Broker.Core;
+using Tansu.Broker.Requests;
 using Tansu.Codec;
 using Tansu.CommandLine;
 using Tansu.Domain;
 using Tansu.Engine;
 using Tansu.Engine.Groups;
-using Tansu.Host.Access;
-using Tansu.Host.Core;
-using Tansu.Host.Requests;
 
-namespace Tansu.Host.Shares;
+namespace Tansu.Broker.Shares;
 
 /// <summary>Finds the topics, locks and sessions of share groups for a request.</summary>
 internal sealed class ShareAccess(BrokerCore broker) : TopicAccess(broker)

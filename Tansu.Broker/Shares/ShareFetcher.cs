@@ -1,16 +1,15 @@
-using System.Diagnostics;
 using Tansu.Adapters.Stores;
+using Tansu.Broker.Access;
+using Tansu.Broker.Fetching;
+using Tansu.Broker.Requests;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
 using Tansu.Engine;
 using Tansu.Engine.Reading;
 using Tansu.Engine.Shares;
-using Tansu.Host.Access;
-using Tansu.Host.Fetching;
-using Tansu.Host.Requests;
 
-namespace Tansu.Host.Shares;
+namespace Tansu.Broker.Shares;
 
 /// <summary>
 /// Waits for records of a share session's partitions, acquires them and reads them, for one ShareFetch.
@@ -123,7 +122,7 @@ internal sealed class ShareFetcher(
                     break;
                 }
 
-                var waitingSince = Stopwatch.GetTimestamp();
+                var waitingSince = context.Connection.TimeProvider.GetTimestamp();
                 using (time.CreateTimer(_ => waiter.Signal(), null, left < NextLook ? left : NextLook, Timeout.InfiniteTimeSpan))
                 using (ended.Token.Register(waiter.Signal))
                 {

@@ -1,10 +1,10 @@
+using Tansu.Broker.Access;
+using Tansu.Broker.Requests;
 using Tansu.Codec;
 using Tansu.Domain;
 using Tansu.Engine.Shares;
-using Tansu.Host.Access;
-using Tansu.Host.Requests;
 
-namespace Tansu.Host.Shares;
+namespace Tansu.Broker.Shares;
 
 /// <summary>The acknowledgements of a request for one partition.</summary>
 /// <param name="Partition">The partition.</param>

@@ -1,7 +1,7 @@
 using Tansu.Domain;
 using Tansu.Engine.Shares;
 
-namespace Tansu.Host.Shares;
+namespace Tansu.Broker.Shares;
 
 /// <summary>The partitions that one member of a share group fetches from this broker.</summary>
 internal sealed class ShareSession(ShareCoordinator shares, string groupId, string memberId, long number)

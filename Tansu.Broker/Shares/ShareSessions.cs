@@ -1,10 +1,10 @@
 using Tansu.Adapters.Threads;
+using Tansu.Broker.Requests;
 using Tansu.Codec;
 using Tansu.Domain;
 using Tansu.Engine.Shares;
-using Tansu.Host.Requests;
 
-namespace Tansu.Host.Shares;
+namespace Tansu.Broker.Shares;
 
 /// <summary>
 /// The share sessions of a broker's clients (KIP-932). A session ends with its last request or with its connection, and

@@ -1,7 +1,7 @@
 using System.Net;
 using Tansu.Client.Operations;
 
-namespace Tansu.Host.Usage;
+namespace Tansu.Broker.Usage;
 
 /// <summary>Counts this broker's requests by client, user and topic, in at most 3 MB. Safe for any thread.</summary>
 internal sealed class BrokerUsage(TimeProvider clock)
@@ -13,11 +13,11 @@ internal sealed class BrokerUsage(TimeProvider clock)
     private long _newerAt = clock.GetTimestamp();
     private volatile int _interval;
 
-    public TallyTable Clients { get; } = new(1000);
+    public TallyTable Clients { get; } = new(1000, clock);
 
-    public TallyTable Users { get; } = new(200);
+    public TallyTable Users { get; } = new(200, clock);
 
-    public TallyTable Topics { get; } = new(1000);
+    public TallyTable Topics { get; } = new(1000, clock);
 
     /// <summary>The time over which <see cref="Rates"/> measures.</summary>
     public TimeSpan Window => clock.GetElapsedTime(Volatile.Read(ref _olderAt));

@@ -1,6 +1,6 @@
 using Tansu.Codec;
 
-namespace Tansu.Host.Usage;
+namespace Tansu.Broker.Usage;
 
 /// <summary>The client and the user for whom a connection's requests count in one interval.</summary>
 internal sealed record Sender(string Principal, string ClientId, Tally Client, Tally User, int Interval) : IErrorCounter

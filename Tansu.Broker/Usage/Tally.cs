@@ -1,6 +1,6 @@
 using Tansu.Client.Operations;
 
-namespace Tansu.Host.Usage;
+namespace Tansu.Broker.Usage;
 
 /// <summary>The counters of a <see cref="Tally"/>.</summary>
 internal enum Counted
@@ -15,7 +15,7 @@ internal enum Counted
 }
 
 /// <summary>Counts the requests of one client, user or topic. Safe for any thread, but only one may roll.</summary>
-internal sealed class Tally(string name, string? user = null, string? host = null)
+internal sealed class Tally(TimeProvider clock, string name, string? user = null, string? host = null)
 {
     private const int Counters = (int)Counted.Throttled + 1;
 
@@ -42,7 +42,9 @@ internal sealed class Tally(string name, string? user = null, string? host = nul
     /// <summary>Whether <see cref="RatesOver"/> has anything to show.</summary>
     public bool IsActive => this[Counted.Requests] > _older[(int)Counted.Requests] || ThrottleMs > 0;
 
-    private int ThrottleMs => Environment.TickCount64 < Volatile.Read(ref _throttleShownUntil) ? _throttleMs : 0;
+    private long NowMs => (long)clock.GetElapsedTime(0).TotalMilliseconds;
+
+    private int ThrottleMs => NowMs < Volatile.Read(ref _throttleShownUntil) ? _throttleMs : 0;
 
     public long this[Counted counted] => Volatile.Read(ref _now[(int)counted]);
 
@@ -62,7 +64,7 @@ internal sealed class Tally(string name, string? user = null, string? host = nul
         {
             Add(Counted.Throttled, 1);
             _throttleMs = throttleMs;
-            Volatile.Write(ref _throttleShownUntil, Environment.TickCount64 + throttleMs + ThrottleShownMs);
+            Volatile.Write(ref _throttleShownUntil, NowMs + throttleMs + ThrottleShownMs);
         }
     }
 

@@ -1,9 +1,9 @@
 using System.Collections.Concurrent;
 
-namespace Tansu.Host.Usage;
+namespace Tansu.Broker.Usage;
 
 /// <summary>Keeps a bounded number of tallies. All further keys share one. Safe for any thread.</summary>
-internal sealed class TallyTable(int most)
+internal sealed class TallyTable(int most, TimeProvider clock)
 {
     /// <summary>The name of the shared tally, which no topic and no user can have.</summary>
     public const string Others = "(others)";
@@ -12,7 +12,7 @@ internal sealed class TallyTable(int most)
     private const int IdleIntervals = 2;
 
     private readonly ConcurrentDictionary<string, Tally> _tallies = new(StringComparer.Ordinal);
-    private readonly Tally _others = new(Others);
+    private readonly Tally _others = new(clock, Others);
     private readonly Lock _adding = new();
     private volatile int _count;
 
@@ -31,7 +31,7 @@ internal sealed class TallyTable(int most)
 
         lock (_adding)
         {
-            if (_count < most && _tallies.TryAdd(key, new Tally(name, user, host)))
+            if (_count < most && _tallies.TryAdd(key, new Tally(clock, name, user, host)))
             {
                 _count++;
             }

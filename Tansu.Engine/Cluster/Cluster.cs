@@ -1,4 +1,3 @@
-using Tansu.Adapters.Lake;
 using Tansu.Adapters.Links;
 using Tansu.Adapters.Stores;
 using Tansu.Adapters.Threads;
@@ -19,6 +18,7 @@ using Tansu.Engine.Shares;
 using Tansu.Engine.Standby;
 using Tansu.Engine.Transactions;
 using Tansu.Engine.Work;
+using Tansu.Lake.Storage;
 using Tansu.Log;
 
 namespace Tansu.Engine;

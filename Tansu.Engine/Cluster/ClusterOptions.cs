@@ -1,11 +1,11 @@
 using Microsoft.FSharp.Collections;
-using Tansu.Adapters.Lake;
 using Tansu.Adapters.Links;
 using Tansu.Adapters.Stores;
 using Tansu.Domain;
 using Tansu.Engine.Restoring;
 using Tansu.Engine.Rollbacks;
 using Tansu.Engine.Standby;
+using Tansu.Lake.Storage;
 using Tansu.Log;
 
 namespace Tansu.Engine;

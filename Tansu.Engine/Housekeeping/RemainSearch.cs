@@ -1,9 +1,9 @@
 using System.Collections.Concurrent;
-using Tansu.Adapters.Lake;
 using Tansu.Adapters.Threads;
 using Tansu.Domain;
 using Tansu.Engine.Restoring;
 using Tansu.Lake;
+using Tansu.Lake.Storage;
 using Tansu.Lake.Writing;
 
 namespace Tansu.Engine.Housekeeping;

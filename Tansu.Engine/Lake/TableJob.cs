@@ -1,10 +1,10 @@
-using Tansu.Adapters.Lake;
 using Tansu.Adapters.Stores;
 using Tansu.Adapters.Threads;
 using Tansu.Domain;
 using Tansu.Engine.Schemas;
 using Tansu.Engine.Work;
 using Tansu.Lake;
+using Tansu.Lake.Storage;
 using Tansu.Lake.Writing;
 
 namespace Tansu.Engine.Lake;

@@ -1,5 +1,4 @@
 using System.Collections.Immutable;
-using Tansu.Adapters.Lake;
 using Tansu.Adapters.Links;
 using Tansu.Adapters.Stores;
 using Tansu.Adapters.Threads;
@@ -9,6 +8,7 @@ using Tansu.Engine.Nodes;
 using Tansu.Engine.Schemas;
 using Tansu.Engine.Work;
 using Tansu.Lake;
+using Tansu.Lake.Storage;
 using Tansu.Log;
 
 namespace Tansu.Engine.Lake;

@@ -1,7 +1,7 @@
 using System.Runtime.CompilerServices;
-using Tansu.Adapters.Lake;
 using Tansu.Adapters.Threads;
 using Tansu.Domain;
+using Tansu.Lake.Storage;
 using Tansu.Lake.Writing;
 
 namespace Tansu.Engine.Lake;

@@ -1,5 +1,5 @@
-using Tansu.Adapters.Lake;
 using Tansu.Lake;
+using Tansu.Lake.Storage;
 
 namespace Tansu.Engine.Lake;
 

@@ -1,4 +1,4 @@
-using Tansu.Adapters.Lake;
+using Tansu.Lake.Storage;
 using Tansu.Log;
 
 namespace Tansu.Engine.Restoring;

@@ -8,6 +8,7 @@ using System.Security.Cryptography.X509Certificates;
 using System.Text;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Http.Features;
+using Tansu.Broker.Network;
 using Tansu.Host.Network;
 using Tansu.Log;
 
@@ -46,7 +47,7 @@ internal sealed class HttpConnection(Socket socket, TimeProvider timeProvider, D
     public string? Principal { get; private set; }
 
     /// <summary>Issues the requests' permissions to write; null if no request is dropped as stale.</summary>
-    public SocketTickets? Tickets { get; private set; }
+    public ConnectionTickets? Tickets { get; private set; }
 
     public override string ConnectionId { get; set; } = "";
 
@@ -71,7 +72,7 @@ internal sealed class HttpConnection(Socket socket, TimeProvider timeProvider, D
     {
         ConnectionClosed = _deadline.Token;
         Features.Set(this);
-        Tickets = disruptions is null ? null : new(socket, disruptions, timeProvider, Abort);
+        Tickets = disruptions is null ? null : new(new SocketState(socket), disruptions, timeProvider, Abort);
         using var stop = stopping.Register(Abort);
         using var late = ConnectionClosed.Register(Shut);
         try

@@ -1,7 +1,8 @@
 using Tansu.Adapters.Memory;
+using Tansu.Broker.Memory;
+using Tansu.Broker.Requests;
 using Tansu.Engine.Work;
-using Tansu.Host.Memory;
-using Tansu.Host.Requests;
+using Tansu.Web.Http;
 
 namespace Tansu.Host.Http;
 

@@ -2,9 +2,11 @@ using System.Net;
 using System.Net.Sockets;
 using Serilog;
 using Serilog.Events;
+using Tansu.Broker.Network;
 using Tansu.CommandLine;
 using Tansu.Host.Network;
 using Tansu.Log;
+using Tansu.Web.Http;
 
 namespace Tansu.Host.Http;
 

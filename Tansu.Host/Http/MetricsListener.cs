@@ -1,8 +1,9 @@
 using Serilog;
+using Tansu.Broker.Memory;
 using Tansu.CommandLine;
-using Tansu.Host.Memory;
 using Tansu.Host.Network;
 using Tansu.Log;
+using Tansu.Web.Http;
 
 namespace Tansu.Host.Http;
 

@@ -1,5 +1,6 @@
 using System.Net.Sockets;
 using System.Threading.Tasks.Sources;
+using Tansu.Broker.Network;
 
 namespace Tansu.Host.Network;
 

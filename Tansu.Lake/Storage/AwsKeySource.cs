@@ -2,7 +2,7 @@ using Amazon.Runtime;
 using Tansu.Adapters.Stores;
 using Tansu.Lake.Catalogs;
 
-namespace Tansu.Adapters.Lake;
+namespace Tansu.Lake.Storage;
 
 /// <summary>Finds and renews AWS credentials as the S3 store does, for signing requests to other services.</summary>
 public sealed class AwsKeySource

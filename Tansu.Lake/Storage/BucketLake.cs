@@ -3,7 +3,7 @@ using System.Runtime.CompilerServices;
 using Tansu.Adapters.Stores;
 using Tansu.Lake;
 
-namespace Tansu.Adapters.Lake;
+namespace Tansu.Lake.Storage;
 
 /// <summary>A lake in an S3 bucket or an Azure container, over the client of the S3 store.</summary>
 internal sealed class BucketLake(ObjectPlace place, StoreOptions options) : ILakeFiles, IAsyncDisposable

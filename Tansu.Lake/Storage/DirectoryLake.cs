@@ -4,7 +4,7 @@ using Tansu.Adapters.Stores;
 using Tansu.Codec.Platform;
 using Tansu.Lake;
 
-namespace Tansu.Adapters.Lake;
+namespace Tansu.Lake.Storage;
 
 /// <summary>
 /// A lake in a directory. Any number of brokers may share it. Files get the process's usual permissions, since query

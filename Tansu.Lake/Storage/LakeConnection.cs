@@ -3,7 +3,7 @@ using Tansu.Adapters.Stores;
 using Tansu.Lake;
 using Tansu.Lake.Catalogs;
 
-namespace Tansu.Adapters.Lake;
+namespace Tansu.Lake.Storage;
 
 /// <summary>A broker's lake (<c>--lake-url</c>) and external catalog. Opening them makes no request.</summary>
 public sealed class LakeConnection : IAsyncDisposable

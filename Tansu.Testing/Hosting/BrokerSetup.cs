@@ -1,11 +1,11 @@
 using Serilog;
 using Serilog.Events;
 using Tansu.Adapters.Stores;
+using Tansu.Broker.Settings;
 using Tansu.CommandLine;
 using Tansu.Engine.Copies;
 using Tansu.Engine.Restoring;
 using Tansu.Host;
-using Tansu.Host.Settings;
 
 namespace Tansu.Testing.Hosting;
 

@@ -6,8 +6,8 @@ using Tansu.CommandLine;
 using Tansu.Domain;
 using Tansu.Engine.Restoring;
 using Tansu.Host.Http;
-using Tansu.Host.SchemaApi;
 using Tansu.Tool.Connecting;
+using Tansu.Web.SchemaApi;
 
 namespace Tansu.Testing.Hosting;
 

@@ -1,6 +1,6 @@
+using Tansu.Broker.Requests;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
-using Tansu.Host.Requests;
 
 namespace Tansu.Testing.Hosting;
 

@@ -1,18 +1,19 @@
+using Tansu.Broker.Core;
+using Tansu.Broker.Handlers;
+using Tansu.Broker.Memory;
+using Tansu.Broker.Network;
+using Tansu.Broker.Settings;
 using Tansu.Client;
 using Tansu.CommandLine;
 using Tansu.Engine;
 using Tansu.Host;
-using Tansu.Host.Core;
-using Tansu.Host.Handlers;
-using Tansu.Host.Memory;
 using Tansu.Host.Network;
-using Tansu.Host.Settings;
 using Tansu.Tool.Connecting;
 
 namespace Tansu.Testing.Hosting;
 
 /// <summary>A broker with its listeners, from a start to the next stop.</summary>
-internal sealed class RunningBroker(Broker broker, KafkaListeners listeners) : IAsyncDisposable
+internal sealed class RunningBroker(Host.Broker broker, KafkaListeners listeners) : IAsyncDisposable
 {
     /// <summary>The heap from which the broker's limits follow. The broker reserves none of it.</summary>
     private const long HeapBytes = 1024 * 1024 * 1024;
@@ -37,8 +38,8 @@ internal sealed class RunningBroker(Broker broker, KafkaListeners listeners) : I
         var memory = MemoryPlan.For(options, HeapBytes);
 
         // Receiver threads would cost each broker a thread for each processor.
-        var listeners = new KafkaListeners(BrokerWiring.NetworkOf(options, memory) with { HasReceiverThreads = false }, setup.Log);
-        Broker? broker = null;
+        var listeners = new SocketListeners(BrokerWiring.NetworkOf(options, memory) with { HasReceiverThreads = false }, setup.Log);
+        Host.Broker? broker = null;
         try
         {
             listeners.Bind(options.Listeners);

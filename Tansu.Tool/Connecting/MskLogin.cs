@@ -1,8 +1,8 @@
-using Tansu.Adapters.Lake;
 using Tansu.Adapters.Stores;
 using Tansu.Client;
 using Tansu.Codec.Text;
 using Tansu.Lake.Catalogs;
+using Tansu.Lake.Storage;
 
 namespace Tansu.Tool.Connecting;
 

@@ -1,6 +1,10 @@
 using System.Globalization;
 using Tansu.Adapters.Links;
 using Tansu.Adapters.Stores;
+using Tansu.Broker.Core;
+using Tansu.Broker.Login;
+using Tansu.Broker.Network;
+using Tansu.Broker.Requests;
 using Tansu.Codec;
 using Tansu.Domain;
 using Tansu.Engine;
@@ -8,13 +12,9 @@ using Tansu.Engine.Background;
 using Tansu.Engine.Compaction;
 using Tansu.Engine.Housekeeping;
 using Tansu.Engine.Reading;
-using Tansu.Host.Core;
-using Tansu.Host.Login;
-using Tansu.Host.Network;
-using Tansu.Host.Requests;
 using Tansu.Log;
 
-namespace Tansu.Host.Http;
+namespace Tansu.Web.Http;
 
 /// <summary>
 /// The metrics of this broker, and whether it is ready. Values are read when a client asks for them; none of them is

@@ -1,8 +1,8 @@
+using Tansu.Broker.Core;
 using Tansu.Domain;
 using Tansu.Engine;
-using Tansu.Host.Core;
 
-namespace Tansu.Host.Http;
+namespace Tansu.Web.Http;
 
 /// <summary>Metrics of the store's content: topics, groups and their lag, transactions.</summary>
 /// <remarks>

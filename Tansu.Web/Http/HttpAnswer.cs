@@ -1,6 +1,6 @@
 using System.Text;
 
-namespace Tansu.Host.Http;
+namespace Tansu.Web.Http;
 
 /// <summary>The response to an HTTP request.</summary>
 /// <param name="Status">The code and text of the status line.</param>

@@ -1,11 +1,11 @@
 using System.Text;
+using Tansu.Broker.Core;
+using Tansu.Broker.Network;
+using Tansu.Broker.Requests;
 using Tansu.Codec;
 using Tansu.CommandLine;
-using Tansu.Host.Core;
-using Tansu.Host.Network;
-using Tansu.Host.Requests;
 
-namespace Tansu.Host.Http;
+namespace Tansu.Web.Http;
 
 /// <summary>
 /// Asks clients of the metrics port for a user of the cluster, where the settings say so.
@@ -56,7 +56,7 @@ internal sealed class HttpLogin(MetricsAuth auth, BrokerMetrics metrics)
             return Read(request) is null ? NoLogin : WrongLogin;
         }
 
-        var context = RequestContext.OfHttp(principal, request.Client.Address, user.Groups);
+        var context = RequestContext.OfHttp(principal, request.Client.Address, user.Groups, broker.TimeProvider);
         return broker.Authorizer.Allows(context, Operation.Describe, ResourceType.Cluster, null)
             ? null
             : new HttpAnswer("403 Forbidden", $"{principal} needs an ACL for Describe on the cluster: tansu acl create {principal} --operation describe --cluster\n");

@@ -1,7 +1,7 @@
 using System.Globalization;
 using System.Net;
 
-namespace Tansu.Host.Http;
+namespace Tansu.Web.Http;
 
 /// <summary>A request on an HTTP port.</summary>
 internal sealed class HttpRequest

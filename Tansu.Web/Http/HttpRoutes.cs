@@ -1,4 +1,4 @@
-namespace Tansu.Host.Http;
+namespace Tansu.Web.Http;
 
 /// <summary>
 /// The routes of a site, such as <c>GET /subjects/*/versions</c>, in which a star is any segment. A site serves no

@@ -1,11 +1,11 @@
-using Tansu.Host.Memory;
+using Tansu.Broker.Memory;
 
-namespace Tansu.Host.Http;
+namespace Tansu.Web.Http;
 
 /// <summary>Pages that an HTTP port serves.</summary>
 internal interface IHttpSite
 {
-    /// <summary>The longest time for an answer, beside <see cref="HttpConnection.Patience"/>.</summary>
+    /// <summary>The longest time for an answer, beside the connection's own timeout.</summary>
     TimeSpan Timeout { get; }
 
     /// <summary>The memory that requests draw on; null while the broker starts.</summary>

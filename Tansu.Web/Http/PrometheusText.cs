@@ -3,7 +3,7 @@ using System.Text;
 using Tansu.Adapters.Stores;
 using Tansu.Engine.Work;
 
-namespace Tansu.Host.Http;
+namespace Tansu.Web.Http;
 
 /// <summary>Writes metrics in the Prometheus text format, version 0.0.4.</summary>
 internal sealed class PrometheusText

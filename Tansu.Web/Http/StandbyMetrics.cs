@@ -1,6 +1,6 @@
 using Tansu.Engine.Standby;
 
-namespace Tansu.Host.Http;
+namespace Tansu.Web.Http;
 
 /// <summary>Metrics of the standby. The broker that follows reports them.</summary>
 internal static class StandbyMetrics

@@ -1,8 +1,8 @@
+using Tansu.Broker.Core;
 using Tansu.Domain;
 using Tansu.Engine.Lake;
-using Tansu.Host.Core;
 
-namespace Tansu.Host.Http;
+namespace Tansu.Web.Http;
 
 /// <summary>
 /// Metrics of tables. The writer of a table reports it, or else the controller, so that sums over brokers are right.

@@ -1,6 +1,6 @@
-using Tansu.Host.Usage;
+using Tansu.Broker.Usage;
 
-namespace Tansu.Host.Http;
+namespace Tansu.Web.Http;
 
 /// <summary>Metrics by topic and by user. Their tables bound the number of series.</summary>
 internal static class UsageMetrics

@@ -2,7 +2,7 @@ using System.Text.Json;
 using Tansu.Codec.Text;
 using Tansu.Engine.Work;
 
-namespace Tansu.Host.SchemaApi;
+namespace Tansu.Web.SchemaApi;
 
 /// <summary>The response to a <see cref="RegistryCall"/>.</summary>
 /// <param name="Status">The HTTP status.</param>

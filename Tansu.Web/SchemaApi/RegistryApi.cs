@@ -1,16 +1,16 @@
 using System.Text.Json;
 using Serilog.Events;
+using Tansu.Broker.Core;
+using Tansu.Broker.Requests;
+using Tansu.Broker.Settings;
 using Tansu.Domain.Schemas;
 using Tansu.Engine.Schemas;
-using Tansu.Host.Core;
-using Tansu.Host.Http;
-using Tansu.Host.Requests;
-using Tansu.Host.Settings;
 using Tansu.Log;
 using Tansu.Schemas;
 using Tansu.Tool.Terminal;
+using Tansu.Web.Http;
 
-namespace Tansu.Host.SchemaApi;
+namespace Tansu.Web.SchemaApi;
 
 /// <summary>Answers one request of Confluent's REST API. docs/schemas.md lists the routes.</summary>
 internal static class RegistryApi

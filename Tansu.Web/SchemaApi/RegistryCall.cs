@@ -1,10 +1,10 @@
 using System.Globalization;
+using Tansu.Broker.Network;
 using Tansu.Domain;
 using Tansu.Domain.Schemas;
 using Tansu.Engine.Schemas;
-using Tansu.Host.Network;
 
-namespace Tansu.Host.SchemaApi;
+namespace Tansu.Web.SchemaApi;
 
 /// <summary>A request to the schema registry, without the server that has received it.</summary>
 /// <param name="Method">The method, such as <c>GET</c>.</param>

@@ -5,7 +5,7 @@ using Tansu.Schemas;
 using Tansu.Schemas.Tags;
 using Tansu.Tool.Terminal;
 
-namespace Tansu.Host.SchemaApi;
+namespace Tansu.Web.SchemaApi;
 
 // The JSON of tags, and of requests to edit them.
 internal static partial class RegistryJson

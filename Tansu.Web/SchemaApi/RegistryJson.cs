@@ -7,7 +7,7 @@ using Tansu.Engine.Work;
 using Tansu.Schemas;
 using Tansu.Schemas.Formats;
 
-namespace Tansu.Host.SchemaApi;
+namespace Tansu.Web.SchemaApi;
 
 /// <summary>Reads and writes the JSON of schemas, configurations and modes.</summary>
 internal static partial class RegistryJson

@@ -1,11 +1,11 @@
+using Tansu.Broker.Core;
 using Tansu.Domain;
 using Tansu.Domain.Schemas;
 using Tansu.Engine.Schemas;
 using Tansu.Engine.Work;
-using Tansu.Host.Core;
 using Tansu.Schemas.Tags;
 
-namespace Tansu.Host.SchemaApi;
+namespace Tansu.Web.SchemaApi;
 
 /// <summary>A call with its context and its ACLs, and the steps that its routes have in common.</summary>
 internal sealed class RegistryRequest
@@ -15,7 +15,8 @@ internal sealed class RegistryRequest
     /// <summary>Splits the call's path.</summary>
     public RegistryRequest(BrokerCore broker, RegistryCall call)
     {
-        (_broker, Call, Access) = (broker, call, new SubjectAccess(broker.Authorizer, call.Sender, call.Groups));
+        (_broker, Call) = (broker, call);
+        Access = new SubjectAccess(broker.Authorizer, call.Sender, call.Groups, broker.TimeProvider);
         Path = Array.ConvertAll(call.Path.Split('/', StringSplitOptions.RemoveEmptyEntries), Uri.UnescapeDataString);
         if (Path is ["contexts", var context, _, ..])
         {

@@ -1,13 +1,13 @@
 using System.Net;
+using Tansu.Broker.Core;
+using Tansu.Broker.Memory;
+using Tansu.Broker.Network;
 using Tansu.Codec;
 using Tansu.CommandLine;
 using Tansu.Domain;
-using Tansu.Host.Core;
-using Tansu.Host.Http;
-using Tansu.Host.Memory;
-using Tansu.Host.Network;
+using Tansu.Web.Http;
 
-namespace Tansu.Host.SchemaApi;
+namespace Tansu.Web.SchemaApi;
 
 /// <summary>Serves the schema registry on an HTTP port: finds the sender of each request, and reads its body.</summary>
 /// <param name="brokerOf">Returns the broker; null while it starts.</param>

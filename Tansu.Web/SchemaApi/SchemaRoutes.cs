@@ -6,7 +6,7 @@ using Tansu.Engine.Schemas;
 using Tansu.Engine.Work;
 using Tansu.Tool.Terminal;
 
-namespace Tansu.Host.SchemaApi;
+namespace Tansu.Web.SchemaApi;
 
 using Use = (string Subject, SubjectVersion Version);
 

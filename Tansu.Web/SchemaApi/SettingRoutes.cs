@@ -2,7 +2,7 @@ using Microsoft.FSharp.Core;
 using Tansu.Domain.Schemas;
 using Tansu.Engine.Schemas;
 
-namespace Tansu.Host.SchemaApi;
+namespace Tansu.Web.SchemaApi;
 
 /// <summary>The routes below <c>/config</c>, <c>/mode</c> and <c>/contexts</c>.</summary>
 internal sealed class SettingRoutes(RegistryRequest asked)

@@ -1,18 +1,18 @@
+using Tansu.Broker.Network;
+using Tansu.Broker.Requests;
 using Tansu.Domain;
 using Tansu.Domain.Schemas;
 using Tansu.Engine.Schemas;
-using Tansu.Host.Network;
-using Tansu.Host.Requests;
 
-namespace Tansu.Host.SchemaApi;
+namespace Tansu.Web.SchemaApi;
 
 /// <summary>
 /// Judges what one client may do with subjects. The ACLs of a topic cover its subjects, and those of the cluster cover
 /// contexts and the whole registry. Kafka's protocol has no resource type for subjects (decision 0027).
 /// </summary>
-internal sealed class SubjectAccess(IAuthorizer authorizer, Requester sender, UserGroups groups)
+internal sealed class SubjectAccess(IAuthorizer authorizer, Requester sender, UserGroups groups, TimeProvider clock)
 {
-    private readonly RequestContext _context = RequestContext.OfHttp(sender.Principal, sender.Address, groups);
+    private readonly RequestContext _context = RequestContext.OfHttp(sender.Principal, sender.Address, groups, clock);
 
     /// <summary>Whether the client may do this in a scope.</summary>
     public bool Allows(Operation operation, string scope) => SubjectName.isSubject(scope)

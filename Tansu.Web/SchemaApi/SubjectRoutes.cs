@@ -3,7 +3,7 @@ using Tansu.Domain.Schemas;
 using Tansu.Engine.Schemas;
 using Tansu.Schemas;
 
-namespace Tansu.Host.SchemaApi;
+namespace Tansu.Web.SchemaApi;
 
 /// <summary>The routes below <c>/subjects</c> and <c>/compatibility</c>.</summary>
 internal sealed class SubjectRoutes(RegistryRequest asked)

@@ -1,10 +1,10 @@
+using Tansu.Broker.Core;
+using Tansu.Broker.Network;
 using Tansu.CommandLine;
 using Tansu.Engine;
 using Tansu.Engine.Lake;
-using Tansu.Host.Core;
-using Tansu.Host.Network;
 
-namespace Tansu.Host.Surveys;
+namespace Tansu.Web.Surveys;
 
 /// <summary>Adds the problems that every broker may have to its <see cref="ProblemSources"/>.</summary>
 internal sealed class KnownProblems
@@ -17,7 +17,7 @@ internal sealed class KnownProblems
     private readonly List<Func<bool>> _watches = [];
     private readonly TimeProvider _clock;
 
-    public KnownProblems(BrokerCore broker, IReadOnlyList<KafkaListener> listeners, ServerTls? tls)
+    public KnownProblems(BrokerCore broker, IReadOnlyList<KafkaListener> listeners, Func<DateTime?> certificateExpiry)
     {
         _clock = broker.TimeProvider;
         AddStores(broker, broker.Cluster, broker.Problems);
@@ -30,7 +30,7 @@ internal sealed class KnownProblems
         broker.Problems.Add(
             "certificate",
             "Replace its files. The broker reads them without a restart.",
-            () => tls?.Certificates.EndingSoon(_clock.GetUtcNow()) is { } end
+            () => certificateExpiry() is { } end
                 ? $"A TLS certificate is valid only until {end:yyyy-MM-dd HH:mm} UTC."
                 : null);
     }

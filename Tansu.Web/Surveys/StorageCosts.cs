@@ -1,13 +1,13 @@
 using Tansu.Adapters.Stores;
+using Tansu.Broker.Core;
+using Tansu.Broker.Operations;
 using Tansu.Client.Operations;
 using Tansu.Domain;
 using Tansu.Engine.Lake;
 using Tansu.Engine.Restoring;
-using Tansu.Host.Core;
-using Tansu.Host.Operations;
 using Tansu.Tool.Terminal;
 
-namespace Tansu.Host.Surveys;
+namespace Tansu.Web.Surveys;
 
 /// <summary>Prices the bytes that the whole cluster keeps, which any broker knows. Safe for any thread.</summary>
 internal sealed class StorageCosts(BrokerCore broker)

@@ -1,13 +1,13 @@
 using System.Runtime.InteropServices;
+using Tansu.Broker.Core;
+using Tansu.Broker.Settings;
 using Tansu.Client.Operations;
 using Tansu.CommandLine;
 using Tansu.Engine.Work;
-using Tansu.Host.Core;
-using Tansu.Host.Http;
-using Tansu.Host.Settings;
-using Tansu.Host.WebConsole;
+using Tansu.Web.Http;
+using Tansu.Web.WebConsole;
 
-namespace Tansu.Host.Surveys;
+namespace Tansu.Web.Surveys;
 
 /// <summary>Collects this broker's part of a support bundle, without a request to the store.</summary>
 internal static class SupportFacts

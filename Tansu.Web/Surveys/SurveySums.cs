@@ -1,7 +1,7 @@
+using Tansu.Broker.Usage;
 using Tansu.Client.Operations;
-using Tansu.Host.Usage;
 
-namespace Tansu.Host.Surveys;
+namespace Tansu.Web.Surveys;
 
 /// <summary>Makes one report of the reports of several brokers.</summary>
 internal static class SurveySums

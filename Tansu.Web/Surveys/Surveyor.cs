@@ -1,15 +1,14 @@
-using System.Diagnostics;
 using System.Text;
 using Tansu.Adapters.Links;
 using Tansu.Adapters.Memory;
+using Tansu.Broker.Core;
+using Tansu.Broker.Network;
+using Tansu.Broker.Requests;
+using Tansu.Broker.Usage;
 using Tansu.Client.Operations;
-using Tansu.Host.Core;
-using Tansu.Host.Http;
-using Tansu.Host.Network;
-using Tansu.Host.Requests;
-using Tansu.Host.Usage;
+using Tansu.Web.Http;
 
-namespace Tansu.Host.Surveys;
+namespace Tansu.Web.Surveys;
 
 /// <summary>Answers surveys for this broker, and gathers the answers of all linked ones. Safe for any thread.</summary>
 internal sealed class Surveyor : IDisposable
@@ -37,10 +36,11 @@ internal sealed class Surveyor : IDisposable
     private readonly ITimer _timer;
 
     /// <summary>Begins to take samples, and to answer clients and other brokers.</summary>
-    public Surveyor(BrokerCore broker, KafkaListeners listeners, BrokerMetrics metrics, ServerTls? tls)
+    public Surveyor(
+        BrokerCore broker, KafkaListeners listeners, BrokerMetrics metrics, Func<DateTime?> certificateExpiry)
     {
         (_broker, _listeners, _metrics) = (broker, listeners, metrics);
-        (_problems, _traffic, _storage) = (new(broker, listeners.All, tls), new(broker), new(broker));
+        (_problems, _traffic, _storage) = (new(broker, listeners.All, certificateExpiry), new(broker), new(broker));
         _timer = broker.TimeProvider.CreateTimer(_ => Sample(), null, Interval, Interval);
         broker.SurveyAsync = GatherAsync;
         broker.Cluster.Peers?.Serve(Service, async (_, request) =>
@@ -160,6 +160,7 @@ internal sealed class Surveyor : IDisposable
             info.Software == ConnectionInfo.UnknownSoftware ? null : info.Software,
             (long)age.TotalMilliseconds,
             info.LastApi,
-            (long)(info.LastRequestAt == 0 ? age : Stopwatch.GetElapsedTime(info.LastRequestAt)).TotalMilliseconds);
+            (long)(info.LastRequestAt == 0 ? age : info.TimeProvider.GetElapsedTime(info.LastRequestAt))
+                .TotalMilliseconds);
     }
 }

@@ -1,12 +1,12 @@
 using System.Net;
 using Tansu.Adapters.Stores;
+using Tansu.Broker.Access;
+using Tansu.Broker.Core;
+using Tansu.Broker.Usage;
 using Tansu.Client.Operations;
 using Tansu.CommandLine;
-using Tansu.Host.Access;
-using Tansu.Host.Core;
-using Tansu.Host.Usage;
 
-namespace Tansu.Host.Surveys;
+namespace Tansu.Web.Surveys;
 
 /// <summary>
 /// Measures this broker's requests to stores and its traffic between zones for an hour, and extends them to a month.

@@ -1,11 +1,11 @@
 using System.Text;
+using Tansu.Broker.Core;
+using Tansu.Broker.Network;
 using Tansu.Codec.Text;
 using Tansu.CommandLine;
-using Tansu.Host.Core;
-using Tansu.Host.Http;
-using Tansu.Host.Network;
+using Tansu.Web.Http;
 
-namespace Tansu.Host.Tables;
+namespace Tansu.Web.Tables;
 
 /// <summary>
 /// Authenticates the clients of the broker's Iceberg catalog. Many engines lack HTTP Basic, so the token endpoint takes

@@ -3,7 +3,7 @@ using System.Globalization;
 using System.Security.Cryptography;
 using System.Text;
 
-namespace Tansu.Host.Tables;
+namespace Tansu.Web.Tables;
 
 /// <summary>Makes and checks the bearer tokens of the broker's Iceberg catalog, which open nothing else.</summary>
 /// <remarks>A token has its end, its user and a signature. Brokers keep nothing, so each of them accepts it.</remarks>

@@ -1,20 +1,20 @@
 using System.Buffers;
-using Tansu.Adapters.Lake;
 using Tansu.Adapters.Stores;
+using Tansu.Broker.Core;
+using Tansu.Broker.Memory;
+using Tansu.Broker.Requests;
 using Tansu.Codec;
 using Tansu.Codec.Text;
 using Tansu.Domain;
 using Tansu.Engine.Lake;
 using Tansu.Engine.Work;
-using Tansu.Host.Core;
-using Tansu.Host.Http;
-using Tansu.Host.Memory;
-using Tansu.Host.Requests;
 using Tansu.Lake;
 using Tansu.Lake.Catalogs;
+using Tansu.Lake.Storage;
 using Tansu.Schemas.Formats;
+using Tansu.Web.Http;
 
-namespace Tansu.Host.Tables;
+namespace Tansu.Web.Tables;
 
 /// <summary>
 /// Serves the read-only Iceberg REST catalog on the metrics port. A client sees the tables of the topics that it may
@@ -110,7 +110,7 @@ internal sealed class LakeCatalogSite(BrokerCore broker, LakeConnection lake) : 
             return Error(401, "NotAuthorizedException", "Authenticate as at the Kafka port: by password (HTTP Basic), token or certificate.");
         }
 
-        var context = RequestContext.OfHttp(user.Principal, request.Client.Address, user.Groups);
+        var context = RequestContext.OfHttp(user.Principal, request.Client.Address, user.Groups, broker.TimeProvider);
         var catalog = broker.Cluster.Catalog;
         var topics =
             from topic in TableHealth.TopicsOf(catalog)

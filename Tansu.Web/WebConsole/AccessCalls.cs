@@ -1,15 +1,15 @@
+using Tansu.Broker.Configs;
+using Tansu.Broker.Core;
 using Tansu.Client;
 using Tansu.Codec.Messages;
 using Tansu.CommandLine;
 using Tansu.Domain;
-using Tansu.Host.Configs;
-using Tansu.Host.Core;
-using Tansu.Host.Http;
 using Tansu.Tool.Admin;
 using Tansu.Tool.Connecting;
 using Tansu.Tool.Terminal;
+using Tansu.Web.Http;
 
-namespace Tansu.Host.WebConsole;
+namespace Tansu.Web.WebConsole;
 
 /// <summary>Changes users, ACLs and quotas, where the tool's commands would ask at the broker's terminal.</summary>
 internal sealed class AccessCalls(HttpRequest request, JsonAnswer answer, BrokerCore broker)

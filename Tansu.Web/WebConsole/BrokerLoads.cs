@@ -1,11 +1,11 @@
 using Tansu.Adapters.Threads;
+using Tansu.Broker.Core;
+using Tansu.Broker.Requests;
 using Tansu.Codec.Text;
 using Tansu.CommandLine;
-using Tansu.Host.Core;
-using Tansu.Host.Requests;
 using Tansu.Tool.Terminal;
 
-namespace Tansu.Host.WebConsole;
+namespace Tansu.Web.WebConsole;
 
 /// <summary>
 /// Measures this broker's load, tells it to the consoles of linked brokers, and asks for theirs. Safe for any thread.

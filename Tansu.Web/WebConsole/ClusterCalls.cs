@@ -1,18 +1,18 @@
 using System.Text.Json;
+using Tansu.Broker.Core;
 using Tansu.Client;
 using Tansu.Client.Operations;
 using Tansu.Codec.Messages;
 using Tansu.CommandLine;
-using Tansu.Host.Core;
-using Tansu.Host.Http;
 using Tansu.Tool;
 using Tansu.Tool.Admin;
 using Tansu.Tool.OnCall;
 using Tansu.Tool.Operations;
 using Tansu.Tool.Records;
 using Tansu.Tool.Terminal;
+using Tansu.Web.Http;
 
-namespace Tansu.Host.WebConsole;
+namespace Tansu.Web.WebConsole;
 
 /// <summary>Work for which the console needs a client of the cluster.</summary>
 internal delegate Task ClusterCall(KafkaClient client, CancellationToken cancellationToken);
@@ -160,7 +160,7 @@ internal static class ClusterCalls
         {
             Name = definition.Name,
             Value = definition.Default,
-            ConfigSource = (sbyte)Settings.ConfigSource.Default,
+            ConfigSource = (sbyte)Broker.Settings.ConfigSource.Default,
             ConfigType = (sbyte)definition.Type,
             Documentation = definition.Documentation,
         };

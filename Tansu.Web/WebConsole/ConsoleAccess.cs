@@ -2,16 +2,16 @@ using System.Net;
 using System.Security.Cryptography;
 using System.Text;
 using System.Text.Json;
+using Tansu.Broker.Core;
+using Tansu.Broker.Login;
+using Tansu.Broker.Network;
+using Tansu.Broker.Requests;
 using Tansu.Codec;
 using Tansu.CommandLine;
-using Tansu.Host.Core;
-using Tansu.Host.Http;
-using Tansu.Host.Login;
-using Tansu.Host.Network;
-using Tansu.Host.Requests;
 using Tansu.Tool.Terminal;
+using Tansu.Web.Http;
 
-namespace Tansu.Host.WebConsole;
+namespace Tansu.Web.WebConsole;
 
 /// <summary>The sender of a request to the console.</summary>
 /// <param name="User">The principal and address for the broker's handlers; null if only metrics may be shown.</param>
@@ -77,6 +77,7 @@ internal sealed class ConsoleAccess(BrokerCore broker, BrokerOptions options)
             {
                 Principal = principal,
                 Address = request.Client.Address,
+                TimeProvider = TimeProvider.System,
             });
         return request.Method == "GET" || HasToken(request, visitor.RequireUser())
             ? visitor

@@ -1,4 +1,4 @@
-namespace Tansu.Host.WebConsole;
+namespace Tansu.Web.WebConsole;
 
 /// <summary>A request of the console's API that fails. The client gets the status and the message.</summary>
 internal sealed class ConsoleException(string status, string message) : Exception(message)

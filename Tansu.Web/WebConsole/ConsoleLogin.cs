@@ -2,9 +2,9 @@ using System.Buffers.Text;
 using System.Globalization;
 using System.Security.Cryptography;
 using System.Text;
-using Tansu.Host.Http;
+using Tansu.Web.Http;
 
-namespace Tansu.Host.WebConsole;
+namespace Tansu.Web.WebConsole;
 
 /// <summary>
 /// Keeps a browser logged in, so that the page need not keep a password or token. See

@@ -1,23 +1,24 @@
 using System.Text.Json;
+using Tansu.Broker.Core;
+using Tansu.Broker.Network;
 using Tansu.Domain;
 using Tansu.Domain.Schemas;
 using Tansu.Engine.Schemas;
 using Tansu.Engine.Work;
-using Tansu.Host.Core;
-using Tansu.Host.Http;
-using Tansu.Host.Network;
-using Tansu.Host.SchemaApi;
 using Tansu.Schemas;
 using Tansu.Tool.Terminal;
+using Tansu.Web.Http;
+using Tansu.Web.SchemaApi;
 
-namespace Tansu.Host.WebConsole;
+namespace Tansu.Web.WebConsole;
 
 /// <summary>The schema registry for one request of the console, with the ACLs of the registry's own API.</summary>
 internal sealed class ConsoleSchemas(BrokerCore broker, ConnectionInfo user)
 {
     private const int MaxRows = 1000;
 
-    private readonly SubjectAccess _access = new(broker.Authorizer, new Requester(user.Principal, user.Address), user.Groups);
+    private readonly SubjectAccess _access =
+        new(broker.Authorizer, new Requester(user.Principal, user.Address), user.Groups, user.TimeProvider);
     private Task<RegistryState>? _state;
     private Task<RegistryState>? _recent;
 

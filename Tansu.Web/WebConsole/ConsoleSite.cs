@@ -1,14 +1,14 @@
 using Tansu.Adapters.Stores;
+using Tansu.Broker.Core;
+using Tansu.Broker.Memory;
+using Tansu.Broker.Network;
+using Tansu.Broker.Requests;
 using Tansu.CommandLine;
 using Tansu.Engine.Schemas;
-using Tansu.Host.Core;
-using Tansu.Host.Http;
-using Tansu.Host.Memory;
-using Tansu.Host.Network;
-using Tansu.Host.Requests;
 using Tansu.Schemas;
+using Tansu.Web.Http;
 
-namespace Tansu.Host.WebConsole;
+namespace Tansu.Web.WebConsole;
 
 /// <summary>The console: the files of its page, and the JSON API of docs/console.md. Safe for any thread.</summary>
 internal sealed class ConsoleSite : IHttpSite, IDisposable

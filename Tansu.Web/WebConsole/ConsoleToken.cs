@@ -1,12 +1,12 @@
 using System.Security.Cryptography;
 using System.Text;
 using Serilog.Events;
+using Tansu.Broker.Core;
+using Tansu.Broker.Network;
 using Tansu.CommandLine;
-using Tansu.Host.Core;
-using Tansu.Host.Http;
-using Tansu.Host.Network;
+using Tansu.Web.Http;
 
-namespace Tansu.Host.WebConsole;
+namespace Tansu.Web.WebConsole;
 
 /// <summary>The secret of <c>--web-console-token</c>, which opens the console of a broker without users.</summary>
 /// <remarks>

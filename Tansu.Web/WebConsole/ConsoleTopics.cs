@@ -1,22 +1,22 @@
 using System.Text.Json;
 using Microsoft.FSharp.Collections;
 using Tansu.Adapters.Stores;
+using Tansu.Broker.Core;
+using Tansu.Broker.Fetching;
+using Tansu.Broker.Network;
+using Tansu.Broker.Requests;
 using Tansu.Codec.Records;
 using Tansu.CommandLine;
 using Tansu.Domain;
 using Tansu.Engine.Groups;
 using Tansu.Engine.Reading;
 using Tansu.Engine.Work;
-using Tansu.Host.Core;
-using Tansu.Host.Fetching;
-using Tansu.Host.Http;
-using Tansu.Host.Network;
-using Tansu.Host.Requests;
 using Tansu.Lake;
 using Tansu.Lake.Writing;
 using Tansu.Tool.Terminal;
+using Tansu.Web.Http;
 
-namespace Tansu.Host.WebConsole;
+namespace Tansu.Web.WebConsole;
 
 /// <summary>Counts records and reads dead letters, with a user's ACLs. Kafka's protocol has no such requests.</summary>
 /// <remarks>A count is of offsets, so it includes the gaps of compaction and the markers of transactions.</remarks>

@@ -1,7 +1,7 @@
+using Tansu.Broker.Network;
 using Tansu.Client;
-using Tansu.Host.Network;
 
-namespace Tansu.Host.WebConsole;
+namespace Tansu.Web.WebConsole;
 
 /// <summary>
 /// Lets the console's calls to the cluster take turns, with rests between them, so that clients keep the processor and

@@ -1,11 +1,11 @@
 using System.Text.Json;
 using Tansu.Adapters.Stores;
+using Tansu.Broker.Core;
+using Tansu.Broker.Requests;
 using Tansu.Codec;
-using Tansu.Host.Core;
-using Tansu.Host.Requests;
 using Tansu.Tool.Terminal;
 
-namespace Tansu.Host.WebConsole;
+namespace Tansu.Web.WebConsole;
 
 /// <summary>Keeps this broker's counters of the last hour in 70 kB, without the store. Safe for any thread.</summary>
 internal sealed class History : IDisposable

@@ -1,11 +1,11 @@
 using Tansu.Client;
 using Tansu.Client.Operations;
 using Tansu.CommandLine;
-using Tansu.Host.Http;
 using Tansu.Tool.Admin;
 using Tansu.Tool.Terminal;
+using Tansu.Web.Http;
 
-namespace Tansu.Host.WebConsole;
+namespace Tansu.Web.WebConsole;
 
 /// <summary>
 /// Asks about the cluster's history, and undoes mistakes. The broker may work for minutes, and no request may hold a

@@ -1,10 +1,10 @@
 using System.Buffers;
 using System.Text;
 using System.Text.Json;
-using Tansu.Host.Http;
 using Tansu.Tool.Terminal;
+using Tansu.Web.Http;
 
-namespace Tansu.Host.WebConsole;
+namespace Tansu.Web.WebConsole;
 
 /// <summary>An answer of the console's API while it is written: a JSON object of limited size.</summary>
 internal sealed class JsonAnswer : IDisposable

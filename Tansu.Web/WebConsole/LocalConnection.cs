@@ -1,17 +1,17 @@
 using System.Buffers;
 using System.Buffers.Binary;
 using System.Diagnostics;
+using Tansu.Broker.Access;
+using Tansu.Broker.Core;
+using Tansu.Broker.Network;
+using Tansu.Broker.Operations;
+using Tansu.Broker.Requests;
 using Tansu.Client;
 using Tansu.Client.Operations;
 using Tansu.Codec;
-using Tansu.Host.Access;
-using Tansu.Host.Core;
-using Tansu.Host.Network;
-using Tansu.Host.Operations;
-using Tansu.Host.Requests;
 using Tansu.Tool.Connecting;
 
-namespace Tansu.Host.WebConsole;
+namespace Tansu.Web.WebConsole;
 
 /// <summary>
 /// Gives the requests of one call of the console to the broker's handlers and operations, one at a time and without a

@@ -1,15 +1,15 @@
 using System.Text.Json;
+using Tansu.Broker.Core;
+using Tansu.Broker.Settings;
 using Tansu.Client.Operations;
 using Tansu.CommandLine;
 using Tansu.Domain;
 using Tansu.Engine.Lake;
-using Tansu.Host.Core;
-using Tansu.Host.Http;
-using Tansu.Host.Settings;
 using Tansu.Tool.Admin;
 using Tansu.Tool.Terminal;
+using Tansu.Web.Http;
 
-namespace Tansu.Host.WebConsole;
+namespace Tansu.Web.WebConsole;
 
 /// <summary>Tells whether the cluster is well. Uses no handler, so it also answers while the store is away.</summary>
 internal sealed class Overview(BrokerCore broker, BrokerMetrics metrics, History history, BrokerLoads loads)

@@ -1,6 +1,6 @@
-using Tansu.Host.Http;
+using Tansu.Web.Http;
 
-namespace Tansu.Host.WebConsole;
+namespace Tansu.Web.WebConsole;
 
 /// <summary>Serves the files of the folder Page, which are in the program. They say nothing of the cluster.</summary>
 internal static class PageFiles

@@ -4,7 +4,7 @@ using Serilog.Core;
 using Serilog.Events;
 using Tansu.Tool.Terminal;
 
-namespace Tansu.Host.WebConsole;
+namespace Tansu.Web.WebConsole;
 
 /// <summary>Keeps the log's last warnings and errors, without their exceptions. Safe for any thread.</summary>
 internal sealed class RecentWarnings : ILogEventSink

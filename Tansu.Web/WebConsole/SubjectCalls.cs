@@ -1,13 +1,13 @@
 using System.Text.Json;
 using System.Text.Json.Nodes;
+using Tansu.Broker.Core;
+using Tansu.Broker.Network;
 using Tansu.Domain;
-using Tansu.Host.Core;
-using Tansu.Host.Http;
-using Tansu.Host.Network;
-using Tansu.Host.SchemaApi;
 using Tansu.Tool.Schemas;
+using Tansu.Web.Http;
+using Tansu.Web.SchemaApi;
 
-namespace Tansu.Host.WebConsole;
+namespace Tansu.Web.WebConsole;
 
 /// <summary>Changes a subject for the console through the registry's API, with its ACLs and its audit trail.</summary>
 internal sealed class SubjectCalls(HttpRequest request, BrokerCore broker, ConnectionInfo user)

@@ -1,8 +1,8 @@
 using System.Buffers;
 using System.Globalization;
 using System.Text;
-using Tansu.Adapters.Lake;
 using Tansu.Lake;
+using Tansu.Lake.Storage;
 using Tansu.Lake.Writing;
 
 namespace Tansu.Benchmarks;

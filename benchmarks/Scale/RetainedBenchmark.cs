@@ -2,11 +2,11 @@ using System.Buffers;
 using System.Globalization;
 using Microsoft.FSharp.Core;
 using Tansu.Adapters.Stores;
+using Tansu.Broker.Fetching;
 using Tansu.Domain;
 using Tansu.Engine;
 using Tansu.Engine.Compaction;
 using Tansu.Engine.Reading;
-using Tansu.Host.Fetching;
 using Tansu.Log;
 
 namespace Tansu.Benchmarks;

@@ -2,11 +2,11 @@ using System.Diagnostics;
 using System.Text;
 using System.Text.Json;
 using Tansu.Adapters.Stores;
+using Tansu.Broker.Producing;
 using Tansu.Codec.Records;
 using Tansu.Domain.Schemas;
 using Tansu.Engine;
 using Tansu.Engine.Schemas;
-using Tansu.Host.Producing;
 using Tansu.Schemas;
 using Tansu.Schemas.Formats;
 

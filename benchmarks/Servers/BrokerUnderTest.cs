@@ -1,15 +1,16 @@
 using Microsoft.FSharp.Collections;
 using Serilog;
+using Tansu.Broker.Handlers;
+using Tansu.Broker.Memory;
+using Tansu.Broker.Network;
+using Tansu.Broker.Requests;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Codec.Records;
 using Tansu.CommandLine;
 using Tansu.Domain;
 using Tansu.Host;
-using Tansu.Host.Handlers;
-using Tansu.Host.Memory;
 using Tansu.Host.Network;
-using Tansu.Host.Requests;
 
 namespace Tansu.Benchmarks;
 
@@ -25,10 +26,10 @@ internal sealed class BrokerUnderTest : IAsyncDisposable
     public const short NamedVersion = 12;
 
     private readonly KafkaListener _listener;
-    private readonly Broker _broker;
+    private readonly Host.Broker _broker;
     private readonly Topic _topic;
 
-    private BrokerUnderTest(KafkaListener listener, Broker broker, Topic topic)
+    private BrokerUnderTest(KafkaListener listener, Host.Broker broker, Topic topic)
     {
         _listener = listener;
         _broker = broker;
@@ -54,8 +55,8 @@ internal sealed class BrokerUnderTest : IAsyncDisposable
             ["broker", "--listener-url", "tcp://127.0.0.1:0", "--storage-engine", storageEngine, .. interval],
             "",
             Path.GetTempPath());
-        var listener = KafkaListener.Bind(parsed.options.Listeners.Head.Address, new NetworkOptions(), log);
-        var broker = await Broker.StartAsync(parsed.options, MemoryPlan.For(parsed.options, long.MaxValue), [listener.Listener], log, TimeProvider.System, null, CancellationToken.None);
+        var listener = SocketAcceptor.Bind(parsed.options.Listeners.Head.Address, new NetworkOptions(), log);
+        var broker = await Host.Broker.StartAsync(parsed.options, MemoryPlan.For(parsed.options, long.MaxValue), [listener.Listener], log, TimeProvider.System, null, CancellationToken.None);
         listener.Start(new RequestDispatcher(HandlerList.Create(broker.Core), log) { ReplyBudget = broker.Core.FetchBudget });
         var created = (CatalogReply.TopicsJudged)await broker.Core.Cluster.SubmitAsync(
             CatalogCommand.NewCreateTopics(

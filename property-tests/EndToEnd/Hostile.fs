@@ -12,8 +12,9 @@ open Expecto
 open Serilog
 open Tansu.Codec
 open Tansu.Codec.Messages
+open Tansu.Broker.Network
 open Tansu.Host.Network
-open Tansu.Host.Requests
+open Tansu.Broker.Requests
 open Tansu.PropertyTests
 open Tansu.PropertyTests.EndToEnd.RawClients
 open Tansu.PropertyTests.Handlers.Desk
@@ -191,7 +192,7 @@ let tests =
                 let log = LoggerConfiguration().CreateLogger()
 
                 use listener =
-                    KafkaListener.Bind({ Host = "127.0.0.1"; Port = 0 }, NetworkOptions(), log)
+                    SocketAcceptor.Bind({ Host = "127.0.0.1"; Port = 0 }, NetworkOptions(), log)
 
                 listener.Start(RequestDispatcher(desk.Handlers, log, ReplyBudget = desk.Broker.FetchBudget))
 

@@ -168,7 +168,7 @@ let private metrics =
                 let! text = http.GetStringAsync $"http://{host}:{port}/metrics"
                 Expect.isMatch text @"(?m)^tansu_requests_total\{api=""Produce""\} [1-9]" "produced"
                 Expect.isMatch text @"(?m)^tansu_log_entry\{log=""shard-0""\} [1-9]" "an entry"
-                let version = Tansu.Host.Settings.ProgramVersion.Text
+                let version = Tansu.Broker.Settings.ProgramVersion.Text
                 Expect.stringContains text $"\ntansu_build_info{{version=\"{version}\"}} 1\n" "version"
 
             let exitCode, _ = broker.Terminate()
@@ -247,7 +247,7 @@ let private help =
             use scratch = new Scratch()
             let! version = run scratch.Path [] [ "--version" ]
             Expect.equal version.exitCode 0 "exit code"
-            Expect.stringContains version.output Tansu.Host.Settings.ProgramVersion.Text "the version"
+            Expect.stringContains version.output Tansu.Broker.Settings.ProgramVersion.Text "the version"
             let! help = run scratch.Path [] [ "broker"; "--help" ]
             Expect.equal help.exitCode 0 "exit code"
 
@@ -272,7 +272,7 @@ let private startLine =
             use scratch = new Scratch()
             use broker = start scratch
 
-            for part in [ Tansu.Host.Settings.ProgramVersion.Text; "tcp://127.0.0.1:"; "file"; "ms" ] do
+            for part in [ Tansu.Broker.Settings.ProgramVersion.Text; "tcp://127.0.0.1:"; "file"; "ms" ] do
                 Expect.stringContains broker.Log part "the start line"
         })
 

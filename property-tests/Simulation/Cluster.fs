@@ -5,7 +5,7 @@ open System
 open System.Collections.Generic
 open System.Threading
 open System.Threading.Tasks
-open Tansu.Adapters.Lake
+open Tansu.Lake.Storage
 open Tansu.Adapters.Stores
 open Tansu.Domain
 open Tansu.Engine

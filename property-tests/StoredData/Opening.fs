@@ -15,11 +15,11 @@ open Tansu.Codec
 open Tansu.Codec.Messages
 open Tansu.Host
 open Tansu.CommandLine
-open Tansu.Host.Handlers
+open Tansu.Broker.Handlers
 open Tansu.Host.Http
-open Tansu.Host.Memory
+open Tansu.Broker.Memory
 open Tansu.Host.Network
-open Tansu.Host.SchemaApi
+open Tansu.Web.SchemaApi
 open Tansu.PropertyTests
 open Tansu.PropertyTests.Clocks
 open Tansu.PropertyTests.Handlers.Desk
@@ -162,7 +162,7 @@ let private serveAt (clock: TimeProvider) (flags: string list) (port: int) (body
 
         let log = Serilog.Core.Logger.None
         let memory = MemoryPlan.For(options, 1L <<< 30)
-        use listeners = new KafkaListeners(BrokerWiring.NetworkOf(options, memory), log)
+        use listeners = new SocketListeners(BrokerWiring.NetworkOf(options, memory), log)
         listeners.Bind options.Listeners
 
         use! broker =

@@ -45,7 +45,7 @@ let private forgetCached () =
         | folder -> folder
 
     let cached =
-        Path.Combine(cache, "tansu.testing", Tansu.Host.Settings.ProgramVersion.Text)
+        Path.Combine(cache, "tansu.testing", Tansu.Broker.Settings.ProgramVersion.Text)
 
     if Directory.Exists cached then
         Directory.Delete(cached, true)
@@ -213,7 +213,7 @@ let private onNet8 =
         Expect.isMatch (run [ dotnet; "test"; built ]) "Failed: +0, Passed: +7," "with the runtime from NuGet"
 
         let files =
-            Path.Combine(project, "bin", "Debug", "net8.0", $"tansu-{Tansu.Host.Settings.ProgramVersion.Text}")
+            Path.Combine(project, "bin", "Debug", "net8.0", $"tansu-{Tansu.Broker.Settings.ProgramVersion.Text}")
 
         let expectNoChild (name: string) =
             let isGone () =

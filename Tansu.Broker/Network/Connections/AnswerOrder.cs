@@ -1,6 +1,6 @@
 using Tansu.Adapters.Threads;
 
-namespace Tansu.Host.Network;
+namespace Tansu.Broker.Network;
 
 /// <summary>
 /// Counts the requests and replies of one connection, so that a request can wait until all earlier ones have their

@@ -1,11 +1,9 @@
 using System.Buffers.Binary;
-using System.Diagnostics;
-using System.Net.Sockets;
 using Tansu.Adapters.Threads;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 
-namespace Tansu.Host.Network;
+namespace Tansu.Broker.Network;
 
 /// <summary>
 /// Serves one client. Reads requests and starts each when the earlier ones have their reply, or at once where the API
@@ -18,9 +16,9 @@ internal sealed class Connection
 
     private readonly ConnectionInfo _info;
     private readonly RequestGate _gate;
-    private readonly NetworkOptions _options;
+    private readonly ConnectionOptions _options;
     private readonly ReplyQueue _replies;
-    private readonly SocketTickets? _tickets;
+    private readonly ConnectionTickets? _tickets;
     private volatile IRequestProcessor _processor;
     private bool _isRecognized;
 
@@ -31,17 +29,17 @@ internal sealed class Connection
 
     /// <summary>Creates a connection that has not started.</summary>
     public Connection(
-        Socket socket,
+        ITransport transport,
         ConnectionInfo info,
         IRequestProcessor processor,
-        NetworkOptions options,
+        ConnectionOptions options,
         NetworkResources resources,
         ConnectionLog log)
     {
         (_info, _processor, _options, _gate, Log) = (info, processor, options, resources.Gate, log);
-        Wire = new Wire(socket, info.Login, processor.TakesOutlines, options, resources);
+        Wire = new Wire(transport, info.Login, processor.TakesOutlines, options, resources);
         _replies = new ReplyQueue(Wire, options, log);
-        _tickets = options.Disruptions is { } known ? new(socket, known, options.TimeProvider, CloseStale) : null;
+        _tickets = options.Disruptions is { } known ? new(transport, known, options.TimeProvider, CloseStale) : null;
         info.IsClientGone = Wire.IsClientGone;
         if (info.Login is { } login)
         {
@@ -177,7 +175,7 @@ internal sealed class Connection
     }
 
     /// <summary>Does the TLS handshake. False if it has failed, which the log says.</summary>
-    private async Task<bool> HandshakeAsync(TlsConnection tls)
+    private async Task<bool> HandshakeAsync(ITlsSession tls)
     {
         try
         {
@@ -203,7 +201,7 @@ internal sealed class Connection
     }
 
     /// <summary>Tells the client that the connection ends in order, if it takes that.</summary>
-    private async Task CloseAsync(TlsConnection tls)
+    private async Task CloseAsync(ITlsSession tls)
     {
         try
         {
@@ -235,7 +233,7 @@ internal sealed class Connection
                     }
                 }
 
-                var arrivedAt = Stopwatch.GetTimestamp();
+                var arrivedAt = _options.TimeProvider.GetTimestamp();
                 if (!_isRecognized)
                 {
                     var (apiKey, version) = await Wire.Reader.PeekApiAsync().ConfigureAwait(false);
@@ -344,7 +342,8 @@ internal sealed class Connection
     {
         while (true)
         {
-            await answered.WaitAsync(LookForClientEvery).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await answered.WaitAsync(LookForClientEvery, _options.TimeProvider)
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             if (answered.IsCompleted)
             {
                 await answered.ConfigureAwait(false);

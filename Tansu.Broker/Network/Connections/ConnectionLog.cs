@@ -2,7 +2,7 @@ using Serilog;
 using Serilog.Events;
 using Tansu.Codec;
 
-namespace Tansu.Host.Network;
+namespace Tansu.Broker.Network;
 
 /// <summary>Tells the log what becomes of one connection, and remembers why it has ended for the metrics.</summary>
 /// <remarks>Each template begins with <c>{RemoteAddress}</c>.</remarks>

@@ -1,8 +1,8 @@
-namespace Tansu.Host.Network;
+namespace Tansu.Broker.Network;
 
 /// <summary>Closes a connection that is idle, stalled or slow.</summary>
 internal sealed class Deadlines(
-    Wire wire, ReplyQueue replies, Func<bool> isShortOfMemory, NetworkOptions options, ConnectionLog log)
+    Wire wire, ReplyQueue replies, Func<bool> isShortOfMemory, ConnectionOptions options, ConnectionLog log)
 {
     private TimeSpan LookAgain => Shorter(
         Shorter(options.IdleTimeout, options.StallTimeout),
@@ -127,7 +127,7 @@ internal sealed class Deadlines(
     /// The time until a client with TLS is late: with its handshake, or with the rest of a TLS record, which holds
     /// memory.
     /// </summary>
-    private TimeSpan UntilLate(TlsConnection tls)
+    private TimeSpan UntilLate(ITlsSession tls)
     {
         if (tls.IsInHandshake)
         {

@@ -1,6 +1,6 @@
 using Tansu.Adapters.Threads;
 
-namespace Tansu.Host.Network;
+namespace Tansu.Broker.Network;
 
 /// <summary>
 /// Limits the unanswered requests of one connection and their bytes. The reader waits here at the limit, and unread

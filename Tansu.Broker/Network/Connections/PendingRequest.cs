@@ -1,4 +1,4 @@
-namespace Tansu.Host.Network;
+namespace Tansu.Broker.Network;
 
 /// <summary>
 /// A started request whose reply has not been sent yet. It owns the request's memory until <see cref="Dispose"/>, which

@@ -1,15 +1,14 @@
-using System.Diagnostics;
 using System.Threading.Channels;
 using Tansu.Adapters.Threads;
 using Tansu.Codec;
 
-namespace Tansu.Host.Network;
+namespace Tansu.Broker.Network;
 
 /// <summary>
 /// The unanswered requests of one connection. The loop that reads adds them. <see cref="SendAllAsync"/> sends their
 /// replies in the same order, and then releases their memory.
 /// </summary>
-internal sealed class ReplyQueue(Wire wire, NetworkOptions options, ConnectionLog log)
+internal sealed class ReplyQueue(Wire wire, ConnectionOptions options, ConnectionLog log)
 {
     private readonly InFlightLimit _inFlight = new(options.MaxInFlightRequests, options.MaxInFlightBytes);
     private readonly AnswerOrder _answers = new();
@@ -123,9 +122,9 @@ internal sealed class ReplyQueue(Wire wire, NetworkOptions options, ConnectionLo
     {
         try
         {
-            var begunAt = Stopwatch.GetTimestamp();
+            var begunAt = options.TimeProvider.GetTimestamp();
             await wire.Sender.SendAsync().ConfigureAwait(false);
-            var sentAt = Stopwatch.GetTimestamp();
+            var sentAt = options.TimeProvider.GetTimestamp();
             foreach (var request in _gathered)
             {
                 request.Tell(begunAt, sentAt);
@@ -133,7 +132,7 @@ internal sealed class ReplyQueue(Wire wire, NetworkOptions options, ConnectionLo
 
             return true;
         }
-        catch (Exception error) when (Wire.IsEnd(error))
+        catch (Exception error) when (wire.IsEnd(error))
         {
             return false;
         }

@@ -1,4 +1,4 @@
-namespace Tansu.Host.Network;
+namespace Tansu.Broker.Network;
 
 /// <summary>Lets new requests wait while the cluster moves to another store. Safe to use from any thread.</summary>
 internal sealed class RequestGate(TimeProvider clock)

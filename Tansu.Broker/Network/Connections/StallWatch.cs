@@ -1,6 +1,6 @@
 using Tansu.Adapters.Memory;
 
-namespace Tansu.Host.Network;
+namespace Tansu.Broker.Network;
 
 /// <summary>
 /// Closes stalled connections if others wait because of them. A budget can also be short because the store is slow.
@@ -11,11 +11,11 @@ internal sealed class StallWatch(IEnumerable<Connection> connections, RequestBud
     /// <summary>Stalled connections are to blame once they have this share of the memory in use.</summary>
     private const double BlamedShare = 0.25;
 
-    /// <summary>The watch looks this many times within <see cref="NetworkOptions.SilenceTimeout"/>.</summary>
+    /// <summary>The watch looks this many times within <see cref="ConnectionOptions.SilenceTimeout"/>.</summary>
     private const int Looks = 4;
 
     /// <summary>Watches until the timer is disposed.</summary>
-    public ITimer Start(NetworkOptions options) =>
+    public ITimer Start(ConnectionOptions options) =>
         options.TimeProvider.CreateTimer(_ => Look(), null, options.SilenceTimeout / Looks, options.SilenceTimeout / Looks);
 
     private void Look()

@@ -1,22 +1,19 @@
-using System.Net.Sockets;
 using Tansu.Adapters.Memory;
-using Tansu.Codec.Platform;
 
-namespace Tansu.Host.Network;
+namespace Tansu.Broker.Network;
 
 /// <summary>
-/// The socket of one connection with its reader and its sender, and the times at which bytes last moved. Any thread may
+/// The stream of one connection with its reader and its sender, and the times at which bytes last moved. Any thread may
 /// ask for these times, and may close the wire.
 /// </summary>
 #pragma warning disable CA1001 // The connection disposes the parts in order; the token source has no timer or handle.
 internal sealed class Wire
 #pragma warning restore CA1001
 {
-    private readonly Socket _socket;
+    private readonly ITransport _transport;
     private readonly ClientLogin? _login;
-    private readonly NetworkOptions _options;
+    private readonly ConnectionOptions _options;
     private readonly NetworkResources _resources;
-    private readonly Receiver _receiver;
     private readonly CancellationTokenSource _closed = new();
     private long _openedAt;
     private long _lastActivity;
@@ -24,27 +21,28 @@ internal sealed class Wire
     private long _lastTaken;
     private volatile bool _isStopping;
 
-    /// <summary>Takes over an accepted socket.</summary>
+    /// <summary>Takes over an accepted connection.</summary>
     public Wire(
-        Socket socket, ClientLogin? login, bool readsOutlines, NetworkOptions options, NetworkResources resources)
+        ITransport transport,
+        ClientLogin? login,
+        bool readsOutlines,
+        ConnectionOptions options,
+        NetworkResources resources)
     {
-        (_socket, _login, _options, _resources) = (socket, login, options, resources);
-        _receiver = new Receiver(socket, resources.Threads);
-        Tls = options.Tls is null ? null : new TlsConnection(options.Tls, socket, _receiver, options.TimeProvider);
-        IReceiver source = Tls is null ? _receiver : Tls;
-        Reader = new FrameReader(source, options.MaxRequestBytes, () => Budget, Touch, () => TouchAt(ref _lastProgress))
+        (_transport, _login, _options, _resources) = (transport, login, options, resources);
+        Reader = new(transport, options.MaxRequestBytes, () => Budget, Touch, () => TouchAt(ref _lastProgress))
         {
             Login = login,
             ReadsOutlines = readsOutlines,
             MaxRequestBytesBeforeLogin = options.MaxRequestBytesBeforeLogin,
         };
-        Sender = new ReplySender(socket, Tls, () => TouchAt(ref _lastTaken));
+        Sender = new ReplySender(transport, () => TouchAt(ref _lastTaken));
         Touch();
         _lastProgress = _lastTaken = _openedAt = _lastActivity;
     }
 
     /// <summary>The encryption; null without TLS.</summary>
-    public TlsConnection? Tls { get; }
+    public ITlsSession? Tls => _transport.Tls;
 
     /// <summary>Reads requests.</summary>
     public FrameReader Reader { get; }
@@ -77,8 +75,8 @@ internal sealed class Wire
     public TimeSpan SinceTaken => Since(ref _lastTaken);
 
     /// <summary>Whether an exception is one of the ways in which clients end connections, and so no error.</summary>
-    public static bool IsEnd(Exception error) =>
-        error is SocketException or EndOfStreamException or OperationCanceledException or ObjectDisposedException;
+    public bool IsEnd(Exception error) => _transport.IsDisconnect(error)
+        || error is EndOfStreamException or OperationCanceledException or ObjectDisposedException;
 
     /// <summary>Notes that the connection is not idle.</summary>
     public void Touch() => TouchAt(ref _lastActivity);
@@ -87,69 +85,38 @@ internal sealed class Wire
     public void Stop()
     {
         _isStopping = true;
-        try
-        {
-            // End a waiting receive as if the client had closed its side.
-            _socket.Shutdown(SocketShutdown.Receive);
-        }
-        catch (Exception error) when (error is SocketException or ObjectDisposedException)
-        {
-        }
+        _transport.StopReceiving();
     }
 
     /// <summary>Closes the connection at once, without pending replies.</summary>
     public void Abort()
     {
         _closed.Cancel();
-        _socket.Dispose();
-        _receiver.Dispose();
+        _transport.Dispose();
     }
 
     /// <summary>Whether the client has closed the connection and everything that it sent has been read.</summary>
-    public bool IsClientGone()
-    {
-        try
-        {
-            return _socket.Poll(0, SelectMode.SelectRead) && (_socket.Available == 0 || Tls is { IsNextAnAlert: true });
-        }
-        catch (Exception error) when (error is SocketException or ObjectDisposedException)
-        {
-            return true;
-        }
-    }
+    public bool IsClientGone() => _transport.IsDrained;
 
     /// <summary>
     /// The bytes of a budget that a begun request holds, if the client has stopped sending it; else 0.
     /// </summary>
     public long StalledRequestBytes(ByteBudget budget) =>
         Reader.IsStarved && Reader.HeldBytesOf(budget) is > 0 and var bytes
-        && IsSilent(ref _lastProgress, SelectMode.SelectRead) ? bytes : 0;
+        && IsSilent(ref _lastProgress, Flow.Inbound) ? bytes : 0;
 
     /// <summary>The bytes of the replies that the client has stopped taking; else 0.</summary>
     public long StalledReplyBytes() =>
-        Sender.IsSending && IsSilent(ref _lastTaken, SelectMode.SelectWrite) ? Sender.GatheredBytes : 0;
+        Sender.IsSending && IsSilent(ref _lastTaken, Flow.Outbound) ? Sender.GatheredBytes : 0;
 
     /// <summary>
     /// Whether no byte has moved in one direction for a while, and the client is the cause. Only the kernel can tell
     /// a slow client from a stalled one: a send may wait until a megabyte of the socket's buffer is free.
     /// </summary>
-    private bool IsSilent(ref long lastProgress, SelectMode direction)
-    {
-        if (Since(ref lastProgress) < _options.SilenceTimeout)
-        {
-            return false;
-        }
-
-        try
-        {
-            // A socket that is ready waits for the broker.
-            return TcpSilence.Of(_socket, direction) >= _options.SilenceTimeout && !_socket.Poll(0, direction);
-        }
-        catch (Exception error) when (error is SocketException or ObjectDisposedException)
-        {
-            return false;
-        }
-    }
+    private bool IsSilent(ref long lastProgress, Flow flow) =>
+        Since(ref lastProgress) >= _options.SilenceTimeout
+        && _transport.Silence(flow) >= _options.SilenceTimeout
+        && !_transport.IsReady(flow);
 
     private TimeSpan Since(ref long moment) => _options.TimeProvider.GetElapsedTime(Volatile.Read(ref moment));
 

@@ -2,7 +2,7 @@ using Tansu.Adapters.Memory;
 using Tansu.Adapters.Threads;
 using Tansu.Log;
 
-namespace Tansu.Host.Network;
+namespace Tansu.Broker.Network;
 
 /// <summary>
 /// The memory of one request. It begins with a small pooled array. A request that does not fit gets an array for its
@@ -37,7 +37,7 @@ public sealed class FrameBuffer : IDisposable
     }
 
     /// <summary>
-    /// The <see cref="System.Diagnostics.Stopwatch"/> timestamp at which the request began to arrive; null if unknown.
+    /// The connection's timestamp at which the request began to arrive; null if unknown.
     /// </summary>
     public long? ArrivedAt { get; set; }
 

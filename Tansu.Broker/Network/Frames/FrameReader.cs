@@ -4,7 +4,7 @@ using System.Runtime.CompilerServices;
 using Tansu.Adapters.Memory;
 using Tansu.Codec;
 
-namespace Tansu.Host.Network;
+namespace Tansu.Broker.Network;
 
 /// <summary>
 /// Cuts the bytes of one socket into requests. One system call can bring many small requests, which are copied out of a
@@ -13,6 +13,11 @@ namespace Tansu.Host.Network;
 /// </summary>
 internal sealed class FrameReader : IDisposable
 {
+    /// <summary>The cause for the log if a PROXY header comes where none is expected.</summary>
+    public const string UnexpectedProxyHeader =
+        "this looks like the PROXY protocol, which this listener does not take from this address "
+        + "(name the proxy in --listener-url, as in tcp://[::]:9092?proxy-from=10.0.0.0/8)";
+
     private const int LengthBytes = 4;
     private const int ApiBytes = 4;
     private const int BufferBytes = 4096;
@@ -111,7 +116,7 @@ internal sealed class FrameReader : IDisposable
 
         var length = BinaryPrimitives.ReadInt32BigEndian(_buffer.AsSpan(_start));
         _start += LengthBytes;
-        var least = Login is { SendsTokens: true } ? 1 : NetworkOptions.MinRequestBytes;
+        var least = Login is { SendsTokens: true } ? 1 : ConnectionOptions.MinRequestBytes;
         var most = Login is { IsDone: false } ? Math.Min(MaxRequestBytesBeforeLogin, _maxRequestBytes) : _maxRequestBytes;
         var isOutlined = ReadsOutlines && Login is not { IsDone: false } && length <= ProduceOutline.MaxRequestBytes;
         if (length < least || (length > most && (!isOutlined || Guess(length) is not null)))
@@ -197,7 +202,7 @@ internal sealed class FrameReader : IDisposable
             if (!await new ProduceOutline(frame.Free, length, TakeAsync).TryReadAsync().ConfigureAwait(false))
             {
                 throw new KafkaFormatException(
-                    $"a request of {length} bytes; {NetworkOptions.MinRequestBytes} to {_maxRequestBytes} are allowed");
+                    $"a request of {length} bytes; {ConnectionOptions.MinRequestBytes} to {_maxRequestBytes} are allowed");
             }
 
             frame.Advance(frame.Length);
@@ -389,7 +394,7 @@ internal sealed class FrameReader : IDisposable
         0x47455420 or 0x504f5354 or 0x48454144 or 0x50555420 => "this looks like HTTP, and the listener speaks Kafka's protocol",
         (>= 0x15030000 and <= 0x150304ff) or (>= 0x16030000 and <= 0x160304ff) =>
             "this looks like TLS, which this listener does not speak (clients: security.protocol=PLAINTEXT or SASL_PLAINTEXT)",
-        0x50524f58 or 0x0d0a0d0a => ProxyHeader.Unexpected,
+        0x50524f58 or 0x0d0a0d0a => UnexpectedProxyHeader,
         _ => null,
     };
 }

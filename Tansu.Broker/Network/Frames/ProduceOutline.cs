@@ -1,7 +1,7 @@
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 
-namespace Tansu.Host.Network;
+namespace Tansu.Broker.Network;
 
 /// <summary>
 /// Reads a produce request that is too large for the broker's memory, and keeps all of it but the records. The broker

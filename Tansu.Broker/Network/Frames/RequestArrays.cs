@@ -3,7 +3,7 @@ using System.Numerics;
 using System.Runtime.InteropServices;
 using Tansu.Adapters.Threads;
 
-namespace Tansu.Host.Network;
+namespace Tansu.Broker.Network;
 
 /// <summary>A pool for the arrays of requests. May be used from any thread.</summary>
 /// <remarks>

@@ -1,6 +1,6 @@
 using Tansu.Adapters.Memory;
 
-namespace Tansu.Host.Network;
+namespace Tansu.Broker.Network;
 
 /// <summary>
 /// Limits the memory that the requests of all connections hold. There are three budgets, so that no two requests can
@@ -19,7 +19,7 @@ public sealed class RequestBudget
     private const long MaxUnusedArrayBytes = 20L * 1024 * 1024;
 
     /// <summary>Creates unused budgets.</summary>
-    public RequestBudget(NetworkOptions options)
+    public RequestBudget(ConnectionOptions options)
     {
         Small = new ByteBudget(options.MaxSmallRequestBytes);
         Beginnings = new ByteBudget(options.MaxBeginningBytes);

@@ -1,4 +1,4 @@
-namespace Tansu.Host.Network;
+namespace Tansu.Broker.Network;
 
 /// <summary>
 /// The login of one connection, on a listener that requires one. Requests of a login run one after the other. The

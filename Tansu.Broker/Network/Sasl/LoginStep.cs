@@ -1,4 +1,4 @@
-namespace Tansu.Host.Network;
+namespace Tansu.Broker.Network;
 
 /// <summary>The outcome of one message in a login.</summary>
 internal sealed record LoginStep

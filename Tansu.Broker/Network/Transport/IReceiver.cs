@@ -1,4 +1,4 @@
-namespace Tansu.Host.Network;
+namespace Tansu.Broker.Network;
 
 /// <summary>Receives the bytes of one client. Used by one loop.</summary>
 internal interface IReceiver

@@ -1,4 +1,4 @@
-namespace Tansu.Host.Network;
+namespace Tansu.Broker.Network;
 
 /// <summary>A TLS handshake has failed.</summary>
 /// <param name="message">The cause, as the end of a log line; empty if the client has just gone.</param>

@@ -1,6 +1,7 @@
 using System.Net;
 using System.Net.Sockets;
 using Serilog.Events;
+using Tansu.Broker.Network;
 
 namespace Tansu.Host.Network;
 

@@ -11,11 +11,6 @@ namespace Tansu.Host.Network;
 /// </summary>
 internal static class ProxyHeader
 {
-    /// <summary>The cause for the log if a header comes where none is expected.</summary>
-    public const string Unexpected =
-        "this looks like the PROXY protocol, which this listener does not take from this address "
-        + "(name the proxy in --listener-url, as in tcp://[::]:9092?proxy-from=10.0.0.0/8)";
-
     /// <summary>The number of bytes that tell a header from Kafka's protocol, TLS and HTTP.</summary>
     private const int BeginningBytes = 4;
 

@@ -3,6 +3,7 @@ using System.Net.Security;
 using System.Security.Authentication;
 using System.Security.Cryptography.X509Certificates;
 using Serilog;
+using Tansu.Broker.Network;
 using Tansu.CommandLine;
 
 namespace Tansu.Host.Network;

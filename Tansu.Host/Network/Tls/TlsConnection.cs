@@ -3,6 +3,7 @@ using System.Net.Security;
 using System.Net.Sockets;
 using System.Runtime.CompilerServices;
 using System.Security.Cryptography.X509Certificates;
+using Tansu.Broker.Network;
 using Tansu.Codec;
 
 namespace Tansu.Host.Network;
@@ -10,7 +11,7 @@ namespace Tansu.Host.Network;
 /// <summary>
 /// Encrypts one connection. One loop receives and another one sends, after <see cref="HandshakeAsync"/>.
 /// </summary>
-internal sealed class TlsConnection : IReceiver, IDisposable
+internal sealed class TlsConnection : IReceiver, ITlsSession
 {
     /// <summary>The most bytes in one TLS record.</summary>
     private const int RecordBytes = 16 * 1024;

@@ -1,6 +1,7 @@
 using System.Globalization;
 using System.Net.Sockets;
 using System.Text.RegularExpressions;
+using Tansu.Broker.Network;
 
 namespace Tansu.Host.Network;
 
@@ -65,7 +66,7 @@ internal static partial class TlsFailure
 
     private static string NotTls(byte[] first) => first switch
     {
-        _ when ProxyHeader.Begins(first) => ProxyHeader.Unexpected,
+        _ when ProxyHeader.Begins(first) => FrameReader.UnexpectedProxyHeader,
         [(byte)'G', (byte)'E', (byte)'T', ..] or [(byte)'P', (byte)'O' or (byte)'U', ..] or [(byte)'H', (byte)'E', ..] =>
             "this listener speaks TLS, and the client speaks HTTP",
         _ => "this listener speaks TLS, and the client does not (Kafka's clients do with security.protocol=SSL or SASL_SSL)",

@@ -3,7 +3,7 @@ using System.Text.Unicode;
 using Tansu.Codec.Records;
 using Tansu.Tool.Terminal;
 
-namespace Tansu.Host.WebConsole;
+namespace Tansu.Web.WebConsole;
 
 /// <summary>Writes records for the console's API, each cut to a size.</summary>
 /// <param name="json">Gets an object for each record.</param>

@@ -2,9 +2,9 @@ using System.Globalization;
 using Tansu.Client;
 using Tansu.Codec.Messages;
 using Tansu.Codec.Records;
-using Tansu.Host.Http;
+using Tansu.Web.Http;
 
-namespace Tansu.Host.WebConsole;
+namespace Tansu.Web.WebConsole;
 
 /// <summary>Offsets of a partition.</summary>
 /// <param name="Partition">The partition.</param>

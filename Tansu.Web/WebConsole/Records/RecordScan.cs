@@ -4,9 +4,9 @@ using System.Text.Json;
 using Tansu.Client;
 using Tansu.Codec.Messages;
 using Tansu.Codec.Records;
-using Tansu.Host.Http;
+using Tansu.Web.Http;
 
-namespace Tansu.Host.WebConsole;
+namespace Tansu.Web.WebConsole;
 
 /// <summary>The limits of one request for records.</summary>
 /// <param name="BatchBytes">The most memory for a decompressed batch.</param>

@@ -3,10 +3,10 @@ using Tansu.Client;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Codec.Records;
-using Tansu.Host.Http;
 using Tansu.Tool.Records;
+using Tansu.Web.Http;
 
-namespace Tansu.Host.WebConsole;
+namespace Tansu.Web.WebConsole;
 
 /// <summary>Writes one record for the console. The request is never repeated, so it needs no producer id.</summary>
 internal static class RecordWriting

@@ -5,7 +5,7 @@ using Tansu.Engine.Work;
 using Tansu.Schemas;
 using Tansu.Schemas.Formats;
 
-namespace Tansu.Host.WebConsole;
+namespace Tansu.Web.WebConsole;
 
 /// <summary>A key or value as the console shows it.</summary>
 /// <param name="Bytes">The JSON of a decoded field, or else the field itself.</param>

@@ -7,7 +7,7 @@ open System.Threading.Tasks
 open Expecto
 open Tansu.Engine.Lake
 open Tansu.Engine
-open Tansu.Adapters.Lake
+open Tansu.Lake.Storage
 open Tansu.Engine.Restoring
 open Tansu.Adapters.Stores
 open Tansu.Domain

@@ -14,10 +14,10 @@ open Tansu.Codec
 open Tansu.Codec.Messages
 open Tansu.Codec.Records
 open Tansu.Engine
-open Tansu.Host.Login
-open Tansu.Host.Network
-open Tansu.Host.Requests
-open Tansu.Host.Settings
+open Tansu.Broker.Login
+open Tansu.Broker.Network
+open Tansu.Broker.Requests
+open Tansu.Broker.Settings
 open Tansu.PropertyTests.Clocks
 open Tansu.PropertyTests.Handlers.Desk
 open Tansu.PropertyTests.Stores.S3Server

@@ -7,8 +7,8 @@ open System.Net
 open System.Net.Http
 open Expecto
 open Tansu.Codec.Messages
-open Tansu.Host.Http
-open Tansu.Host.WebConsole
+open Tansu.Web.Http
+open Tansu.Web.WebConsole
 open Tansu.PropertyTests
 open Tansu.PropertyTests.Clocks
 open Tansu.PropertyTests.EndToEnd.ConsoleRig

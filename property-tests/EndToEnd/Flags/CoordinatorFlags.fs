@@ -8,7 +8,7 @@ open Tansu.Codec
 open Tansu.Codec.Messages
 open Tansu.Host
 open Tansu.CommandLine
-open Tansu.Host.Memory
+open Tansu.Broker.Memory
 open Tansu.PropertyTests.EndToEnd.FlagRig
 open Tansu.PropertyTests.Handlers.Desk
 open Tansu.PropertyTests.Handlers.GroupRig

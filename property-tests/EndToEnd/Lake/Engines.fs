@@ -9,8 +9,8 @@ open System.Text.Json.Nodes
 open System.Threading.Tasks
 open Confluent.Kafka
 open Expecto
-open Tansu.Adapters.Lake
-open Tansu.Host.Tables
+open Tansu.Lake.Storage
+open Tansu.Web.Tables
 open Tansu.Lake
 open Tansu.PropertyTests
 open Tansu.PropertyTests.EndToEnd.FlagRig

@@ -11,7 +11,7 @@ open System.Text.Json
 open System.Threading
 open Confluent.Kafka
 open Expecto
-open Tansu.Adapters.Lake
+open Tansu.Lake.Storage
 open Tansu.Adapters.Stores
 open Tansu.Lake
 open Tansu.Lake.Writing

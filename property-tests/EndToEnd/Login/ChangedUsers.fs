@@ -12,7 +12,7 @@ open Expecto
 open Tansu.Adapters.Stores
 open Tansu.Codec
 open Tansu.Codec.Messages
-open Tansu.Host.Login
+open Tansu.Broker.Login
 open Tansu.PropertyTests.EndToEnd.LoginBroker
 open Tansu.PropertyTests.EndToEnd.RawClients
 open Tansu.PropertyTests.Host

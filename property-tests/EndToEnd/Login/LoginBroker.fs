@@ -7,13 +7,14 @@ open Serilog
 open Tansu.Engine
 open Tansu.Adapters.Stores
 open Tansu.CommandLine
-open Tansu.Host.Core
-open Tansu.Host.Handlers
-open Tansu.Host.Login
+open Tansu.Broker.Core
+open Tansu.Broker.Handlers
+open Tansu.Broker.Login
+open Tansu.Broker.Network
 open Tansu.Host.Network
-open Tansu.Host.Requests
-open Tansu.Host.Securing
-open Tansu.Host.Settings
+open Tansu.Broker.Requests
+open Tansu.Broker.Securing
+open Tansu.Broker.Settings
 open Tansu.PropertyTests.Host.Fixture
 
 /// Options for logins without a first user.
@@ -41,7 +42,7 @@ type LoginBroker private (listener: KafkaListener, broker: BrokerCore, lines: Lo
             let lines = LogLines()
             let log = LoggerConfiguration().WriteTo.Sink(lines).CreateLogger()
             let network = defaultArg network (NetworkOptions(RequiresLogin = true))
-            let listener = KafkaListener.Bind(loopback, network, log)
+            let listener = SocketAcceptor.Bind(loopback, network, log)
 
             let cluster =
                 ClusterOptions(AdvertisedHost = "127.0.0.1", AdvertisedPort = listener.Endpoint.Port)

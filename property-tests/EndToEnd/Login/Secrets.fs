@@ -8,7 +8,7 @@ open System.Text
 open System.Text.RegularExpressions
 open System.Threading.Tasks
 open Expecto
-open Tansu.Host.Login
+open Tansu.Host
 open Tansu.PropertyTests
 open Tansu.PropertyTests.CommandLine.Running
 open Tansu.PropertyTests.EndToEnd.RealBroker

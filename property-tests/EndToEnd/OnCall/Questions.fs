@@ -9,7 +9,7 @@ open System.Threading
 open Confluent.Kafka
 open Expecto
 open Tansu.Codec.Messages
-open Tansu.Host.Usage
+open Tansu.Broker.Usage
 open Tansu.PropertyTests
 open Tansu.PropertyTests.CommandLine.Running
 open Tansu.PropertyTests.EndToEnd.FlagRig

@@ -155,7 +155,7 @@ let private catalogs = [
                 ignore, string (snd (metadataOf lake Catalog)).Root["location"]
             ] do
             let connection =
-                Tansu.Adapters.Lake.LakeConnection(lake.Files gate, catalog, lake.Clock)
+                Tansu.Lake.Storage.LakeConnection(lake.Files gate, catalog, lake.Clock)
 
             TableLocations.ReadAsync(connection, [| table |], lake.Clock).Wait()
             connection.DisposeAsync().AsTask().Wait()

@@ -6,7 +6,7 @@ open System.Collections.Concurrent
 open System.Text
 open System.Threading.Tasks
 open Expecto
-open Tansu.Adapters.Lake
+open Tansu.Lake.Storage
 open Tansu.Adapters.Stores
 open Tansu.PropertyTests.Stores.Helpers
 open Tansu.PropertyTests.Stores.LoopbackHttp

@@ -12,8 +12,8 @@ open Tansu.Adapters.Stores
 open Tansu.Codec
 open Tansu.Codec.Messages
 open Tansu.Domain
-open Tansu.Host.Network
-open Tansu.Host.Requests
+open Tansu.Broker.Network
+open Tansu.Broker.Requests
 open Tansu.PropertyTests
 open Tansu.PropertyTests.Domain.Acls
 open Tansu.PropertyTests.Domain.Given
@@ -439,7 +439,7 @@ let private remembered =
             | 1 ->
                 // Users change too, and verdicts stay.
                 let keys =
-                    (Tansu.Host.Login.ScramKeys([||], [||], [||], random.Next(4096, 8192))).Credential
+                    (Tansu.Broker.Login.ScramKeys([||], [||], [||], random.Next(4096, 8192))).Credential
 
                 alter (AlterCredential($"user {random.Next 5}", ScramVariant.Sha256, ValueSome keys))
             | _ ->
@@ -458,6 +458,7 @@ let private remembered =
                         "test",
                         "test",
                         CancellationToken.None,
+                        TimeProvider = TimeProvider.System,
                         Principal = principal,
                         Address = Net.IPAddress.Parse address
                     )
@@ -533,7 +534,7 @@ let private cost =
             let authorizer = desk.Broker.Authorizer
 
             let connection =
-                ConnectionInfo(1L, "test", "test", CancellationToken.None, Principal = "User:7")
+                ConnectionInfo(1L, "test", "test", CancellationToken.None, TimeProvider = TimeProvider.System, Principal = "User:7")
 
             let context = RequestContext(connection, 9s, 1, "test")
 

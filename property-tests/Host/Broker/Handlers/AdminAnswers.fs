@@ -7,8 +7,8 @@ open Expecto
 open Serilog
 open Tansu.Codec
 open Tansu.Codec.Messages
-open Tansu.Host.Login
-open Tansu.Host.Securing
+open Tansu.Broker.Login
+open Tansu.Broker.Securing
 open Tansu.PropertyTests.Handlers.Desk
 open Tansu.PropertyTests.Host
 open Tansu.PropertyTests.Host.Fixture

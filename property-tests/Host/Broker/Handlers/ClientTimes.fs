@@ -6,7 +6,7 @@ open Expecto
 open Tansu.Codec
 open Tansu.Codec.Messages
 open Tansu.CommandLine
-open Tansu.Host.Settings
+open Tansu.Broker.Settings
 open Tansu.PropertyTests.Handlers.GroupRequests
 open Tansu.PropertyTests.Handlers.GroupRig
 

@@ -7,7 +7,7 @@ open Expecto
 open Tansu.Engine
 open Tansu.Codec
 open Tansu.Codec.Messages
-open Tansu.Host.Requests
+open Tansu.Broker.Requests
 open Tansu.PropertyTests
 open Tansu.PropertyTests.Handlers.Desk
 open Tansu.PropertyTests.Handlers.GroupRig

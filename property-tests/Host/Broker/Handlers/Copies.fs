@@ -6,7 +6,7 @@ open Expecto
 open Tansu.Codec
 open Tansu.Codec.Messages
 open Tansu.Codec.Records
-open Tansu.Host.Requests
+open Tansu.Broker.Requests
 open Tansu.PropertyTests.Handlers.Desk
 
 let private adopted (offset: int64) (bytes: byte array) =

@@ -8,11 +8,12 @@ open Expecto
 open Serilog
 open Tansu.Engine
 open Tansu.Adapters.Stores
-open Tansu.Host.Core
-open Tansu.Host.Handlers
+open Tansu.Broker.Core
+open Tansu.Broker.Handlers
+open Tansu.Broker.Network
 open Tansu.Host.Network
-open Tansu.Host.Requests
-open Tansu.Host.Settings
+open Tansu.Broker.Requests
+open Tansu.Broker.Settings
 open Tansu.Codec
 open Tansu.Codec.Messages
 open Tansu.Codec.Records

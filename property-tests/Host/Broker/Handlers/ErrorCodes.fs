@@ -7,8 +7,8 @@ open Expecto
 open FSharp.Reflection
 open Tansu.Codec.Records
 open Tansu.Domain
-open Tansu.Host.Handlers
-open Tansu.Host.Requests
+open Tansu.Broker.Handlers
+open Tansu.Broker.Requests
 
 let private refusals = [
     Refusal.UnknownTopic, 3

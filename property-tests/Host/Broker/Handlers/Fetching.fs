@@ -6,8 +6,8 @@ open System.Threading.Tasks
 open Expecto
 open Tansu.Codec
 open Tansu.Codec.Messages
-open Tansu.Host.Fetching
-open Tansu.Host.Settings
+open Tansu.Broker.Fetching
+open Tansu.Broker.Settings
 open Tansu.PropertyTests.Host
 open Tansu.PropertyTests.Handlers.Desk
 
@@ -388,7 +388,7 @@ let private sessionRoom =
 
             Expect.throws
                 (fun () ->
-                    Tansu.Host.Requests.Handler<FetchRequest, FetchResponse>.Write(response, 12s, 1, borrowed)
+                    Tansu.Broker.Requests.Handler<FetchRequest, FetchResponse>.Write(response, 12s, 1, borrowed)
                     |> ignore)
                 "too long"
 

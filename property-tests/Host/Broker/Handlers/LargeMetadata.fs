@@ -6,8 +6,8 @@ open Expecto
 open Tansu.Codec
 open Tansu.Codec.Messages
 open Tansu.Domain
-open Tansu.Host.Handlers
-open Tansu.Host.Requests
+open Tansu.Broker.Handlers
+open Tansu.Broker.Requests
 open Tansu.PropertyTests.Handlers.Desk
 
 let private topicsOf (desk: Desk) (request: MetadataRequest) version =
@@ -37,7 +37,7 @@ let private once =
     deskTest "200 replies with 100,000 partitions take the memory of one" (fun desk ->
         task {
             let! _ = desk.Create("a", 100_000, [])
-            let shared = SharedMetadata(Tansu.Host.Access.TopicAccess desk.Broker)
+            let shared = SharedMetadata(Tansu.Broker.Access.TopicAccess desk.Broker)
             let shown = desk.Broker.Topics |> Seq.map (fun topic -> ShownTopic(topic, 0))
             let nodes = desk.Broker.Cluster.Nodes
             let uses = [ for _ in 1..200 -> shared.Use(shown, nodes, 12s) ]

@@ -7,7 +7,7 @@ open System.Threading.Tasks
 open Expecto
 open Serilog
 open Tansu.Adapters.Stores
-open Tansu.Host.Http
+open Tansu.Web.Http
 open Tansu.Host.Network
 open Tansu.Codec
 open Tansu.Codec.Messages
@@ -28,7 +28,7 @@ let private measured (way: Way) (body: Desk -> BrokerMetrics -> Task<unit>) =
 
         let! desk = Desk.Open(store = store, measures = store.Measures)
         let log = LoggerConfiguration().CreateLogger()
-        let listener = KafkaListener.Bind(loopback, NetworkOptions(), log)
+        let listener = SocketAcceptor.Bind(loopback, NetworkOptions(), log)
         let metrics = BrokerMetrics("1.2.3", DateTimeOffset.UnixEpoch, [| listener |])
         let! before = metrics.ProblemAsync()
         Expect.equal before "starting" "not opened"

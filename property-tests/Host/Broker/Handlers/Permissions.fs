@@ -8,10 +8,10 @@ open System.Reflection
 open Expecto
 open Tansu.Engine
 open Tansu.Domain
-open Tansu.Host.Core
-open Tansu.Host.Fetching
-open Tansu.Host.Producing
-open Tansu.Host.Requests
+open Tansu.Broker.Core
+open Tansu.Broker.Fetching
+open Tansu.Broker.Producing
+open Tansu.Broker.Requests
 open Tansu.PropertyTests
 open Tansu.PropertyTests.Handlers.Desk
 open Tansu.PropertyTests.Handlers.ValidRequests

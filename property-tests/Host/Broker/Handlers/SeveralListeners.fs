@@ -14,8 +14,8 @@ open Tansu.Adapters.Stores
 open Tansu.Codec.Messages
 open Tansu.Domain
 open Tansu.CommandLine
-open Tansu.Host.Network
-open Tansu.Host.Requests
+open Tansu.Broker.Network
+open Tansu.Broker.Requests
 open Tansu.PropertyTests.Handlers.Desk
 open Tansu.PropertyTests.Host
 
@@ -127,7 +127,7 @@ let private warnings host (clients: string list) =
         let address = IPAddress.Parse client
 
         let info =
-            ConnectionInfo(1L, client, "PLAINTEXT", CancellationToken.None, Address = address)
+            ConnectionInfo(1L, client, "PLAINTEXT", CancellationToken.None, TimeProvider = TimeProvider.System, Address = address)
 
         warning.Check(info, LiveNodes([| node |], [| 1 |], 1))
 

@@ -7,8 +7,8 @@ open System.Threading.Tasks
 open Expecto
 open Tansu.Codec
 open Tansu.Codec.Messages
-open Tansu.Host.Handlers
-open Tansu.Host.Settings
+open Tansu.Broker.Handlers
+open Tansu.Broker.Settings
 open Tansu.PropertyTests.Replica.ScriptedLog
 open Tansu.PropertyTests.Handlers.Desk
 open Tansu.PropertyTests.Handlers.TransactionRig

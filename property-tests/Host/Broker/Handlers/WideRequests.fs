@@ -10,8 +10,8 @@ open Tansu.Adapters.Stores
 open Tansu.Codec
 open Tansu.Codec.Messages
 open Tansu.Domain
-open Tansu.Host.Requests
-open Tansu.Host.Settings
+open Tansu.Broker.Requests
+open Tansu.Broker.Settings
 open Tansu.PropertyTests.Handlers.Desk
 
 /// The limit of a broker with 256 MiB.
@@ -184,7 +184,7 @@ let private verdicts =
             let root =
                 all.For(
                     { Principal = "User:root"; Address = Net.IPAddress.Loopback },
-                    Tansu.Host.Network.UserGroups.None
+                    Tansu.Broker.Network.UserGroups.None
                 )
 
             for number in 1..1000 do

@@ -15,14 +15,15 @@ open Expecto
 open Serilog
 open Tansu.Engine
 open Tansu.Adapters.Stores
-open Tansu.Host.Core
-open Tansu.Host.Handlers
+open Tansu.Broker.Core
+open Tansu.Broker.Handlers
 open Tansu.CommandLine
 open Tansu.Host.Http
-open Tansu.Host.Login
+open Tansu.Web.Http
+open Tansu.Broker.Login
 open Tansu.Host.Network
-open Tansu.Host.Requests
-open Tansu.Host.Settings
+open Tansu.Broker.Requests
+open Tansu.Broker.Settings
 open Tansu.Codec
 open Tansu.Codec.Messages
 open Tansu.Domain
@@ -85,7 +86,7 @@ let parse (text: string) : Map<string, float> =
 type private Scene(time: TimeProvider, auth: MetricsAuth) =
     let lines = LogLines()
     let log = LoggerConfiguration().WriteTo.Sink(lines).CreateLogger()
-    let kafka = KafkaListener.Bind(loopback, NetworkOptions(), log)
+    let kafka = SocketAcceptor.Bind(loopback, NetworkOptions(), log)
 
     let metrics =
         BrokerMetrics("1.2.3-\"odd\\one\"", DateTimeOffset.FromUnixTimeMilliseconds 1_790_000_000_123L, [| kafka |])

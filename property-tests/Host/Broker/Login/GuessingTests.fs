@@ -12,7 +12,7 @@ open Expecto
 open Serilog
 open Tansu.Codec
 open Tansu.Domain
-open Tansu.Host.Login
+open Tansu.Broker.Login
 open Tansu.PropertyTests
 open Tansu.PropertyTests.Host.Fixture
 

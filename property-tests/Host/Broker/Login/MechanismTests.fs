@@ -11,8 +11,8 @@ open Expecto
 open Microsoft.IdentityModel.JsonWebTokens
 open Serilog
 open Tansu.Domain
-open Tansu.Host.Login
-open Tansu.Host.Network
+open Tansu.Broker.Login
+open Tansu.Broker.Network
 open Tansu.PropertyTests
 
 let private catalogWith (users: (string * ScramMechanism * ScramKeys) list) =

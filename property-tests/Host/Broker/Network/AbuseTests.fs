@@ -10,6 +10,7 @@ open System.Threading.Tasks
 open Expecto
 open Serilog.Events
 open Tansu.Codec
+open Tansu.Broker.Network
 open Tansu.Host.Network
 open Tansu.PropertyTests.Host.Fixture
 open Tansu.PropertyTests.Waiting

@@ -12,6 +12,7 @@ open FsCheck
 open FsCheck.FSharp
 open Serilog.Events
 open Tansu.Adapters.Threads
+open Tansu.Broker.Network
 open Tansu.Host.Network
 open Tansu.Codec
 open Tansu.PropertyTests

@@ -17,6 +17,7 @@ open Serilog.Core
 open Serilog.Events
 open Tansu.Codec
 open Tansu.CommandLine
+open Tansu.Broker.Network
 open Tansu.Host.Network
 
 /// Longest wait of a test for one step; far more than any step takes.
@@ -171,7 +172,7 @@ type Server(toy: IRequestProcessor, options: NetworkOptions) =
     let log =
         LoggerConfiguration().MinimumLevel.Verbose().WriteTo.Sink(lines).CreateLogger()
 
-    let listener = KafkaListener.Bind(loopback, options, log)
+    let listener = SocketAcceptor.Bind(loopback, options, log)
     do listener.Start toy
     member _.Listener = listener
     member _.Lines = lines

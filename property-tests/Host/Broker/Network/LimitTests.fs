@@ -10,7 +10,8 @@ open Serilog.Events
 open Tansu.Adapters.Memory
 open Tansu.Engine.Reading
 open Tansu.Adapters.Stores
-open Tansu.Host.Memory
+open Tansu.Broker.Memory
+open Tansu.Broker.Network
 open Tansu.Host.Network
 open Tansu.PropertyTests
 open Tansu.PropertyTests.Host.Fixture
@@ -507,7 +508,7 @@ let private stopping =
                 let endpoint = { loopback with Port = first.Listener.Endpoint.Port }
 
                 let bind () =
-                    KafkaListener.Bind(endpoint, options, Serilog.Core.Logger.None)
+                    SocketAcceptor.Bind(endpoint, options, Serilog.Core.Logger.None)
 
                 try
                     bind () |> ignore
@@ -527,7 +528,7 @@ let private stopping =
         testCase "[::] takes IPv4 too, and an unknown host is said so"
         <| fun () ->
             let listener =
-                KafkaListener.Bind({ Host = "::"; Port = 0 }, options, Serilog.Core.Logger.None)
+                SocketAcceptor.Bind({ Host = "::"; Port = 0 }, options, Serilog.Core.Logger.None)
 
             use client =
                 new Socket(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp)
@@ -537,7 +538,7 @@ let private stopping =
 
             Expect.throwsT<ListenException>
                 (fun () ->
-                    KafkaListener.Bind({ Host = "203.0.113.9"; Port = 0 }, options, Serilog.Core.Logger.None)
+                    SocketAcceptor.Bind({ Host = "203.0.113.9"; Port = 0 }, options, Serilog.Core.Logger.None)
                     |> ignore)
                 "not this machine's"
     ]

@@ -208,7 +208,7 @@ let private option =
             let toy = echoToy ()
 
             use listeners =
-                new KafkaListeners(NetworkOptions(), LoggerConfiguration().CreateLogger())
+                new SocketListeners(NetworkOptions(), LoggerConfiguration().CreateLogger())
 
             listeners.Bind wanted
             listeners.Start toy

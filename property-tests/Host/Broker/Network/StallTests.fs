@@ -7,6 +7,7 @@ open System.Threading.Tasks
 open Expecto
 open Tansu.Adapters.Memory
 open Tansu.Engine.Reading
+open Tansu.Broker.Network
 open Tansu.Host.Network
 open Tansu.PropertyTests.Host.Fixture
 open Tansu.PropertyTests.Waiting

@@ -7,8 +7,9 @@ open System.Threading
 open System.Threading.Tasks
 open Expecto
 open Tansu.Domain
+open Tansu.Broker.Network
 open Tansu.Host.Network
-open Tansu.Host.Quotas
+open Tansu.Broker.Quotas
 open Tansu.PropertyTests.Host.Fixture
 open Tansu.PropertyTests.Waiting
 

@@ -6,9 +6,10 @@ open System.Threading
 open Expecto
 open Tansu.Codec
 open Tansu.Codec.Messages
-open Tansu.Host.Handlers
+open Tansu.Broker.Handlers
+open Tansu.Broker.Network
 open Tansu.Host.Network
-open Tansu.Host.Requests
+open Tansu.Broker.Requests
 open Tansu.PropertyTests
 
 let private dispatcher =
@@ -18,7 +19,7 @@ let private dispatcher =
     RequestDispatcher(table, Serilog.Core.Logger.None)
 
 let private connection =
-    ConnectionInfo(1L, "client", "listener", CancellationToken.None)
+    ConnectionInfo(1L, "client", "listener", CancellationToken.None, TimeProvider = TimeProvider.System)
 
 /// Creates a request as it arrives, without its length.
 let private request (apiKey: int16) (version: int16) (headerVersion: int16) (body: KafkaWriter -> unit) =

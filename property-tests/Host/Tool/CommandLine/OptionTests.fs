@@ -197,8 +197,8 @@ let private everySetting =
         <| fun () ->
             let cluster = Tansu.Engine.ClusterOptions(AdvertisedHost = "h", AdvertisedPort = 1)
 
-            let settings = Tansu.Host.Settings.BrokerSettings()
-            let memory = Tansu.Host.Memory.MemoryPlan.For(defaults, 1L <<< 40)
+            let settings = Tansu.Broker.Settings.BrokerSettings()
+            let memory = Tansu.Broker.Memory.MemoryPlan.For(defaults, 1L <<< 40)
             Expect.equal cluster.ShardCount BrokerFlags.Shards.Default "shards"
             Expect.equal cluster.CompactionInterval BrokerFlags.CompactionInterval.Default "interval"
             Expect.equal cluster.GarbageGrace BrokerFlags.GcGrace.Default "grace"

@@ -11,8 +11,8 @@ open Serilog
 open Serilog.Core
 open Tansu.Tool.Records
 open Tansu.Tool.Terminal
-open Tansu.Host.Http
-open Tansu.Host.WebConsole
+open Tansu.Web.Http
+open Tansu.Web.WebConsole
 
 /// Kinds of harmful text, each with its escaped form.
 let private harmful = [

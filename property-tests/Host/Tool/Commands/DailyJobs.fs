@@ -58,7 +58,7 @@ let private sizes =
                 [
                     "1"
                     broker.Bootstrap.Replace("127.0.0.1", "localhost")
-                    Tansu.Host.Settings.ProgramVersion.Text
+                    Tansu.Broker.Settings.ProgramVersion.Text
                     "4.4"
                     "4"
                     $"%.1f{float bytes / 1024.0}KiB"

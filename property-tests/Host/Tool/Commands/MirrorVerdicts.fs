@@ -15,11 +15,11 @@ open Tansu.Codec
 open Tansu.Codec.Messages
 open Tansu.Codec.Records
 open Tansu.CommandLine
-open Tansu.Host.Core
-open Tansu.Host.Handlers
+open Tansu.Broker.Core
+open Tansu.Broker.Handlers
 open Tansu.Host.Network
-open Tansu.Host.Requests
-open Tansu.Host.Settings
+open Tansu.Broker.Requests
+open Tansu.Broker.Settings
 open Tansu.PropertyTests.CommandLine.FakeBrokers
 open Tansu.PropertyTests.CommandLine.Running
 
@@ -68,7 +68,7 @@ type private Side(maxRequestBytes: int) =
     let log = Serilog.Core.Logger.None
 
     let listener =
-        KafkaListener.Bind({ Host = "127.0.0.1"; Port = 0 }, NetworkOptions(MaxRequestBytes = maxRequestBytes), log)
+        SocketAcceptor.Bind({ Host = "127.0.0.1"; Port = 0 }, NetworkOptions(MaxRequestBytes = maxRequestBytes), log)
 
     let mutable refuse: Request -> (byte array | null) option = fun _ -> None
     let mutable change: Request -> byte[] -> byte[] = fun _ response -> response

@@ -12,8 +12,8 @@ open Tansu.Codec
 open Tansu.Codec.Messages
 open Tansu.Codec.Records
 open Tansu.Domain
-open Tansu.Host.Network
-open Tansu.Host.Settings
+open Tansu.Broker.Network
+open Tansu.Broker.Settings
 open Tansu.PropertyTests.Codec
 open Tansu.PropertyTests.Domain
 open Tansu.PropertyTests.Handlers

@@ -11,7 +11,7 @@ open System.Threading
 open System.Threading.Tasks
 open Expecto
 open Tansu.Engine
-open Tansu.Adapters.Lake
+open Tansu.Lake.Storage
 open Tansu.Engine.Schemas
 open Tansu.Adapters.Stores
 open Tansu.Engine.Work
@@ -20,7 +20,8 @@ open Tansu.Codec.Messages
 open Tansu.Codec.Records
 open Tansu.CommandLine
 open Tansu.Host.Http
-open Tansu.Host.SchemaApi
+open Tansu.Web.Http
+open Tansu.Web.SchemaApi
 open Tansu.PropertyTests
 open Tansu.PropertyTests.Handlers.Desk
 open Tansu.PropertyTests.Host

@@ -6,7 +6,7 @@ open System.IO
 open System.Reflection
 open Expecto
 open Tansu.Client.Operations
-open Tansu.Host.Http
+open Tansu.Web.Http
 open Tansu.PropertyTests
 open Tansu.PropertyTests.Handlers.Desk
 
@@ -24,8 +24,8 @@ let private hostTypes () = typeof<HttpRoutes>.Assembly.GetTypes()
 /// The routes of a site. Only the registry's site leaves them to another type.
 let private routesOf (site: Type) =
     let owner =
-        if site = typeof<Tansu.Host.SchemaApi.RegistrySite> then
-            typeof<Tansu.Host.SchemaApi.RegistryApi>
+        if site = typeof<Tansu.Web.SchemaApi.RegistrySite> then
+            typeof<Tansu.Web.SchemaApi.RegistryApi>
         else
             site
 

@@ -8,10 +8,10 @@ open Serilog
 open Tansu.Codec.Records
 open Tansu.Domain
 open Tansu.Engine.Nodes
-open Tansu.Host.Aliases
-open Tansu.Host.Network
-open Tansu.Host.Requests
-open Tansu.Host.Settings
+open Tansu.Broker.Aliases
+open Tansu.Broker.Network
+open Tansu.Broker.Requests
+open Tansu.Broker.Settings
 open Tansu.PropertyTests.Handlers.Desk
 open Tansu.PropertyTests.Host
 

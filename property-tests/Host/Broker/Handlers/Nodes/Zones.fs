@@ -8,8 +8,8 @@ open Tansu.Engine
 open Tansu.Adapters.Stores
 open Tansu.Codec
 open Tansu.Codec.Messages
-open Tansu.Host.Access
-open Tansu.Host.Settings
+open Tansu.Broker.Access
+open Tansu.Broker.Settings
 open Tansu.CommandLine
 open Tansu.PropertyTests.Handlers.Desk
 open Tansu.PropertyTests.Host

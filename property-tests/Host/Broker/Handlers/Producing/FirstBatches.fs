@@ -10,7 +10,7 @@ open Tansu.Codec.Messages
 open Tansu.Codec.Records
 open Tansu.Domain
 open Tansu.Engine
-open Tansu.Host.Network
+open Tansu.Broker.Network
 open Tansu.PropertyTests.Clocks
 open Tansu.PropertyTests.Handlers.Desk
 open Tansu.PropertyTests.Handlers.TransactionRig

@@ -10,8 +10,8 @@ open Tansu.Codec
 open Tansu.Codec.Messages
 open Tansu.Codec.Records
 open Tansu.Host.Network
-open Tansu.Host.Requests
-open Tansu.Host.Settings
+open Tansu.Broker.Requests
+open Tansu.Broker.Settings
 open Tansu.PropertyTests.Host
 open Tansu.PropertyTests.Handlers.Desk
 

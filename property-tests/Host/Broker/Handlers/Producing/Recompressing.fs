@@ -6,7 +6,7 @@ open Expecto
 open Tansu.Codec
 open Tansu.Codec.Messages
 open Tansu.Codec.Records
-open Tansu.Host.Settings
+open Tansu.Broker.Settings
 open Tansu.PropertyTests.Handlers.Desk
 open Tansu.PropertyTests.Handlers.TransactionRig
 

@@ -10,7 +10,7 @@ open Tansu.Adapters.Stores
 open Tansu.Codec
 open Tansu.Codec.Messages
 open Tansu.Codec.Records
-open Tansu.Host.Settings
+open Tansu.Broker.Settings
 open Tansu.Schemas
 open Tansu.PropertyTests.Handlers.Desk
 

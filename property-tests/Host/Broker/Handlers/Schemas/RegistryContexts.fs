@@ -4,10 +4,10 @@ module Tansu.PropertyTests.Handlers.RegistryContexts
 open System
 open Expecto
 open Tansu.Engine.Lake
-open Tansu.Adapters.Lake
+open Tansu.Lake.Storage
 open Tansu.Adapters.Stores
 open Tansu.Domain
-open Tansu.Host.Requests
+open Tansu.Broker.Requests
 open Tansu.Lake.Columns
 open Tansu.Schemas
 open Tansu.PropertyTests.Handlers.Desk

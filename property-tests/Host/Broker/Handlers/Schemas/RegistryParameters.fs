@@ -44,7 +44,7 @@ let tests =
 
         apiTest "the server tells its version and its deployment" (fun api ->
             let version = api.Ok("GET /v1/metadata/version")["version"]
-            Expect.equal (string version) Tansu.Host.Settings.ProgramVersion.Text "the program's"
+            Expect.equal (string version) Tansu.Broker.Settings.ProgramVersion.Text "the program's"
             api.Is("GET /v1/metadata/deployment", "{'attributes':[]}"))
 
         apiTest "a mode of null removes the subject's own" (fun api ->

@@ -8,7 +8,7 @@ open System.Text.Json.Nodes
 open Expecto
 open Tansu.Engine
 open Tansu.Adapters.Stores
-open Tansu.Host.SchemaApi
+open Tansu.Web.SchemaApi
 open Tansu.PropertyTests.Handlers.Desk
 
 let wait (work: Threading.Tasks.Task<'value>) =

@@ -3,7 +3,7 @@ module Tansu.PropertyTests.Handlers.RegistryRoutes
 
 open Expecto
 open Tansu.Domain
-open Tansu.Host.Requests
+open Tansu.Broker.Requests
 open Tansu.PropertyTests.Handlers.Desk
 open Tansu.PropertyTests.Handlers.RegistryRig
 

@@ -8,8 +8,8 @@ open Tansu.Codec
 open Tansu.Codec.Messages
 open Tansu.Codec.Records
 open Tansu.Domain
-open Tansu.Host.Http
-open Tansu.Host.Requests
+open Tansu.Web.Http
+open Tansu.Broker.Requests
 open Tansu.PropertyTests.Handlers.AclRequests
 open Tansu.PropertyTests.Handlers.Desk
 open Tansu.PropertyTests.Host

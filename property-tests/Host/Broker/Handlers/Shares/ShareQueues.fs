@@ -10,7 +10,7 @@ open Tansu.Engine
 open Tansu.Codec
 open Tansu.Codec.Messages
 open Tansu.Codec.Records
-open Tansu.Host.Shares
+open Tansu.Broker.Shares
 open Tansu.PropertyTests.Handlers.Desk
 open Tansu.PropertyTests.Handlers.GroupRig
 open Tansu.PropertyTests.Handlers.ShareRequests

@@ -5,7 +5,7 @@ open System
 open System.IO
 open System.Threading
 open Expecto
-open Tansu.Adapters.Lake
+open Tansu.Lake.Storage
 open Tansu.Lake
 open Tansu.PropertyTests
 open Tansu.PropertyTests.EndToEnd.RealBroker
