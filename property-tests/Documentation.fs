@@ -189,7 +189,7 @@ let tests =
         testCase "the dashboard and the alerts use metrics that there are"
         <| fun () ->
             let metrics =
-                Directory.GetFiles(Path.Combine(Machine.repository, "Tansu.Host/Broker/Http"))
+                Directory.GetFiles(Path.Combine(Machine.repository, "Tansu.Web/Http"))
                 |> Array.map File.ReadAllText
                 |> String.concat "\n"
 

@@ -66,7 +66,7 @@ let tests =
         // Windows refuses these calls while another handle has the file open, and Linux never does.
         testCase "a directory store and a lake read, rename and delete files by SharedFiles"
         <| fun () ->
-            sources [ "Tansu.Adapters/Stores/File"; "Tansu.Adapters/Lake" ] "cs"
+            sources [ "Tansu.Adapters/Stores/File"; "Tansu.Lake/Storage" ] "cs"
             |> linesMatching (Regex @"\bFile\.(Move|Replace|Delete|ReadAll|WriteAll|OpenRead|OpenHandle\([\w.]+\))")
             |> expectNone "calls that Windows may refuse"
 
@@ -95,7 +95,10 @@ let tests =
                 "Tansu.Engine"
                 "Tansu.CommandLine"
                 "Tansu.Tool"
+                "Tansu.Broker"
+                "Tansu.Web"
                 "Tansu.Host"
+                "Tansu.Domain"
                 "Tansu.Codec"
                 "Tansu.Client"
                 "Tansu.Schemas"

@@ -195,9 +195,9 @@ let tests =
 
         for assembly, root in
             [
-                for name in [ "Codec"; "Schemas"; "Lake"; "Client"; "Adapters"; "Log"; "Engine"; "Tool" ] do
+                for name in [ "Codec"; "Schemas"; "Lake"; "Client"; "Adapters"; "Log"; "Engine"; "Tool"; "Broker"; "Web" ] do
                     $"Tansu.{name}", $"Tansu.{name}"
-                "tansu", "Tansu.Host/Broker"
+                "tansu", "Tansu.Host"
             ] do
             test $"the folders of {root} form no cycle" {
                 let uses = usesIn assembly root

@@ -279,7 +279,7 @@ let private limits = [
     testCase "the page is small and has a policy, wrong requests are explained, and records are found and counted"
     <| fun () ->
         let files =
-            DirectoryInfo($"{Machine.repository}/Tansu.Host/Broker/WebConsole/Page").GetFiles()
+            DirectoryInfo($"{Machine.repository}/Tansu.Web/WebConsole/Page").GetFiles()
 
         Expect.isLessThan (files |> Array.sumBy _.Length) 300_000L "bytes"
         use broker = new FlaggedBroker([])

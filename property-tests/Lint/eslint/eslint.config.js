@@ -2,7 +2,7 @@
 const js = require('@eslint/js');
 const globals = require('globals');
 
-const pages = 'Tansu.Host/**/*.js';
+const pages = 'Tansu.Web/**/*.js';
 
 module.exports = [
     js.configs.recommended,
