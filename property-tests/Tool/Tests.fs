@@ -14,6 +14,7 @@ let tests =
         Properties.tests
         OperationForms.tests
         SavedProfiles.tests
+        Histories.tests
         testSequenced (
             testList "against brokers" [
                 Clients.tests

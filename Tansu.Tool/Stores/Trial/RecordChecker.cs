@@ -1,16 +1,17 @@
 using Tansu.Codec.Records;
+using Tansu.Tool.Consistency;
 
 namespace Tansu.Tool.Stores;
 
 /// <summary>
-/// Compares what consumers have read with what brokers have acknowledged. Each partition has one producer. Safe for
-/// several threads.
+/// Collects a trial's acknowledged and consumed records for the <see cref="HistoryChecker"/>. Each partition has one
+/// producer. Safe for several threads.
 /// </summary>
 internal sealed class RecordChecker
 {
     private readonly Lock _gate = new();
-    private readonly Dictionary<int, List<Noted>> _acknowledged = [];
-    private readonly Dictionary<string, Dictionary<int, List<Noted>>> _read = [];
+    private readonly Dictionary<int, List<PolledRecord>> _acknowledged = [];
+    private readonly Dictionary<string, Dictionary<int, List<PolledRecord>>> _read = [];
 
     /// <summary>Notes an acknowledged record, in the order of sending. A transaction counts after its commit.</summary>
     /// <remarks>
@@ -44,7 +45,8 @@ internal sealed class RecordChecker
             foreach (var partition in _acknowledged.Keys.Union(read.Keys).Order())
             {
                 var sent = _acknowledged.GetValueOrDefault(partition, []);
-                if (FirstFault(sent, read.GetValueOrDefault(partition, [])) is { } fault)
+                var name = new PartitionName(TrialClients.Topic, partition);
+                if (FirstFault(name, sent, read.GetValueOrDefault(partition, [])) is { } fault)
                 {
                     faults.Add($"{consumer}, partition {partition}: {fault}");
                 }
@@ -54,35 +56,30 @@ internal sealed class RecordChecker
         }
     }
 
-    private static string? FirstFault(List<Noted> sent, List<Noted> read)
+    private static string? FirstFault(PartitionName partition, List<PolledRecord> sent, List<PolledRecord> read)
     {
-        for (var index = 0; index < Math.Max(sent.Count, read.Count); index++)
+        var history = new ClientHistory();
+        foreach (var record in sent)
         {
-            var wanted = index < sent.Count ? sent[index].Offset : long.MaxValue;
-            var found = index < read.Count ? read[index].Offset : long.MaxValue;
-            var before = index > 0 ? read[index - 1].Offset : -1;
-            if (wanted < 0)
-            {
-                wanted = index < read.Count ? Math.Max(found, before + 1) : before + 1;
-            }
-
-            var fault = wanted <= before ? $"offset {wanted} was acknowledged after offset {before}"
-                : found <= before ? $"offset {found} was read after offset {before}"
-                : found > wanted ? $"the acknowledged record at offset {wanted} is lost"
-                : found < wanted ? $"the record at offset {found} is a duplicate, or of an aborted transaction"
-                : sent[index] with { Offset = wanted } != read[index]
-                    ? $"offset {found} has another record than was acknowledged"
-                : null;
-            if (fault is not null)
-            {
-                return fault;
-            }
+            var send = new RecordSend("producer", partition, record.Id, Transaction: null) { Offset = record.Offset };
+            history.Complete(history.Invoke(send), OperationResult.Succeeded);
         }
 
-        return null;
+        var poll = new RecordPoll("consumer", partition, 0, IsReadCommitted: true) { Records = read, IsFinal = true };
+        history.Complete(history.Invoke(poll), OperationResult.Succeeded);
+
+        // The history has no aborted records, so the checker reports them as invented.
+        var first = HistoryChecker.Check(history).MinBy(static anomaly => anomaly.Offset);
+        return first?.Kind is AnomalyKind.Duplicate or AnomalyKind.Invented
+            ? $"the record at offset {first.Offset} is a duplicate, or of an aborted transaction"
+            : first?.Message;
     }
 
-    private Dictionary<int, List<Noted>> ReadBy(string consumer)
+    /// <summary>Identifies a value by the checksums of its halves. A single CRC would collide within a trial.</summary>
+    private static long IdOf(ReadOnlySpan<byte> value) =>
+        ((long)Crc32C.Compute(value[..(value.Length / 2)]) << 32) | Crc32C.Compute(value[(value.Length / 2)..]);
+
+    private Dictionary<int, List<PolledRecord>> ReadBy(string consumer)
     {
         lock (_gate)
         {
@@ -90,14 +87,13 @@ internal sealed class RecordChecker
         }
     }
 
-    private void Note(Dictionary<int, List<Noted>> partitions, int partition, long offset, ReadOnlySpan<byte> value)
+    private void Note(
+        Dictionary<int, List<PolledRecord>> partitions, int partition, long offset, ReadOnlySpan<byte> value)
     {
-        var noted = new Noted(offset, value.Length, Crc32C.Compute(value));
+        var noted = new PolledRecord(offset, IdOf(value), AppendTimeMs: -1);
         lock (_gate)
         {
             (partitions.TryGetValue(partition, out var known) ? known : partitions[partition] = []).Add(noted);
         }
     }
-
-    private readonly record struct Noted(long Offset, int Length, uint Checksum);
 }
