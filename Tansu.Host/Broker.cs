@@ -12,6 +12,7 @@ using Tansu.Domain;
 using Tansu.Engine;
 using Tansu.Engine.Rollbacks;
 using Tansu.Engine.Standby;
+using Tansu.Host.Http;
 using Tansu.Host.Network;
 using Tansu.Lake.Storage;
 using Tansu.Log;
@@ -173,7 +174,7 @@ internal sealed class Broker(BrokerCore core, IStore stores, Task completion) : 
             };
             var (cluster, completion) = await OpenAsync(
                 store, stores, links, clusterOptions, isChecked, cancellationToken);
-            var core = new BrokerCore(cluster, settings, log, timeProvider)
+            var core = new BrokerCore(cluster, settings, log, timeProvider, KeyDownload.GetAsync)
             {
                 Authorizer = AuthorizerOf(cluster, settings.Acls, Notice, log),
                 StoreDescription = stores.Description,

@@ -3,7 +3,7 @@ using Serilog.Core;
 using Serilog.Events;
 using Serilog.Formatting.Display;
 using Serilog.Parsing;
-using Tansu.Tool.Terminal;
+using Tansu.Codec.Text;
 
 namespace Tansu.Host;
 

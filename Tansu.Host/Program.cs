@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using Tansu.Broker.Settings;
 using Tansu.Codec.Platform;
+using Tansu.Codec.Text;
 using Tansu.CommandLine;
 using Tansu.Host;
 using Tansu.Tool;

@@ -22,7 +22,8 @@ namespace Tansu.Broker.Core;
 /// The state that all requests to a broker share: its cluster, settings, clock, users and budgets. Handlers reach it
 /// only through the classes in <c>Access</c>, which ask the authorizer.
 /// </summary>
-internal sealed class BrokerCore(Cluster cluster, BrokerSettings settings, ILogger log, TimeProvider timeProvider)
+internal sealed class BrokerCore(
+    Cluster cluster, BrokerSettings settings, ILogger log, TimeProvider timeProvider, Downloader? download = null)
     : IAsyncDisposable
 {
     /// <summary>How long commits under way may take to end when the broker stops.</summary>
@@ -70,7 +71,8 @@ internal sealed class BrokerCore(Cluster cluster, BrokerSettings settings, ILogg
             new KafkaError(Codec.ErrorCode.UnsupportedVersion, "a broker within a test's process answers no surveys"));
 
     /// <summary>Logs clients in.</summary>
-    public Authenticator Logins { get; } = new(settings.Login, cluster, log, cluster.StoreClock ?? timeProvider);
+    public Authenticator Logins { get; } =
+        new(settings.Login, cluster, log, cluster.StoreClock ?? timeProvider, download);
 
     /// <summary>The memory budget for records that are being read or sent, over all connections.</summary>
     public ByteBudget FetchBudget { get; } = new(settings.FetchMemoryBytes);

@@ -43,7 +43,8 @@ internal sealed class Authenticator : IDisposable
     private long _expiredCount;
 
     /// <summary>Creates the authenticator for the users in a cluster's catalog.</summary>
-    public Authenticator(LoginSettings settings, Cluster cluster, ILogger log, TimeProvider timeProvider)
+    public Authenticator(
+        LoginSettings settings, Cluster cluster, ILogger log, TimeProvider timeProvider, Downloader? download)
     {
         _settings = settings;
         _cluster = cluster;
@@ -51,7 +52,7 @@ internal sealed class Authenticator : IDisposable
         _timeProvider = timeProvider;
         _complaints = new RateLimitedLog(log, timeProvider);
         _failureDelays = new FailureDelays(settings.FailureDelay, timeProvider);
-        _tokenKeys = settings.Tokens is { } given ? new TokenKeySource(given.Keys, log, timeProvider) : null;
+        _tokenKeys = settings.Tokens is { } given ? new TokenKeySource(given.Keys, log, timeProvider, download) : null;
         _lookups = new UserLookups(() => cluster.CatalogNotOlderThanAsync(TimeSpan.Zero), timeProvider);
         _sessions = new UserSessions(
             user => cluster.Catalog.Security.Users.ContainsKey(user),
@@ -193,7 +194,6 @@ internal sealed class Authenticator : IDisposable
     {
         _sessions.Dispose();
         _passwordChecks.Dispose();
-        _tokenKeys?.Dispose();
     }
 
     private async ValueTask<(LoginStep Step, TimeSpan Lifetime)> AnswerAsync(

@@ -1,10 +1,13 @@
-using System.Net;
 using System.Text;
 using System.Text.Json;
 using Serilog;
 using Tansu.Codec.Text;
 
 namespace Tansu.Broker.Login;
+
+/// <summary>Downloads a document of at most <paramref name="maxBytes"/>.</summary>
+/// <exception cref="IOException">The download has failed or timed out.</exception>
+internal delegate Task<byte[]> Downloader(Uri url, int maxBytes);
 
 /// <summary>
 /// Reads the issuer's public keys from a file or over HTTP, and again when they may have changed. Any thread may use
@@ -13,7 +16,8 @@ namespace Tansu.Broker.Login;
 /// <param name="url">The document with the keys.</param>
 /// <param name="log">The broker's log.</param>
 /// <param name="timeProvider">The clock.</param>
-internal sealed class TokenKeySource(Uri url, ILogger log, TimeProvider timeProvider) : IDisposable
+/// <param name="download">Fetches a document that is not a file; null for a broker without a network.</param>
+internal sealed class TokenKeySource(Uri url, ILogger log, TimeProvider timeProvider, Downloader? download = null)
 {
     private const int MaxBytes = 1024 * 1024;
 
@@ -23,19 +27,7 @@ internal sealed class TokenKeySource(Uri url, ILogger log, TimeProvider timeProv
     /// </summary>
     private static readonly TimeSpan LeastAge = TimeSpan.FromSeconds(10);
 
-    private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(10);
-
     private readonly Lock _lock = new();
-    private readonly HttpClient? _http = url.IsFile ? null : new HttpClient(new SocketsHttpHandler
-    {
-        AllowAutoRedirect = false,
-        AutomaticDecompression = DecompressionMethods.None,
-        PooledConnectionLifetime = TimeSpan.FromMinutes(5),
-    })
-    {
-        Timeout = Timeout,
-        MaxResponseContentBufferSize = MaxBytes,
-    };
 
     private volatile TokenKeys? _keys;
     private Task? _reading;
@@ -77,23 +69,22 @@ internal sealed class TokenKeySource(Uri url, ILogger log, TimeProvider timeProv
         return _keys;
     }
 
-    public void Dispose() => _http?.Dispose();
-
     private async Task ReadAsync()
     {
         try
         {
-            var document = _http is null
-                ? await ReadFileAsync().ConfigureAwait(false)
-                : await _http.GetByteArrayAsync(url).ConfigureAwait(false);
+            var document = await (url.IsFile ? ReadFileAsync() : DownloadAsync()).ConfigureAwait(false);
             _keys = new TokenKeys(Encoding.UTF8.GetBytes(TextFiles.Decode(document)));
         }
-        catch (Exception failure) when (failure is HttpRequestException or OperationCanceledException or IOException or UnauthorizedAccessException
-            or JsonException or FormatException)
+        catch (Exception failure) when (
+            failure is IOException or UnauthorizedAccessException or JsonException or FormatException)
         {
             log.Warning("The keys for OAUTHBEARER at {Url} cannot be read, earlier ones stay in force: {Reason:l}", url.GetComponents(UriComponents.SchemeAndServer | UriComponents.Path, UriFormat.UriEscaped), failure.Message);
         }
     }
+
+    private Task<byte[]> DownloadAsync() =>
+        download?.Invoke(url, MaxBytes) ?? throw new IOException("this broker can read keys only from a file");
 
     private async Task<byte[]> ReadFileAsync() => new FileInfo(url.LocalPath).Length <= MaxBytes
         ? await File.ReadAllBytesAsync(url.LocalPath).ConfigureAwait(false)

@@ -14,6 +14,9 @@ internal sealed record MemoryPlan
     /// <summary>The most open connections, unless a flag or a small heap says otherwise.</summary>
     public const int UsualConnections = 20_000;
 
+    /// <summary>The memory for records that are being compacted, without <c>--compaction-memory</c>.</summary>
+    public const long UsualCompactionBytes = 32 * MiB;
+
     private const long MiB = 1024 * 1024;
 
     /// <summary>The memory of an idle connection: its loops, its socket and their buffers. 32 KiB.</summary>
@@ -99,7 +102,7 @@ internal sealed record MemoryPlan
             ReadAheadBytes = Math.Min(256 * MiB, heapBytes / 8 / copies),
             StandbyBytes = Math.Min(128 * MiB, heapBytes / 16) * (copies - 1),
             CompactionBytes = options.Get(BrokerFlags.CompactionMemory)
-                ?? Math.Min(MemoryLimit.UsualCompactionBytes, heapBytes / 8),
+                ?? Math.Min(UsualCompactionBytes, heapBytes / 8),
             LakeBytes = Math.Min(Math.Clamp(heapBytes / 8, 64 * MiB, 128 * MiB), heapBytes / 4),
             SmallRequestBytes = Math.Min(128 * MiB, heapBytes / 16),
             BeginningBytes = Math.Min(32 * MiB, heapBytes / 32),

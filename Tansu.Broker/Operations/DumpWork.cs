@@ -5,7 +5,6 @@ using Tansu.Broker.Requests;
 using Tansu.Client.Operations;
 using Tansu.Codec;
 using Tansu.Log;
-using Tansu.Tool.Stores;
 
 namespace Tansu.Broker.Operations;
 

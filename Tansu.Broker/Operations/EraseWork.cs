@@ -2,7 +2,6 @@ using Tansu.Broker.Core;
 using Tansu.Client.Operations;
 using Tansu.Domain;
 using Tansu.Engine.Housekeeping;
-using Tansu.Tool.Connecting;
 
 namespace Tansu.Broker.Operations;
 
@@ -42,7 +41,7 @@ internal static class EraseWork
     private static ErasureReport ReportOf(Erasure erasure) => new(
         erasure.Counts.WrittenBytes,
         erasure.Counts.ObjectsDeleted,
-        [.. erasure.EndedHolds.Select(ClientValues.ToReport)],
+        [.. erasure.EndedHolds.Select(HistoryWork.ReportOf)],
         [.. erasure.EndedRestores.Take(MostNamed)],
         ReportsOf(erasure.Remains));
 

@@ -2,11 +2,10 @@ using Microsoft.FSharp.Core;
 using Tansu.Broker.Core;
 using Tansu.Broker.Requests;
 using Tansu.Client.Operations;
+using Tansu.Codec;
 using Tansu.Domain;
 using Tansu.Engine.Groups;
 using Tansu.Engine.Restoring;
-using Tansu.Tool.Connecting;
-using Tansu.Tool.Terminal;
 
 namespace Tansu.Broker.Operations;
 
@@ -34,14 +33,14 @@ internal sealed class HistoryWork(
             status.IsDefault,
             status.OldestMs + 1,
             status.Bytes,
-            [.. status.Holds.Select(ClientValues.ToReport)]);
+            [.. status.Holds.Select(ReportOf)]);
     }
 
     /// <inheritdoc cref="ListDeletedTopics"/>
     public async Task<DeletedTopicReport[]> ListDeletedAsync() => Array.ConvertAll(
         await History.DeletedTopicsAsync(job.Ending.Token),
         static one => new DeletedTopicReport(
-            one.DeletedName, ValueText.IdOf(one.DeletedId.Value), one.DeletedPartitions, one.DeletedAtMs));
+            one.DeletedName, KafkaUuid.ToText(one.DeletedId.Value), one.DeletedPartitions, one.DeletedAtMs));
 
     /// <summary>Lists the offsets that a group had committed at a moment.</summary>
     public async Task<PastOffsetReport[]> ReadOffsetsAsync(ReadPastOffsets read) =>
@@ -103,6 +102,10 @@ internal sealed class HistoryWork(
             Warnings = [.. plan.Warnings],
         };
     }
+
+    /// <summary>Describes a fork or a running restore.</summary>
+    public static HoldReport ReportOf(Hold hold) => new(
+        hold.HoldId, hold.IsOfFork, hold.HeldFor, hold.HeldBy.ActingPrincipal, hold.HeldMomentMs, hold.HeldUntilMs);
 
     private static long MsOf(TimeSpan time) => (long)time.TotalMilliseconds;
 

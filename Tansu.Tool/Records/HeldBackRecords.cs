@@ -1,6 +1,6 @@
 using Tansu.Client;
+using Tansu.Codec.Text;
 using Tansu.CommandLine;
-using Tansu.Tool.Terminal;
 
 namespace Tansu.Tool.Records;
 

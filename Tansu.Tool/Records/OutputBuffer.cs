@@ -1,7 +1,7 @@
 using System.Buffers;
 using System.Buffers.Text;
 using System.Text;
-using Tansu.Tool.Terminal;
+using Tansu.Codec.Text;
 
 namespace Tansu.Tool.Records;
 

@@ -1,4 +1,5 @@
 using System.Text;
+using Tansu.Codec.Text;
 
 namespace Tansu.Tool.Terminal;
 

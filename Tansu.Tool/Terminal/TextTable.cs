@@ -1,5 +1,6 @@
 using System.Globalization;
 using System.Text;
+using Tansu.Codec.Text;
 
 namespace Tansu.Tool.Terminal;
 

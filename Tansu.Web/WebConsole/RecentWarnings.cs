@@ -2,6 +2,7 @@ using System.Globalization;
 using System.Text.Json;
 using Serilog.Core;
 using Serilog.Events;
+using Tansu.Codec.Text;
 using Tansu.Tool.Terminal;
 
 namespace Tansu.Web.WebConsole;

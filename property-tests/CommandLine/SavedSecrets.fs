@@ -73,7 +73,7 @@ let private forms =
             $$"""{"keys":[{"kty":"EC","crv":"P-256","kid":"k","x":"{{encode point.X}}","y":"{{encode point.Y}}"}]}"""
 
         for path in saved scratch "jwks" keys do
-            use source = new Tansu.Broker.Login.TokenKeySource(Uri path, log, TimeProvider.System)
+            let source = Tansu.Broker.Login.TokenKeySource(Uri path, log, TimeProvider.System)
             let read = source.GetAsync("k", CancellationToken.None).AsTask().Result
             Expect.isTrue (not (isNull read) && read.Has "k") path
 

@@ -232,7 +232,7 @@ let private tokens =
         let issuing = Issuer folder.Path
         issuing.Publish()
         use log = LoggerConfiguration().CreateLogger()
-        use source = new TokenKeySource(issuing.Url, log, TimeProvider.System)
+        let source = TokenKeySource(issuing.Url, log, TimeProvider.System)
 
         let settings =
             TokenSettings(Keys = issuing.Url, Issuer = issuer, Audiences = [ "first"; "tansu" ])
@@ -294,7 +294,7 @@ let private newKeys =
         let issuing = Issuer folder.Path
         let time = ManualTime()
         use log = LoggerConfiguration().CreateLogger()
-        use source = new TokenKeySource(issuing.Url, log, time)
+        let source = TokenKeySource(issuing.Url, log, time)
         let settings = TokenSettings(Keys = issuing.Url)
 
         let tell token =
@@ -416,7 +416,7 @@ let private hostile =
         use checks = new PasswordChecks 1
         use log = LoggerConfiguration().CreateLogger()
         let url = Uri "file:///nothing"
-        use source = new TokenKeySource(url, log, TimeProvider.System)
+        let source = TokenKeySource(url, log, TimeProvider.System)
 
         let exchanges: ILoginExchange list = [
             ScramExchange(ScramMechanism.Sha256, users)

@@ -12,6 +12,7 @@ open Tansu.Engine.Reading
 open Tansu.Adapters.Stores
 open Tansu.Broker.Memory
 open Tansu.Broker.Network
+open Tansu.Host.Memory
 open Tansu.Host.Network
 open Tansu.PropertyTests
 open Tansu.PropertyTests.Host.Fixture

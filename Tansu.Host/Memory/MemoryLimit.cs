@@ -1,4 +1,6 @@
-namespace Tansu.Broker.Memory;
+using Tansu.Broker.Memory;
+
+namespace Tansu.Host.Memory;
 
 /// <summary>Divides the memory of the process between the heap and everything else.</summary>
 internal static class MemoryLimit
@@ -8,11 +10,6 @@ internal static class MemoryLimit
     /// records that are being compacted. 128 MiB.
     /// </summary>
     private const long MostOutsideHeapBytes = 128L * 1024 * 1024;
-
-    /// <summary>
-    /// The part of that memory for records that are being compacted, without <c>--compaction-memory</c>. 32 MiB.
-    /// </summary>
-    internal const long UsualCompactionBytes = 32L * 1024 * 1024;
 
     /// <summary>
     /// The collector may take this much more than the budgets share out, for garbage and for snapshots being written.
@@ -49,7 +46,8 @@ internal static class MemoryLimit
     /// its default, but at least half.
     /// </summary>
     internal static long HeapBytes(long limitBytes, long compactionBytes) =>
-        limitBytes - Math.Min(limitBytes / 2, MostOutsideHeapBytes + Math.Max(0, compactionBytes - UsualCompactionBytes));
+        limitBytes - Math.Min(
+            limitBytes / 2, MostOutsideHeapBytes + Math.Max(0, compactionBytes - MemoryPlan.UsualCompactionBytes));
 
     private static long Found(long availableBytes)
     {

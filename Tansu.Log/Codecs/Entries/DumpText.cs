@@ -2,13 +2,11 @@ using System.Globalization;
 using System.Text.Json;
 using Tansu.Codec.Text;
 using Tansu.Domain;
-using Tansu.Log;
-using Tansu.Tool.Terminal;
 
-namespace Tansu.Tool.Stores;
+namespace Tansu.Log;
 
 /// <summary>Formats entries and snapshots for `tansu dump`, with their line ends.</summary>
-internal static class DumpText
+public static class DumpText
 {
     /// <summary>The number of parts in the text of an entry: its beginning, each event, and its end.</summary>
     public static int PartCount(StoredEntry entry) => entry.Events.Count + 2;

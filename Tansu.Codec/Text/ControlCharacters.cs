@@ -2,14 +2,14 @@ using System.Buffers;
 using System.Globalization;
 using System.Text;
 
-namespace Tansu.Tool.Terminal;
+namespace Tansu.Codec.Text;
 
 /// <summary>
 /// Escapes the characters with which text from a client could begin a line, command a terminal or reorder a line.
 /// Each becomes <c>\u</c> and four hexadecimal digits, which means the same character in a JSON string. Escaped text
 /// does not change when it is escaped again.
 /// </summary>
-internal static class ControlCharacters
+public static class ControlCharacters
 {
     /// <summary>Unicode's line and paragraph separators, and all characters with the property Bidi_Control.</summary>
     private const string OfUnicode =

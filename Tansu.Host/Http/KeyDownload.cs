@@ -1,0 +1,29 @@
+using System.Net;
+using Tansu.Broker.Login;
+
+namespace Tansu.Host.Http;
+
+/// <summary>Fetches a token issuer's public keys. Downloads are rare, so each has its own connection.</summary>
+internal static class KeyDownload
+{
+    private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(10);
+
+    /// <inheritdoc cref="Downloader"/>
+    public static async Task<byte[]> GetAsync(Uri url, int maxBytes)
+    {
+        var handler = new SocketsHttpHandler
+        {
+            AllowAutoRedirect = false,
+            AutomaticDecompression = DecompressionMethods.None,
+        };
+        using var http = new HttpClient(handler) { Timeout = Timeout, MaxResponseContentBufferSize = maxBytes };
+        try
+        {
+            return await http.GetByteArrayAsync(url).ConfigureAwait(false);
+        }
+        catch (Exception failure) when (failure is HttpRequestException or OperationCanceledException)
+        {
+            throw new IOException(failure.Message, failure);
+        }
+    }
+}
