@@ -13,9 +13,6 @@ open Tansu.Log
 
 type Engine = Tansu.Engine.Cluster
 
-/// Raised if no broker is there to answer.
-exception NotThereException of unit
-
 /// Buckets of the cluster, and the judges that see everything.
 type World(scheduler: Scheduler, settings: Settings) =
     let findings = Findings((fun () -> scheduler.Now), settings.IsTold)
@@ -110,6 +107,7 @@ type World(scheduler: Scheduler, settings: Settings) =
     member _.Judge = judge
     member _.CatalogJudge = catalog
     member _.Wires = wires
+    member val Tcp = Tcp scheduler
     member _.LinkChecks = linkChecks
 
     /// Returns the content of an object in either store; null if there is none.
@@ -200,6 +198,17 @@ type World(scheduler: Scheduler, settings: Settings) =
             Tuning = tuning
         )
 
+    /// Binds a broker's address. An error in the broker's log fails the run.
+    member internal this.NewStack(host: string, owner: Process) =
+        let report write text = write $"{host}: {text}"
+        let flags = Tansu.CommandLine.BrokerOptions.Defaults
+
+        let stack =
+            BrokerStack(this.Tcp, owner, host, flags, 1L <<< 30, report judge.Note, report judge.Violation)
+
+        stack.SetPatience settings.BrokerPatience
+        stack
+
     /// Opens the real lake.
     member _.OpenLake(line: Line, time: TimeProvider) =
         let files =
@@ -273,6 +282,7 @@ type Broker(number: int, world: World) =
     let note = Action<string>(fun text -> judge.Note $"{name}: {text}")
     let mutable incarnation = 0
     let mutable port: LinkPort = null
+    let mutable stack: BrokerStack = null
     let mutable isStopping = false
     let mutable touchedObjectsAt = TimeSpan.MinValue
     let mutable checkedCatalog: Published<CatalogState> = null
@@ -332,6 +342,16 @@ type Broker(number: int, world: World) =
             world.CatalogJudge.OnProducerId(name, producerId)
             return producerId
         }
+
+    /// Runs work that has no Kafka API inside the broker. Fails with `TimeoutException` or `NotThereException`.
+    member this.Run(client: Process, timeout: TimeSpan, work: Broker -> Task<'Reply>) : Task<'Reply> =
+        let start () =
+            if isNull this.Engine || isStopping then
+                raise (NotThereException())
+            else
+                work this
+
+        scheduler.Spawn(this.Process, start).WaitAsync(timeout, client.Time)
 
     /// Checks the published states, after every step of the broker.
     member this.Check() =
@@ -395,6 +415,9 @@ type Broker(number: int, world: World) =
         let options =
             world.OptionsOf(number, time, note, port, SimulatedTuning(world, this.OnCommitted))
 
+        Determinism.set options [ nameof options.Disruptions, stack.Disruptions ]
+        |> ignore
+
         if has Feature.Tables then
             Determinism.set options [ nameof options.Lake, world.OpenLake(this.LineTo world.Lake, time) ]
             |> ignore
@@ -430,6 +453,7 @@ type Broker(number: int, world: World) =
         let skew = TimeSpan.FromMilliseconds(float (scheduler.Random.Next(-5000, 5000)))
         let own = world.NewProgram($"{name}.{incarnation}", skew)
         this.Process <- own
+        stack <- world.NewStack(name, own)
         isStopping <- false
         Array.Clear checkedShards
 
@@ -442,6 +466,7 @@ type Broker(number: int, world: World) =
                     let! engine = this.Open own.Time
                     this.Engine <- engine
                     world.LinkChecks.OnLinked this.Id
+                    stack.Serve engine
 
                     for shard in engine.Shards do
                         if settings.Follows then
@@ -460,9 +485,11 @@ type Broker(number: int, world: World) =
     member this.Crash() =
         scheduler.Kill this.Process
         this.Engine <- null
+        let withMachine = not isStopping && scheduler.Random.Next 3 = 0
+        stack.Crash withMachine
 
         if not (isNull port) then
-            port.Crash(withMachine = (not isStopping && scheduler.Random.Next 3 = 0))
+            port.Crash withMachine
 
     /// Starts the broker within ten seconds, if it is down then.
     member this.StartLater() =
@@ -476,8 +503,7 @@ type Broker(number: int, world: World) =
     member this.StopInOrder(grace: TimeSpan) =
         let stop () =
             task {
-                do! this.Engine.LeaveAsync grace
-                do! this.Engine.StopAsync grace
+                do! stack.Stop grace
                 judge.Findings.Count "brokers stopped in order"
                 this.Crash()
                 this.StartLater()

@@ -10,6 +10,8 @@ open Tansu.Log
 /// client opens another connection.
 [<Sealed>]
 type Connection(cluster: Cluster, client: Process, broker: Broker) =
+    inherit WireClient(cluster.Tcp, client, broker.Name)
+
     let scheduler = cluster.Scheduler
     let target = broker.Process
     let requests = Queue<unit -> unit>()
@@ -34,7 +36,9 @@ type Connection(cluster: Cluster, client: Process, broker: Broker) =
     member _.IsClientGone = isClosed
 
     /// Closes the connection. The broker ignores requests that it has not read by then.
-    member _.Close() = isClosed <- true
+    member _.Close() =
+        isClosed <- true
+        base.Close()
 
     /// Runs a request at the broker. Fails with `TimeoutException` if there is no answer in time.
     member _.Call(timeout: TimeSpan, request: Broker -> Task<'Reply>) : Task<'Reply> =

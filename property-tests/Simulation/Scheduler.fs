@@ -44,6 +44,10 @@ and [<Sealed; AllowNullLiteral>] Process internal (scheduler: Scheduler, name: s
     /// Time since which the process is suspended. None if it is not, or if its clocks go on.
     member val internal SuspendedSince: int64 voption = ValueNone with get, set
 
+    /// True while the whole machine is paused, so that its kernel does not respond either.
+    member this.IsSuspended: bool =
+        this.IsPaused && this.SuspendedSince.IsSome && not this.IsDead
+
     /// Ticks by which the monotonic clock is behind: it stands still while a machine is suspended.
     member val internal SuspendedTicks = 0L with get, set
 
