@@ -1,0 +1,216 @@
+namespace Tansu.PropertyTests.Simulation.Clients
+
+open System
+open System.Threading
+open System.Threading.Tasks
+open Tansu.Codec
+open Tansu.Codec.Messages
+open Tansu.Tool.Consistency
+
+/// A producer's I/O loop: it pipelines, retries and expires batches. It runs only on a send, a response or a timer.
+type Sender(context: ClientContext, plan: ProducerPlan, state: ProducerState, client: ClusterClient) as this =
+    let isJava = context.Library = Java
+
+    let rules: IRetryRules =
+        if isJava then
+            JavaRules state
+        else
+            LibrdkafkaRules(context, state)
+
+    let maxInFlight = if state.IsSequenced then 5 else 1
+    let never = Timeout.InfiniteTimeSpan
+    let timer = context.Time.CreateTimer((fun _ -> this.Run()), null, never, never)
+    let mutable flushed = TaskCompletionSource()
+    let mutable isRefreshing = false
+    let mutable refreshes = 0
+
+    let version =
+        match plan.Delivery, context.Library with
+        | TransactionsV2, _ -> 12s
+        | _, Librdkafka -> 10s
+        | TransactionsV1, Java -> 11s
+        | _, Java -> 12s
+
+    let pending () = [
+        for queue in state.Queues do
+            for batch in queue.Batches -> queue, batch
+    ]
+
+    /// Only the Java client expires a batch in flight.
+    let expire (queue: PartitionQueue, batch: PendingBatch) =
+        if batch.ExpiresAt <= context.Now && (isJava || not batch.IsInFlight) then
+            context.Note "delivery timeout"
+            state.Discard(queue, batch)
+
+            if state.IsTransactional then
+                state.RequireAbort()
+            elif batch.HasSequence then
+                rules.OnExpired(queue, batch)
+
+    let complete (queue: PartitionQueue, batch: PendingBatch) (error: ErrorCode) (baseOffset: int64) =
+        context.Log(fun () -> $"{queue.Partition} record {batch.Sends.Head.Id}: {error}, offset {baseOffset}")
+        batch.IsInFlight <- false
+
+        match error with
+        | _ when not (queue.Batches.Contains batch) -> ()
+        | ErrorCode.None ->
+            refreshes <- 0
+            rules.OnSuccess(queue, batch)
+            state.Deliver(queue, batch, baseOffset)
+        | ErrorCode.DuplicateSequenceNumber -> state.Deliver(queue, batch, -1L)
+        | _ ->
+            batch.RetryAt <- context.Now + context.Backoff batch.Attempts
+            rules.OnError(queue, batch, error)
+
+        if Errors.invalidatesMetadata error then
+            client.ExpireMetadata()
+
+    let onReply (reply: Reply<ProduceResponse>) (queue: PartitionQueue, batch: PendingBatch) =
+        match reply with
+        | NotSent
+        | NoResponse ->
+            batch.IsInDoubt <- batch.IsInDoubt || reply.IsNoResponse
+            complete (queue, batch) ErrorCode.NetworkException -1L
+        | Answered response ->
+            let topic =
+                response.Responses
+                |> Array.find (fun topic -> topic.Name = queue.Partition.Topic)
+
+            let result =
+                topic.PartitionResponses
+                |> Array.find (fun one -> one.Index = queue.Partition.Index)
+
+            batch.IsInDoubt <- batch.IsInDoubt || Errors.mayHaveStored result.ErrorCode
+            complete (queue, batch) result.ErrorCode result.BaseOffset
+
+            for endpoint in response.NodeEndpoints do
+                if
+                    not (isNull result.CurrentLeader)
+                    && result.CurrentLeader.LeaderId = endpoint.NodeId
+                then
+                    let node = { NodeId = endpoint.NodeId; Address = endpoint.Host, endpoint.Port }
+                    client.FollowHint(queue.Partition, node, result.CurrentLeader.LeaderEpoch)
+
+    let transmit (node: Node) (batches: (PartitionQueue * PendingBatch) list) =
+        for queue, batch in batches do
+            if not state.IsSequenced then
+                batch.AllowRepeat()
+            elif not batch.HasSequence then
+                queue.Number batch
+
+            if queue.IsInFlight then
+                context.Note(
+                    if state.IsTransactional then
+                        "pipelined in a transaction"
+                    else
+                        "pipelined"
+                )
+
+            queue.LastNode <- Some node
+            batch.IsInFlight <- true
+            batch.IsRenumbered <- false
+            batch.Attempts <- batch.Attempts + 1
+
+            context.Log(fun () ->
+                $"{queue.Partition} record {batch.Sends.Head.Id} to {node.Address}: "
+                + $"producer {queue.Identity.Pid}, epoch {queue.Identity.PidEpoch}, sequence {batch.Sequence}")
+
+        let handle reply =
+            List.iter (onReply reply) batches
+            this.Run()
+
+        client
+            .ConnectionTo(node)
+            .Send(ClientRecords.produceRequest context state.IsTransactional batches, version, handle)
+
+    let nextBatch (queue: PartitionQueue) =
+        let candidate =
+            queue.Batches
+            |> Seq.truncate maxInFlight
+            |> Seq.tryFind (fun batch -> not batch.IsInFlight)
+
+        match candidate, client.Leader queue.Partition with
+        | Some batch, Some node when batch.RetryAt <= context.Now && rules.MaySend(queue, batch, node) ->
+            if client.ConnectionTo(node).ProducesInFlight < maxInFlight then
+                Some(node, (queue, batch))
+            else
+                None
+        | Some _, None ->
+            client.ExpireMetadata()
+            None
+        | _ -> None
+
+    /// A Java request has a batch for each partition of the broker. A librdkafka request has one batch.
+    let rec drain () =
+        match state.Queues |> List.choose nextBatch |> List.groupBy fst with
+        | [] -> ()
+        | (node, ready) :: _ ->
+            transmit
+                node
+                (if isJava then
+                     List.map snd ready
+                 else
+                     [ snd (context.Pick ready) ])
+
+            drain ()
+
+    let refreshMetadata () =
+        task {
+            isRefreshing <- true
+            refreshes <- refreshes + 1
+            do! client.Refresh()
+            this.Run()
+            do! Task.Delay(context.Backoff refreshes, context.Time)
+            isRefreshing <- false
+            this.Run()
+        }
+
+    let scheduleNextRun (batches: PendingBatch list) =
+        let now = context.Now
+
+        let times =
+            batches
+            |> List.collect (fun one -> [ one.RetryAt; one.ExpiresAt ])
+            |> List.filter ((<) now)
+
+        timer.Change((if times.IsEmpty then never else List.min times - now), never)
+        |> ignore
+
+    member private _.Run() : unit =
+        List.iter expire (pending ())
+
+        match state.Health with
+        | Usable ->
+            rules.Prepare()
+            drain ()
+        | MustAbort ->
+            pending ()
+            |> List.filter (fun (_, batch) -> not batch.IsInFlight)
+            |> List.iter state.Discard
+        | Fatal -> List.iter state.Discard (pending ())
+
+        let batches = List.map snd (pending ())
+        scheduleNextRun batches
+
+        if batches.IsEmpty then
+            flushed.TrySetResult() |> ignore
+        elif client.IsMetadataStale && not isRefreshing then
+            context.Start(refreshMetadata ())
+
+    /// Queues a batch of one to three new records. The transaction is null for other producers.
+    member _.Send(queue: PartitionQueue, transaction: ClientTransaction) =
+        let sends = [
+            for _ in 0 .. context.Random.Next 3 ->
+                context.History.Invoke(RecordSend(context.Name, queue.Partition, context.History.Now, transaction))
+        ]
+
+        let nowMs = context.Time.GetUtcNow().ToUnixTimeMilliseconds()
+        let valueBytes = context.Pick [ 0; plan.MaxValueBytes ]
+        queue.Batches.Add(PendingBatch(sends, valueBytes, nowMs, context.Now + plan.DeliveryTimeout))
+        this.Run()
+
+    /// Completes when every batch has its delivery report.
+    member _.Flush() : Task =
+        flushed <- TaskCompletionSource TaskCreationOptions.RunContinuationsAsynchronously
+        this.Run()
+        flushed.Task
