@@ -137,6 +137,8 @@ internal sealed class FetchHandler(RecordAccess broker, ClusterAccess clusterAcc
                 break;
             }
 
+            // A wait of less than a millisecond would end at once, and this loop would spin.
+            left = TimeSpan.FromMilliseconds(Math.Ceiling(left.TotalMilliseconds));
             await waiter.Changed
                 .WaitAsync(context.RequestMemory is null || left < GiveWayAfter ? left : GiveWayAfter, broker.TimeProvider, ended.Token)
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
