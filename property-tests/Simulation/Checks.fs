@@ -148,6 +148,18 @@ type LogJudge
             violation
                 $"offsets not contiguous: entry {number} appends to {name key} at {baseOffset}, which ends at {(recordsOf key).Count}"
 
+    /// Requests to delete up to the high watermark. Each covers new records until its function first returns false.
+    let deletions = List<TopicPartition * (SimulatedRecord -> bool)>()
+
+    let onAppended key record =
+        storage.OnAppended(key, record)
+
+        deletions.RemoveAll(fun (other, covers) -> other = key && not (covers record))
+        |> ignore
+
+        if deletions.Exists(fun (other, _) -> other = key) then
+            storage.OnToDelete(key, (recordsOf key).Count)
+
     let append (number: int64) (payload: ReadOnlyMemory<byte>) (batch: BatchAppended) =
         expectEnd number batch.Partition batch.BaseOffset
 
@@ -155,7 +167,7 @@ type LogJudge
             if record.IsTransactional <> (batch.Transaction <> 0L) || record.IsControl then
                 violation $"entry {number} has a batch in {name batch.Partition} that is not what its event says"
 
-            storage.OnAppended(batch.Partition, record)
+            onAppended batch.Partition record
             remember record.Id
 
     let mark (number: int64) payload (marker: TransactionMarker) =
@@ -167,7 +179,7 @@ type LogJudge
             && record.ProducerId = marker.ProducerId
             && record.Id = (if marker.IsCommit then 1L else 0L)
             ->
-            storage.OnAppended(marker.Partition, record)
+            onAppended marker.Partition record
             storage.OnMarker(marker.Partition, marker.ProducerId, marker.IsCommit)
             remember marker.Number
         | _ -> violation $"entry {number} has a marker in {name marker.Partition} that is not what its event says"
@@ -234,6 +246,11 @@ type LogJudge
 
     /// Checks of the stored records, and of what may have been removed.
     member _.Storage = storage
+
+    /// Allows the deletion of all present records of a partition, and of further ones while `covers` holds.
+    member _.AllowDeletionWhile(key: TopicPartition, covers: SimulatedRecord -> bool) =
+        storage.OnToDelete(key, (recordsOf key).Count)
+        deletions.Add((key, covers))
 
     /// Runs for each new entry, with the nonce of its writer, after its records are noted.
     member val OnEntry: Guid -> IReadOnlyList<ShardEvent> -> unit = (fun _ _ -> ()) with get, set
@@ -511,8 +528,10 @@ type Judge
 
         this.OnCopied("the restored topic", source, owed, given)
 
-    member _.NewBatch(producer, partition: TopicPartition, count, isIdempotent, isTransactional, timestampMs) =
-        let id = int64 (batches.Count + 1) * Batches.idStep
+    member _.NextBatchId = int64 (batches.Count + 1) * Batches.idStep
+
+    member this.NewBatch(producer, partition: TopicPartition, count, isIdempotent, isTransactional, timestampMs) =
+        let id = this.NextBatchId
 
         let batch =
             SentBatch(id, producer, partition, count, isIdempotent, isTransactional, timestampMs)

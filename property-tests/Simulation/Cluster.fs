@@ -204,7 +204,16 @@ type World(scheduler: Scheduler, settings: Settings) =
         let flags = Tansu.CommandLine.BrokerOptions.Defaults
 
         let stack =
-            BrokerStack(this.Tcp, owner, host, flags, 1L <<< 30, report judge.Note, report judge.Violation)
+            BrokerStack(
+                this.Tcp,
+                owner,
+                host,
+                flags,
+                1L <<< 30,
+                report judge.Note,
+                report judge.Violation,
+                Controls.network settings.Control
+            )
 
         stack.SetPatience settings.BrokerPatience
         stack
@@ -312,7 +321,22 @@ type Broker(number: int, world: World) =
         else
             this.Engine.Peers.Self.Id
 
-    member this.Transactions = this.Engine.Transactions
+    /// Whether the broker's own catalog has a partition.
+    member this.Knows(key: TopicPartition) =
+        not (isNull this.Engine)
+        && match this.Engine.Catalog.TopicsById.TryGetValue key.TopicId with
+           | true, topic -> topic.Has key.Partition
+           | _ -> false
+
+    /// Counts a request that is about to meet an added shard which the broker has not opened or read.
+    member this.CountRequestFor(key: TopicPartition) =
+        match judge.Topics.ShardOf key with
+        | Some index when not (isNull this.Engine) ->
+            if index >= this.Engine.Shards.Count then
+                judge.Findings.Count "requests for a shard that the broker has not opened"
+            elif not this.Engine.Shards[index].Replica.IsRead then
+                judge.Findings.Count "added shards that are read at their first use"
+        | _ -> ()
 
     /// Returns a shard. If the broker has not opened it, it reads the catalog, and the client has to ask again.
     member this.ShardAt(index: int) : ClusterShard =
@@ -335,14 +359,6 @@ type Broker(number: int, world: World) =
     /// Returns the shard of a group or a transactional id.
     member this.ShardOfName(key: string) = this.Engine.ShardOf key
 
-    /// Takes a producer id, as InitProducerId does.
-    member this.NextProducerId(timeout: TimeSpan) : Task<int64> =
-        task {
-            let! producerId = this.Engine.ProducerIds.NextAsync timeout
-            world.CatalogJudge.OnProducerId(name, producerId)
-            return producerId
-        }
-
     /// Runs work that has no Kafka API inside the broker. Fails with `TimeoutException` or `NotThereException`.
     member this.Run(client: Process, timeout: TimeSpan, work: Broker -> Task<'Reply>) : Task<'Reply> =
         let start () =
@@ -356,6 +372,9 @@ type Broker(number: int, world: World) =
     /// Checks the published states, after every step of the broker.
     member this.Check() =
         let engine = this.Engine
+
+        if settings.Control = NoChains then
+            Controls.forgetChains stack.Listeners
 
         if not (isNull engine) then
             for index in 0 .. engine.Shards.Count - 1 do
@@ -465,7 +484,7 @@ type Broker(number: int, world: World) =
                 try
                     let! engine = this.Open own.Time
                     this.Engine <- engine
-                    world.LinkChecks.OnLinked this.Id
+                    world.LinkChecks.OnLinked(this.Id, number)
                     stack.Serve engine
 
                     for shard in engine.Shards do

@@ -4,7 +4,6 @@ namespace Tansu.PropertyTests.Simulation
 open System
 open System.Collections.Generic
 open System.Threading.Tasks
-open Tansu.Log
 
 /// Connection of a client to one incarnation of a broker. Requests arrive in order or never. After a timeout the
 /// client opens another connection.
@@ -19,21 +18,10 @@ type Connection(cluster: Cluster, client: Process, broker: Broker) =
     let mutable isRefused = false
     let mutable isClosed = false
 
-    let chain =
-        if cluster.Settings.Control = NoChains then
-            null
-        else
-            CommandChain()
-
     let latency () =
         TimeSpan.FromMilliseconds(0.1 + scheduler.Random.NextDouble() * 3.0)
 
-    /// Chain that keeps this connection's appends in their order.
-    member _.Chain = chain
-
-    /// True if the client has closed the connection. A handler asks this before it acts, because the client may have
-    /// sent the request to another broker since.
-    member _.IsClientGone = isClosed
+    member _.Broker = broker
 
     /// Closes the connection. The broker ignores requests that it has not read by then.
     member _.Close() =

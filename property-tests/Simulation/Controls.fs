@@ -28,6 +28,8 @@ type Control =
     | OldObjects
     /// Commands are decided even if an earlier one on the same connection was given up.
     | NoChains
+    /// A broker that wakes runs a DeleteRecords request whose client has long timed out.
+    | LateDeletions
     /// Sequences of producers are ignored.
     | NoSequences
     /// The group accepts offsets from any client, also from former members and older generations.
@@ -197,6 +199,24 @@ module Controls =
             line, line.Owner.Time
         else
             { line with Put = put; HidesTime = (control = NoLookBefore) }, clock
+
+    /// Turns request tickets off for the controls that they would hide.
+    let internal network control (options: Tansu.Broker.Network.ConnectionOptions) =
+        match control with
+        | LateDeletions
+        | NumbersIgnored
+        | AnyTransactionEnds -> Determinism.set options [ nameof options.Disruptions, null ] |> ignore
+        | _ -> ()
+
+    /// Gives each connection a new command chain, so that its next command does not depend on the earlier ones.
+    let internal forgetChains (listeners: Tansu.Broker.Network.KafkaListeners) =
+        let hidden = Reflection.BindingFlags.NonPublic ||| Reflection.BindingFlags.Instance
+
+        for info in listeners.Connections |> Seq.map _.Info do
+            let field =
+                info.GetType().GetField($"<{nameof info.Commands}>k__BackingField", hidden)
+
+            field.SetValue(info, Tansu.Log.CommandChain())
 
     /// Returns the configurations that brokers get for those that an operator has asked for.
     let configsStored control (asked: Map<string, string>) =

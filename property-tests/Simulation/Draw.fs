@@ -249,6 +249,15 @@ let private emphasised settings =
             BrokerPatience = seconds 1.0
             Faults = { Faults.none with IsSlow = 0.3; FailsBefore = 0.2 }
       }
+    | LateDeletions -> {
+        calm settings with
+            Partitions = 1
+            BatchesPerProducer = 100
+            BrokerPatience = seconds 2.0
+            LongestThought = seconds 0.5
+            MeanPeace = seconds 2.0
+            LongestPause = seconds 20.0
+      }
     | AnybodyCommits
     | OffsetsAsKnown -> { calm settings with Members = 3; Partitions = 5; LongestThought = seconds 20.0 }
     | LateCommits -> { lingering settings with Members = 2; Partitions = 5; LongestThought = seconds 20.0 }

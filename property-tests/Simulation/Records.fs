@@ -3,6 +3,7 @@ namespace Tansu.PropertyTests.Simulation
 
 open System
 open System.Buffers.Binary
+open System.Collections.Generic
 open Tansu.Codec
 open Tansu.Codec.Records
 open Tansu.Domain
@@ -144,3 +145,44 @@ module Batches =
             position <- position + length
 
         List.ofSeq found, next
+
+/// Reads fetch responses as Kafka's consumers do.
+[<RequireQualifiedAccess>]
+module Fetched =
+    /// Removes markers, and the records of the aborted transactions that a response lists.
+    let private visible (aborted: Messages.FetchResponse.AbortedTransaction seq) found =
+        let waiting = Queue(aborted |> Seq.sortBy _.FirstOffset)
+        let skipped = HashSet<int64>()
+
+        [
+            for struct (offset, record: SimulatedRecord) in found do
+                while waiting.Count > 0 && waiting.Peek().FirstOffset <= offset do
+                    skipped.Add(waiting.Dequeue().ProducerId) |> ignore
+
+                if record.IsControl then
+                    if record.Id = 0L then
+                        skipped.Remove record.ProducerId |> ignore
+                elif not (record.IsTransactional && skipped.Contains record.ProducerId) then
+                    struct (offset, record)
+        ]
+
+    /// Returns the offset up to which a consumer can read.
+    let endOffset isCommitted (data: Messages.FetchResponse.PartitionData) =
+        if isCommitted then
+            data.LastStableOffset
+        else
+            data.HighWatermark
+
+    /// Returns the records that the application gets, and the offset of the next fetch.
+    let records isCommitted (offset: int64) (data: Messages.FetchResponse.PartitionData) =
+        let found, next = Batches.readAll (data.Records.Joined().ToArray())
+        let aborted = defaultArg (Option.ofObj data.AbortedTransactions) [||]
+
+        // Compaction may have removed all records below the last stable offset.
+        let next =
+            if data.Records.Length = 0 && isCommitted then
+                data.LastStableOffset
+            else
+                next
+
+        visible aborted found |> List.filter (fun struct (at, _) -> at >= offset), max offset next

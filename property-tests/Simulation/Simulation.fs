@@ -115,11 +115,14 @@ let private live (cluster: Cluster) (main: Process) =
             if settings.MeanPeace > TimeSpan.Zero then
                 Actors.nemesis cluster isQuiet
 
+            if settings.MeanPeace > TimeSpan.Zero && settings.Control = Sound then
+                ConnectionFaults.start cluster isQuiet
+
             if settings.Links.Linked > 0 then
                 LinkActors.nemesis cluster isQuiet
 
-            if settings.Control = Sound then
-                Actors.deleter cluster (fun () -> isProduced.Value)
+            if settings.Control = Sound || settings.Control = LateDeletions then
+                Deleter.start cluster (fun () -> isProduced.Value)
 
             Rogues.start cluster isQuiet
         |]
@@ -129,10 +132,10 @@ let private live (cluster: Cluster) (main: Process) =
                 LinkActors.pipeliner cluster 300
 
             for number in 1 .. settings.IdempotentProducers do
-                Actors.idempotentProducer cluster number
+                Producers.idempotent cluster number
 
             for number in 1 .. settings.PlainProducers do
-                Actors.plainProducer cluster (100 + number)
+                Producers.plain cluster (100 + number)
 
             for number in 1 .. settings.TransactionalIds do
                 Transactions.takeovers cluster number
@@ -144,7 +147,7 @@ let private live (cluster: Cluster) (main: Process) =
         let readers = [|
             for number in 1 .. settings.Readers do
                 let key = Topics.partition (number % settings.Partitions)
-                Actors.reader cluster $"reader {number}" key (number % 2 = 0) isLast
+                Readers.read cluster $"reader {number}" key (number % 2 = 0) isLast
 
             for number in 1 .. settings.Members do
                 Groups.groupMember cluster number isLast
@@ -195,8 +198,8 @@ let private live (cluster: Cluster) (main: Process) =
         let! _ = Task.WhenAll readers
 
         for key in List.init settings.Partitions Topics.partition do
-            do! Actors.reader cluster "the last reader" key false (fun () -> true)
-            do! Actors.reader cluster "the last reader of committed records" key true (fun () -> true)
+            do! Readers.read cluster "the last reader" key false (fun () -> true)
+            do! Readers.read cluster "the last reader of committed records" key true (fun () -> true)
 
         do! Tables.expectComplete cluster main
 

@@ -50,6 +50,12 @@ let private covered = [
     "messages late"
     "messages doubled"
     "messages overtaken"
+    "connections reset"
+    "connections half-closed"
+    "requests stalled"
+    "responses stalled"
+    "responses slowed"
+    "deletions of all records with an unknown outcome"
     "leases of nodes"
     "calls of merge"
     "calls of zone-read"
@@ -120,6 +126,8 @@ let private findingOf control =
     | UndecidedRows -> "dirty read: the table"
     | OwnOffsets
     | OriginsForgotten -> "duplicate row"
+    | StableOffsetIgnored -> "which is Undecided"
+    | LateDeletions
     | OldPlansDestroy -> "too early"
     | RestoresUnnoted -> "not erased"
     | IdsCountOn -> "the copy hands out"

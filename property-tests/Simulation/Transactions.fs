@@ -4,18 +4,31 @@ module Tansu.PropertyTests.Simulation.Transactions
 
 open System
 open System.Threading.Tasks
-open Tansu.Adapters.Stores
-open Tansu.Engine.Transactions
+open Tansu.Codec
 open Tansu.Domain
-open Tansu.PropertyTests.Simulation.TransactionRequests
 
-let private isRetriable (failure: exn) =
-    match failure with
-    | :? TimeoutException
-    | :? StoreUnavailableException
-    | :? OperationCanceledException
-    | :? NotThereException -> true
-    | _ -> false
+/// Response as a client understands it.
+[<NoComparison; NoEquality>]
+type private Answer<'Response> =
+    | Said of 'Response
+    /// The client asks again.
+    | Again
+    /// The client aborts the transaction and begins a new one.
+    | Abortable
+    /// Another producer has taken the transactional id.
+    | Fenced
+    | Unexpected of error: ErrorCode
+
+let private classify (error: ErrorCode) (response: 'Response) =
+    match error with
+    | ErrorCode.None -> Said response
+    | ErrorCode.ProducerFenced
+    | ErrorCode.InvalidProducerEpoch
+    | ErrorCode.InvalidProducerIdMapping -> Fenced
+    | ErrorCode.InvalidTxnState
+    | ErrorCode.TransactionAbortable -> Abortable
+    | _ when Requests.isRetriable error -> Again
+    | _ -> Unexpected error
 
 /// Raised with the reason why a producer stops.
 exception private StopException of reason: string with
@@ -33,13 +46,19 @@ type private Producer(cluster: Cluster, idNumber: int, takeover: int) =
     let client = scheduler.NewProcess(name, TimeSpan.Zero)
     /// Number of this producer in its batches, which no other producer has.
     let number = 1000 * idNumber + takeover
-    let bumpsEpoch = random.Next 2 = 0
+
+    /// These controls need late requests of transactions v1, whose epoch stays the same.
+    let leavesLateRequests =
+        settings.Control = NumbersIgnored || settings.Control = AnyTransactionEnds
+
+    let bumpsEpoch = not leavesLateRequests && random.Next 2 = 0
     /// Partition whose committed offset the producer moves. The simulation does not read its records.
     let input = cluster.Partition(idNumber % settings.Partitions)
 
-    let mutable holder =
-        TransactionalProducer(transactionalId, Absent.ProducerId, Absent.ProducerEpoch, bumpsEpoch)
-
+    let inputTopic = Topics.name input.Partition
+    /// The versions of Produce, and of TxnOffsetCommit and EndTxn, select transactions v1 or v2.
+    let produceVersion, commitVersion = if bumpsEpoch then 12, 5 else 9, 3
+    let mutable producer = Producers.noProducer
     let mutable sequences: Map<int, int> = Map.empty
     let mutable position = 0L
 
@@ -54,20 +73,23 @@ type private Producer(cluster: Cluster, idNumber: int, takeover: int) =
 
     /// Some producers give up long before the broker does.
     let patience =
-        TimeSpan.FromMilliseconds 300.0
-        + settings.BrokerPatience * 1.5 * random.NextDouble() ** 2.0
+        let longest =
+            if leavesLateRequests then
+                TimeSpan.FromSeconds 1.0
+            else
+                settings.BrokerPatience * 1.5
 
-    let once (request: Connection -> Broker -> Task<'Reply>) : Task<'Reply voption> =
+        TimeSpan.FromMilliseconds 300.0 + longest * random.NextDouble() ** 2.0
+
+    let once (request: unit -> Task<'Reply>) : Task<'Reply voption> =
         task {
             if random.Next 8 = 0 then
                 reconnect ()
 
-            let current = connection
-
             try
-                let! reply = current.Call(patience, request current)
+                let! reply = request ()
                 return ValueSome reply
-            with failure when isRetriable failure ->
+            with failure when Actors.isRetriable failure ->
                 judge.Note $"{name}: no answer: {failure.GetType().Name}"
                 reconnect ()
                 do! rest (TimeSpan.FromMilliseconds 400.0)
@@ -75,42 +97,44 @@ type private Producer(cluster: Cluster, idNumber: int, takeover: int) =
         }
 
     /// Repeats a request until there is an answer, at most this many times.
-    let ask what most (request: Connection -> Broker -> Task<Answer<'Reply>>) : Task<Answer<'Reply>> =
+    let ask (most: int) (version: int) (request: 'Request) : Task<Answer<'Response>> =
         task {
+            let what = typeof<'Request>.Name
             let mutable answer = Again
             let mutable tries = 0
 
             while answer.IsAgain && tries < most do
                 tries <- tries + 1
 
-                match! once request with
-                | ValueSome Again -> do! rest (TimeSpan.FromMilliseconds 100.0)
-                | ValueSome said -> answer <- said
+                match! once (fun () -> connection.Send<'Request, 'Response>(patience, version, request)) with
+                | ValueSome response ->
+                    answer <- classify (Requests.errorOf response) response
+
+                    if answer.IsAgain then
+                        do! rest (TimeSpan.FromMilliseconds 100.0)
                 | ValueNone -> ()
 
             match answer with
             | Fenced -> judge.Note $"{name}: {what}: fenced"
             | Abortable -> judge.Note $"{name}: {what}: to be aborted"
-            | Unexpected refusal -> judge.Violation $"wrongly refused: {what} of {name}: {refusal.GetType().Name}"
+            | Unexpected error -> judge.Violation $"wrongly refused: {what} of {name}: {error}"
             | Said _
             | Again -> ()
 
             return answer
         }
 
-    let goOn struct (producerId, epoch) =
-        if producerId <> holder.ProducerId || epoch <> holder.Epoch then
+    let goOn (next: int64 * int16) =
+        if next <> producer then
             sequences <- Map.empty
 
-        holder <- TransactionalProducer(transactionalId, producerId, epoch, bumpsEpoch)
-        judge.Note $"{name}: is producer {producerId} with epoch {epoch}"
+        producer <- next
+        judge.Note $"{name}: has the producer id and epoch {next}"
 
-    let initialize knownId knownEpoch =
+    let initialize () =
         task {
-            match!
-                ask "InitProducerId" 1000 (fun _ broker -> initialize cluster transactionalId knownId knownEpoch broker)
-            with
-            | Said reply -> goOn reply
+            match! ask 1000 4 (Requests.initProducerId transactionalId settings.TransactionTimeout producer) with
+            | Said response -> goOn (response.ProducerId, response.ProducerEpoch)
             | _ -> raise (StopException "InitProducerId")
         }
 
@@ -118,8 +142,9 @@ type private Producer(cluster: Cluster, idNumber: int, takeover: int) =
         task {
             let acknowledged = judge.CommitsAcknowledged groupId
 
-            match! ask "OffsetFetch" 1000 (fun _ broker -> fetchOffset cluster groupId input broker) with
-            | Said offset ->
+            match! ask 1000 7 (Requests.stableOffset groupId inputTopic input.Partition) with
+            | Said response ->
+                let offset = max 0L response.Topics[0].Partitions[0].CommittedOffset
                 judge.OnOffsetsFetched(name, groupId, acknowledged, Map.ofList [ input.Partition, offset ])
                 position <- offset
             | _ -> raise (StopException "OffsetFetch")
@@ -140,22 +165,24 @@ type private Producer(cluster: Cluster, idNumber: int, takeover: int) =
                 for batch in sending do
                     batch.Tries <- batch.Tries + 1
 
-                let asking = holder
 
-                match! once (fun connection broker -> produce cluster connection asking sending broker) with
+                let request () =
+                    Producers.send cluster connection patience produceVersion transactionalId producer sending
+
+                match! once request with
                 | ValueNone -> ()
-                | ValueSome answers ->
-                    for batch, answer in answers do
-                        match answer with
+                | ValueSome response ->
+                    for batch, outcome in Producers.outcomes sending response do
+                        match classify outcome.ErrorCode outcome.BaseOffset with
                         | Said offset ->
                             judge.OnAcked(batch, offset)
                             left <- List.except [ batch ] left
                         | Again -> ()
                         | Abortable -> isWell <- false
                         | Fenced -> raise (StopException "fenced by Produce")
-                        | Unexpected refusal ->
+                        | Unexpected error ->
                             judge.Violation
-                                $"wrongly refused: batch {batch.Id} (sequence {batch.Sequence}) of {name}: {refusal.GetType().Name}"
+                                $"wrongly refused: batch {batch.Id} (sequence {batch.Sequence}) of {name}: {error}"
 
                             raise (StopException "Produce")
 
@@ -197,13 +224,13 @@ type private Producer(cluster: Cluster, idNumber: int, takeover: int) =
             while isWell && left > 0 do
                 left <- left - 1
                 let batches = newBatches ()
-                let asking = holder
-                let partitions = batches |> List.map _.Partition
+
+                let partitions = [
+                    for batch in batches -> Topics.name batch.Partition.Partition, batch.Partition.Partition
+                ]
 
                 if not bumpsEpoch then
-                    match!
-                        ask "AddPartitionsToTxn" 12 (fun _ broker -> addPartitions cluster asking partitions broker)
-                    with
+                    match! ask 12 3 (Requests.addPartitions transactionalId producer partitions) with
                     | Said _ -> ()
                     | Fenced -> raise (StopException "fenced by AddPartitionsToTxn")
                     | _ -> isWell <- false
@@ -220,12 +247,11 @@ type private Producer(cluster: Cluster, idNumber: int, takeover: int) =
     /// Commits the offset of the input in the transaction. Returns false if the transaction has to be aborted.
     let moveOffset (transaction: ClientTransaction) =
         task {
-            let asking = holder
             let mutable isWell = true
             transaction.Until <- position + int64 (random.Next(1, 4))
 
             if not bumpsEpoch then
-                match! ask "AddOffsetsToTxn" 12 (fun _ broker -> addGroup cluster asking groupId broker) with
+                match! ask 12 3 (Requests.addOffsets transactionalId producer groupId) with
                 | Said _ -> ()
                 | Fenced -> raise (StopException "fenced by AddOffsetsToTxn")
                 | _ -> isWell <- false
@@ -235,13 +261,11 @@ type private Producer(cluster: Cluster, idNumber: int, takeover: int) =
             while isWell && moves > 0 do
                 moves <- moves - 1
                 let reached = transaction.Until
+                let offsets = [ inputTopic, input.Partition, reached ]
 
-                match!
-                    ask "TxnOffsetCommit" 12 (fun connection broker ->
-                        commitOffset cluster connection asking groupId input reached broker)
-                with
-                | Said() when moves > 0 -> transaction.Until <- reached + 1L
-                | Said() -> ()
+                match! ask 12 commitVersion (Requests.txnOffsetCommit transactionalId producer groupId offsets) with
+                | Said _ when moves > 0 -> transaction.Until <- reached + 1L
+                | Said _ -> ()
                 | Fenced -> raise (StopException "fenced by TxnOffsetCommit")
                 | _ -> isWell <- false
 
@@ -251,16 +275,18 @@ type private Producer(cluster: Cluster, idNumber: int, takeover: int) =
     /// Ends a transaction, and repeats the request until there is an answer.
     let rec finish (transaction: ClientTransaction) isCommit : Task<unit> =
         task {
-            let asking = holder
             transaction.MayCommit <- isCommit
 
-            match!
-                ask "EndTxn" 1000 (fun connection broker -> endTransaction cluster connection asking isCommit broker)
-            with
-            | Said reply ->
+            if settings.Control = MarkersFirst && isCommit then
+                do! Actors.insist cluster client (EarlyMarkers.write settings.BrokerPatience transactionalId producer)
+
+            match! ask 1000 commitVersion (Requests.endTxn transactionalId producer isCommit) with
+            | Said response ->
                 judge.Note $"{name}: transaction {transaction.Id} has ended, committed is {isCommit}"
                 transaction.Told <- ValueSome isCommit
-                goOn reply
+
+                if bumpsEpoch then
+                    goOn (response.ProducerId, response.ProducerEpoch)
 
                 if isCommit && transaction.Until > transaction.From then
                     judge.OnCommitAcknowledged(groupId, input, transaction.Until)
@@ -305,7 +331,7 @@ type private Producer(cluster: Cluster, idNumber: int, takeover: int) =
                 // Requests of an aborted transaction may still be under way. So a producer of transactions v1
                 // continues with a new epoch.
                 if not isWell && not bumpsEpoch then
-                    do! initialize holder.ProducerId holder.Epoch
+                    do! initialize ()
         }
 
     /// Runs all transactions. Ends early if the producer is fenced or gives up.
@@ -315,7 +341,7 @@ type private Producer(cluster: Cluster, idNumber: int, takeover: int) =
             fun () ->
                 task {
                     try
-                        do! initialize Absent.ProducerId Absent.ProducerEpoch
+                        do! initialize ()
                         do! fetchPosition ()
 
                         for count in 1 .. settings.TransactionsPerProducer do

@@ -13,31 +13,24 @@ let pipeliner (cluster: Cluster) (number: int) =
     let random = cluster.Scheduler.Random
     let judge = cluster.Judge
 
-    let burst (partition: TopicPartition) (count: int) =
+    let burst (partition: TopicPartition) (count: int) (connection: Connection) =
         task {
-            let connection = Connection(cluster, client, cluster.AnyBroker())
-            let flying = ResizeArray<SentBatch * Task<AppendReply>>()
+            let inFlight = ResizeArray<Task>()
+            let mutable previous: SentBatch = null
 
             for _ in 1..count do
                 let nowMs = client.Time.GetUtcNow().ToUnixTimeMilliseconds()
                 let batch = judge.NewBatch(number, partition, 1, false, false, nowMs)
 
-                if flying.Count > 0 then
-                    cluster.LinkChecks.OnSentBehind(batch, fst flying[flying.Count - 1])
+                if not (isNull previous) then
+                    cluster.LinkChecks.OnSentBehind(batch, previous)
 
-                let request =
-                    produce cluster connection batch Absent.ProducerId Absent.ProducerEpoch
-
-                flying.Add((batch, connection.Call(clientPatience cluster, request)))
+                // A broker may reject a batch for an unknown partition and accept the next, as Kafka does.
+                previous <- if connection.Broker.Knows partition then batch else null
+                inFlight.Add(Producers.producePlain cluster connection batch)
                 do! rest cluster client (TimeSpan.FromMilliseconds [| 0.0; 20.0; 1000.0 |].[random.Next 3])
 
-            for batch, reply in flying do
-                try
-                    match! reply with
-                    | Appended(offset, _) -> judge.OnAcked(batch, offset)
-                    | Refused _ -> judge.Violation $"batch {batch.Id} without sequence was refused"
-                with failure when isRetriable failure ->
-                    ()
+            do! Task.WhenAll inFlight
         }
 
     let body () =
@@ -46,7 +39,7 @@ let pipeliner (cluster: Cluster) (number: int) =
 
             for _ in 1 .. cluster.Settings.BatchesPerProducer / 3 do
                 do! rest cluster client (retryRest + cluster.Settings.LongestThought * 3.0)
-                do! burst partition (random.Next(2, 6))
+                do! connected cluster client (burst partition (random.Next(2, 6)))
         }
 
     cluster.Scheduler.Spawn(client, body)

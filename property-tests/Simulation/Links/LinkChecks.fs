@@ -10,14 +10,14 @@ open Tansu.Domain
 type private Submissions() =
     member val Submitted = 0 with get, set
     member val Stored = 0 with get, set
-    /// Ids of the brokers that have submitted the commands.
-    member val Brokers = HashSet<Guid>()
+    /// Numbers of the brokers that the batch was sent to.
+    member val Brokers = HashSet<int>()
 
 /// Compares the batches in entries with the commands that brokers have submitted, and counts what the links have done.
 [<Sealed>]
 type LinkChecks(judge: Judge) =
     let findings = judge.Findings
-    let linked = HashSet<Guid>()
+    let linked = Dictionary<Guid, int>()
     let submissions = Dictionary<int64, Submissions>()
 
     /// Batch before each batch on its connection, for clients that never repeat one.
@@ -54,17 +54,17 @@ type LinkChecks(judge: Judge) =
             if known.Stored > known.Submitted then
                 findings.Violation $"duplicate: {known.Submitted} commands store batch {id} {known.Stored} times"
 
-            not (known.Brokers.Contains writer)
+            writer <> Guid.Empty && not (known.Brokers.Contains linked[writer])
         | _ -> false
 
     /// Runs when the store has created an entry with forwarded batches, before its writer knows that.
     member val OnForwarded: Guid -> unit = ignore with get, set
 
     /// Notes the id of a broker with links.
-    member _.OnLinked(broker: Guid) = linked.Add broker |> ignore
+    member _.OnLinked(id: Guid, number: int) = linked[id] <- number
 
-    /// Notes that a broker submits a command with this batch. A broker without links has the empty id.
-    member _.OnSubmitted(batch: SentBatch, broker: Guid) =
+    /// Notes that a client sends this batch to a broker, which may submit one command for it.
+    member _.OnSubmitted(batch: SentBatch, broker: int) =
         submissions.TryAdd(batch.Id, Submissions()) |> ignore
         let known = submissions[batch.Id]
         known.Submitted <- known.Submitted + 1
@@ -75,7 +75,7 @@ type LinkChecks(judge: Judge) =
 
     /// Checks an entry of a shard that the store is about to create.
     member this.OnEntry(logName: string, nonce: Guid, events: IReadOnlyList<ShardEvent>) =
-        let writer = if linked.Contains nonce then nonce else Guid.Empty
+        let writer = if linked.ContainsKey nonce then nonce else Guid.Empty
         let mutable isForwarded = false
 
         for event in events do

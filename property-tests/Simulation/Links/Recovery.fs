@@ -73,6 +73,8 @@ let private producer (cluster: Cluster) (broker: Broker) =
 
     let body () =
         task {
+            let mutable connection = Connection(cluster, client, broker)
+
             while not cluster.IsHealed do
                 do! rest cluster client (seconds 0.05)
 
@@ -80,19 +82,13 @@ let private producer (cluster: Cluster) (broker: Broker) =
                     let batch =
                         cluster.Judge.NewBatch(broker.Number, cluster.Partition 0, 1, false, false, -1L)
 
-                    let connection = Connection(cluster, client, broker)
+                    if connection.IsClosed then
+                        connection <- Connection(cluster, client, broker)
 
-                    let request =
-                        produce cluster connection batch Absent.ProducerId Absent.ProducerEpoch
+                    do! Producers.producePlain cluster connection batch
 
-                    try
-                        match! connection.Call(clientPatience cluster, request) with
-                        | Appended(offset, _) ->
-                            cluster.Judge.OnAcked(batch, offset)
-                            lap ()
-                        | Refused _ -> cluster.Judge.Violation $"batch {batch.Id} without sequence was refused"
-                    with failure when isRetriable failure ->
-                        ()
+                    if batch.AckedOffset.IsSome then
+                        lap ()
         }
 
     scheduler.Spawn(client, body) |> ignore
@@ -148,7 +144,7 @@ let live (ailment: Ailment) (cluster: Cluster) (main: Process) =
                 match ailment with
                 | Suspension
                 | NoLinks -> cluster.AnyBroker()
-                | _ -> all |> List.find (fun one -> one.ShardAt(0).Replica.IsWriter)
+                | _ -> all |> List.find (fun one -> one.Engine.Shards[0].Replica.IsWriter)
 
             let healthy = List.except [ struck ] all
             judge.Note $"{ailment} strikes {struck.Name}"
@@ -175,6 +171,6 @@ let live (ailment: Ailment) (cluster: Cluster) (main: Process) =
         do! watch (seconds 30.0) ignore
         expectWell all
         expectRoles cluster all all
-        do! reader cluster "the last reader" (cluster.Partition 0) false (fun () -> true)
+        do! Readers.read cluster "the last reader" (cluster.Partition 0) false (fun () -> true)
         judge.Finish()
     }

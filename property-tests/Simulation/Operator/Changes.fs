@@ -5,6 +5,7 @@ module Tansu.PropertyTests.Simulation.Changes
 open System
 open System.Collections.Generic
 open System.Threading.Tasks
+open Tansu.Codec
 open Tansu.Domain
 open Tansu.Engine.Schemas
 open Tansu.PropertyTests.Simulation.Actors
@@ -15,13 +16,13 @@ let submit (cluster: Cluster) (client: Process) (command: CatalogCommand) =
         match!
             insist cluster client (fun broker -> broker.Engine.SubmitAsync(command, cluster.Settings.BrokerPatience))
         with
-        | TopicsJudged [| TopicRefused(TopicAlreadyExists _ | InvalidPartitions _) |] -> ()
+        | TopicsJudged [| TopicRefused(TopicAlreadyExists _) |] -> ()
         | TopicsJudged [| TopicRefused refusal |]
         | ChangeJudged(ValueSome refusal) -> cluster.Judge.Violation $"wrongly refused: %A{refusal}"
         | _ -> ()
     }
 
-/// Creates the topics of the clients.
+/// Creates the topics of the clients. They have fixed ids, which CreateTopics cannot ask for.
 let createTopics (cluster: Cluster) (client: Process) =
     let settings = cluster.Settings
 
@@ -37,19 +38,20 @@ let createTopics (cluster: Cluster) (client: Process) =
 
     submit cluster client (CreateTopics(Array.init settings.Partitions topic, false))
 
-/// Raises the format level, as the handler of UpdateFeatures does.
+let private raiseFeature (cluster: Cluster) (client: Process) (feature: string) (level: int) =
+    task {
+        let request =
+            AdminRequests.raiseFeature cluster.Settings.BrokerPatience feature level
+
+        let! response = untilAnswered cluster client 2 request
+        expectAccepted cluster [] response
+    }
+
+/// Raises the format level.
 let private upgrade (cluster: Cluster) (client: Process) (level: int) =
-    let patience = cluster.Settings.BrokerPatience
-
-    let raiseLevel (broker: Broker) =
-        task {
-            let! _ = broker.Engine.SubmitAsync(RaiseClusterLevel(level, false), patience)
-            do! broker.Engine.FinishUpgradeAsync patience
-        }
-
     task {
         do! rest cluster client (TimeSpan.FromSeconds 10.0)
-        do! insist cluster client raiseLevel
+        do! raiseFeature cluster client FormatLevel.Feature level
         cluster.Judge.Findings.Count "upgrades"
 
         for log in Array.take cluster.CatalogJudge.ShardCount cluster.Judge.Logs do
@@ -71,22 +73,26 @@ let private grow (cluster: Cluster) (client: Process) =
                 cluster.Scheduler.Random.Next(cluster.CatalogJudge.ShardCount, settings.Shards)
                 + 1
 
-            do! submit cluster client (RaiseShardCount(count, false))
+            do! raiseFeature cluster client Catalog.ShardCountFeature count
 
             if cluster.CatalogJudge.ShardCount <> count then
                 cluster.Judge.Violation $"the catalog does not have the {count} shards that were acknowledged"
 
         if Topics.isAdded settings last then
-            do! submit cluster client (CreatePartitions([| { Topic = Topics.name last; Count = last + 1 } |], false))
+            let request =
+                AdminRequests.createPartitions settings.BrokerPatience (Topics.name last) (last + 1)
+
+            let! response = untilAnswered cluster client 3 request
+            expectAccepted cluster [ ErrorCode.InvalidPartitions ] response
     }
 
 let private alter (cluster: Cluster) (client: Process) (number: int) (configs: Map<string, string>) =
-    let changes = [| for KeyValue(name, value) in configs -> SetConfig(name, value) |]
+    task {
+        let! response =
+            untilAnswered cluster client 1 (AdminRequests.setConfigs (Topics.name number) configs)
 
-    submit
-        cluster
-        client
-        (AlterTopicConfigs([| { Topic = Topics.name number; ReplacesAll = false; Changes = changes } |], false))
+        expectAccepted cluster [] response
+    }
 
 /// Waits until a broker has told the catalog of the lake. Until then no topic gets a table.
 let awaitLake (cluster: Cluster) (client: Process) =

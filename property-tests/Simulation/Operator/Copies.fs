@@ -5,10 +5,13 @@ open System
 open System.Threading
 open System.Threading.Tasks
 open Tansu.Adapters.Stores
+open Tansu.Codec
 open Tansu.Domain
 open Tansu.Engine.Copies
 open Tansu.Engine.Restoring
 open Tansu.PropertyTests.Simulation.Actors
+
+let private timeout = TimeSpan.FromMinutes 1.0
 
 /// Returns a moment that is after all entries so far by any broker's clock, once it has passed by all clocks.
 let momentFromNow (cluster: Cluster) (client: Process) =
@@ -65,10 +68,40 @@ let private make (cluster: Cluster) (isFork: bool) (momentMs: Nullable<int64>) =
 
     cluster.Scheduler.Spawn(tool, run)
 
+/// Reads the committed records of a partition; none if the copy is older than the partition.
+let private readAll (cluster: Cluster) (connection: WireClient) (number: int) =
+    task {
+        let given, topic = ResizeArray(), Topics.name number
+        let! first = connection.Send(timeout, 7, Requests.listOffsets false topic number -2L)
+        expectAccepted cluster [ ErrorCode.UnknownTopicOrPartition ] first
+        let mutable offset = first.Topics[0].Partitions[0].Offset
+        let mutable isDone = offset < 0L
+
+        while not isDone do
+            let! response =
+                connection.Send(timeout, 12, Requests.fetch true TimeSpan.Zero 400 topic number offset)
+
+            expectAccepted cluster [] response
+            let data = response.Responses[0].Partitions[0]
+            let found, next = Fetched.records true offset data
+            given.AddRange found
+            offset <- next
+            isDone <- next >= data.HighWatermark
+
+        return List.ofSeq given
+    }
+
 /// Opens the copy, reads the committed records of the clients' partitions, and takes a producer id.
 let private judgeCopy (cluster: Cluster) (owed: (TopicPartition * int64 list) list) (countedIds: int64) =
     let own = cluster.NewProgram("broker of the copy", TimeSpan.Zero)
     let opening = opener cluster own (fun _ -> Faults.none)
+    // This broker has a network of its own, which no nemesis strikes.
+    let tcp = Tcp cluster.Scheduler
+    let flags = Tansu.CommandLine.BrokerOptions.Defaults
+
+    let stack =
+        BrokerStack(tcp, own, "copy", flags, 1L <<< 30, cluster.Judge.Note, cluster.Judge.Violation)
+
     let none = CancellationToken.None
 
     let tuning = {
@@ -90,28 +123,20 @@ let private judgeCopy (cluster: Cluster) (owed: (TopicPartition * int64 list) li
         task {
             let! store = opening.Invoke(cluster.Copy.Url, StoreOptions.Default, none)
             let! engine = Engine.OpenAsync(store, options, none)
-            do! engine.CatchUpAsync options.StoreTimeout
+            stack.Serve engine
+            let connection = WireClient(tcp, own, "copy")
 
             for key, offsets in owed do
-                let given = ResizeArray()
+                let! given = readAll cluster connection key.Partition
+                cluster.Judge.OnCopied("the copy", key, offsets, given)
 
-                match engine.Catalog.TopicsById.TryGetValue key.TopicId with
-                | true, topic when topic.Has key.Partition ->
-                    let shard = engine.ShardOf(topic, key.Partition)
-                    let partition = shard.Partition key
-                    let mutable offset = partition.LogStartOffset
+            let! response =
+                connection.Send(timeout, 4, Requests.initProducerId null timeout Producers.noProducer)
 
-                    while offset < partition.HighWatermark do
-                        let! found, next = read shard true partition offset partition.HighWatermark
-                        given.AddRange found
-                        offset <- next
-                | _ -> ()
-
-                cluster.Judge.OnCopied("the copy", key, offsets, List.ofSeq given)
-
-            let! producerId = engine.ProducerIds.NextAsync options.StoreTimeout
-            cluster.CatalogJudge.OnProducerIdOfCopy producerId
-            do! engine.DisposeAsync()
+            expectAccepted cluster [] response
+            cluster.CatalogJudge.OnProducerIdOfCopy response.ProducerId
+            do! stack.Stop timeout
+            stack.Disruptions.Dispose()
         }
 
     cluster.Scheduler.Spawn(own, run)

@@ -4,10 +4,11 @@ module Tansu.PropertyTests.Simulation.History
 open System
 open System.Threading
 open System.Threading.Tasks
-open Tansu.Adapters.Threads
+open Tansu.Codec
 open Tansu.Domain
 open Tansu.Engine.Restoring
 open Tansu.PropertyTests.Simulation.Actors
+open Tansu.PropertyTests.Simulation.Producers
 
 let private name = "short-lived"
 
@@ -20,30 +21,19 @@ let private find (cluster: Cluster) (name: string) =
     | _ -> None
 
 /// Sends one batch once, to any partition of a topic. The broker need not know whether the topic exists.
-let private send (cluster: Cluster) (client: Process) (topic: Topic) : Task<AppendReply voption> =
-    task {
-        let key: TopicPartition = { TopicId = topic.Id; Partition = cluster.Scheduler.Random.Next topic.PartitionCount }
+let private send (cluster: Cluster) (client: Process) (topic: Topic) =
+    let key: TopicPartition = { TopicId = topic.Id; Partition = cluster.Scheduler.Random.Next topic.PartitionCount }
 
-        let batch =
-            cluster.Judge.NewBatch(producer, key, 1, false, false, client.Time.GetUtcNow().ToUnixTimeMilliseconds())
+    let batch =
+        cluster.Judge.NewBatch(producer, key, 1, false, false, client.Time.GetUtcNow().ToUnixTimeMilliseconds())
 
-        let connection = Connection(cluster, client, cluster.AnyBroker())
-
-        let request =
-            produce cluster connection batch Absent.ProducerId Absent.ProducerEpoch
-
-        try
-            let! reply = connection.Call(clientPatience cluster, request)
-            return ValueSome reply
-        with failure when isRetriable failure ->
-            return ValueNone
-    }
+    connected cluster client (fun connection -> produce cluster connection noProducer batch)
 
 let private write (cluster: Cluster) (client: Process) (topic: Topic) =
     task {
         for _ in 1..3 do
             match! send cluster client topic with
-            | ValueSome(Refused refusal) -> cluster.Judge.Violation $"wrongly refused: {name}: %A{refusal}"
+            | Rejected error -> cluster.Judge.Violation $"wrongly refused: {name}: {error}"
             | _ -> do! rest cluster client (TimeSpan.FromSeconds 4.0)
     }
 
@@ -51,27 +41,27 @@ let private write (cluster: Cluster) (client: Process) (topic: Topic) =
 let private live (cluster: Cluster) (client: Process) (configs: Map<string, string>) =
     let judge, patience = cluster.Judge, cluster.Settings.BrokerPatience
 
-    let create (broker: Broker) =
-        broker.Engine.SubmitAsync(
-            CreateTopics([| Topics.describe name (TopicId(RandomGuid.Next())) 3 configs |], false),
-            patience
-        )
-
     task {
-        let! _ = insist cluster client create
+        let! created =
+            untilAnswered cluster client 7 (AdminRequests.createTopic patience name 3 configs)
+
+        expectAccepted cluster [ ErrorCode.TopicAlreadyExists ] created
 
         match find cluster name with
         | None -> judge.Violation $"acknowledged before durable: {name} is not in the catalog"
         | Some topic ->
             do! write cluster client topic
 
-            let! replies =
-                insist cluster client (fun broker -> broker.Engine.DeleteTopicsAsync([| ById topic.Id |], patience))
+            let! deleted =
+                untilAnswered cluster client 6 (AdminRequests.deleteTopic patience topic.Id.Value)
+
+            expectAccepted cluster [ ErrorCode.UnknownTopicId ] deleted
 
             // After a refusal an earlier attempt has deleted the topic, whose removal may be under way.
             match! send cluster client topic with
-            | ValueSome(Refused UnknownTopicId) -> judge.Findings.Count "batches refused for a deleted topic"
-            | ValueSome _ when replies[0].IsTopicChanged -> judge.Violation $"{name} takes a batch after its deletion"
+            | Rejected ErrorCode.UnknownTopicId -> judge.Findings.Count "batches refused for a deleted topic"
+            | (Stored _ | Rejected _) when Requests.errorOf deleted = ErrorCode.None ->
+                judge.Violation $"{name} takes a batch after its deletion"
             | _ -> ()
     }
 
@@ -96,8 +86,7 @@ let private restore (cluster: Cluster) (client: Process) source target (momentMs
 
         while tries > 0 do
             try
-                let! _ =
-                    Connection(cluster, client, cluster.AnyBroker()).Call(TimeSpan.FromSeconds 20.0, request)
+                let! _ = cluster.AnyBroker().Run(client, TimeSpan.FromSeconds 20.0, request)
 
                 tries <- 0
             with failure when isRetriable failure || (failure :? RestoreException) ->
@@ -146,7 +135,10 @@ let private restoreMoment (cluster: Cluster) (client: Process) =
         | Some topic when topic.Has source.Partition ->
             judge.Findings.Count "topics restored to a moment"
             judge.OnRestored(source, owed, topic.Id)
-            do! reader cluster "reader of the restored topic" { source with TopicId = topic.Id } true (fun () -> true)
+
+            do!
+                Readers.read cluster "reader of the restored topic" { source with TopicId = topic.Id } true (fun () ->
+                    true)
         | _ -> ()
     }
 
@@ -161,16 +153,23 @@ let erase (cluster: Cluster) (client: Process) =
 
         let deleted, placed = judge.DeletedIds(live ()), Seq.toList judge.Topics.Placed.Keys
         let before = cluster.First.Now - TimeSpan.FromSeconds 15.0
-        let connection = Connection(cluster, client, cluster.AnyBroker())
+        let broker = cluster.AnyBroker()
+        let incarnation = broker.Process
 
         try
             let! erasure =
-                connection.Call(clientPatience cluster, (fun broker -> Task.FromResult(broker.Engine.Erasures.Start())))
+                broker.Run(
+                    client,
+                    clientPatience cluster,
+                    (fun broker -> Task.FromResult(broker.Engine.Erasures.Start()))
+                )
 
             let ask _ =
                 Task.FromResult(
                     if erasure.Completion.IsCompleted then
                         Some erasure.Completion.Result
+                    elif incarnation.IsDead then
+                        Some false
                     else
                         None
                 )
@@ -179,7 +178,7 @@ let erase (cluster: Cluster) (client: Process) =
 
             while isErased.IsNone do
                 do! Task.Delay(TimeSpan.FromSeconds 2.0, client.Time)
-                let! outcome = connection.Call(clientPatience cluster, ask)
+                let! outcome = broker.Run(client, clientPatience cluster, ask)
                 isErased <- outcome
 
             if isErased.Value then

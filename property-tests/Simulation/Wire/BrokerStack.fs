@@ -25,7 +25,7 @@ type internal BrokerStack
         heapBytes: int64,
         note: string -> unit,
         onError: string -> unit,
-        ?wrap: ITransport -> ITransport
+        ?tuneNetwork: ConnectionOptions -> unit
     ) =
     let sink = {
         new Serilog.Core.ILogEventSink with
@@ -51,11 +51,12 @@ type internal BrokerStack
             nameof network.Disruptions, disruptions
         ]
 
-        new KafkaListeners(Determinism.set network own, log)
+        defaultArg tuneNetwork ignore (Determinism.set network own)
+        new KafkaListeners(network, log)
 
     let mutable core: BrokerCore = null
 
-    do listeners.Add(listener, tcp.Listen(owner, host, defaultArg wrap id))
+    do listeners.Add(listener, tcp.Listen(owner, host))
 
     /// The record of stalls, which the engine must get in its options.
     member _.Disruptions = disruptions

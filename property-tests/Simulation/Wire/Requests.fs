@@ -119,3 +119,24 @@ let endTxn (transactionalId: string) (producerId: int64, epoch: int16) (isCommit
         ProducerEpoch = epoch,
         Committed = isCommit
     )
+
+/// OffsetFetch for an offset that no open transaction can change, in version 7.
+let stableOffset (groupId: string) (topic: string) (partition: int) =
+    let wanted =
+        OffsetFetchRequest.OffsetFetchRequestTopic(Name = topic, PartitionIndexes = [| partition |])
+
+    OffsetFetchRequest(GroupId = groupId, Topics = [| wanted |], RequireStable = true)
+
+/// Returns the first error code anywhere in a response, or `ErrorCode.None`.
+let errorOf (response: IHasErrors) =
+    let errors = ResizeArray()
+
+    response.CountErrors
+        {
+            new IErrorCounter with
+                member _.Count error = errors.Add error
+        }
+
+    errors
+    |> Seq.tryFind ((<>) ErrorCode.OperationNotAttempted)
+    |> Option.defaultValue ErrorCode.None

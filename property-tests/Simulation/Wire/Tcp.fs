@@ -146,7 +146,7 @@ type internal SimulatedTransport(connection: TcpConnection, time: TimeProvider) 
 
 /// A listening socket. Connections wait in its backlog while the broker is paused or does not accept.
 [<Sealed>]
-type internal SimulatedAcceptor(owner: Process, wrap: ITransport -> ITransport) =
+type internal SimulatedAcceptor(owner: Process) =
     let backlog = Queue<ITransport * IPEndPoint>()
     let changed = Wakeup()
     let mutable isBound = true
@@ -155,7 +155,7 @@ type internal SimulatedAcceptor(owner: Process, wrap: ITransport -> ITransport) 
     member _.IsBound = isBound && not owner.IsDead
 
     member _.Add(connection: TcpConnection, client: IPEndPoint) =
-        backlog.Enqueue((wrap (new SimulatedTransport(connection, owner.Time)), client))
+        backlog.Enqueue((new SimulatedTransport(connection, owner.Time), client))
         changed.Signal()
 
     interface IAcceptor with
@@ -221,8 +221,8 @@ type Tcp(scheduler: Scheduler) =
     member _.IsListening(host: string) =
         acceptors.ContainsKey host && acceptors[host].IsBound
 
-    member internal _.Listen(owner: Process, host: string, wrap) : IAcceptor =
-        acceptors[host] <- new SimulatedAcceptor(owner, wrap)
+    member internal _.Listen(owner: Process, host: string) : IAcceptor =
+        acceptors[host] <- new SimulatedAcceptor(owner)
         acceptors[host]
 
     /// Opens a connection. If that fails, the client sees a reset.
