@@ -562,7 +562,7 @@ public sealed class Cluster : IAsyncDisposable
         _runner.Watch(_catalog.Replica.Completion);
         _runner.Watch(_shards.Completion);
         _runner.Watch(store.Data?.Failure);
-        _options.Disruptions?.Watch(store.Measures);
+        _options.Disruptions?.Watch(store.Measures, StoreClock);
         _options.Disruptions?.Watch(store.Data?.Measures);
         _options.Disruptions?.Watch(Peers);
         _signals = (store as ILogSignal)?.Subscribe(OnAppended, () => Peers?.Linked.Count ?? 0);

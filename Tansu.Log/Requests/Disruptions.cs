@@ -80,13 +80,15 @@ public sealed class Disruptions : IDisposable
         Raise(ref _newestEntryMs, timeMs);
     }
 
-    /// <summary>Follows the store requests that a write can wait for.</summary>
-    internal void Watch(StoreMeasures? store)
+    /// <summary>Follows the store requests that a write can wait for, and the time in the store's responses.</summary>
+    internal void Watch(StoreMeasures? store, StoreClock? storeClock = null)
     {
         // A lost update of an average does no harm.
         var usualMs = new long[StoreMeasures.Kinds.Length];
         store?.OnEnded = (kind, took) =>
         {
+            // While no other broker writes, only the store reveals that both local clocks were frozen.
+            NowMs(storeClock?.GetUtcNow().ToUnixTimeMilliseconds() ?? 0);
             if (kind is not (StoreRequestKind.Append or StoreRequestKind.ReadEntries or StoreRequestKind.PutObject))
             {
                 return;

@@ -47,7 +47,8 @@ type private Scene() =
         RequestSource(disruptions, age, (fun () -> hasHungUp), ignore)
 
     let mutable source = connect (Nullable TimeSpan.Zero)
-    do disruptions.Watch store
+    let storeClock = StoreClock running
+    do disruptions.Watch(store, storeClock)
 
     member _.Own = own
     member _.HangUp() = hasHungUp <- true
@@ -63,6 +64,10 @@ type private Scene() =
     /// Ends a store request after this many seconds, or with a failure.
     member _.StoreTook(took: float option) =
         store.OnEnded.Invoke(StoreRequestKind.Append, took |> Option.map seconds |> Option.toNullable)
+
+    member this.StoreReportsTime() =
+        storeClock.Report(storeClock.GetTimestamp(), world.Now)
+        this.StoreTook(Some 0.0)
 
     member _.Run(time: float) =
         world.Now <- world.Now + seconds time
@@ -128,6 +133,15 @@ let tests =
                 scene.OtherWrites()
                 scene.Run later
                 Expect.equal (scene.Stores()) isStored "stored")
+
+        scene "include an abandoned request that is retransmitted after a freeze seen only by the store" (fun scene ->
+            scene.StoreReportsTime()
+            scene.Stall(7.0, 0.0, 0.0)
+            scene.StoreReportsTime()
+            scene.Run 2.0
+            Expect.isTrue (scene.Stores()) "while the client waits"
+            scene.HangUp()
+            Expect.isFalse (scene.Stores()) "after the client has hung up")
 
         scene "may wait in the backlog, unlike the request that wakes a broker after the others have left" (fun scene ->
             scene.Run 1.0
