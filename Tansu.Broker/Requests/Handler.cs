@@ -142,7 +142,7 @@ internal abstract class Handler<TRequest, TResponse> : Handler
     /// </summary>
     /// <param name="context">The version, the client and the connection.</param>
     /// <param name="request">The request. Its bytes and records are valid until the reply has been sent.</param>
-    /// <returns>The response; null if the client asked for none.</returns>
+    /// <returns>The response; null if the client asked for none, or to drop the request and disconnect.</returns>
     /// <exception cref="KafkaFormatException">The request is malformed and its API has no error code for that: the
     /// connection is closed.</exception>
     public abstract ValueTask<TResponse?> HandleAsync(RequestContext context, TRequest request);
@@ -282,6 +282,11 @@ internal abstract class Handler<TRequest, TResponse> : Handler
             var handling = HandleAsync(context, request);
             clock.Wait();
             var response = await handling;
+            if (response is null && request is not ProduceRequest { Acks: 0 })
+            {
+                throw new RequestDroppedException();
+            }
+
             clock.Ready();
             CountResponse(response, clock.Latency, context.Sender);
             if (context.Quotas is { } quotas && response is IThrottled throttled)
@@ -312,7 +317,7 @@ internal abstract class Handler<TRequest, TResponse> : Handler
         catch (Exception failure)
         {
             context.Sender?.AddRequest(context.Length, 0, 0);
-            context.Sender?.Add(Counted.Errors, failure is OperationCanceledException ? 0 : 1);
+            context.Sender?.Add(Counted.Errors, failure is OperationCanceledException or RequestDroppedException ? 0 : 1);
             context.TakeBorrowed()?.Dispose();
             throw;
         }

@@ -103,6 +103,9 @@ internal sealed class ReplyQueue(Wire wire, ConnectionOptions options, Connectio
         {
             log.Malformed(malformed);
         }
+        catch (RequestDroppedException)
+        {
+        }
         catch (OperationCanceledException) when (wire.Closed.IsCancellationRequested)
         {
         }

@@ -140,6 +140,10 @@ type Desk private (broker: BrokerCore, handlers: ApiTable, stopping: Cancellatio
     /// Opens another connection to the broker.
     member _.Connect() = Desk(broker, handlers, stopping)
 
+    /// Closes the sending side of the client.
+    member _.HalfClose() =
+        connection.IsClientGone <- fun () -> true
+
     /// The user of the next requests.
     member _.Principal
         with get () = connection.Principal

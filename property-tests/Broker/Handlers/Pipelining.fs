@@ -75,6 +75,18 @@ let tests =
                 Expect.equal committed (2L, ErrorCode.None) "the second came later"
             })
 
+        deskTest "a dropped request closes the connection, so that no later response takes its place" (fun desk ->
+            task {
+                let! _ = desk.Create("a", 1, [])
+                desk.HalfClose()
+
+                try
+                    let! _ = commit desk [ "a" ] 1L
+                    failtest "the connection should close"
+                with :? Tansu.Broker.Network.RequestDroppedException ->
+                    ()
+            })
+
         deskTest "other requests wait for the replies of those before them" (fun desk ->
             task {
                 let pipelined = [
