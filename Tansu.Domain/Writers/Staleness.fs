@@ -26,18 +26,21 @@ module Staleness =
     [<Literal>]
     let private LongestRetransmitMs = 120_000L
 
-    /// Takes two consecutive readings of the time into account.
-    let afterGap (beforeMs: int64) (nowMs: int64) (last: Stall) =
+    /// Takes two consecutive readings of the time into account. The gap may be longer by `errorMs`. One suspension can
+    /// show as several gaps, so their retransmission windows add up.
+    let afterGap (beforeMs: int64) (nowMs: int64) (errorMs: int64) (last: Stall) =
         if nowMs - beforeMs < BriefMs then
             last
         else
             let isRecent = beforeMs < last.RetransmitsUntilMs
-            let untilMs = nowMs + min (nowMs - beforeMs) LongestRetransmitMs
+
+            let windowMs =
+                nowMs - beforeMs + errorMs + max 0L (last.RetransmitsUntilMs - beforeMs)
 
             {
                 StalledAtMs = if isRecent then last.StalledAtMs else beforeMs
                 ResumedAtMs = nowMs
-                RetransmitsUntilMs = max untilMs last.RetransmitsUntilMs
+                RetransmitsUntilMs = nowMs + min windowMs LongestRetransmitMs
             }
 
     /// The earliest time at which a client may have sent a request.

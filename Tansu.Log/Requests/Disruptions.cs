@@ -16,6 +16,11 @@ public sealed class Disruptions : IDisposable
     /// <summary>Readings closer together than this take no lock.</summary>
     private const long ResolutionMs = 50;
 
+    /// <summary>
+    /// A store reports whole seconds. A freeze can look a second shorter, and the timeline skips that second later.
+    /// </summary>
+    private const long StoreErrorMs = 2000;
+
     private static readonly TimeSpan Tick = TimeSpan.FromMilliseconds(250);
 
     private readonly Lock _lock = new();
@@ -56,7 +61,7 @@ public sealed class Disruptions : IDisposable
         shownMs = Math.Max(shownMs, _clock.GetUtcNow().ToUnixTimeMilliseconds());
         var last = _last;
         var nowMs = Math.Max(shownMs, last.OriginMs + ElapsedMs());
-        return nowMs - last.AtMs < ResolutionMs ? nowMs : Advance(shownMs);
+        return nowMs - last.AtMs < ResolutionMs ? nowMs : Advance(shownMs, errorMs: 0);
     }
 
     /// <inheritdoc/>
@@ -88,7 +93,11 @@ public sealed class Disruptions : IDisposable
         store?.OnEnded = (kind, took) =>
         {
             // While no other broker writes, only the store reveals that both local clocks were frozen.
-            NowMs(storeClock?.GetUtcNow().ToUnixTimeMilliseconds() ?? 0);
+            if (storeClock?.WallClockLag > TimeSpan.Zero)
+            {
+                Advance(storeClock.GetUtcNow().ToUnixTimeMilliseconds(), StoreErrorMs);
+            }
+
             if (kind is not (StoreRequestKind.Append or StoreRequestKind.ReadEntries or StoreRequestKind.PutObject))
             {
                 return;
@@ -123,7 +132,7 @@ public sealed class Disruptions : IDisposable
         };
     }
 
-    private long Advance(long shownMs)
+    private long Advance(long shownMs, long errorMs)
     {
         lock (_lock)
         {
@@ -134,7 +143,7 @@ public sealed class Disruptions : IDisposable
                 Raise(ref _disruptedAtMs, nowMs);
             }
 
-            _last = new(nowMs, nowMs - elapsedMs, Staleness.afterGap(last.AtMs, nowMs, last.Stall));
+            _last = new(nowMs, nowMs - elapsedMs, Staleness.afterGap(last.AtMs, nowMs, errorMs, last.Stall));
             return nowMs;
         }
     }

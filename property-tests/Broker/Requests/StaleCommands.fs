@@ -138,10 +138,17 @@ let tests =
             scene.StoreReportsTime()
             scene.Stall(7.0, 0.0, 0.0)
             scene.StoreReportsTime()
-            scene.Run 2.0
+            scene.Run 7.5
             Expect.isTrue (scene.Stores()) "while the client waits"
             scene.HangUp()
             Expect.isFalse (scene.Stores()) "after the client has hung up")
+
+        scene "may be retransmitted for the whole length of a freeze that is revealed in two steps" (fun scene ->
+            scene.Stall(8.0, 0.0, 4.0)
+            scene.Stall(0.0, 0.0, 4.0)
+            scene.OtherWrites()
+            scene.Run 7.0
+            Expect.isFalse (scene.Stores()) "stored")
 
         scene "may wait in the backlog, unlike the request that wakes a broker after the others have left" (fun scene ->
             scene.Run 1.0
