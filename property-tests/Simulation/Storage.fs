@@ -257,7 +257,8 @@ type StorageChecks
                         Fate.Marker
                     elif not record.IsTransactional then
                         Fate.Plain
-                    elif Array.exists isAborted bounds.AbortedBefore then
+                    // The bounds list no aborted transaction below the log start, where no client can read.
+                    elif offset < bounds.FirstKeptOffset || Array.exists isAborted bounds.AbortedBefore then
                         Fate.Aborted
                     else
                         Fate.Committed
