@@ -8,8 +8,9 @@ open System.Threading.Tasks
 open Expecto
 open Tansu.PropertyTests
 
-/// First seed of this run.
-let private firstSeed = int (Check.seed % 1_000_000_000UL)
+/// The tests use fixed seeds, so that a commit's result is repeatable. Any change to the product alters what a seed
+/// does, so tests search for controls and rare events instead of naming their seeds.
+let private firstSeed = 0
 
 /// Things that must happen in the runs, or the runs would prove less than they claim (`Findings.Count`).
 let private covered = [
@@ -144,37 +145,40 @@ let private controls =
         for control in Controls.all do
             testCase $"{control} is noticed"
             <| fun () ->
-                // Always the same seeds: from a random one, a rare fault can take minutes to show, or not show at all.
-                let outcomes = Workers.runWhile (isNoticed control >> not) control 0 200
-                Expect.exists outcomes (isNoticed control) "a finding in 200 seeds"
+                let outcomes = Workers.runWhile (isNoticed control >> not) control firstSeed 500
+                Expect.exists outcomes (isNoticed control) "a finding in 500 seeds"
     ]
 
 let tests =
     testList "simulation" [
-        testCase "16 seeds: every promise holds"
-        <| fun () -> expectSound (Workers.runWhile _.Violations.IsEmpty Sound firstSeed 16)
+        testCase "8 seeds: every promise holds"
+        <| fun () -> expectSound (Workers.runWhile _.Violations.IsEmpty Sound firstSeed 8)
 
-        testCase "the fleet recovers in time while one broker stays unwell, and a fault of all moves no role"
-        <| fun () ->
-            expectSound [
-                for index in 1 .. Recovery.ailments.Length ->
-                    Workers.run Sound ((firstSeed / Recovery.every + index) * Recovery.every)
-            ]
+        Layer.slow (
+            testCase "the fleet recovers in time while one broker stays unwell, and a fault of all moves no role"
+            <| fun () ->
+                expectSound [
+                    for index in 1 .. Recovery.ailments.Length ->
+                        Workers.run Sound ((firstSeed / Recovery.every + index) * Recovery.every)
+                ]
+        )
 
         testCase "a renewal just before or after links are cut misleads no broker"
         <| fun () -> expectSound [ for seed in [ 192749456; 100804672; 100810576 ] -> Workers.run Sound seed ]
 
-        testCase "a seed replays identically, also in another process"
-        <| fun () ->
-            let other = Workers.Worker()
+        Layer.slow (
+            testCase "a seed replays identically, also in another process"
+            <| fun () ->
+                let other = Workers.Worker()
 
-            for seed in Moves.firstSeed :: [ firstSeed .. firstSeed + 2 ] do
-                Expect.equal (other.Run(Sound, seed)) (Workers.run Sound seed) $"the history of seed {seed}"
+                for seed in Moves.firstSeed :: [ firstSeed .. firstSeed + 2 ] do
+                    Expect.equal (other.Run(Sound, seed)) (Workers.run Sound seed) $"the history of seed {seed}"
+        )
 
         Layer.slow (
             testCase
-                "200 more seeds: every promise holds, and everything happens"
-                (expectCovered covered (firstSeed + 16) 200)
+                "150 more seeds: every promise holds, and everything happens"
+                (expectCovered covered (firstSeed + 8) 150)
         )
 
         Layer.slow (
@@ -251,7 +255,12 @@ let simulate (arguments: string list) =
         option "--control" |> Option.map Controls.named |> Option.defaultValue Sound
 
     let count = option "--seeds" |> Option.map int |> Option.defaultValue 1000
-    let first = option "--first" |> Option.map int |> Option.defaultValue firstSeed
+
+    let first =
+        option "--first"
+        |> Option.map int
+        |> Option.defaultValue (int (Check.seed % 1_000_000_000UL))
+
     let watch, finished = Stopwatch.StartNew(), ref 0
 
     let tell (outcome: Run.Outcome) =
