@@ -68,6 +68,8 @@ internal sealed class S3EventLog : IEventLog
             return AppendOutcome.Conflict;
         }
 
+        // The hint's response may have revealed that the machine's clocks were frozen.
+        await _continuity.VerifyAsync(cancellationToken).ConfigureAwait(false);
         var content = S3Frame.Make(S3Kind.Entry, number, head, payload);
         for (var attempt = 0; attempt < MaxConditionalTries; attempt++)
         {
@@ -163,6 +165,7 @@ internal sealed class S3EventLog : IEventLog
     {
         Check(cancellationToken);
         ArgumentOutOfRangeException.ThrowIfLessThan(number, 1);
+        await _continuity.VerifyAsync(cancellationToken).ConfigureAwait(false);
         await _snapshots.SaveAsync(number, content, cancellationToken).ConfigureAwait(false);
     }
 
@@ -184,6 +187,7 @@ internal sealed class S3EventLog : IEventLog
         Check(cancellationToken);
         if (below > 1)
         {
+            await _continuity.VerifyAsync(cancellationToken).ConfigureAwait(false);
             ExistsUpTo(await _trimmer.TrimAsync(below, Volatile.Read(ref _tail), cancellationToken).ConfigureAwait(false));
         }
     }
@@ -191,6 +195,7 @@ internal sealed class S3EventLog : IEventLog
     public async ValueTask<bool> EraseAsync(long below, bool isUrgent, CancellationToken cancellationToken)
     {
         Check(cancellationToken);
+        await _continuity.VerifyAsync(cancellationToken).ConfigureAwait(false);
         var tail = Volatile.Read(ref _tail);
         return below <= 1 || await _trimmer.EraseAsync(below, tail, isUrgent, cancellationToken).ConfigureAwait(false);
     }

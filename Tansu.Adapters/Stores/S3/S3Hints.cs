@@ -206,7 +206,9 @@ internal sealed class S3Hints(S3Client client, S3Keys keys, string logName, S3Pr
         var isBeyond = first == 0 || (hint.Newest > 0 && first > hint.Newest);
 
         // A late write may have re-created an entry below the known bound, so the listing must not lower that bound.
-        hint = hint with { TrimBelow = Math.Max(isBeyond ? hint.Newest + 1 : first, _known?.Hint.TrimBelow ?? 1) };
+        // But if the known snapshots are gone too, the store has rolled back, and the bound belongs to a lost history.
+        var knownBound = _known is { } known && known.Hint.Newest <= hint.Newest ? known.Hint.TrimBelow : 1;
+        hint = hint with { TrimBelow = Math.Max(isBeyond ? hint.Newest + 1 : first, knownBound) };
         if (client.Options.IsReadOnly)
         {
             client.Options.OnDamage?.Invoke($"Log {logName}: {keys.Hint} {finding}; a broker makes it again.");

@@ -84,6 +84,12 @@ let private rolledBack = [
                 do! failsWith<StoreRolledBackException> "an append" (fun () -> tryAppend log 6L [| 1uy |] [||])
                 do! failsWith<StoreRolledBackException> "heads" (fun () -> readHeads log 5L 1)
                 do! failsWith<StoreRolledBackException> "a payload" (fun () -> readPayload log 4L 0 0)
+
+                do!
+                    failsWith<StoreRolledBackException> "a snapshot" (fun () ->
+                        task { do! log.SaveSnapshotAsync(5L, Buffers.ReadOnlySequence [| 1uy |], none) })
+
+                do! failsWith<StoreRolledBackException> "a trim" (fun () -> task { do! log.TrimAsync(3L, none) })
                 let! heads = readAllHeads current 0L
                 Expect.hasLength heads (int lastEntry) "nothing was added"
             })
