@@ -227,6 +227,25 @@ public sealed class Replica<TState, TCommand, TEvent, TReply> : IAsyncDisposable
         _options.IsShared ? _waiting.CatchUps.Add(timeout, maxAge) : Task.CompletedTask;
 
     /// <summary>
+    /// Gets a response from the store, whose time reveals a frozen clock. Catching up is not enough, since a linked
+    /// broker asks the writer instead. False if the store did not respond in time.
+    /// </summary>
+    internal async Task<bool> TryCheckClockAsync(TimeSpan timeout)
+    {
+        using var late = new CancellationTokenSource(timeout, _options.TimeProvider);
+        try
+        {
+            await _log.ReadHeadsAsync(Current.EntryNumber, 1, late.Token);
+            return true;
+        }
+        catch (Exception failure) when (failure is EntryMissingException or StoreUnavailableException
+            or StoreRefusedException or OperationCanceledException or ObjectDisposedException)
+        {
+            return failure is EntryMissingException;
+        }
+    }
+
+    /// <summary>
     /// Reads other brokers' entries if this replica is probably behind. The caller need not wait, since later commands
     /// are decided afterwards. Never fails: if the store does not answer, it does not answer the command either.
     /// </summary>

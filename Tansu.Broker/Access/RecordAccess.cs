@@ -2,6 +2,7 @@ using Tansu.Adapters.Memory;
 using Tansu.Adapters.Stores;
 using Tansu.Broker.Core;
 using Tansu.Broker.Requests;
+using Tansu.Broker.Settings;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Codec.Records;
@@ -79,7 +80,7 @@ internal sealed class RecordAccess(BrokerCore broker) : TopicAccess(broker)
 
     /// <summary>
     /// Finds a timestamp so far ahead that the broker's clock may have been frozen. Returns its lead in milliseconds,
-    /// or 0. With LogAppendTime any timestamp is valid, so only a lead beyond <paramref name="checkedLeadMs"/> counts.
+    /// or 0. Of a valid timestamp, only the lead beyond <paramref name="checkedLeadMs"/> counts.
     /// </summary>
     public long FindSuspectLead(ProduceRequest request, bool byId, long checkedLeadMs)
     {
@@ -87,11 +88,13 @@ internal sealed class RecordAccess(BrokerCore broker) : TopicAccess(broker)
         foreach (var data in request.TopicData)
         {
             var newestMs = nowMs;
+            var isSequenced = false;
             foreach (var partition in data.PartitionData)
             {
                 if (!partition.Records.IsNull && RecordBatchHeader.TryRead(partition.Records[0].Span, out var header))
                 {
                     newestMs = Math.Max(newestMs, Math.Max(header.BaseTimestamp, header.MaxTimestamp));
+                    isSequenced |= header.ProducerId >= 0;
                 }
             }
 
@@ -99,10 +102,10 @@ internal sealed class RecordAccess(BrokerCore broker) : TopicAccess(broker)
             if (leadMs > 0 && Broker.FindTopic(byId, data.TopicId, data.Name) is { } topic)
             {
                 var configs = ConfigsOf(topic);
-                var isSuspect = configs.UsesLogAppendTime
-                    ? leadMs < LongestFreezeMs && leadMs - checkedLeadMs > configs.HarmfulLagMs
-                    : newestMs > configs.BatchLimits(nowMs, ClockLagMs, allowsZstd: true).LatestTimestampMs;
-                if (isSuspect)
+                var isSuspect = leadMs < LongestFreezeMs && leadMs - checkedLeadMs > HarmfulLagMs(configs, isSequenced);
+                var isInvalid = !configs.UsesLogAppendTime
+                    && newestMs > configs.BatchLimits(nowMs, ClockLagMs, allowsZstd: true).LatestTimestampMs;
+                if (isSuspect || isInvalid)
                 {
                     return leadMs;
                 }
@@ -110,6 +113,22 @@ internal sealed class RecordAccess(BrokerCore broker) : TopicAccess(broker)
         }
 
         return 0;
+    }
+
+    /// <summary>
+    /// The clock lag above which a batch must not be appended. Once the clock is set, its LogAppendTime would be due
+    /// for retention, or its producer would expire and a retry become a duplicate.
+    /// </summary>
+    public long HarmfulLagMs(TopicSettings configs, bool isSequenced) => Math.Min(
+        configs.UsesLogAppendTime ? configs.HarmfulLagMs : long.MaxValue,
+        isSequenced ? ProducerIdExpirationMs / 2 : long.MaxValue);
+
+    /// <summary>Reads the store's time and the catalog's end. False if the store did not respond in time.</summary>
+    public async Task<bool> TryCheckClockAsync(TimeSpan timeout)
+    {
+        // Without links, the catch-up itself goes to the store.
+        var checking = Broker.Cluster.Peers is null ? null : Broker.Cluster.TryCheckClockAsync(timeout);
+        return await CatchUpCatalogWithinAsync(timeout) && (checking is null || await checking);
     }
 
     /// <inheritdoc cref="Cluster.WasDeletedBeforeAppendAsync"/>

@@ -241,7 +241,7 @@ internal sealed class ProduceHandler(
     {
         if (SuspectLeadOf(context, request) is > 0 and var leadMs)
         {
-            if (!await recordAccess.CatchUpCatalogWithinAsync(TimeoutOf(request) / 2))
+            if (!await recordAccess.TryCheckClockAsync(TimeoutOf(request) / 2))
             {
                 return false;
             }

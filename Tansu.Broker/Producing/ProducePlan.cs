@@ -265,19 +265,22 @@ internal sealed class ProducePlan(
         var nowMs = recordAccess.NowMs;
         var configs = recordAccess.ConfigsOf(topic);
         var records = data.Records.Joined();
-        var limits = configs.BatchLimits(nowMs, recordAccess.ClockLagMs, context.Version >= FirstVersionWithZstd);
+        var clockLagMs = recordAccess.ClockLagMs;
+        var limits = configs.BatchLimits(nowMs, clockLagMs, context.Version >= FirstVersionWithZstd);
         var validation = RecordBatchValidator.Validate(records, limits);
         var shard = recordAccess.ShardOf(topic, data.Index);
         var partition = new TopicPartition(topic.Id, data.Index);
-        if (IsClockInDoubt && (configs.UsesLogAppendTime || validation.Outcome == RecordBatchOutcome.BadTimestamp))
+        var isSequenced = validation.IsValid && validation.Header.ProducerId >= 0;
+        if (IsClockInDoubt
+            && (configs.UsesLogAppendTime || isSequenced || validation.Outcome == RecordBatchOutcome.BadTimestamp))
         {
             Refuse(answer, ErrorCode.RequestTimedOut, "The broker could not check its clock against storage.");
             return;
         }
 
-        // The store and the producer agree that the clock lags, so retention would delete the records too early.
-        if (configs.UsesLogAppendTime
-            && Math.Min(recordAccess.ClockLagMs, Math.Max(validation.MaxTimestampMs, 0) - nowMs) > configs.HarmfulLagMs)
+        // The store and the producer agree that the clock lags.
+        var lagMs = Math.Min(clockLagMs, Math.Max(validation.MaxTimestampMs, 0) - nowMs);
+        if (lagMs > recordAccess.HarmfulLagMs(configs, isSequenced))
         {
             Refuse(answer, ErrorCode.RequestTimedOut, "The broker's clock is behind; retry when it is synchronized.");
             return;

@@ -369,6 +369,9 @@ public sealed class Cluster : IAsyncDisposable
     /// </summary>
     public Task CatchUpCatalogAsync(TimeSpan timeout) => _catalog.CatchUpAsync(timeout);
 
+    /// <summary>Compares this broker's clock with the store's. False if the store did not respond in time.</summary>
+    public Task<bool> TryCheckClockAsync(TimeSpan timeout) => _catalog.Replica.TryCheckClockAsync(timeout);
+
     /// <summary>Catches up with a log, and returns it as it is stored; null if no log has this name.</summary>
     /// <exception cref="TimeoutException">The store did not answer in time.</exception>
     public async Task<StoredLog?> FindLogAsync(string name, TimeSpan timeout)

@@ -189,6 +189,19 @@ let tests =
                 do! expectProduce scene.sleeper (batchIn 0.0) ErrorCode.None
             })
 
+        sceneTest "a sequenced batch waits while the clock's jump would expire its producer" (fun scene ->
+            task {
+                scene.time.Ahead <- TimeSpan.FromHours 30.0
+
+                let builder =
+                    RecordBatchBuilder(ProducerId = 1L, ProducerEpoch = 0s, BaseSequence = 0)
+
+                let nowMs = scene.time.GetUtcNow().ToUnixTimeMilliseconds()
+                builder.Append(nowMs, ReadOnlyMemory [| 1uy |], ReadOnlyMemory [| 1uy |], ReadOnlySpan.Empty)
+                do! expectProduce scene.sleeper (builder.Build()) ErrorCode.RequestTimedOut
+                do! expectProduce scene.sleeper (batchIn 30.0) ErrorCode.None
+            })
+
         for level in 1 .. Tansu.Domain.FormatLevel.Highest do
             sceneTestWith
                 level
