@@ -105,7 +105,7 @@ type Control =
 
 /// Rules that do as the given ones, until a control replaces a part.
 [<Sealed>]
-type private Bent<'State, 'Command, 'Event, 'Reply>(inner: IDecider<'State, 'Command, 'Event, 'Reply>) =
+type internal Bent<'State, 'Command, 'Event, 'Reply>(inner: IDecider<'State, 'Command, 'Event, 'Reply>) =
     member val Decide = (fun state command context -> inner.Decide(state, command, context)) with get, set
     member val OldestEntry = inner.OldestEntry with get, set
     member val ObjectsSinceMs = inner.ObjectsSinceMs with get, set

@@ -2,7 +2,7 @@ module Tansu.Tests.Simulation.Main
 
 open Tansu.PropertyTests
 
-let tests () = [ Simulation.Tests.tests ]
+let tests () = [ Simulation.Tests.tests; Simulation.ClientRuns.Tests.tests ]
 
 let commands () =
     Map [

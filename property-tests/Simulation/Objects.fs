@@ -125,6 +125,15 @@ type Bucket(url: string, scheduler: Scheduler, count: string -> unit) =
             keys.Remove key |> ignore
             objects.Remove key |> ignore
 
+    /// Replaces the whole content, as a restore from a backup does.
+    member _.Restore(backup: StoredObject list) =
+        objects.Clear()
+        keys.Clear()
+
+        for found in backup do
+            objects[found.Key] <- found
+            keys.Add found.Key |> ignore
+
 /// Way of one process to a bucket.
 [<NoComparison; NoEquality>]
 type Line = {
@@ -136,12 +145,21 @@ type Line = {
     Put: string -> (unit -> Task<string>) -> Task<string>
     /// Whether the dates of responses count as too vague to reveal a frozen clock. Only a control sets this.
     HidesTime: bool
+    /// Gets the key and the effect of each arriving write. Returns true to apply it later, without a response.
+    Detains: string -> (unit -> unit) -> bool
+    /// Returns the time that a body of this length takes in transit.
+    TransferTime: int -> TimeSpan
+    /// Returns an object as a read finds it: intact, corrupt or missing.
+    Read: StoredObject -> StoredObject option
 } with
 
     static member Of(owner: Process, faults: unit -> Faults) = {
         Owner = owner
         FaultsFor = fun _ -> faults ()
         HidesTime = false
+        Detains = fun _ _ -> false
+        TransferTime = fun _ -> TimeSpan.Zero
+        Read = Some
         Put = fun _ send -> send ()
     }
 
@@ -167,13 +185,18 @@ type internal ObjectServer(bucket: Bucket, line: Line, place: ObjectPlace, http:
     let fail (status: int) (fault: S3Fault) : Result<'Answer, exn> =
         Error(ObjectServerException(status, fault, $"the simulated store says {status}", null))
 
+    let downloadTime (result: Result<obj, exn>) =
+        match result with
+        | Ok(:? ObjectReply as reply) -> line.TransferTime(int reply.ContentLength)
+        | _ -> TimeSpan.Zero
+
     /// The newest write of each key.
     let writes = Dictionary<string, Task>()
 
     /// Keys whose write had a twin, and those of them that one of the two has written.
     let twinned, landed = HashSet<string>(), HashSet<string>()
 
-    member private _.Send(key, isWrite, token: CancellationToken, effect: Faults -> Result<'Answer, exn>) =
+    member private _.Send(key, isWrite, token: CancellationToken, effect: Faults -> Result<'Answer, exn>, ?bytes) =
         let answer = TaskCompletionSource<'Answer>()
         let faults = line.FaultsFor key
         let cancelling = token.Register(fun () -> answer.TrySetCanceled token |> ignore)
@@ -209,6 +232,8 @@ type internal ObjectServer(bucket: Bucket, line: Line, place: ObjectPlace, http:
                             if line.FaultsFor key <> Faults.none then
                                 effect faults |> ignore)
                     )
+                elif isWrite && line.Detains key (fun () -> effect Faults.none |> ignore) then
+                    staySilent ()
                 elif not owner.IsDead || random.Next 2 = 0 then
                     onResult (effect faults)
 
@@ -219,14 +244,14 @@ type internal ObjectServer(bucket: Bucket, line: Line, place: ObjectPlace, http:
                 http.Clock.GetTimestamp()
                 - (if line.HidesTime then TimeSpan.TicksPerDay else 0L)
 
-            atStore (latency faults) (fun result ->
+            atStore (latency faults + line.TransferTime(defaultArg bytes 0)) (fun result ->
                 let date = bucket.Now
 
                 let receive () =
                     http.Report(sentAt, date)
                     complete result
 
-                scheduler.After(owner, latency faults, receive))
+                scheduler.After(owner, latency faults + downloadTime (Result.map box result), receive))
 
         if isNull owner then
             complete (effect faults)
@@ -257,7 +282,7 @@ type internal ObjectServer(bucket: Bucket, line: Line, place: ObjectPlace, http:
 
     member private this.Read(key, token, read: StoredObject -> Result<'Answer, exn>) =
         let effect _ =
-            match bucket.Find key with
+            match bucket.Find key |> Option.bind line.Read with
             | Some found -> read found
             | None -> fail 404 S3Fault.NoKey
 
@@ -323,7 +348,9 @@ type internal ObjectServer(bucket: Bucket, line: Line, place: ObjectPlace, http:
                 twinned.Add key |> ignore
             | _ -> ()
 
-            let writing = line.Put key (fun () -> this.Send(key, true, token, effect))
+            let writing =
+                line.Put key (fun () -> this.Send(key, true, token, effect, content.Length))
+
             writes[key] <- writing
             writing
 

@@ -51,6 +51,13 @@ and [<Sealed; AllowNullLiteral>] Process internal (scheduler: Scheduler, name: s
     /// Ticks by which the monotonic clock is behind: it stands still while a machine is suspended.
     member val internal SuspendedTicks = 0L with get, set
 
+    /// Whether a suspension stops the wall clock and the timers too, as that of a virtual machine does.
+    member val Freezes = false with get, set
+
+    /// The time that the timers of the process follow.
+    member internal this.TimerTicks: int64 =
+        (scheduler.NowTicks: int64) - (if this.Freezes then this.SuspendedTicks else 0L)
+
     /// Ticks by which the wall clock is behind after a freeze, and the time at which it is set.
     member val internal WallLag = struct (0L, 0L) with get, set
 
@@ -89,13 +96,17 @@ and [<Sealed>] internal ProcessTime(scheduler: Scheduler, owner: Process, skew: 
 and [<Sealed>] internal VirtualTimer(scheduler: Scheduler, owner: Process, callback: TimerCallback, state: obj) =
     let mutable version = 0
     let mutable period = Timeout.InfiniteTimeSpan
+    let mutable dueTicks = 0L
 
     member _.Owner = owner
     member _.Version = version
 
     member this.Fire firedVersion =
-        if firedVersion = version then
+        if firedVersion = version && owner.TimerTicks < dueTicks then
+            scheduler.Schedule(this, TimeSpan.FromTicks(dueTicks - owner.TimerTicks))
+        elif firedVersion = version then
             if period <> Timeout.InfiniteTimeSpan then
+                dueTicks <- owner.TimerTicks + period.Ticks
                 scheduler.Schedule(this, period)
 
             callback.Invoke state
@@ -106,6 +117,7 @@ and [<Sealed>] internal VirtualTimer(scheduler: Scheduler, owner: Process, callb
             period <- every
 
             if dueTime <> Timeout.InfiniteTimeSpan then
+                dueTicks <- owner.TimerTicks + dueTime.Ticks
                 scheduler.Schedule(this, dueTime)
 
             true
@@ -229,7 +241,7 @@ and [<Sealed>] Scheduler(random: Random, maxSteps: int) =
             | ValueSome since ->
                 owner.SuspendedTicks <- owner.SuspendedTicks + nowTicks - since
 
-                if this.FreezesWallClock then
+                if this.FreezesWallClock || owner.Freezes then
                     let struct (lagTicks, untilTicks) = owner.WallLag
                     let earlierTicks = if since < untilTicks then lagTicks else 0L
                     owner.WallLag <- struct (earlierTicks + nowTicks - since, nowTicks + 10L * TimeSpan.TicksPerSecond)

@@ -3,24 +3,8 @@
 module Tansu.PropertyTests.Simulation.Run
 
 open System
-open System.Collections.Generic
-open System.Runtime.ExceptionServices
 open System.Threading.Tasks
-open Tansu.Adapters.Threads
 open Tansu.Domain
-
-/// Result of a run.
-type Outcome = {
-    Seed: int
-    /// Violations that the judge found in the first step that had any; empty for a sound run.
-    Violations: string list
-    /// Hash of everything that happened.
-    Hash: uint64
-    Steps: int
-    VirtualTime: TimeSpan
-    /// Numbers of things that have happened (`Findings.Count`).
-    Counts: Map<string, int>
-}
 
 let private maxSteps = 3_000_000
 
@@ -219,18 +203,6 @@ let private live (cluster: Cluster) (main: Process) =
         cluster.Judge.Finish()
     }
 
-/// Whether an exception shows a fault in the code. Background work would catch it, and only tell the operator.
-let private isBug (thrown: exn) =
-    match thrown with
-    | :? ObjectDisposedException -> false
-    | :? NullReferenceException
-    | :? IndexOutOfRangeException
-    | :? InvalidCastException
-    | :? InvalidOperationException
-    | :? ArgumentException
-    | :? KeyNotFoundException -> true
-    | _ -> false
-
 /// The first seeds of two ranges, without and with a standby, in which a suspension freezes both clocks.
 let frozenSeeds = [ 1_500_000_000; Moves.firstSeed + 100_000_000 ]
 
@@ -238,9 +210,8 @@ let private hasFrozenClocks seed =
     frozenSeeds
     |> List.exists (fun first -> seed >= first && seed - first < 10_000_000)
 
-/// Runs one seed in this process, which can do nothing else afterwards. With `isTold` it writes out what happens.
-let run (control: Control) (isTold: bool) (seed: int) : Outcome =
-    let random = Random seed
+let private runCluster (isTold: bool) (trial: Trial) =
+    let control, seed = Controls.named trial.ControlName, trial.Seed
 
     let draw, live =
         match Recovery.ailmentOf control seed with
@@ -248,61 +219,23 @@ let run (control: Control) (isTold: bool) (seed: int) : Outcome =
         | Some ailment -> Draw.lasting, Recovery.live ailment
         | None -> Draw.settings, live
 
-    let settings = { draw random control with IsTold = isTold }
+    let settings, parts, random =
+        Trial.plan (fun random -> { draw random control with IsTold = isTold }) SettingsParts.all trial
+
     let scheduler = Scheduler(random, maxSteps, FreezesWallClock = hasFrozenClocks seed)
     let cluster = Cluster(scheduler, settings)
-    let main = scheduler.NewProcess("main", TimeSpan.Zero)
-    let judge, takePoolWork = cluster.Judge, Determinism.start random
-    judge.Note $"%A{settings}"
+    cluster.Judge.Note $"%A{settings}"
 
-    scheduler.AfterStep <-
-        fun owner ->
-            takePoolWork owner
+    let checkBroker (owner: Process) =
+        for broker in cluster.Brokers do
+            if obj.ReferenceEquals(broker.Process, owner) then
+                broker.Check()
 
-            for broker in cluster.Brokers do
-                if obj.ReferenceEquals(broker.Process, owner) then
-                    broker.Check()
+    Harness.run trial parts scheduler cluster.Judge.Findings Harness.isBug checkBroker (live cluster)
 
-            if judge.Violations.Count > 0 then
-                raise (OperationCanceledException())
-
-    let report (fault: exn) =
-        let frames =
-            Environment.StackTrace.Split '\n'
-            |> Seq.filter _.Contains("at Tansu.")
-            |> Seq.truncate 12
-
-        judge.Violation(String.concat "\n" [ $"{fault.GetType().Name}: {fault.Message}"; yield! frames ])
-
-    let onBroken = Action<InvalidOperationException> report
-
-    let onThrown =
-        EventHandler<FirstChanceExceptionEventArgs>(fun _ thrown ->
-            if isBug thrown.Exception && judge.Violations.Count = 0 then
-                report thrown.Exception)
-
-    Invariant.add_Broken onBroken
-    AppDomain.CurrentDomain.FirstChanceException.AddHandler onThrown
-
-    try
-        scheduler.Run(main, (fun () -> live cluster main))
-    with failure ->
-        if judge.Violations.Count = 0 then
-            judge.Violation $"the run broke off: {failure}"
-
-    Invariant.remove_Broken onBroken
-    AppDomain.CurrentDomain.FirstChanceException.RemoveHandler onThrown
-
-    {
-        Seed = seed
-        Violations = List.ofSeq judge.Violations
-        Hash = judge.Hash
-        Steps = scheduler.Steps
-        VirtualTime = scheduler.Now
-        Counts = judge.Findings.Counts
-    }
-
-/// Describes a failed run, with the command that repeats it.
-let describe (outcome: Outcome) =
-    let violations = String.Join("\n  ", outcome.Violations)
-    $"seed {outcome.Seed} (again: ./test simulate --tell {outcome.Seed}), {outcome.Steps} steps:\n  {violations}"
+/// Runs one trial in this process, which can do nothing else afterwards. With `isTold` it writes out what happens.
+let run (isTold: bool) (trial: Trial) : RunOutcome =
+    if ClientRuns.ClientRun.hasSeed trial.Seed then
+        ClientRuns.ClientRun.run isTold trial
+    else
+        runCluster isTold trial

@@ -97,29 +97,12 @@ let private coveredWithStandby = [
 ]
 
 /// Adds up the counts of runs.
-let private total (outcomes: Run.Outcome list) =
+let private total (outcomes: RunOutcome list) =
     outcomes
     |> Seq.collect (fun outcome -> Map.toSeq outcome.Counts)
     |> Seq.groupBy fst
     |> Seq.map (fun (name, found) -> name, Seq.sumBy snd found)
     |> Map.ofSeq
-
-let private expectSound (outcomes: Run.Outcome list) =
-    match outcomes |> List.filter (fun one -> not one.Violations.IsEmpty) with
-    | [] -> ()
-    | failed -> failtest (String.Join("\n", List.map Run.describe failed))
-
-/// Runs some seeds, and more as long as something has not happened.
-let private expectCovered (covered: string list) first least () =
-    let missing, count = Collections.Generic.HashSet covered, ref 0
-
-    let goesOn (outcome: Run.Outcome) =
-        missing.ExceptWith outcome.Counts.Keys
-        count.Value <- count.Value + 1
-        outcome.Violations.IsEmpty && (count.Value < least || missing.Count > 0)
-
-    expectSound (Workers.runWhile goesOn Sound first 1000)
-    Expect.isEmpty missing "things that never happened in 1000 seeds"
 
 /// Returns words of the finding that a control must cause; empty for any.
 let private findingOf control =
@@ -137,7 +120,7 @@ let private findingOf control =
     | ShardsLeftOpen -> "two writable stores"
     | _ -> ""
 
-let private isNoticed control (outcome: Run.Outcome) =
+let private isNoticed control (outcome: RunOutcome) =
     outcome.Violations |> List.exists _.Contains(findingOf control)
 
 let private controls =
@@ -171,8 +154,14 @@ let tests =
             <| fun () ->
                 let other = Workers.Worker()
 
-                for seed in Moves.firstSeed :: [ firstSeed .. firstSeed + 2 ] do
-                    Expect.equal (other.Run(Sound, seed)) (Workers.run Sound seed) $"the history of seed {seed}"
+                for seed in
+                    [
+                        ClientRuns.ClientRun.firstSeed
+                        Moves.firstSeed
+                        yield! [ firstSeed .. firstSeed + 2 ]
+                    ] do
+                    let trial = Trial.ofSeed "Sound" seed
+                    Expect.equal (other.Run trial) (Workers.runTrial trial) $"the history of seed {seed}"
         )
 
         Layer.slow (
@@ -245,14 +234,13 @@ let tests =
         Layer.slow controls
     ]
 
-/// Command `./test simulate --seeds N [--first SEED] [--control NAME]`. With `--tell SEED` it writes out what happens
-/// in one run.
+/// Command `./test simulate --seeds N [--first SEED] [--control NAME]`, which shrinks the first failed seed. With
+/// `--tell SEED [--without PARTS] [--schedule N]` it writes out what happens in one run.
 let simulate (arguments: string list) =
     let option flag =
         List.pairwise arguments |> List.tryFind (fst >> (=) flag) |> Option.map snd
 
-    let control =
-        option "--control" |> Option.map Controls.named |> Option.defaultValue Sound
+    let control = option "--control" |> Option.defaultValue "Sound"
 
     let count = option "--seeds" |> Option.map int |> Option.defaultValue 1000
 
@@ -263,26 +251,39 @@ let simulate (arguments: string list) =
 
     let watch, finished = Stopwatch.StartNew(), ref 0
 
-    let tell (outcome: Run.Outcome) =
+    let tell (outcome: RunOutcome) =
         finished.Value <- finished.Value + 1
 
         if not outcome.Violations.IsEmpty then
-            Console.Out.WriteLine(Run.describe outcome)
+            Console.Out.WriteLine(Harness.describe outcome)
 
         if finished.Value % 100 = 0 || finished.Value = count then
             Console.Out.WriteLine $"{finished.Value} of {count} seeds from {first}, {watch.Elapsed.TotalSeconds:F1} s"
 
         true
 
+    let trialOf (seed: string) = {
+        Trial.ofSeed control (int seed) with
+            Without = [
+                for list in Option.toList (option "--without") do
+                    yield! Seq.map int (list.Split ',')
+            ]
+            Schedule = option "--schedule" |> Option.fold (fun _ -> int) 0
+    }
+
     let outcomes =
         match option "--tell" with
-        | Some seed -> List.filter tell [ Run.run control true (int seed) ]
-        | None -> Workers.runWhile tell control first count
+        | Some seed -> List.filter tell [ Run.run true (trialOf seed) ]
+        | None -> Workers.runSeeds tell control [ first .. first + count - 1 ]
 
     for KeyValue(name, times) in total outcomes do
         Console.Out.WriteLine $"{times} {name}"
 
     let failed = outcomes |> List.filter (fun one -> not one.Violations.IsEmpty)
+
+    if not failed.IsEmpty && (option "--tell").IsNone then
+        Console.Out.WriteLine(Shrinker.explain Workers.runTrial failed.Head)
+
     let minutes = outcomes |> List.sumBy _.VirtualTime.TotalMinutes
     let steps = outcomes |> List.sumBy (fun one -> int64 one.Steps)
     Console.Out.WriteLine $"{failed.Length} seeds have failed, in {steps} steps and {minutes:F0} simulated minutes"

@@ -11,13 +11,12 @@ open Tansu.PropertyTests
 /// Name of the command that a child process runs.
 let command = "simulation-worker"
 
-/// Answers each line with a control and a seed by a line with the outcome, until the parent ends.
+/// Answers each line with a trial by a line with the outcome, until the parent ends.
 let serve (_: string list) =
     for line in
         Seq.initInfinite (fun _ -> Console.In.ReadLine())
         |> Seq.takeWhile (isNull >> not) do
-        let words = line.Split ' '
-        Console.Out.WriteLine(JsonSerializer.Serialize(Run.run (Controls.named words[0]) false (int words[1])))
+        Console.Out.WriteLine(JsonSerializer.Serialize(Run.run false (JsonSerializer.Deserialize<Trial> line)))
 
     0
 
@@ -32,47 +31,59 @@ type Worker() =
              start.Environment["DOTNET_GCgen0size"] <- "4000000"
              Diagnostics.Process.Start start)
 
-    member _.Run(control: Control, seed: int) =
-        child.Value.StandardInput.WriteLine $"{control} {seed}"
+    member _.Run(trial: Trial) =
+        child.Value.StandardInput.WriteLine(JsonSerializer.Serialize trial)
 
         match child.Value.StandardOutput.ReadLine() with
-        | null -> failwith $"the process of seed {seed} has died, with control {control}"
-        | line -> JsonSerializer.Deserialize<Run.Outcome> line
+        | null -> failwith $"the process has died: {Trial.command trial}"
+        | line -> JsonSerializer.Deserialize<RunOutcome> line
 
 let private idle =
     let all = List.init Environment.ProcessorCount (fun _ -> Worker())
     new BlockingCollection<Worker>(ConcurrentQueue all)
 
-/// Runs a seed in the next idle process.
-let run (control: Control) (seed: int) =
+/// Runs a trial in the next idle process.
+let runTrial (trial: Trial) =
     let worker = idle.Take()
 
     try
-        worker.Run(control, seed)
+        worker.Run trial
     finally
         idle.Add worker
 
+let run (control: Control) seed =
+    runTrial (Trial.ofSeed $"{control}" seed)
+
 /// Runs seeds on all processors, until `goesOn` returns false. Returns the outcomes by seed. Waits on threads of its
 /// own, because other tests would wait for those of the thread pool.
-let runWhile (goesOn: Run.Outcome -> bool) (control: Control) (first: int) (count: int) =
-    let seeds = ConcurrentQueue [ first .. first + count - 1 ]
-    let outcomes = ConcurrentBag<Run.Outcome>()
+let runSeeds (goesOn: RunOutcome -> bool) (control: string) (all: int seq) =
+    let seeds, isOver = all.GetEnumerator(), ref false
+    let outcomes = ConcurrentBag<RunOutcome>()
+
+    let next () =
+        if not isOver.Value && seeds.MoveNext() then
+            Some seeds.Current
+        else
+            None
 
     let rec work () =
-        match seeds.TryDequeue() with
-        | true, seed ->
-            let outcome = run control seed
+        match lock seeds next with
+        | Some seed ->
+            let outcome = runTrial (Trial.ofSeed control seed)
             outcomes.Add outcome
 
             if not (lock outcomes (fun () -> goesOn outcome)) then
-                seeds.Clear()
+                isOver.Value <- true
 
             work ()
-        | _ -> ()
+        | None -> ()
 
     Tasks.Task.WaitAll [|
         for _ in 1 .. Environment.ProcessorCount ->
             Tasks.Task.Factory.StartNew(Action work, Tasks.TaskCreationOptions.LongRunning)
     |]
 
-    outcomes |> Seq.sortBy _.Seed |> Seq.toList
+    outcomes |> Seq.sortBy _.Trial.Seed |> Seq.toList
+
+let runWhile goesOn (control: Control) (first: int) (count: int) =
+    runSeeds goesOn $"{control}" [ first .. first + count - 1 ]

@@ -12,6 +12,12 @@ open Tansu.PropertyTests.Codec
 let private encode isTransactional (queue: PartitionQueue, batch: PendingBatch) =
     let builder =
         RecordBatchBuilder(
+            // librdkafka leaves a batch uncompressed if it would not shrink, so one producer sends both kinds.
+            Codec =
+                (if batch.ValueBytes > 100 then
+                     CompressionCodec.Lz4
+                 else
+                     CompressionCodec.None),
             ProducerId = queue.Identity.Pid,
             ProducerEpoch = queue.Identity.PidEpoch,
             BaseSequence = batch.Sequence,

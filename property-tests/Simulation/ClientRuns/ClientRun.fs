@@ -1,0 +1,78 @@
+/// Runs whole brokers with client models, and judges them only by what the clients saw.
+module Tansu.PropertyTests.Simulation.ClientRuns.ClientRun
+
+open System.Threading.Tasks
+open Tansu.PropertyTests.Simulation
+
+let firstSeed = 1_100_000_000
+
+let hasSeed seed =
+    seed >= firstSeed && seed < 1_400_000_000
+
+/// The time for each step after the faults have ended. Retransmissions alone can take two minutes.
+let private patienceMs = 180_000
+
+let private live (bed: Testbed) () =
+    let plan = bed.Plan
+    let nodes = [ for number in 1 .. plan.BrokerCount -> Node(bed, number) ]
+
+    let expect (goal: string) (afterMs: int) (work: Task) =
+        task {
+            let! first = Task.WhenAny(work, bed.Sleep(afterMs + patienceMs))
+
+            if first <> work then
+                Verdict.check bed
+                bed.Findings.Violation $"no progress in {goal}"
+        }
+
+    task {
+        nodes |> List.iter _.Start()
+        do! expect "setup" 0 (Applications.setUp bed)
+        bed.StartTimeline()
+
+        let work =
+            List.map (Nemesis.inject bed nodes) plan.Injected
+            @ List.map (Applications.run bed) plan.Clients
+
+        do! expect "clients" (List.max (0 :: List.collect Plan.edgesOf plan.Injected)) (Task.WhenAll work)
+
+        // An abandoned request of the admin client may have created the ACL again.
+        if plan.Injects DeniedWrites then
+            do! expect "cleanup" 0 (Applications.denyWrites bed false)
+
+        for node in nodes do
+            do! expect $"producing to {node.Host}" 0 (Applications.probe bed node.Number)
+
+        let reader = List.randomChoiceWith bed.Random nodes
+
+        // A restarted broker shows what the store has, and a running one what it has cached.
+        if bed.Random.Next 2 = 0 then
+            reader.Crash()
+            reader.Start()
+
+        do! expect "reading" 0 (Applications.readToEnd bed reader.Number)
+        bed.Findings.Remember bed.History.Now
+        Verdict.check bed
+    }
+
+/// A replaced entry can be shorter than a read expects. The store then reports the trim or rollback instead, and any
+/// range error that does reach a request fails the run as a logged error.
+let private isBug (thrown: exn) =
+    Harness.isBug thrown
+    && not (System.Environment.StackTrace.Contains "S3Entries.CheckRange")
+
+let run (isTold: bool) (trial: Trial) =
+    let plan, parts, random = Trial.plan Planner.draw Plan.parts trial
+    let scheduler = Scheduler(random, 1_000_000)
+    let findings = Findings((fun () -> scheduler.Now), isTold)
+
+    let bed =
+        Testbed(scheduler, findings, plan, Regressions.named trial.ControlName, isTold)
+
+    Seq.iter findings.Note parts.Values
+
+    Harness.run trial parts scheduler findings isBug ignore (fun _ ->
+        task {
+            let! first = Task.WhenAny(bed.Spawn(bed.Director, live bed), bed.Voided.Task)
+            do! first
+        })

@@ -1,0 +1,106 @@
+// The controls of client runs. Each puts a bug of 0.3.0 back from outside the product, or violates an assumption.
+namespace Tansu.PropertyTests.Simulation.ClientRuns
+
+open System
+open System.Threading.Tasks
+open Tansu.Adapters.Stores
+open Tansu.Domain
+open Tansu.PropertyTests.Simulation
+
+type Regression =
+    /// Only the machine's clocks end the lease on untrimmed entries.
+    | LeaseByLocalClock
+    /// Only the machine's clock limits the timestamps of records.
+    | TimestampByLocalClock
+    /// Payload reads ignore the trim bound.
+    | TrimmedPayloadsRead
+    /// Brokers do not look for a rollback of the store.
+    | RollbackUnnoticed
+    /// A partition accepts any sequence from an unknown producer. Stale requests run too, or they would hide that.
+    | AnyFirstSequence
+    /// Requests never become stale.
+    | StaleRequestsRun
+    /// A batch gets its LogAppendTime from the broker that receives it, as it still does below format level 4.
+    | AppendTimeOnArrival
+    /// The bucket rolls back without an outage, which docs/guarantees.md rules out.
+    | InstantRollback
+
+[<RequireQualifiedAccess>]
+module internal Regressions =
+    let named (name: string) =
+        match Planner.casesOf<Regression>() |> List.tryFind (fun one -> $"{one}" = name) with
+        | None when name <> "Sound" -> failwith $"client runs have no control {name}"
+        | found -> found
+
+    let acceptAnyFirstSequence (inner: ShardRules) : ShardRules =
+        let decide state command context =
+            match command with
+            | AppendBatches batches ->
+                inner.Decide(
+                    state,
+                    AppendBatches [| for batch in batches -> { batch with BumpsEpoch = false } |],
+                    context
+                )
+            | _ -> inner.Decide(state, command, context)
+
+        Bent(inner, Decide = decide)
+
+    let private withoutTrimBound (bucket: Bucket) (log: IEventLog) =
+        let read (number: int64) position (destination: Memory<byte>) token : Task =
+            task {
+                try
+                    do! log.ReadPayloadAsync(number, position, destination, token)
+                with :? EntryMissingException as missing ->
+                    match
+                        bucket.Find $"{log.Name}/entries/{number:D20}"
+                        |> Option.map (_.Content >> payloadOf)
+                    with
+                    | Some payload when position + destination.Length <= payload.Length ->
+                        payload.Slice(position, destination.Length).CopyTo destination
+                    | _ -> raise missing
+            }
+
+        {
+            new IEventLog with
+                member _.ReadPayloadAsync(number, position, into, token) =
+                    ValueTask(read number position into token)
+
+                member _.Name = log.Name
+
+                member _.TryAppendAsync(number, head, payload, token) =
+                    log.TryAppendAsync(number, head, payload, token)
+
+                member _.ReadHeadsAsync(after, count, token) = log.ReadHeadsAsync(after, count, token)
+                member _.NoteEntry head = log.NoteEntry head
+
+                member _.SaveSnapshotAsync(number, content, token) =
+                    log.SaveSnapshotAsync(number, content, token)
+
+                member _.LoadSnapshotAsync(below, token) = log.LoadSnapshotAsync(below, token)
+                member _.TrimAsync(below, token) = log.TrimAsync(below, token)
+                member _.DisposeAsync() = log.DisposeAsync()
+        }
+
+    let readTrimmedPayloads bucket (store: IStore) =
+        let openLog name token =
+            task {
+                let! log = store.OpenLogAsync(name, token)
+                return withoutTrimBound bucket log
+            }
+
+        {
+            new IStore with
+                member _.OpenLogAsync(name, token) =
+                    ValueTask<IEventLog>(openLog name token)
+
+                member _.Description = store.Description
+                member _.Limits = store.Limits
+                member _.Blobs = store.Blobs
+                member _.Marks = store.Marks
+                member _.FindClusterAsync token = store.FindClusterAsync token
+
+                member _.GetOrCreateClusterAsync(proposed, token) =
+                    store.GetOrCreateClusterAsync(proposed, token)
+
+                member _.DisposeAsync() = store.DisposeAsync()
+        }

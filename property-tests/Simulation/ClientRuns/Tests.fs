@@ -1,0 +1,86 @@
+/// Tests with client runs. Their seeds are fixed, so that a commit's result is repeatable.
+module Tansu.PropertyTests.Simulation.ClientRuns.Tests
+
+open Expecto
+open Tansu.PropertyTests
+open Tansu.PropertyTests.Simulation
+
+/// Each fault must be injected, and must also have an effect that brokers or clients meet.
+let private covered = [
+    for kind in Planner.faultKinds do
+        $"fault {kind}"
+    for kind in [ StalledRequests; StalledResponses; HalfClose; Reset ] do
+        $"connections with {kind}"
+    "bytes that arrive after their client has gone"
+    "late writes after the trim"
+    "late writes of objects"
+    "acknowledged records in a lost tail"
+    "reloads after a rollback"
+    "transfers with limited bandwidth"
+    "reads of corrupt objects"
+    "reads of missing objects"
+    "waits for memory"
+    "expired producers"
+    "rejected: TopicAuthorizationFailed"
+    "throttled"
+    "request timeout"
+    "delivery timeout"
+    "epoch bump"
+    "pipelined in a transaction"
+    "transaction committed"
+    "transaction aborted"
+]
+
+/// Stops at the first seed that shows the bug. The limit is generous, since any change of the product reshuffles runs.
+let private find (bug: KnownBugs.KnownBug) =
+    let isFound = KnownBugs.isFound bug
+
+    Workers.runSeeds (isFound >> not) $"{bug.Cause}" (KnownBugs.seedsOf bug |> Seq.truncate 600)
+    |> List.tryFind isFound
+    |> Option.defaultWith (fun () -> failtest "none of 600 seeds shows the bug")
+
+let private shrinks () =
+    let bug = KnownBugs.refusedTimestamp
+
+    let failed =
+        find { bug with CanOccur = fun plan -> bug.CanOccur plan && plan.Injected.Length > 1 }
+
+    let smallest = Shrinker.shrink Workers.runTrial 1_000_000 failed
+    let plan, _, _ = Trial.plan Planner.draw Plan.parts smallest.Trial
+    Expect.equal (plan.Injected |> List.map _.Kind) [ IdleHours ] "faults"
+    Expect.isLessThanOrEqual smallest.Parts.Count 2 "the fault, and at most a producer"
+    Expect.isTrue (KnownBugs.isFound bug (Workers.runTrial smallest.Trial)) "the smallest plan fails again"
+
+/// Runs the first seeds whose plans have the ingredients of a bug that client runs have found.
+let private expectFixed count (canOccur: Plan -> bool) () =
+    expectSound (Workers.runSeeds _.Violations.IsEmpty "Sound" (KnownBugs.seedsWhere canOccur |> Seq.truncate count))
+
+let private slow name body = Layer.slow (testCase name body)
+
+let tests =
+    testList "simulation" [
+        testList "clients" [
+            testCase "see no anomaly in 16 seeds" (fun () ->
+                expectSound (Workers.runWhile _.Violations.IsEmpty Sound ClientRun.firstSeed 16))
+
+            slow
+                "see no anomaly in 200 more seeds, and every fault happens"
+                (expectCovered covered (ClientRun.firstSeed + 16) 200)
+            slow
+                "continue after a rollback"
+                (expectFixed 40 (fun plan -> plan.Injects LostTail && plan.Injected.Length = 1))
+
+            slow
+                "continue after linked brokers were frozen for hours"
+                (expectFixed 40 (fun plan ->
+                    plan.Injects IdleHours
+                    && plan.Has Links
+                    && plan.BrokerCount > 1
+                    && plan.Injected.Length = 1))
+
+            slow "a failed seed shrinks to its cause" shrinks
+
+            for bug in KnownBugs.all do
+                slow $"notice that {bug.Title}" (fun () -> find bug |> ignore)
+        ]
+    ]
