@@ -47,7 +47,7 @@ type private Producer(cluster: Cluster, idNumber: int, takeover: int) =
     /// Number of this producer in its batches, which no other producer has.
     let number = 1000 * idNumber + takeover
 
-    /// These controls need late requests of transactions v1, whose epoch stays the same.
+    /// Two controls need late requests of transactions v1, whose epoch stays the same.
     let leavesLateRequests =
         settings.Control = NumbersIgnored || settings.Control = AnyTransactionEnds
 

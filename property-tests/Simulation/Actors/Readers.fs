@@ -7,7 +7,7 @@ open Tansu.Codec.Messages
 open Tansu.Domain
 open Tansu.PropertyTests.Simulation.Actors
 
-/// So many storage errors in a row mean that records are missing, once the faults have ended.
+/// Number of consecutive storage errors that indicates missing records after the faults have ended.
 let private maxStorageErrors = 100
 
 type private Reader(cluster: Cluster, client: Process, key: TopicPartition, isCommitted: bool) =

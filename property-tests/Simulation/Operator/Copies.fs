@@ -95,7 +95,7 @@ let private readAll (cluster: Cluster) (connection: WireClient) (number: int) =
 let private judgeCopy (cluster: Cluster) (owed: (TopicPartition * int64 list) list) (countedIds: int64) =
     let own = cluster.NewProgram("broker of the copy", TimeSpan.Zero)
     let opening = opener cluster own (fun _ -> Faults.none)
-    // This broker has a network of its own, which no nemesis strikes.
+    // The copy has a network of its own, which no nemesis strikes.
     let tcp = Tcp cluster.Scheduler
     let flags = Tansu.CommandLine.BrokerOptions.Defaults
 

@@ -20,7 +20,7 @@ type internal Wakeup() =
 
         waiter <- None
 
-/// One direction of a TCP connection. Bytes arrive in order, even if the writer has gone or the reader is paused.
+/// A direction of a TCP connection. Bytes arrive in order, even if the writer has gone or the reader is paused.
 [<Sealed>]
 type Pipe(scheduler: Scheduler, network: Process, writer: Process, reader: Process) =
     static let bufferBytes = 128 * 1024
