@@ -24,13 +24,17 @@ internal sealed class S3Continuity(S3Client client, S3Entries entries, S3Hints h
 
     /// <summary>After an interruption, checks that the bucket still has the newest entry that was seen.</summary>
     /// <exception cref="StoreRolledBackException">The entry is lost or replaced, and was not trimmed.</exception>
-    public async Task VerifyAsync(CancellationToken cancellationToken)
+    public Task VerifyAsync(CancellationToken cancellationToken) =>
+        client.Clock.GetElapsedTime(Volatile.Read(ref _contactAt)) < Interruption
+            ? Task.CompletedTask
+            : VerifyNowAsync(cancellationToken);
+
+    /// <summary>Like <see cref="VerifyAsync"/>, even without an interruption.</summary>
+    public async Task VerifyNowAsync(CancellationToken cancellationToken)
     {
         var now = client.Clock.GetTimestamp();
         var (number, identity) = Seen.Value;
-        if (!client.Options.EndsAtFailover
-            || number == 0
-            || client.Clock.GetElapsedTime(Volatile.Read(ref _contactAt), now) < Interruption)
+        if (!client.Options.EndsAtFailover || number == 0)
         {
             return;
         }

@@ -236,6 +236,8 @@ internal sealed class S3EventLog : IEventLog
 
         if (!await _entries.ExistsAsync(number - 1, cancellationToken).ConfigureAwait(false))
         {
+            // Another broker may have pushed that entry before a rollback.
+            await _continuity.VerifyNowAsync(cancellationToken).ConfigureAwait(false);
             return false;
         }
 

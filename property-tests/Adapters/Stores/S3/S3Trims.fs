@@ -58,6 +58,17 @@ let private pausedBefore name (clock: #TimeProvider) (pause: #TimeProvider -> un
         })
 
 let private rolledBack = [
+    testCaseTask "an append after a pushed entry that the bucket lacks reports a rollback" (fun () ->
+        task {
+            use mock = new S3Mock.S3Mock(S3Mock.ordinary)
+            let options = StoreOptions(EndsAtFailover = true)
+            use! store = openFrom (mock.Endpoint 0) { at "test/x" with options = options }
+            let! log = store.OpenLogAsync("shard-0", none)
+            do! appendRange log 1L 2L
+            log.NoteEntry(EntryHead(3L, ReadOnlyMemory [| 1uy |], 0))
+            do! failsWith<StoreRolledBackException> "an append" (fun () -> tryAppend log 4L [| 1uy |] [||])
+        })
+
     for name, lastEntry in [ "shorter", 3L; "equally long", 5L; "longer", 7L ] do
         testCaseTask $"after an outage a broker does not use a bucket with another history that is {name}" (fun () ->
             task {
