@@ -50,18 +50,13 @@ internal sealed class OffsetCommitHandler(GroupAccess groupAccess, TopicAccess t
         var (shard, denied) = groupAccess.FindGroup(context, Operation.Read, request.GroupId);
         if (shard is null)
         {
-            return Refuse(request, denied);
+            return Respond(request, () => denied);
         }
 
-        var offsets = new List<OffsetToCommit>();
-        var places = new List<OffsetCommitResponse.OffsetCommitResponsePartition>();
-        var response = new OffsetCommitResponse
+        var batch = Collect(context, request, byId);
+        if (batch.Offsets.Count == 0)
         {
-            Topics = Array.ConvertAll(request.Topics, topic => Judge(context, byId, topic, offsets, places)),
-        };
-        if (offsets.Count == 0)
-        {
-            return response;
+            return Respond(request, batch.NextError);
         }
 
         // Commit only for a client that still waits. If this broker was paused, the client may have committed newer
@@ -77,7 +72,7 @@ internal sealed class OffsetCommitHandler(GroupAccess groupAccess, TopicAccess t
                 request.MemberId,
                 request.GroupInstanceId,
                 request.GenerationIdOrMemberEpoch,
-                [.. offsets],
+                [.. batch.Offsets],
                 request.RetentionTimeMs,
                 groupAccess.Settings.CoordinatorTimeout),
             tooLarge: ErrorCode.InvalidCommitOffsetSize);
@@ -88,16 +83,11 @@ internal sealed class OffsetCommitHandler(GroupAccess groupAccess, TopicAccess t
             error = ErrorCode.IllegalGeneration;
         }
 
-        var judged = (reply as GroupReply.OffsetsJudged)?.refusals;
-        for (var index = 0; index < places.Count; index++)
-        {
-            places[index].ErrorCode = judged is null ? error : ErrorOf(byId, judged[index]);
-        }
-
-        return response;
+        batch.Complete(reply, error);
+        return Respond(request, batch.NextError);
     }
 
-    private static OffsetCommitResponse Refuse(OffsetCommitRequest request, ErrorCode error) => new()
+    private static OffsetCommitResponse Respond(OffsetCommitRequest request, Func<ErrorCode> nextError) => new()
     {
         Topics = Array.ConvertAll(request.Topics, topic => new OffsetCommitResponse.OffsetCommitResponseTopic
         {
@@ -106,46 +96,24 @@ internal sealed class OffsetCommitHandler(GroupAccess groupAccess, TopicAccess t
             Partitions = Array.ConvertAll(topic.Partitions, partition => new OffsetCommitResponse.OffsetCommitResponsePartition
             {
                 PartitionIndex = partition.PartitionIndex,
-                ErrorCode = error,
+                ErrorCode = nextError(),
             }),
         }),
     };
 
-    private static ErrorCode ErrorOf(bool byId, Microsoft.FSharp.Core.FSharpValueOption<Refusal> refusal) =>
-        Groups.ErrorOf(refusal) is var error && error == ErrorCode.UnknownTopicId && !byId ? ErrorCode.UnknownTopicOrPartition : error;
-
-    private OffsetCommitResponse.OffsetCommitResponseTopic Judge(
-        RequestContext context,
-        bool byId,
-        OffsetCommitRequest.OffsetCommitRequestTopic wanted,
-        List<OffsetToCommit> offsets,
-        List<OffsetCommitResponse.OffsetCommitResponsePartition> places)
+    private OffsetBatch Collect(RequestContext context, OffsetCommitRequest request, bool byId)
     {
-        var (topic, error) = topicAccess.FindTopic(context, Operation.Read, byId, wanted.TopicId, wanted.Name);
-        var partitions = new OffsetCommitResponse.OffsetCommitResponsePartition[wanted.Partitions.Length];
-        for (var index = 0; index < partitions.Length; index++)
+        var batch = new OffsetBatch(byId);
+        foreach (var topic in request.Topics)
         {
-            var partition = wanted.Partitions[index];
-            partitions[index] = new OffsetCommitResponse.OffsetCommitResponsePartition { PartitionIndex = partition.PartitionIndex };
-            if (topic is null)
+            var found = topicAccess.FindTopic(context, Operation.Read, byId, topic.TopicId, topic.Name);
+            foreach (var one in topic.Partitions)
             {
-                partitions[index].ErrorCode = error;
-            }
-            else if (!topic.Has(partition.PartitionIndex))
-            {
-                partitions[index].ErrorCode = ErrorCode.UnknownTopicOrPartition;
-            }
-            else
-            {
-                places.Add(partitions[index]);
-                offsets.Add(new OffsetToCommit(
-                    new TopicPartition(topic.Id, partition.PartitionIndex),
-                    partition.CommittedOffset,
-                    partition.CommittedLeaderEpoch,
-                    partition.CommittedMetadata ?? ""));
+                batch.Add(
+                    found, one.PartitionIndex, one.CommittedOffset, one.CommittedLeaderEpoch, one.CommittedMetadata);
             }
         }
 
-        return new OffsetCommitResponse.OffsetCommitResponseTopic { Name = wanted.Name, TopicId = wanted.TopicId, Partitions = partitions };
+        return batch;
     }
 }

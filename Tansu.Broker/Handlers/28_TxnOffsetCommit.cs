@@ -27,7 +27,7 @@ internal sealed class TxnOffsetCommitHandler(
         var byId = context.Version >= FirstVersionWithTopicIds;
         if (Check(context, request) is var denied and not ErrorCode.None)
         {
-            return Refuse(request, denied);
+            return Respond(request, () => denied);
         }
 
         if (Array.Exists(request.Topics, topic => !topicAccess.Knows(byId, topic.TopicId, topic.Name, topic.Partitions, static partition => partition.PartitionIndex)))
@@ -35,27 +35,20 @@ internal sealed class TxnOffsetCommitHandler(
             await topicAccess.CatchUpCatalogAsync();
         }
 
-        var offsets = new List<OffsetToCommit>();
-        var places = new List<TxnOffsetCommitResponse.TxnOffsetCommitResponsePartition>();
-        var response = new TxnOffsetCommitResponse { Topics = Array.ConvertAll(request.Topics, topic => Judge(context, byId, topic, offsets, places)) };
-        if (offsets.Count == 0)
+        var batch = Collect(context, request, byId);
+        if (batch.Offsets.Count == 0)
         {
-            return response;
+            return Respond(request, batch.NextError);
         }
 
-        var (reply, error) = await CommitAsync(context, request, [.. offsets]);
+        var (reply, error) = await CommitAsync(context, request, [.. batch.Offsets]);
         if (reply is null && error == ErrorCode.None)
         {
             return null;
         }
 
-        var judged = (reply as GroupReply.OffsetsJudged)?.refusals;
-        for (var index = 0; index < places.Count; index++)
-        {
-            places[index].ErrorCode = judged is null ? error : ErrorOf(byId, judged[index]);
-        }
-
-        return response;
+        batch.Complete(reply, error);
+        return Respond(request, batch.NextError);
     }
 
     /// <summary>Asks for the permissions that the whole request needs, before those for its topics.</summary>
@@ -64,7 +57,7 @@ internal sealed class TxnOffsetCommitHandler(
             ? denied
             : groupAccess.Check(context, Operation.Read, ResourceType.Group, request.GroupId);
 
-    private static TxnOffsetCommitResponse Refuse(TxnOffsetCommitRequest request, ErrorCode error) => new()
+    private static TxnOffsetCommitResponse Respond(TxnOffsetCommitRequest request, Func<ErrorCode> nextError) => new()
     {
         Topics = Array.ConvertAll(request.Topics, topic => new TxnOffsetCommitResponse.TxnOffsetCommitResponseTopic
         {
@@ -73,13 +66,10 @@ internal sealed class TxnOffsetCommitHandler(
             Partitions = Array.ConvertAll(topic.Partitions, partition => new TxnOffsetCommitResponse.TxnOffsetCommitResponsePartition
             {
                 PartitionIndex = partition.PartitionIndex,
-                ErrorCode = error,
+                ErrorCode = nextError(),
             }),
         }),
     };
-
-    private static ErrorCode ErrorOf(bool byId, Microsoft.FSharp.Core.FSharpValueOption<Refusal> refusal) =>
-        Groups.ErrorOf(refusal) is var error && error == ErrorCode.UnknownTopicId && !byId ? ErrorCode.UnknownTopicOrPartition : error;
 
     /// <summary>
     /// The error code of a refusal: it tells the client either to begin a new transaction or to ask again.
@@ -133,38 +123,19 @@ internal sealed class TxnOffsetCommitHandler(
         return error == ErrorCode.None ? (reply, error) : (null, error);
     }
 
-    private TxnOffsetCommitResponse.TxnOffsetCommitResponseTopic Judge(
-        RequestContext context,
-        bool byId,
-        TxnOffsetCommitRequest.TxnOffsetCommitRequestTopic wanted,
-        List<OffsetToCommit> offsets,
-        List<TxnOffsetCommitResponse.TxnOffsetCommitResponsePartition> places)
+    private OffsetBatch Collect(RequestContext context, TxnOffsetCommitRequest request, bool byId)
     {
-        var (topic, error) = topicAccess.FindTopic(context, Operation.Read, byId, wanted.TopicId, wanted.Name);
-        var partitions = new TxnOffsetCommitResponse.TxnOffsetCommitResponsePartition[wanted.Partitions.Length];
-        for (var index = 0; index < partitions.Length; index++)
+        var batch = new OffsetBatch(byId);
+        foreach (var topic in request.Topics)
         {
-            var partition = wanted.Partitions[index];
-            partitions[index] = new TxnOffsetCommitResponse.TxnOffsetCommitResponsePartition { PartitionIndex = partition.PartitionIndex };
-            if (topic is null)
+            var found = topicAccess.FindTopic(context, Operation.Read, byId, topic.TopicId, topic.Name);
+            foreach (var one in topic.Partitions)
             {
-                partitions[index].ErrorCode = error;
-            }
-            else if (!topic.Has(partition.PartitionIndex))
-            {
-                partitions[index].ErrorCode = ErrorCode.UnknownTopicOrPartition;
-            }
-            else
-            {
-                places.Add(partitions[index]);
-                offsets.Add(new OffsetToCommit(
-                    new TopicPartition(topic.Id, partition.PartitionIndex),
-                    partition.CommittedOffset,
-                    partition.CommittedLeaderEpoch,
-                    partition.CommittedMetadata ?? ""));
+                batch.Add(
+                    found, one.PartitionIndex, one.CommittedOffset, one.CommittedLeaderEpoch, one.CommittedMetadata);
             }
         }
 
-        return new TxnOffsetCommitResponse.TxnOffsetCommitResponseTopic { Name = wanted.Name, TopicId = wanted.TopicId, Partitions = partitions };
+        return batch;
     }
 }
