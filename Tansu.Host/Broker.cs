@@ -56,6 +56,7 @@ internal sealed class Broker(BrokerCore core, IStore stores, Task completion) : 
     /// <param name="switched">The stores after a switch, which need no look and no check.</param>
     /// <param name="beforeRollback">See <see cref="ClusterOptions.BeforeRollback"/>.</param>
     /// <param name="disruptions">The record by which stale requests are recognized.</param>
+    /// <param name="clients">See <see cref="ClusterOptions.Clients"/>.</param>
     /// <exception cref="StoreRefusedException">The store cannot be used; the message says why and what to
     /// do.</exception>
     /// <exception cref="StoreUnavailableException">The store has not answered for as long as a start may take
@@ -71,7 +72,8 @@ internal sealed class Broker(BrokerCore core, IStore stores, Task completion) : 
         Func<StoreOptions, Task<IStore>>? openStore = null,
         StorePair? switched = null,
         ViewBeforeRollback? beforeRollback = null,
-        Disruptions? disruptions = null)
+        Disruptions? disruptions = null,
+        IClientConnections? clients = null)
     {
         var (isReadOnly, hasStandby) = (false, options.Has(BrokerFlags.StandbyStore));
         for (var tries = 1; ; tries++)
@@ -81,6 +83,7 @@ internal sealed class Broker(BrokerCore core, IStore stores, Task completion) : 
                 var pair = switched ?? await ChooseAsync(options, log, timeProvider, cancellationToken);
                 Task<Broker> RunAsync(CancellationToken token) => StartOnceAsync(
                     options, memory, listeners, log, timeProvider, onSnapshot, openStore, disruptions,
+                    clients,
                     new(pair, IsChecked: switched is not null, isReadOnly, beforeRollback), token);
                 return await (pair?.StartAsync(RunAsync, cancellationToken) ?? RunAsync(cancellationToken));
             }
@@ -124,6 +127,7 @@ internal sealed class Broker(BrokerCore core, IStore stores, Task completion) : 
         Action<long>? onSnapshot,
         Func<StoreOptions, Task<IStore>>? openStore,
         Disruptions? disruptions,
+        IClientConnections? clients,
         Attempt attempt,
         CancellationToken cancellationToken)
     {
@@ -160,6 +164,7 @@ internal sealed class Broker(BrokerCore core, IStore stores, Task completion) : 
             {
                 Lake = lake,
                 Disruptions = disruptions,
+                Clients = clients,
                 Stores = pair,
                 IsReadOnly = isReadOnly,
                 StoreTimeline = (store as PostgresStore)?.Timeline ?? 0,

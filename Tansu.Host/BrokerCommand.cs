@@ -10,6 +10,7 @@ using Tansu.Broker.Requests;
 using Tansu.Codec.Platform;
 using Tansu.CommandLine;
 using Tansu.Domain;
+using Tansu.Engine;
 using Tansu.Engine.Rollbacks;
 using Tansu.Engine.Standby;
 using Tansu.Host.Http;
@@ -108,7 +109,7 @@ public static class BrokerCommand
         async Task<bool> ServeStoreAsync()
         {
             var started = await StartAsync(
-                    options, heapBytes, memory, bound, switched, beforeRollback, disruptions, log, signalled)
+                    options, heapBytes, memory, bound, switched, beforeRollback, disruptions, listeners, log, signalled)
                 .ConfigureAwait(false);
             beforeRollback = null;
             var broker = started.Core;
@@ -122,8 +123,6 @@ public static class BrokerCommand
             using var surveyor = new Surveyor(
                 broker, listeners, metrics, () => tls?.Certificates.EndingSoon(DateTimeOffset.UtcNow));
             listeners.Start(BrokerWiring.DispatcherOf(broker, apis));
-            broker.Cluster.Health?.DismissClients = listeners.Dismiss;
-            broker.Cluster.Standby?.HoldClients = listeners.HoldAsync;
             using var loads = new BrokerLoads(broker, apis);
             using var console = options.Get(BrokerFlags.WebConsole) && metricsListener is not null
                 ? new ConsoleSite(broker, apis, listeners.Budget, metrics, loads, options, heapBytes)
@@ -208,6 +207,7 @@ public static class BrokerCommand
         StorePair? switched,
         ViewBeforeRollback? beforeRollback,
         Disruptions disruptions,
+        IClientConnections clients,
         Logger log,
         CancellationToken signalled)
     {
@@ -218,7 +218,8 @@ public static class BrokerCommand
             // Do not wait for a cancelled start to end: it leaves nothing to clean up.
             var starting = Broker.StartAsync(
                 options, memory, listeners, log, TimeProvider.System, heap.Expect, signalled,
-                switched: switched, beforeRollback: beforeRollback, disruptions: disruptions);
+                switched: switched, beforeRollback: beforeRollback, disruptions: disruptions,
+                clients: clients);
             return await starting.WaitAsync(signalled).ConfigureAwait(false);
         }
         finally

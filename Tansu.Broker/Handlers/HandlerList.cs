@@ -100,13 +100,11 @@ internal static class HandlerList
             new AlterShareGroupOffsetsHandler(groups, topics),
             new DeleteShareGroupOffsetsHandler(groups, topics),
             new StreamsGroupTopologyDescriptionUpdateHandler(groups),
-        ]);
-        foreach (var handler in table.All)
+        ])
         {
-            handler.RenewPermissions = cluster.RenewConfigsAndAclsAsync;
-        }
-
-        table.Messages = broker.Messages;
+            Messages = broker.Messages,
+            RenewPermissions = cluster.RenewConfigsAndAclsAsync,
+        };
         apiVersions.Describe(table);
         return table;
     }

@@ -210,8 +210,7 @@ public sealed class KafkaListener : IAsyncDisposable
             // Strangers must not take the connections of clients that are known.
             if (_options.RequiresLogin || transport.Tls is not null)
             {
-                connection.OnKnown = _resources.Strangers.Add(connection, out var closed);
-                if (closed is not null)
+                if (_resources.Strangers.Add(connection) is { } closed)
                 {
                     Interlocked.Increment(ref _refusedConnectionCount);
                     _complaints.Write(
@@ -225,7 +224,7 @@ public sealed class KafkaListener : IAsyncDisposable
             log.Debug("Connection from {RemoteAddress} opened");
             connection.Start(ended =>
             {
-                ended.OnKnown?.Invoke();
+                _resources.Strangers.Remove(ended);
                 Forget(ended, address);
             });
         }

@@ -1,10 +1,11 @@
 using Serilog;
 using Tansu.CommandLine;
+using Tansu.Engine;
 
 namespace Tansu.Broker.Network;
 
 /// <summary>The listeners of a broker, which share its limits and stop together.</summary>
-internal class KafkaListeners(ConnectionOptions options, ILogger log) : IAsyncDisposable
+internal class KafkaListeners(ConnectionOptions options, ILogger log) : IClientConnections, IAsyncDisposable
 {
     /// <summary>Requests wait this long for a switch that was announced.</summary>
     private static readonly TimeSpan LongestHold = TimeSpan.FromSeconds(2);

@@ -9,36 +9,37 @@ internal sealed class Strangers(int limit)
 {
     private readonly Lock _lock = new();
     private readonly LinkedList<Connection> _oldestFirst = [];
+    private readonly Dictionary<Connection, LinkedListNode<Connection>> _nodes = [];
 
-    /// <summary>Adds a connection.</summary>
-    /// <param name="connection">The connection, which has not started yet.</param>
-    /// <param name="closed">The oldest connection, which was closed to make room; null if there was room.</param>
-    /// <returns>Removes the connection. May be called several times.</returns>
-    public Action Add(Connection connection, out Connection? closed)
+    /// <summary>Adds a connection that has not started yet.</summary>
+    /// <returns>The oldest connection, which was closed to make room; null if there was room.</returns>
+    public Connection? Add(Connection connection)
     {
-        closed = null;
-        LinkedListNode<Connection> added;
+        Connection? closed = null;
         lock (_lock)
         {
             if (_oldestFirst.Count >= limit && _oldestFirst.First is { } oldest)
             {
                 closed = oldest.Value;
-                _oldestFirst.Remove(oldest);
+                Remove(closed);
             }
 
-            added = _oldestFirst.AddLast(connection);
+            _nodes[connection] = _oldestFirst.AddLast(connection);
         }
 
         closed?.Wire.Abort();
-        return () =>
+        return closed;
+    }
+
+    /// <summary>Removes a connection that has authenticated or ended, if it is listed.</summary>
+    public void Remove(Connection connection)
+    {
+        lock (_lock)
         {
-            lock (_lock)
+            if (_nodes.Remove(connection, out var node))
             {
-                if (added.List is not null)
-                {
-                    _oldestFirst.Remove(added);
-                }
+                _oldestFirst.Remove(node);
             }
-        };
+        }
     }
 }

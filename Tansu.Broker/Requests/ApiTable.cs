@@ -31,7 +31,13 @@ internal sealed class ApiTable
     public IReadOnlyList<Handler> All { get; }
 
     /// <summary>The memory budget for the objects of requests; null for no limit.</summary>
-    public MessageBudget? Messages { get; set; }
+    public MessageBudget? Messages { get; init; }
+
+    /// <summary>
+    /// Completes once the known permissions are new enough to judge by; null if they always are. Pipelined APIs do this
+    /// themselves, since nothing may delay their start.
+    /// </summary>
+    public Func<Task>? RenewPermissions { get; init; }
 
     /// <summary>Finds the handler of an API; false if the API is not served.</summary>
     public bool TryFind(short apiKey, [NotNullWhen(true)] out Handler? handler)

@@ -53,12 +53,6 @@ internal abstract class Handler
     /// <summary>The permissions that the API needs.</summary>
     public ApiPermissions Permissions { get; }
 
-    /// <summary>
-    /// Completes once the known permissions are new enough to judge by; null if they always are. Pipelined APIs do this
-    /// themselves, since nothing may delay their start.
-    /// </summary>
-    public Func<Task>? RenewPermissions { get; set; }
-
     /// <summary>The number of requests so far.</summary>
     public long RequestCount => Interlocked.Read(ref _requestCount);
 
@@ -274,7 +268,7 @@ internal abstract class Handler<TRequest, TResponse> : Handler
                 context.NoteBatches(produce);
             }
 
-            if (!IsPipelined && RenewPermissions is { } renew && !Permissions.Needs.IsEmpty)
+            if (!IsPipelined && context.RenewPermissions is { } renew && !Permissions.Needs.IsEmpty)
             {
                 await renew();
             }

@@ -48,6 +48,9 @@ internal sealed class RequestContext(
     /// <summary>The memory budget for the objects of requests; null for no limit.</summary>
     public MessageBudget? Messages { get; init; }
 
+    /// <inheritdoc cref="ApiTable.RenewPermissions"/>
+    public Func<Task>? RenewPermissions { get; init; }
+
     /// <summary>The memory for the request's objects; null if they are too few to count.</summary>
     public HeldMemory? RequestMemory { get; set; }
 

@@ -94,6 +94,7 @@ internal sealed class RequestDispatcher(ApiTable apis, ILogger log) : IRequestPr
             ClientGone = cancellationToken,
             SlowRequests = SlowRequests,
             Messages = apis.Messages,
+            RenewPermissions = apis.RenewPermissions,
             Sender = connection.Sender,
 
             // As in Kafka, requests before a login count for no quota. Strangers could otherwise hold others back.

@@ -69,7 +69,9 @@ public sealed class Cluster : IAsyncDisposable
         if (store.Limits.IsShared && !IsReadOnly)
         {
             _nodeLease = new NodeLease(catalog, nodes, options, _runner.Stopping(Stage.Lease));
-            Health = Peers is null ? null : new(store, Peers, catalog, nodes, _nodeLease, NodeLeaseTime, options);
+            Health = Peers is null
+                ? null
+                : new(store, Peers, catalog, nodes, _nodeLease, NodeLeaseTime, options.Clients, options);
         }
 
         Work = new WorkBudget(options.WorkBytes, options.TimeProvider);
@@ -556,7 +558,8 @@ public sealed class Cluster : IAsyncDisposable
             OnNotice = _options.OnNotice,
         });
         var turn = new PassTurn(_options.PassInterval, _runner.Stopping(Stage.Housekeeping));
-        return new(new(logs.Store, logs.Identity, _catalog, _shards, Schemas), stores, Peers, turn, following, _options);
+        var followed = new FollowedCluster(logs.Store, logs.Identity, _catalog, _shards, Schemas);
+        return new(followed, stores, Peers, _options.Clients, turn, following, _options);
     }
 
     /// <summary>Connects the events that wake jobs, starts the jobs, and opens the links.</summary>
@@ -581,8 +584,6 @@ public sealed class Cluster : IAsyncDisposable
         {
             shard.Compactor.BetweenPartitions = _urgent.ShortenAsync;
             shard.Compactor.OnBacklog = _housekeeper.Job.Wake;
-            shard.Compactor.Helpers = () =>
-                Peers is null ? [] : MergeLinks.HelpersOf(Peers, shard.Index, _options.StoreTimeout);
             _runner.Start(Stage.Coordination, shard.Groups.Job);
         });
         _runner.Start(Stage.Housekeeping, _housekeeper.Job, _urgent.Job, DataStore?.Job, _tables?.Job);

@@ -164,6 +164,9 @@ public sealed record ClusterOptions : CommonOptions
     /// <summary>The record by which stale requests are recognized; null to drop none.</summary>
     public Disruptions? Disruptions { get; init; }
 
+    /// <summary>The broker's client connections; null to leave them alone in a failover or switchover.</summary>
+    public IClientConnections? Clients { get; init; }
+
     /// <summary>The lake for the tables of topics (<c>--lake-url</c>); null for none. The caller closes it.</summary>
     public LakeConnection? Lake { get; init; }
 

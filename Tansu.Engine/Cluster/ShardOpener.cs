@@ -124,7 +124,9 @@ internal sealed class ShardOpener(
             TimeProvider = options.TimeProvider,
             OnNotice = options.OnNotice,
         });
-        observer.Compactor = new Compactor(replica, reader, log, store.Blobs, CleanupOf, compacting);
+        IReadOnlyList<IMergeHelper> Helpers() =>
+            replicaOptions.Peers is { } peers ? MergeLinks.HelpersOf(peers, index, options.StoreTimeout) : [];
+        observer.Compactor = new Compactor(replica, reader, log, store.Blobs, CleanupOf, compacting, Helpers);
         var deletionBytes = Math.Min(16 * 1024 * 1024, options.StateBytes / 16) / identity.ShardCount;
         observer.Deletions = new GroupDeletions(() => replica.Current, NameOf, deletionBytes);
         return new ClusterShard(index, replica, reader, observer.Groups, observer.Compactor)

@@ -39,13 +39,15 @@ public sealed class Compactor
     /// Returns the retention and compaction settings of a topic; none if the topic is unknown (not yet, or no longer).
     /// </param>
     /// <param name="options">Limits and clock.</param>
+    /// <param name="helpers">Returns the brokers that take merge jobs when this one falls behind.</param>
     public Compactor(
         ShardReplica replica,
         RecordsReader reader,
         IEventLog log,
         IBlobStore blobs,
         Func<TopicId, FSharpValueOption<Cleanup>> cleanup,
-        CompactorOptions options)
+        CompactorOptions options,
+        Func<IReadOnlyList<IMergeHelper>>? helpers = null)
     {
         Span<byte> writer = stackalloc byte[16];
         options.Random.NextBytes(writer);
@@ -57,7 +59,7 @@ public sealed class Compactor
         _options = options;
         _tally = new CommitTally(options);
         _retention = new Retention();
-        _merger = new Merger(memory, pace, options);
+        _merger = new Merger(memory, pace, options, helpers);
         _keys = new KeyCompaction(pace);
         _shelves = new Shelves();
         _trimmer = new LogTrimmer(replica, log, claim, _tally, options);
@@ -77,9 +79,6 @@ public sealed class Compactor
     /// Called when so many records have gathered that the next pass should begin soon. Must not block or throw.
     /// </summary>
     public Action? OnBacklog { get; set; }
-
-    /// <summary>Returns the brokers that take jobs when this one is in a hurry.</summary>
-    public Func<IReadOnlyList<IMergeHelper>>? Helpers { get => _merger.Helpers; set => _merger.Helpers = value; }
 
     /// <summary>Runs between the partitions that a pass compacts by key, since all of them may take long.</summary>
     internal Func<Task>? BetweenPartitions { get; set; }
@@ -142,12 +141,11 @@ public sealed class Compactor
     public async Task<long?> BeginErasureAsync(Action<CompactionCounts> onCounted, CancellationToken cancellationToken)
     {
         long? endMs = null;
-        await InScopeAsync(BeginAsync, cancellationToken);
+        await InScopeAsync(BeginAsync, cancellationToken, onCounted);
         return endMs;
 
         async Task BeginAsync(CompactionScope scope)
         {
-            scope.OnCounted = onCounted;
             await scope.Claim.SeizeAsync();
             _tally.SuspectDeletion();
             endMs = await EraseWithinRoomAsync(scope) ? scope.Replica.NowMs : null;
@@ -170,7 +168,7 @@ public sealed class Compactor
             return false;
         }
 
-        await InScopeAsync(DeleteAsync, cancellationToken);
+        await InScopeAsync(DeleteAsync, cancellationToken, onCounted);
 
         // The history begins anew with a checkpoint.
         await _shard.Replica.TrimAsync(cancellationToken);
@@ -178,11 +176,8 @@ public sealed class Compactor
         return state.Garbage.Values.All(sinceMs => sinceMs > endMs)
             && !Array.Exists(state.Ledger.Parts, part => LedgerModule.hasGarbageBefore(endMs + 1, part));
 
-        Task DeleteAsync(CompactionScope scope)
-        {
-            scope.OnCounted = onCounted;
-            return _shelves.CollectNowAsync(scope, StraySearch.All, keepsHistory: false);
-        }
+        Task DeleteAsync(CompactionScope scope) =>
+            _shelves.CollectNowAsync(scope, StraySearch.All, keepsHistory: false);
     }
 
     /// <summary>Runs a pass that only frees space on the disk. Fails as a usual pass does.</summary>
@@ -209,9 +204,9 @@ public sealed class Compactor
     }
 
     private async Task<CompactionCounts> InScopeAsync(
-        Func<CompactionScope, Task> work, CancellationToken cancellationToken)
+        Func<CompactionScope, Task> work, CancellationToken cancellationToken, Action<CompactionCounts>? onCounted = null)
     {
-        using var scope = new CompactionScope(_shard, _options, BetweenPartitions, cancellationToken);
+        using var scope = new CompactionScope(_shard, _options, BetweenPartitions, onCounted, cancellationToken);
         try
         {
             await work(scope);

@@ -23,6 +23,7 @@ public sealed class BrokerHealth
 
     private readonly Peers _peers;
     private readonly NodeRegistry _registry;
+    private readonly IClientConnections? _clients;
     private readonly CommonOptions _options;
     private readonly StoredKeys _probes;
     private readonly StoreWay _reads;
@@ -39,9 +40,10 @@ public sealed class BrokerHealth
         ClusterNodes nodes,
         NodeLease lease,
         TimeSpan leaseTime,
+        IClientConnections? clients,
         CommonOptions options)
     {
-        (_peers, _registry, _options) = (peers, nodes.Registry, options);
+        (_peers, _registry, _clients, _options) = (peers, nodes.Registry, clients, options);
         var clock = options.TimeProvider;
         _probes = new StoredKeys(store.FirstBlobs, store.FirstBlobs, clock);
         var writes = new StoreWay("writes to the store", _probes, isWrite: true, peers, clock);
@@ -66,12 +68,6 @@ public sealed class BrokerHealth
         : _registry.IsWithdrawn ? "cut off from the other brokers"
         : _peers.IsUnwell && _peers.Well.Any() ? $"{_comparison.Doubted} fail or are slow, unlike at other brokers"
         : null;
-
-    /// <summary>
-    /// Closes the connections of clients, which then ask for the leaders again. Is called every few seconds while there
-    /// is a <see cref="Problem"/>.
-    /// </summary>
-    public Action? DismissClients { get; set; }
 
     /// <summary>Completes when the store has answered a read of this broker itself.</summary>
     /// <exception cref="TimeoutException">The store did not answer in time.</exception>
@@ -122,7 +118,7 @@ public sealed class BrokerHealth
             return Pause.UntilWoken;
         }
 
-        DismissClients?.Invoke();
+        _clients?.Dismiss();
         _steps = Math.Min(_steps + 1, MostSteps);
         return Pause.AtMost(DismissalStep * _steps);
     }

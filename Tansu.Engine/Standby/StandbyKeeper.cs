@@ -33,6 +33,7 @@ public sealed class StandbyKeeper : IErasedStandby
     private readonly FollowOptions _following;
     private readonly CommonOptions _options;
     private readonly Peers? _peers;
+    private readonly IClientConnections? _clients;
     private readonly StandbyLinks? _links;
     private readonly PassTurn _turn;
     private readonly FollowProgress _progress;
@@ -53,11 +54,12 @@ public sealed class StandbyKeeper : IErasedStandby
         FollowedCluster cluster,
         StorePair stores,
         Peers? peers,
+        IClientConnections? clients,
         PassTurn turn,
         FollowOptions following,
         CommonOptions options)
     {
-        (_cluster, Stores, _peers, _turn, _options) = (cluster, stores, peers, turn, options);
+        (_cluster, Stores, _peers, _clients, _turn, _options) = (cluster, stores, peers, clients, turn, options);
         _progress = new(stores.Other.Name, following.NowMs, options);
         _watch = new(cluster, stores, following.Upkeep?.Room);
         _following = following with { OnCopied = _progress.OnCopied };
@@ -76,11 +78,6 @@ public sealed class StandbyKeeper : IErasedStandby
     /// <summary>The state of the following.</summary>
     public StandbyStatus Status =>
         _ofOther ?? _progress.StatusAt(_following.NowMs, _session is { Follower.IsCopyingBase: true });
-
-    /// <summary>
-    /// Lets new requests wait for a switch. Completes when no records are under way, or after a time.
-    /// </summary>
-    public Func<TimeSpan, Task> HoldClients { get; set; } = static _ => Task.CompletedTask;
 
     /// <summary>Fails with <see cref="ClusterMovedException"/> when the broker has to leave its store.</summary>
     internal Task Moved => _moved.Task;
@@ -104,7 +101,7 @@ public sealed class StandbyKeeper : IErasedStandby
         {
             await PairMark.WriteAsync(session.Source, token);
             await session.Follower.CheckAsync(token);
-            await Task.WhenAll(HoldClients(HoldPatience), _links?.HoldClientsAsync(HoldPatience) ?? Task.CompletedTask);
+            await Task.WhenAll(HoldClientsAsync(), _links?.HoldClientsAsync(HoldPatience) ?? Task.CompletedTask);
             await session.CloseCatalogAsync(token);
             Leave(StoreRole.Closed, late => Retrying.DoAsync(() => session.Follower.FinishSwitchAsync(late), late));
         });
@@ -143,7 +140,7 @@ public sealed class StandbyKeeper : IErasedStandby
     {
         _links?.Serve(
             () => _isFollowing ? Status : null,
-            () => HoldClients(HoldPatience),
+            HoldClientsAsync,
             () => _ = _cluster.Catalog.CatchUpAsync(_options.StoreTimeout));
         runner.Watch(Moved);
         runner.Start(
@@ -355,4 +352,6 @@ public sealed class StandbyKeeper : IErasedStandby
     }
 
     private async Task EndSessionAsync() => await (Interlocked.Exchange(ref _session, null)?.DisposeAsync() ?? default);
+
+    private Task HoldClientsAsync() => _clients?.HoldAsync(HoldPatience) ?? Task.CompletedTask;
 }

@@ -18,6 +18,7 @@ internal sealed class RefusingProduceHandler(Handler<ProduceRequest, ProduceResp
         new(apis.All.Select(handler => handler is Handler<ProduceRequest, ProduceResponse> produce ? new RefusingProduceHandler(produce, faults) : handler))
         {
             Messages = apis.Messages,
+            RenewPermissions = apis.RenewPermissions,
         };
 
     /// <inheritdoc/>

@@ -16,6 +16,7 @@ internal sealed class Connection
 
     private readonly ConnectionInfo _info;
     private readonly RequestGate _gate;
+    private readonly Strangers _strangers;
     private readonly ConnectionOptions _options;
     private readonly ReplyQueue _replies;
     private readonly ConnectionTickets? _tickets;
@@ -37,13 +38,14 @@ internal sealed class Connection
         ConnectionLog log)
     {
         (_info, _processor, _options, _gate, Log) = (info, processor, options, resources.Gate, log);
+        _strangers = resources.Strangers;
         Wire = new Wire(transport, info.Login, processor.TakesOutlines, options, resources);
         _replies = new ReplyQueue(Wire, options, log);
         _tickets = options.Disruptions is { } known ? new(transport, known, options.TimeProvider, CloseStale) : null;
         info.IsClientGone = Wire.IsClientGone;
         if (info.Login is { } login)
         {
-            login.OnDone = () => OnKnown?.Invoke();
+            login.OnDone = () => _strangers.Remove(this);
             login.Close = Wire.Abort;
             login.Closed = Wire.Closed;
         }
@@ -63,9 +65,6 @@ internal sealed class Connection
 
     /// <inheritdoc cref="ConnectionInfo.RemoteAddress"/>
     public string RemoteAddress => _info.RemoteAddress;
-
-    /// <summary>Called when the client has logged in, or has finished the TLS handshake if it needs no login.</summary>
-    public Action? OnKnown { get; set; }
 
     /// <summary>Completes when the connection and all its requests have ended.</summary>
     public Task Completion { get; private set; } = Task.CompletedTask;
@@ -183,7 +182,7 @@ internal sealed class Connection
             Wire.Touch();
             if (_info.Login is null)
             {
-                OnKnown?.Invoke();
+                _strangers.Remove(this);
             }
 
             return true;

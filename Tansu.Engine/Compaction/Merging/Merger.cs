@@ -6,7 +6,8 @@ namespace Tansu.Engine.Compaction;
 /// <summary>
 /// Runs the jobs of a plan: one at a time while there is time to rest, otherwise side by side and on other brokers too.
 /// </summary>
-internal sealed class Merger(MergeMemory memory, Pace pace, CompactorOptions options)
+internal sealed class Merger(
+    MergeMemory memory, Pace pace, CompactorOptions options, Func<IReadOnlyList<IMergeHelper>>? helpers)
 {
     /// <summary>The most jobs that a pass gives to one broker at a time.</summary>
     private const int JobsPerBroker = 3;
@@ -18,9 +19,6 @@ internal sealed class Merger(MergeMemory memory, Pace pace, CompactorOptions opt
     private const int SmallReadsPerRead = 4;
 
     private TimeSpan _lastJobTook;
-
-    /// <summary>Returns the brokers that take jobs when this one is in a hurry.</summary>
-    public Func<IReadOnlyList<IMergeHelper>>? Helpers { get; set; }
 
     /// <summary>The memory for the reads of a job beside others. Three such jobs fill the broker's memory.</summary>
     private long HurriedReadBytes => options.MemoryBytes / 6;
@@ -82,7 +80,7 @@ internal sealed class Merger(MergeMemory memory, Pace pace, CompactorOptions opt
     /// <summary>Merges the chunks of jobs, and empties them; false if another broker has claimed the shard.</summary>
     public async Task<bool> RunAsync(CompactionScope scope, ChunkRange[][] jobs)
     {
-        var queue = new JobQueue(jobs, Helpers?.Invoke() ?? []);
+        var queue = new JobQueue(jobs, helpers?.Invoke() ?? []);
         try
         {
             while (queue.Count > 0)

@@ -38,13 +38,18 @@ internal sealed class CompactionScope : IDisposable
     private readonly Lock _lock = new();
     private readonly CompactedShard _shard;
     private readonly Func<Task>? _giveWay;
+    private readonly Action<CompactionCounts>? _onCounted;
     private long _namedAtMs = long.MaxValue;
     private long _movedBytes;
 
     public CompactionScope(
-        CompactedShard shard, CompactorOptions options, Func<Task>? giveWay, CancellationToken cancellationToken)
+        CompactedShard shard,
+        CompactorOptions options,
+        Func<Task>? giveWay,
+        Action<CompactionCounts>? onCounted,
+        CancellationToken cancellationToken)
     {
-        (_shard, Options, _giveWay, Token) = (shard, options, giveWay, cancellationToken);
+        (_shard, Options, _giveWay, _onCounted, Token) = (shard, options, giveWay, onCounted, cancellationToken);
         Memory = shard.Memory.Enter();
         Guard = new StepGuard(this);
         Loader = new ChunkLoader(Log, Blobs, Reader, Memory, options.ParallelReads, options.MemoryBytes);
@@ -98,9 +103,6 @@ internal sealed class CompactionScope : IDisposable
     /// <summary>The sum of the times that the jobs of this pass took.</summary>
     public TimeSpan Worked { get; set; }
 
-    /// <summary>Receives everything that is added to the counts.</summary>
-    public Action<CompactionCounts>? OnCounted { get; set; }
-
     /// <summary>
     /// While replacements drop records: says whether the present settings allow that. Null while they only move them.
     /// </summary>
@@ -137,7 +139,7 @@ internal sealed class CompactionScope : IDisposable
         lock (_lock)
         {
             Counts += more;
-            OnCounted?.Invoke(more);
+            _onCounted?.Invoke(more);
         }
     }
 

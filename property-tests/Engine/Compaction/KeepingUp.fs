@@ -81,8 +81,11 @@ let private passWith (one: Member) options (helpers: IMergeHelper list) =
     task {
         do! fill one
         let! before = readEach one
-        let compactor = compactorWith options kept one
-        compactor.Helpers <- fun () -> Array.ofList helpers
+        let others = Func<_>(fun () -> helpers :> Collections.Generic.IReadOnlyList<_>)
+
+        let compactor =
+            Compactor(one.replica, one.reader, one.log, one.blobs, (fun _ -> ValueSome kept), options, others)
+
         let! counts = pass compactor
         let! after = readEach one
         Expect.equal after before "the records"
