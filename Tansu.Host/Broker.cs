@@ -82,8 +82,7 @@ internal sealed class Broker(BrokerCore core, IStore stores, Task completion) : 
             {
                 var pair = switched ?? await ChooseAsync(options, log, timeProvider, cancellationToken);
                 Task<Broker> RunAsync(CancellationToken token) => StartOnceAsync(
-                    options, memory, listeners, log, timeProvider, onSnapshot, openStore, disruptions,
-                    clients,
+                    options, memory, listeners, log, timeProvider, onSnapshot, openStore, disruptions, clients,
                     new(pair, IsChecked: switched is not null, isReadOnly, beforeRollback), token);
                 return await (pair?.StartAsync(RunAsync, cancellationToken) ?? RunAsync(cancellationToken));
             }
@@ -187,7 +186,7 @@ internal sealed class Broker(BrokerCore core, IStore stores, Task completion) : 
                 Bucket = store as S3Store,
                 IsStoreSlow = () => store is S3Store || (store is PostgresStore && !HasQuickAppend(measures)),
             };
-            StandbyWork.Announce(core);
+            StandbyWork.Announce(cluster, core.Problems, log);
             return new Broker(core, stores, completion);
         }
         catch

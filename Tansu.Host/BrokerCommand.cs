@@ -17,11 +17,9 @@ using Tansu.Host.Http;
 using Tansu.Host.Memory;
 using Tansu.Host.Network;
 using Tansu.Log;
+using Tansu.Web;
 using Tansu.Web.Http;
-using Tansu.Web.SchemaApi;
-using Tansu.Web.Surveys;
 using Tansu.Web.Tables;
-using Tansu.Web.WebConsole;
 
 namespace Tansu.Host;
 
@@ -119,13 +117,14 @@ public static class BrokerCommand
             WarnIfOpen(broker, options, log);
             await BrokerWiring.PrepareLoginsAsync(broker).ConfigureAwait(false);
 
-            var apis = HandlerList.Create(broker);
-            using var surveyor = new Surveyor(
+            var (surveyor, sampler) = WebWiring.SurveysOf(
                 broker, listeners, metrics, () => tls?.Certificates.EndingSoon(DateTimeOffset.UtcNow));
+            using var sampling = sampler.Start(broker.TimeProvider);
+            surveyor.Start();
+            var apis = HandlerList.Create(broker, surveyor);
             listeners.Start(BrokerWiring.DispatcherOf(broker, apis));
-            using var loads = new BrokerLoads(broker, apis);
             using var console = options.Get(BrokerFlags.WebConsole) && metricsListener is not null
-                ? new ConsoleSite(broker, apis, listeners.Budget, metrics, loads, options, heapBytes)
+                ? WebWiring.ConsoleOf(broker, apis, listeners.Budget, metrics, surveyor, heapBytes)
                 : null;
             metricsListener?.Serve(console, CatalogOf(broker, metricsListener, log));
             metrics.Open(broker, apis);
@@ -183,7 +182,7 @@ public static class BrokerCommand
 
         var catalog = port is null ? "" : $", and their Iceberg REST catalog at {port.Address.Browsed}{LakeCatalogSite.Root}";
         log.Information("Tables in the lake {Lake:l}{Catalog:l}", lake.Files.Url, catalog);
-        return new LakeCatalogSite(broker, lake);
+        return WebWiring.CatalogOf(broker, lake);
     }
 
     /// <summary>Warns users who have begun to protect a cluster that is still open.</summary>
@@ -218,8 +217,7 @@ public static class BrokerCommand
             // Do not wait for a cancelled start to end: it leaves nothing to clean up.
             var starting = Broker.StartAsync(
                 options, memory, listeners, log, TimeProvider.System, heap.Expect, signalled,
-                switched: switched, beforeRollback: beforeRollback, disruptions: disruptions,
-                clients: clients);
+                switched: switched, beforeRollback: beforeRollback, disruptions: disruptions, clients: clients);
             return await starting.WaitAsync(signalled).ConfigureAwait(false);
         }
         finally
@@ -272,7 +270,7 @@ public static class BrokerCommand
         {
             Disruptions = disruptions,
         };
-        var site = new RegistrySite(() => metrics.Broker, options, port.IsLoopback);
+        var site = WebWiring.RegistryOf(() => metrics.Broker, options, port.IsLoopback);
         port.Start(_ => site);
         log.Information("Schema registry on {RegistryListener}, at {RegistryUrl:l}", port.Address.Url, port.Address.Browsed);
         return port;

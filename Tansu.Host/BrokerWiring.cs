@@ -97,12 +97,14 @@ internal static class BrokerWiring
             return;
         }
 
-        await ClosedCluster.SettleAsync(broker).ConfigureAwait(false);
-        await FirstUser.CreateAsync(broker, broker.Settings.Options.Login).ConfigureAwait(false);
-        if (broker.Settings.Acls.HasLogin)
+        var (cluster, settings) = (broker.Cluster, broker.Settings);
+        await new ClosedCluster(cluster, settings, broker.Auditor, broker.Log).SettleAsync().ConfigureAwait(false);
+        await new FirstUser(cluster, broker.Logins.Users, broker.Auditor, broker.Log)
+            .CreateAsync(settings.Options.Login, settings.AdminTimeout).ConfigureAwait(false);
+        if (settings.Acls.HasLogin)
         {
-            await DecoySecret.CreateAsync(broker).ConfigureAwait(false);
-            broker.Settings.Login.Warn(broker.Log);
+            await DecoySecret.CreateAsync(cluster, settings.AdminTimeout).ConfigureAwait(false);
+            settings.Login.Warn(broker.Log);
         }
     }
 

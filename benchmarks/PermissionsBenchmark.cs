@@ -4,7 +4,6 @@ using System.Net;
 using Microsoft.FSharp.Collections;
 using Serilog;
 using Tansu.Adapters.Stores;
-using Tansu.Broker.Access;
 using Tansu.Broker.Core;
 using Tansu.Broker.Handlers;
 using Tansu.Broker.Network;
@@ -150,7 +149,7 @@ internal static class PermissionsBenchmark
         /// <summary>Asks as often as possible for the permission that a request needs.</summary>
         private double Check(TimeSpan duration)
         {
-            var access = new BrokerAccess(broker);
+            var access = AccessWiring.CommonOf(broker);
             var context = new RequestContext(connection, 9, 1, "bench") { Permissions = ApiPermissions.For("Produce") };
             var checks = 0L;
             var clock = Stopwatch.StartNew();
@@ -181,7 +180,7 @@ internal static class PermissionsBenchmark
                 TopicData = [new() { Name = Topic, PartitionData = [new() { Records = batch }] }],
             };
             var response = new ProduceResponse { Responses = [new() { PartitionResponses = [new()] }] };
-            var access = new RecordAccess(broker);
+            var access = AccessWiring.RecordsOf(broker);
             var sender = broker.Usage.SenderOf(User, "bench", IPAddress.Any, null);
             var context = new RequestContext(connection, 9, 1, "bench") { Sender = sender };
             var before = Environment.CpuUsage.TotalTime;

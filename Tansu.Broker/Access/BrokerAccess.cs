@@ -1,10 +1,12 @@
 using Serilog;
 using Serilog.Events;
 using Tansu.Broker.Core;
+using Tansu.Broker.Network;
 using Tansu.Broker.Requests;
 using Tansu.Broker.Settings;
 using Tansu.Codec;
 using Tansu.Domain;
+using Tansu.Engine;
 
 namespace Tansu.Broker.Access;
 
@@ -19,25 +21,61 @@ namespace Tansu.Broker.Access;
 /// it, or the error to answer. Methods that list resources leave out those that the client may not see.
 /// <see cref="ApiPermissions"/> has the operations of each API.
 /// </remarks>
-internal class BrokerAccess(BrokerCore broker)
+internal class BrokerAccess(
+    Cluster cluster,
+    TopicDirectory topics,
+    BrokerSettings settings,
+    IAuthorizer authorizer,
+    Auditor auditor,
+    MessageBudget messages,
+    ILogger log,
+    RateLimitedLog refusals,
+    TimeProvider clock)
 {
-    /// <inheritdoc cref="BrokerCore.Settings"/>
-    public BrokerSettings Settings => Broker.Settings;
+    /// <summary>Creates a part on the services that all parts share.</summary>
+    protected BrokerAccess(BrokerAccess common)
+        : this(
+            common.Cluster,
+            common.TopicDirectory,
+            common.Settings,
+            common.Authorizer,
+            common.Auditor,
+            common.Messages,
+            common.Log,
+            common.Refusals,
+            common.TimeProvider)
+    {
+    }
 
-    /// <inheritdoc cref="BrokerCore.Log"/>
-    public ILogger Log => Broker.Log;
+    /// <summary>The broker's settings.</summary>
+    public BrokerSettings Settings => settings;
 
-    /// <inheritdoc cref="BrokerCore.TimeProvider"/>
-    public TimeProvider TimeProvider => Broker.TimeProvider;
+    /// <summary>The broker's log.</summary>
+    public ILogger Log => log;
 
-    /// <inheritdoc cref="BrokerCore.NowMs"/>
-    public long NowMs => Broker.NowMs;
+    /// <summary>The clock.</summary>
+    public TimeProvider TimeProvider => clock;
 
-    /// <inheritdoc cref="BrokerCore.Messages"/>
-    public MessageBudget Messages => Broker.Messages;
+    /// <summary>The time in milliseconds since 1970.</summary>
+    public long NowMs => clock.NowMs();
 
-    /// <summary>The whole broker, which only the parts reach without asking.</summary>
-    protected BrokerCore Broker { get; } = broker;
+    /// <summary>The memory budget for the objects of requests and responses.</summary>
+    public MessageBudget Messages => messages;
+
+    /// <summary>The cluster, which only the parts reach without an ACL check.</summary>
+    protected Cluster Cluster => cluster;
+
+    /// <summary>Looks up topics without an ACL check.</summary>
+    protected TopicDirectory TopicDirectory => topics;
+
+    /// <summary>Decides which client may do what.</summary>
+    protected IAuthorizer Authorizer => authorizer;
+
+    /// <summary>Records administrative changes.</summary>
+    protected Auditor Auditor => auditor;
+
+    /// <summary>Limits the log lines about rejected requests.</summary>
+    protected RateLimitedLog Refusals => refusals;
 
     /// <summary>Asks whether a request may do this to a resource, which need not exist.</summary>
     /// <returns>NONE, or the error to answer.</returns>
@@ -48,9 +86,9 @@ internal class BrokerAccess(BrokerCore broker)
             return ErrorCode.None;
         }
 
-        if (Broker.Log.IsEnabled(LogEventLevel.Information) && Broker.Refusals.MayWrite())
+        if (Log.IsEnabled(LogEventLevel.Information) && Refusals.MayWrite())
         {
-            Broker.Log.Information(
+            Log.Information(
                 "{Principal} from {Address} has no ACL for {Operation} on {ResourceType} {Name}",
                 context.Connection.Principal, context.Connection.Address, operation.ToString(), type.ToString(), name ?? AclModule.ClusterName);
         }
@@ -71,14 +109,14 @@ internal class BrokerAccess(BrokerCore broker)
     public int AllowedOperations(RequestContext context, ResourceType type, string? name)
     {
         var allowed = 0;
-        if (type == ResourceType.Cluster && !Broker.Authorizer.Allows(context, Operation.Describe, type, name))
+        if (type == ResourceType.Cluster && !Authorizer.Allows(context, Operation.Describe, type, name))
         {
             return allowed;
         }
 
         foreach (var operation in AuthorizedOperations.On(type))
         {
-            allowed |= Broker.Authorizer.Allows(context, operation, type, name) ? 1 << (int)operation : 0;
+            allowed |= Authorizer.Allows(context, operation, type, name) ? 1 << (int)operation : 0;
         }
 
         return allowed;
@@ -93,7 +131,7 @@ internal class BrokerAccess(BrokerCore broker)
         string action,
         IEnumerable<(string Subject, string Details)> changes,
         long begunAtMs = long.MaxValue) =>
-        Broker.RecordAsync(
+        Auditor.RecordAsync(
             ActorOf(context),
             [.. changes.Select(change => new AuditedChange(AuditArea.Data, action, change.Subject, change.Details))],
             begunAtMs);
@@ -105,9 +143,9 @@ internal class BrokerAccess(BrokerCore broker)
     protected bool Allows(RequestContext context, Operation operation, ResourceType type, string? name)
     {
         var need = context.Permissions.Find(operation, type);
-        var isAllowed = Broker.Authorizer.Allows(context, operation, type, name)
-            || (need.OrOnCluster is { } wider && Broker.Authorizer.Allows(context, wider, ResourceType.Cluster, name: null))
-            || (need.OrOnSomeTopic is { } some && Broker.Authorizer.AllowsSome(context, some, ResourceType.Topic));
+        var isAllowed = Authorizer.Allows(context, operation, type, name)
+            || (need.OrOnCluster is { } wider && Authorizer.Allows(context, wider, ResourceType.Cluster, name: null))
+            || (need.OrOnSomeTopic is { } some && Authorizer.AllowsSome(context, some, ResourceType.Topic));
         context.MayChange |= isAllowed && operation is not (Operation.Read or Operation.Describe or Operation.DescribeConfigs);
         return isAllowed;
     }

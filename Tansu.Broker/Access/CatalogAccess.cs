@@ -1,11 +1,12 @@
 using Tansu.Broker.Core;
 using Tansu.Broker.Requests;
 using Tansu.Domain;
+using Tansu.Engine;
 
 namespace Tansu.Broker.Access;
 
 /// <summary>Reads the end of the catalog and submits commands to it, for APIs about topics and the cluster.</summary>
-internal abstract class CatalogAccess(BrokerCore broker) : BrokerAccess(broker)
+internal abstract class CatalogAccess(BrokerAccess common) : BrokerAccess(common)
 {
     /// <summary>
     /// The greatest age of the catalog for requests about nodes and topics. Clients send them seldom, and rely on the
@@ -13,18 +14,18 @@ internal abstract class CatalogAccess(BrokerCore broker) : BrokerAccess(broker)
     /// </summary>
     private static readonly TimeSpan CatalogAgeToTell = TimeSpan.FromSeconds(1);
 
-    /// <inheritdoc cref="BrokerCore.CatchUpCatalogAsync"/>
-    public Task<bool> CatchUpCatalogAsync() => Broker.CatchUpCatalogAsync();
+    /// <inheritdoc cref="TopicDirectory.CatchUpCatalogAsync"/>
+    public Task<bool> CatchUpCatalogAsync() => TopicDirectory.CatchUpCatalogAsync();
 
-    /// <inheritdoc cref="BrokerCore.CatchUpCatalogWithinAsync"/>
-    public Task<bool> CatchUpCatalogWithinAsync(TimeSpan timeout) => Broker.CatchUpCatalogWithinAsync(timeout);
+    /// <inheritdoc cref="TopicDirectory.CatchUpCatalogWithinAsync"/>
+    public Task<bool> CatchUpCatalogWithinAsync(TimeSpan timeout) => TopicDirectory.CatchUpCatalogWithinAsync(timeout);
 
     /// <summary>Reads the catalog's end if this broker does not know one of these partitions.</summary>
     public async ValueTask CatchUpCatalogForAsync(IEnumerable<(string Topic, int Partition)> partitions)
     {
-        if (partitions.Any(wanted => !Broker.HasPartition(wanted.Topic, wanted.Partition)))
+        if (partitions.Any(wanted => !TopicDirectory.HasPartition(wanted.Topic, wanted.Partition)))
         {
-            await Broker.CatchUpCatalogAsync();
+            await TopicDirectory.CatchUpCatalogAsync();
         }
     }
 
@@ -32,10 +33,10 @@ internal abstract class CatalogAccess(BrokerCore broker) : BrokerAccess(broker)
     /// Completes once the known nodes, topics and configurations are at most a second old, for requests that ask for
     /// them. They stay as they were if the store does not answer.
     /// </summary>
-    public Task RenewCatalogAsync() => Broker.Cluster.CatalogNotOlderThanAsync(CatalogAgeToTell);
+    public Task RenewCatalogAsync() => Cluster.CatalogNotOlderThanAsync(CatalogAgeToTell);
 
     /// <summary>Completes once the known configurations and ACLs are new enough to judge requests by.</summary>
-    public Task RenewConfigsAndAclsAsync() => Broker.Cluster.CatalogNotOlderThanAsync(Broker.Cluster.MaxCatalogAge);
+    public Task RenewConfigsAndAclsAsync() => Cluster.CatalogNotOlderThanAsync(Cluster.MaxCatalogAge);
 
     /// <summary>
     /// Submits a command to the catalog. The handler has called <see cref="BrokerAccess.Check"/> for each resource in
@@ -45,7 +46,7 @@ internal abstract class CatalogAccess(BrokerCore broker) : BrokerAccess(broker)
     public Task<CatalogReply> SubmitAsync(RequestContext context, CatalogCommand command, TimeSpan timeout)
     {
         RequireChange(context);
-        return Broker.SubmitAsAsync(ActorOf(context), command, timeout);
+        return Auditor.SubmitAsAsync(ActorOf(context), command, timeout);
     }
 
     /// <summary>Returns <see cref="SubmitAsync"/> for work that outlasts its request.</summary>
@@ -53,6 +54,6 @@ internal abstract class CatalogAccess(BrokerCore broker) : BrokerAccess(broker)
     {
         RequireChange(context);
         var actor = ActorOf(context);
-        return (command, timeout) => Broker.SubmitAsAsync(actor, command, timeout);
+        return (command, timeout) => Auditor.SubmitAsAsync(actor, command, timeout);
     }
 }

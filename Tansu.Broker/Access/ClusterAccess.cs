@@ -2,6 +2,7 @@ using Tansu.Broker.Core;
 using Tansu.Broker.Login;
 using Tansu.Broker.Quotas;
 using Tansu.Broker.Requests;
+using Tansu.Broker.Securing;
 using Tansu.Codec;
 using Tansu.Domain;
 using Tansu.Engine;
@@ -10,32 +11,47 @@ using Tansu.Log;
 
 namespace Tansu.Broker.Access;
 
-/// <summary>The nodes, users and quotas of the cluster, and the whole broker for a request that may have it.</summary>
-internal sealed class ClusterAccess(BrokerCore broker) : CatalogAccess(broker)
+/// <summary>The nodes, users and quotas of the cluster, and all its state for a request that may have it.</summary>
+internal sealed class ClusterAccess(
+    BrokerAccess common,
+    Authenticator logins,
+    QuotaManager quotas,
+    LocalhostWarning localhostWarning,
+    string storeDescription) : CatalogAccess(common)
 {
-    /// <summary>Gives the whole broker to a request that may do this to the cluster.</summary>
-    public (BrokerCore? Broker, ErrorCode Error) EnterCluster(RequestContext context, Operation operation) =>
+    /// <summary>Gives all topics and groups to a request that may do this to the cluster.</summary>
+    public (AdminScope? Scope, ErrorCode Error) EnterCluster(RequestContext context, Operation operation) =>
         Check(context, operation, ResourceType.Cluster, name: null) is var error and not ErrorCode.None
             ? (null, error)
-            : (Broker, ErrorCode.None);
+            : (new AdminScope(Cluster, TopicDirectory, storeDescription), ErrorCode.None);
+
+    /// <inheritdoc cref="IAuthorizer.IsOpenToAll"/>
+    public bool IsOpenToAll => Authorizer.IsOpenToAll;
+
+    /// <inheritdoc cref="ClosedCluster.SettleAsync"/>
+    public Task SettleClosedClusterAsync(RequestContext context)
+    {
+        RequireChange(context);
+        return new ClosedCluster(Cluster, Settings, Auditor, Log).SettleAsync();
+    }
 
     /// <inheritdoc cref="Cluster.ClusterId"/>
-    public string ClusterId => Broker.Cluster.ClusterId;
+    public string ClusterId => Cluster.ClusterId;
 
     /// <summary>The time for which the cluster keeps its past.</summary>
-    public TimeSpan HistoryLength => Broker.Cluster.History.Length;
+    public TimeSpan HistoryLength => Cluster.History.Length;
 
     /// <inheritdoc cref="Cluster.Self"/>
-    public Node Self => Broker.Cluster.Self;
+    public Node Self => Cluster.Self;
 
     /// <inheritdoc cref="Cluster.Nodes"/>
-    public LiveNodes Nodes => Broker.Cluster.Nodes;
+    public LiveNodes Nodes => Cluster.Nodes;
 
     /// <summary>The live nodes with the addresses and roles that the client of a request is told.</summary>
     public LiveNodes NodesFor(RequestContext context)
     {
-        var nodes = Broker.Cluster.NodesBehind(context.Connection.Listener);
-        Broker.LocalhostWarning.Check(context.Connection, nodes);
+        var nodes = Cluster.NodesBehind(context.Connection.Listener);
+        localhostWarning.Check(context.Connection, nodes);
         return ClientZone.Narrow(nodes, context, Settings);
     }
 
@@ -47,17 +63,17 @@ internal sealed class ClusterAccess(BrokerCore broker) : CatalogAccess(broker)
 
     /// <summary>The node to name as the coordinator of a group or a transactional id.</summary>
     public Node CoordinatorOf(LiveNodes nodes, string key) =>
-        nodes.CoordinatorOf(Broker.Cluster.ShardOf(key).Index);
+        nodes.CoordinatorOf(Cluster.ShardOf(key).Index);
 
-    /// <inheritdoc cref="BrokerCore.Logins"/>
-    public Authenticator Logins => Broker.Logins;
+    /// <summary>Logs clients in.</summary>
+    public Authenticator Logins => logins;
 
     /// <inheritdoc cref="QuotaManager.Index"/>
-    public QuotaIndex Quotas => Broker.Quotas.Index;
+    public QuotaIndex Quotas => quotas.Index;
 
     /// <summary>The settings that a group has for itself, to check a change of them.</summary>
     public IReadOnlyDictionary<string, string> OwnConfigsOfGroup(string groupId) =>
-        Catalog.ownerConfigs(Broker.Cluster.Catalog, ConfigOwner.NewOneGroup(groupId));
+        Catalog.ownerConfigs(Cluster.Catalog, ConfigOwner.NewOneGroup(groupId));
 
     /// <summary>Checks the current request before work that does not pass through a log as its command.</summary>
     public async Task<bool> IsRequestStaleAsync()
@@ -67,7 +83,7 @@ internal sealed class ClusterAccess(BrokerCore broker) : CatalogAccess(broker)
             return false;
         }
 
-        var isUnsure = ticket.IsDelayed && !await Broker.CatchUpAsync(TimeSpan.Zero, Broker.Cluster.Shards);
+        var isUnsure = ticket.IsDelayed && !await TopicDirectory.CatchUpAsync(TimeSpan.Zero, Cluster.Shards);
         return ticket.MustDrop(hasOtherWriter: isUnsure);
     }
 }

@@ -1,4 +1,3 @@
-using Tansu.Broker.Core;
 using Tansu.Broker.Requests;
 using Tansu.Broker.Settings;
 using Tansu.Codec;
@@ -8,14 +7,14 @@ using Tansu.Engine;
 namespace Tansu.Broker.Access;
 
 /// <summary>Finds consumer groups for a request.</summary>
-internal sealed class GroupAccess(BrokerCore broker) : CoordinatorAccess(broker)
+internal sealed class GroupAccess(BrokerAccess common) : CoordinatorAccess(common)
 {
     /// <summary>Finds the shard of a consumer group, which need not exist.</summary>
     public (ClusterShard? Shard, ErrorCode Error) FindGroup(
         RequestContext context, Operation operation, string groupId) =>
         Check(context, operation, ResourceType.Group, groupId) is var error and not ErrorCode.None
             ? (null, error)
-            : (Broker.Cluster.ShardOf(groupId), ErrorCode.None);
+            : (Cluster.ShardOf(groupId), ErrorCode.None);
 
     /// <summary>Lists the groups of a shard that the client may see.</summary>
     public IEnumerable<KeyValuePair<string, Group>> GroupsOf(
@@ -27,5 +26,5 @@ internal sealed class GroupAccess(BrokerCore broker) : CoordinatorAccess(broker)
         RequestContext context, string groupId) =>
         Check(context, Operation.DescribeConfigs, ResourceType.Group, groupId) is var error and not ErrorCode.None
             ? (null, error)
-            : (DescribedConfig.OfGroup(Broker.Cluster.Catalog, Settings, groupId), ErrorCode.None);
+            : (DescribedConfig.OfGroup(Cluster.Catalog, Settings, groupId), ErrorCode.None);
 }

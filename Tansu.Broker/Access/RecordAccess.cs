@@ -3,6 +3,7 @@ using Tansu.Adapters.Stores;
 using Tansu.Broker.Core;
 using Tansu.Broker.Requests;
 using Tansu.Broker.Settings;
+using Tansu.Broker.Usage;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Codec.Records;
@@ -16,67 +17,71 @@ using Tansu.Log;
 namespace Tansu.Broker.Access;
 
 /// <summary>Topics, with the budgets and counters that producing and fetching need.</summary>
-internal sealed class RecordAccess(BrokerCore broker) : TopicAccess(broker)
+internal sealed class RecordAccess(
+    BrokerAccess common,
+    ByteBudget fetchBudget,
+    RecordTraffic produced,
+    RecordTraffic fetched,
+    BrokerUsage usage,
+    long firstProducerIdSinceStart) : TopicAccess(common)
 {
     /// <summary>A timestamp that is further ahead has the wrong unit, and says nothing about the clock.</summary>
     private const long LongestFreezeMs = 366L * 24 * 3_600_000;
 
-    private readonly long _firstProducerIdSinceStart = broker.Cluster.Catalog.NextProducerId;
-
     /// <summary>Whether the cluster has ever had a second node, to which a partition's leader could move.</summary>
-    public bool MayLeadersMove => Broker.Cluster.Catalog.Nodes.Count > 1;
+    public bool MayLeadersMove => Cluster.Catalog.Nodes.Count > 1;
 
     /// <inheritdoc cref="FirstBatch.isGapCertain"/>
     public bool IsGapCertain(long producerId, Topic topic, ClusterShard shard) => FirstBatch.isGapCertain(
         Math.Max(NowMs, shard.Replica.Current.TimeMs),
         ProducerIdExpirationMs,
-        _firstProducerIdSinceStart,
+        firstProducerIdSinceStart,
         producerId,
         topic,
-        Broker.Cluster.Catalog,
-        Broker.Cluster.Shards.Select(static one => one.Replica.Current.State));
+        Cluster.Catalog,
+        Cluster.Shards.Select(static one => one.Replica.Current.State));
 
     /// <summary>Whether a topic that a request found before is still in the catalog.</summary>
-    public bool StillHas(Topic topic) => Broker.Cluster.Catalog.TopicsById.ContainsKey(topic.Id);
+    public bool StillHas(Topic topic) => Cluster.Catalog.TopicsById.ContainsKey(topic.Id);
 
     /// <summary>
     /// The name of a topic in the records of __consumer_offsets. As in Kafka, a client that may read these records
     /// learns all names in them.
     /// </summary>
-    public string? NameInOffsets(TopicId topicId) => Broker.FindTopic(byId: true, topicId.Value, name: null)?.Name;
+    public string? NameInOffsets(TopicId topicId) => TopicDirectory.Find(byId: true, topicId.Value, name: null)?.Name;
 
     /// <summary>The schemas by which records are validated.</summary>
-    public SchemaRegistry Schemas => Broker.Cluster.Schemas;
+    public SchemaRegistry Schemas => Cluster.Schemas;
 
     /// <summary>The memory for checking records.</summary>
-    public WorkBudget Work => Broker.Cluster.Work;
+    public WorkBudget Work => Cluster.Work;
 
     /// <summary>Whether the log has room for another line about a refused request.</summary>
-    public bool MayLogRefusal() => Broker.Refusals.MayWrite();
+    public bool MayLogRefusal() => Refusals.MayWrite();
 
     /// <inheritdoc cref="Cluster.Disk"/>
-    public DiskRoom? Disk => Broker.Cluster.Disk;
+    public DiskRoom? Disk => Cluster.Disk;
 
     /// <inheritdoc cref="Cluster.StateBudget"/>
-    public StateBudget StateBudget => Broker.Cluster.StateBudget;
+    public StateBudget StateBudget => Cluster.StateBudget;
 
-    /// <inheritdoc cref="BrokerCore.Produced"/>
-    public RecordTraffic Produced => Broker.Produced;
+    /// <summary>The records that this broker has acknowledged to producers.</summary>
+    public RecordTraffic Produced => produced;
 
     /// <inheritdoc cref="Cluster.ProducerIdExpirationMs"/>
-    public long ProducerIdExpirationMs => Broker.Cluster.ProducerIdExpirationMs;
+    public long ProducerIdExpirationMs => Cluster.ProducerIdExpirationMs;
 
-    /// <inheritdoc cref="BrokerCore.FetchBudget"/>
-    public ByteBudget FetchBudget => Broker.FetchBudget;
+    /// <summary>The memory budget for records that are being read or sent, over all connections.</summary>
+    public ByteBudget FetchBudget => fetchBudget;
 
     /// <inheritdoc cref="Cluster.Waiters"/>
-    public PartitionWaiters Waiters => Broker.Cluster.Waiters;
+    public PartitionWaiters Waiters => Cluster.Waiters;
 
-    /// <inheritdoc cref="BrokerCore.Fetched"/>
-    public RecordTraffic Fetched => Broker.Fetched;
+    /// <summary>The records that this broker has read for consumers.</summary>
+    public RecordTraffic Fetched => fetched;
 
     /// <inheritdoc cref="StoreClock.WallClockLag"/>
-    public long ClockLagMs => (long)(Broker.Cluster.StoreClock?.WallClockLag.TotalMilliseconds ?? 0);
+    public long ClockLagMs => (long)(Cluster.StoreClock?.WallClockLag.TotalMilliseconds ?? 0);
 
     /// <summary>
     /// Finds a timestamp so far ahead that the broker's clock may have been frozen. Returns its lead in milliseconds,
@@ -99,7 +104,7 @@ internal sealed class RecordAccess(BrokerCore broker) : TopicAccess(broker)
             }
 
             var leadMs = newestMs - nowMs;
-            if (leadMs > 0 && Broker.FindTopic(byId, data.TopicId, data.Name) is { } topic)
+            if (leadMs > 0 && TopicDirectory.Find(byId, data.TopicId, data.Name) is { } topic)
             {
                 var configs = ConfigsOf(topic);
                 var isSuspect = leadMs < LongestFreezeMs && leadMs - checkedLeadMs > HarmfulLagMs(configs, isSequenced);
@@ -127,26 +132,26 @@ internal sealed class RecordAccess(BrokerCore broker) : TopicAccess(broker)
     public async Task<bool> TryCheckClockAsync(TimeSpan timeout)
     {
         // Without links, the catch-up itself goes to the store.
-        var checking = Broker.Cluster.Peers is null ? null : Broker.Cluster.TryCheckClockAsync(timeout);
+        var checking = Cluster.Peers is null ? null : Cluster.TryCheckClockAsync(timeout);
         return await CatchUpCatalogWithinAsync(timeout) && (checking is null || await checking);
     }
 
     /// <inheritdoc cref="Cluster.WasDeletedBeforeAppendAsync"/>
     public ValueTask<bool> WasDeletedBeforeAppendAsync(ClusterShard shard, TopicId topicId, TimeSpan timeout) =>
-        Broker.Cluster.WasDeletedBeforeAppendAsync(shard, topicId, timeout);
+        Cluster.WasDeletedBeforeAppendAsync(shard, topicId, timeout);
 
     /// <summary>Begins to count the partitions of a fetch by their topics.</summary>
-    public TopicCounter CountFetch(RequestContext context) => new(Broker.Usage, context, isProduce: false);
+    public TopicCounter CountFetch(RequestContext context) => new(usage, context, isProduce: false);
 
     /// <summary>Counts a produce request by its topics. The response has the request's partitions in order.</summary>
     public void CountProduce(RequestContext context, ProduceRequest request, ProduceResponse response, bool byId)
     {
-        var counter = new TopicCounter(Broker.Usage, context, isProduce: true);
+        var counter = new TopicCounter(usage, context, isProduce: true);
         for (var index = 0; index < response.Responses.Length; index++)
         {
             var (sent, answers) = (request.TopicData[index], response.Responses[index].PartitionResponses);
             var isKnown = !byId && answers is [{ ErrorCode: ErrorCode.None }, ..];
-            var topic = isKnown ? sent.Name : Broker.FindTopic(byId, sent.TopicId, sent.Name)?.Name;
+            var topic = isKnown ? sent.Name : TopicDirectory.Find(byId, sent.TopicId, sent.Name)?.Name;
             for (var partition = 0; partition < answers.Length; partition++)
             {
                 var (batches, error) = (sent.PartitionData[partition].Records, answers[partition].ErrorCode);

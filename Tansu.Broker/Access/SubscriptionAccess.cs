@@ -2,12 +2,13 @@ using System.Collections.Concurrent;
 using Tansu.Broker.Core;
 using Tansu.Broker.Requests;
 using Tansu.Domain;
+using Tansu.Engine;
 using Tansu.Engine.Groups;
 
 namespace Tansu.Broker.Access;
 
 /// <summary>Finds what the catalog has for a consumer or streams group: subscribed topics, and settings.</summary>
-internal sealed class SubscriptionAccess(BrokerCore broker) : TopicAccess(broker)
+internal sealed class SubscriptionAccess(BrokerAccess common) : TopicAccess(common)
 {
     /// <summary>The memory for remembered matches, in bytes. Above it they are all forgotten.</summary>
     private const long MaxMatchBytes = 4 << 20;
@@ -15,7 +16,7 @@ internal sealed class SubscriptionAccess(BrokerCore broker) : TopicAccess(broker
     private volatile Matches _matches = new(null);
 
     /// <summary>Finds a topic of a group, for whose name the member that subscribed to it needed an ACL.</summary>
-    public SubscribedTopic FindSubscribed(string name) => Broker.FindTopic(byId: false, default, name) is { } topic
+    public SubscribedTopic FindSubscribed(string name) => TopicDirectory.Find(name) is { } topic
         ? new SubscribedTopic(name, topic.Id, topic.PartitionCount)
         : ConsumerState.missing(name);
 
@@ -23,7 +24,7 @@ internal sealed class SubscriptionAccess(BrokerCore broker) : TopicAccess(broker
     /// <returns>The sorted names, or the reason why the expression is refused.</returns>
     public (string[] Names, string? Problem) Match(RequestContext context, string regex)
     {
-        var topics = Broker.Cluster.Catalog.TopicsByName;
+        var topics = Cluster.Catalog.TopicsByName;
         var matches = _matches;
         if (!ReferenceEquals(matches.Topics, topics) || Interlocked.Read(ref matches.Bytes) > MaxMatchBytes)
         {
@@ -44,7 +45,7 @@ internal sealed class SubscriptionAccess(BrokerCore broker) : TopicAccess(broker
 
     /// <summary>The value of a group's setting: its own, else the broker's.</summary>
     public string TextOf(string groupId, string name) =>
-        Catalog.ownerConfigs(Broker.Cluster.Catalog, ConfigOwner.NewOneGroup(groupId)).TryGetValue(name, out var own)
+        Catalog.ownerConfigs(Cluster.Catalog, ConfigOwner.NewOneGroup(groupId)).TryGetValue(name, out var own)
             ? own
             : Settings.GroupDefaultOf(Array.Find(GroupConfig.definitions, definition => definition.Name == name)!);
 

@@ -12,20 +12,20 @@ using Tansu.Lake.Writing;
 namespace Tansu.Broker.Access;
 
 /// <summary>Finds topics for a request, and gives the shards and configurations of topics that it has found.</summary>
-internal class TopicAccess(BrokerCore broker) : CatalogAccess(broker)
+internal class TopicAccess(BrokerAccess common) : CatalogAccess(common)
 {
     /// <inheritdoc cref="Cluster.DataStore"/>
-    public DataStoreKeeper? DataStore => Broker.Cluster.DataStore;
+    public DataStoreKeeper? DataStore => Cluster.DataStore;
 
     /// <summary>The leader epoch of every partition.</summary>
-    public int LeaderEpoch => RememberedIds.leaderEpoch(Broker.Cluster.Catalog.EpochStarts);
+    public int LeaderEpoch => RememberedIds.leaderEpoch(Cluster.Catalog.EpochStarts);
 
     /// <summary>The offset at which a leader epoch ends in a partition.</summary>
     public long EndOfEpoch(Topic topic, int partition, int epoch)
     {
         var key = new TopicPartition(topic.Id, partition);
         return RememberedIds.endOfEpoch(
-            Broker.Cluster.Catalog.EpochStarts, epoch, key, ShardOf(topic, partition).Partition(key).HighWatermark);
+            Cluster.Catalog.EpochStarts, epoch, key, ShardOf(topic, partition).Partition(key).HighWatermark);
     }
 
     /// <summary>Finds a topic by name in the newest catalog that this broker knows.</summary>
@@ -36,7 +36,7 @@ internal class TopicAccess(BrokerCore broker) : CatalogAccess(broker)
     public (Topic? Topic, ErrorCode Error) FindTopic(
         RequestContext context, Operation operation, bool byId, Guid topicId, string? name)
     {
-        var topic = Broker.FindTopic(byId, topicId, name);
+        var topic = TopicDirectory.Find(byId, topicId, name);
         if (topic is null && byId)
         {
             return (null, ErrorCode.UnknownTopicId);
@@ -51,7 +51,7 @@ internal class TopicAccess(BrokerCore broker) : CatalogAccess(broker)
 
     /// <summary>Lists the topics that the client may see.</summary>
     public IEnumerable<Topic> Topics(RequestContext context, Operation operation) =>
-        Broker.Topics.Where(topic => Allows(context, operation, ResourceType.Topic, topic.Name));
+        TopicDirectory.All.Where(topic => Allows(context, operation, ResourceType.Topic, topic.Name));
 
     /// <summary>Whether the client may know of a topic.</summary>
     public bool MayDescribe(RequestContext context, string topic) =>
@@ -62,31 +62,31 @@ internal class TopicAccess(BrokerCore broker) : CatalogAccess(broker)
         RequestContext context, string groupId, string[] otherTopics)
     {
         var error = Check(context, Operation.Describe, ResourceType.Group, groupId);
-        var shard = Broker.Cluster.ShardOf(groupId);
+        var shard = Cluster.ShardOf(groupId);
         if (error != ErrorCode.None
-            || !await Broker.CatchUpAsync(TimeSpan.Zero, [shard])
+            || !await TopicDirectory.CatchUpAsync(TimeSpan.Zero, [shard])
             || !shard.Replica.Current.State.Groups.TryGetValue(groupId, out var group))
         {
             return (null, [], error);
         }
 
-        Topic[] topics = [.. GroupProgress.TopicsOf(group, Broker.Cluster.Catalog)
-            .Concat(otherTopics.Select(name => Broker.FindTopic(false, default, name)).OfType<Topic>())
+        Topic[] topics = [.. GroupProgress.TopicsOf(group, Cluster.Catalog)
+            .Concat(otherTopics.Select(name => TopicDirectory.Find(name)).OfType<Topic>())
             .DistinctBy(static topic => topic.Name)
             .Where(topic => MayDescribe(context, topic.Name))];
-        var others = topics.SelectMany(Broker.Cluster.ShardsOf).Where(other => other.Index != shard.Index);
-        return (group, await Broker.CatchUpAsync(TimeSpan.Zero, others) ? topics : [], error);
+        var others = topics.SelectMany(Cluster.ShardsOf).Where(other => other.Index != shard.Index);
+        return (group, await TopicDirectory.CatchUpAsync(TimeSpan.Zero, others) ? topics : [], error);
     }
 
     /// <summary>Looks at the tables of the topics that the client may see, in the order of their names.</summary>
     public async Task<TableHealth[]> TablesAsync(RequestContext context, Operation operation)
     {
-        Topic[] topics = [.. TableHealth.TopicsOf(Broker.Cluster.Catalog)
+        Topic[] topics = [.. TableHealth.TopicsOf(Cluster.Catalog)
             .Where(topic => Allows(context, operation, ResourceType.Topic, topic.Name))
             .OrderBy(static topic => topic.Name, StringComparer.Ordinal)];
-        await Broker.CatchUpAsync(TimeSpan.Zero, topics.SelectMany(Broker.Cluster.ShardsOf));
-        var tables = Array.ConvertAll(topics, topic => Broker.Cluster.TableOf(topic, NowMs));
-        await TableLocations.ReadAsync(Broker.Cluster.Lake, tables, TimeProvider);
+        await TopicDirectory.CatchUpAsync(TimeSpan.Zero, topics.SelectMany(Cluster.ShardsOf));
+        var tables = Array.ConvertAll(topics, topic => Cluster.TableOf(topic, NowMs));
+        await TableLocations.ReadAsync(Cluster.Lake, tables, TimeProvider);
         return tables;
     }
 
@@ -94,12 +94,12 @@ internal class TopicAccess(BrokerCore broker) : CatalogAccess(broker)
     public async Task<T> PreviewAsync<T>(
         Topic topic, TableConfig config, Func<TableSample, T> show, CancellationToken token)
     {
-        await Broker.CatchUpAsync(TimeSpan.Zero, Broker.Cluster.ShardsOf(topic));
-        return await Broker.Cluster.PreviewAsync(topic, config, show, token);
+        await TopicDirectory.CatchUpAsync(TimeSpan.Zero, Cluster.ShardsOf(topic));
+        return await Cluster.PreviewAsync(topic, config, show, token);
     }
 
     /// <summary>A topic's own configurations, and the cluster's defaults for the others.</summary>
-    public FSharpMap<string, string> AllConfigsOf(Topic topic) => Catalog.configsOf(Broker.Cluster.Catalog, topic);
+    public FSharpMap<string, string> AllConfigsOf(Topic topic) => Catalog.configsOf(Cluster.Catalog, topic);
 
     /// <summary>
     /// Whether this broker knows a topic with all of these partitions; if not, its catalog may be behind.
@@ -110,7 +110,7 @@ internal class TopicAccess(BrokerCore broker) : CatalogAccess(broker)
     /// <inheritdoc cref="Knows{T}(string, T[], Func{T, int})"/>
     public bool Knows<T>(bool byId, Guid topicId, string? name, T[] partitions, Func<T, int> indexOf)
     {
-        if (Broker.FindTopic(byId, topicId, name) is not { } topic)
+        if (TopicDirectory.Find(byId, topicId, name) is not { } topic)
         {
             return false;
         }
@@ -127,37 +127,37 @@ internal class TopicAccess(BrokerCore broker) : CatalogAccess(broker)
     }
 
     /// <summary>Whether this broker knows a topic; if not, its catalog may be behind.</summary>
-    public bool Knows(bool byId, Guid topicId, string? name) => Broker.FindTopic(byId, topicId, name) is not null;
+    public bool Knows(bool byId, Guid topicId, string? name) => TopicDirectory.Find(byId, topicId, name) is not null;
 
     /// <summary>The shard of a partition. A request was allowed to find the topic before.</summary>
-    public ClusterShard ShardOf(Topic topic, int partition) => Broker.Cluster.ShardOf(topic, partition);
+    public ClusterShard ShardOf(Topic topic, int partition) => Cluster.ShardOf(topic, partition);
 
-    /// <inheritdoc cref="BrokerCore.ConfigsOf"/>
-    public TopicSettings ConfigsOf(Topic topic) => Broker.ConfigsOf(topic);
+    /// <inheritdoc cref="TopicDirectory.ConfigsOf"/>
+    public TopicSettings ConfigsOf(Topic topic) => TopicDirectory.ConfigsOf(topic);
 
     /// <summary>All configurations of a topic, as DescribeConfigs shows them.</summary>
     public IEnumerable<DescribedConfig> DescribeConfigs(Topic topic) =>
-        DescribedConfig.OfTopic(Broker.Cluster.Catalog, topic);
+        DescribedConfig.OfTopic(Cluster.Catalog, topic);
 
-    /// <inheritdoc cref="BrokerCore.CatchUpAsync"/>
+    /// <inheritdoc cref="TopicDirectory.CatchUpAsync"/>
     public ValueTask<bool> CatchUpAsync(TimeSpan maxAge, IEnumerable<ClusterShard> shards) =>
-        Broker.CatchUpAsync(maxAge, shards);
+        TopicDirectory.CatchUpAsync(maxAge, shards);
 
     /// <summary>
     /// Learns what other brokers have appended to these partitions. False if the store did not answer in time.
     /// </summary>
-    public ValueTask<bool> CatchUpAsync(IEnumerable<(string Topic, int Partition)> partitions) => Broker.CatchUpAsync(
+    public ValueTask<bool> CatchUpAsync(IEnumerable<(string Topic, int Partition)> partitions) => CatchUpAsync(
         TimeSpan.Zero,
         from wanted in partitions
-        let topic = Broker.FindTopic(false, default, wanted.Topic)
+        let topic = TopicDirectory.Find(wanted.Topic)
         where topic is not null && topic.Has(wanted.Partition)
-        select Broker.Cluster.ShardOf(topic, wanted.Partition));
+        select Cluster.ShardOf(topic, wanted.Partition));
 
     /// <summary>Deletes topics with their records. The handler has looked up each of them to delete it.</summary>
     /// <exception cref="InvalidOperationException">The request has no permission to change anything.</exception>
     public Task<TopicReply[]> DeleteTopicsAsync(RequestContext context, TopicReference[] topics, TimeSpan timeout)
     {
         RequireChange(context);
-        return Broker.Cluster.DeleteTopicsAsync(topics, timeout, (command, time) => SubmitAsync(context, command, time));
+        return Cluster.DeleteTopicsAsync(topics, timeout, (command, time) => SubmitAsync(context, command, time));
     }
 }

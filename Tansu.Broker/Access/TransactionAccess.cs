@@ -1,4 +1,3 @@
-using Tansu.Broker.Core;
 using Tansu.Broker.Requests;
 using Tansu.Codec;
 using Tansu.Domain;
@@ -8,14 +7,14 @@ using Tansu.Engine.Transactions;
 namespace Tansu.Broker.Access;
 
 /// <summary>Finds transactional ids for a request, and hands out producer ids.</summary>
-internal sealed class TransactionAccess(BrokerCore broker) : CoordinatorAccess(broker)
+internal sealed class TransactionAccess(BrokerAccess common) : CoordinatorAccess(common)
 {
     /// <summary>Finds the coordinator of a transactional id, which need not exist.</summary>
     public (TransactionCoordinator? Coordinator, ErrorCode Error) FindTransaction(
         RequestContext context, Operation operation, string transactionalId) =>
         Check(context, operation, ResourceType.TransactionalId, transactionalId) is var error and not ErrorCode.None
             ? (null, error)
-            : (Broker.Cluster.Transactions, ErrorCode.None);
+            : (Cluster.Transactions, ErrorCode.None);
 
     /// <summary>Begins a request that acts on a producer's transaction only while its client waits.</summary>
     public TransactionRequest Begin(
@@ -37,6 +36,6 @@ internal sealed class TransactionAccess(BrokerCore broker) : CoordinatorAccess(b
     public ValueTask<long> NextProducerIdAsync(RequestContext context)
     {
         RequireChange(context);
-        return Broker.Cluster.ProducerIds.NextAsync(Broker.Settings.AdminTimeout);
+        return Cluster.ProducerIds.NextAsync(Settings.AdminTimeout);
     }
 }

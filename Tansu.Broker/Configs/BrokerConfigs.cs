@@ -1,8 +1,8 @@
 using System.Globalization;
-using Tansu.Broker.Core;
 using Tansu.Broker.Settings;
 using Tansu.CommandLine;
 using Tansu.Domain;
+using Tansu.Engine;
 
 namespace Tansu.Broker.Configs;
 
@@ -11,15 +11,15 @@ namespace Tansu.Broker.Configs;
 /// here. Flags and the environment set them when the broker starts. Only the defaults of topics can be changed later,
 /// for all brokers at once.
 /// </summary>
-internal static class BrokerConfigs
+internal sealed class BrokerConfigs(Cluster cluster, BrokerSettings settings, string storeDescription)
 {
     private const string Never = "9223372036854775807";
 
     /// <summary>Whether this broker serves everybody, and would stop that at the first ACL.</summary>
-    public static DescribedConfig FirstAcl(BrokerCore broker) => Row(
+    public static DescribedConfig FirstAcl(bool isOpenToAll, BrokerSettings settings) => Row(
         Client.KafkaAdmin.FirstAclConfig,
         ConfigType.Boolean,
-        broker.Authorizer.IsOpenToAll && broker.Settings.Acls.AllowsWithoutAcl is null ? "true" : "false",
+        isOpenToAll && settings.Acls.AllowsWithoutAcl is null ? "true" : "false",
         null,
         "Whether the first ACL takes all other rights from everybody.");
 
@@ -27,18 +27,17 @@ internal static class BrokerConfigs
     public static DescribedConfig Version => Row(ProgramVersion.ConfigName, ConfigType.String, ProgramVersion.Text, null, "The version of Tansu.");
 
     /// <summary>Returns the configurations of this broker, or those that are set for all brokers.</summary>
-    public static IEnumerable<DescribedConfig> Of(BrokerCore broker, bool ofAllBrokers)
+    public IEnumerable<DescribedConfig> List(bool ofAllBrokers)
     {
-        var catalog = broker.Cluster.Catalog;
+        var catalog = cluster.Catalog;
         return ofAllBrokers
             ? DescribedConfig.OfAllBrokers(catalog)
-            : [.. OfNetwork(broker), .. OfCluster(broker), .. OfRecords(broker), .. OfGroups(broker), .. OfNewGroups(broker), .. OfTransactions(broker),
-                .. DescribedConfig.OfDefaults(catalog), .. DescribedConfig.OfBroker(catalog, broker.Cluster.Self.Id)];
+            : [.. OfNetwork(), .. OfCluster(), .. OfRecords(), .. OfGroups(), .. OfNewGroups(), .. OfTransactions(),
+                .. DescribedConfig.OfDefaults(catalog), .. DescribedConfig.OfBroker(catalog, cluster.Self.Id)];
     }
 
-    private static IEnumerable<DescribedConfig> OfNetwork(BrokerCore broker)
+    private IEnumerable<DescribedConfig> OfNetwork()
     {
-        var settings = broker.Settings;
         var listeners = string.Join(',', settings.Listeners.Select(static listener => $"{listener.Name}://{listener.Address.Text}"));
         var advertised = string.Join(',', settings.Listeners.Select(static listener => $"{listener.Name}://{listener.Told.Text}"));
         var protocols = string.Join(',', settings.Listeners.Select(static listener => $"{listener.Name}:{listener.KafkaProtocol}"));
@@ -64,11 +63,10 @@ internal static class BrokerConfigs
         yield return Row("telemetry.max.bytes", ConfigType.Int, Text(settings.TelemetryMaxBytes), "1048576", "The most bytes of client metrics in one push; none are asked for.");
     }
 
-    private static IEnumerable<DescribedConfig> OfCluster(BrokerCore broker)
+    private IEnumerable<DescribedConfig> OfCluster()
     {
-        var settings = broker.Settings;
-        var id = Text(broker.Cluster.Self.Id);
-        var leaseMs = (long)broker.Cluster.NodeLeaseTime.TotalMilliseconds;
+        var id = Text(cluster.Self.Id);
+        var leaseMs = (long)cluster.NodeLeaseTime.TotalMilliseconds;
         yield return Row("alter.config.policy.class.name", ConfigType.String, null, null, "There are no policies.");
         yield return Row("auto.create.topics.enable", ConfigType.Boolean, settings.Get(BrokerFlags.AutoCreateTopics) ? "true" : "false", "true", "Whether a request for a topic that does not exist creates it (--auto-create-topics).");
         yield return Row("auto.leader.rebalance.enable", ConfigType.Boolean, "true", "true", "The leader of a partition always is the preferred one.");
@@ -86,12 +84,11 @@ internal static class BrokerConfigs
         yield return Row("process.roles", ConfigType.List, "broker,controller", null, "Any broker may be named as the controller.");
     }
 
-    private static IEnumerable<DescribedConfig> OfRecords(BrokerCore broker)
+    private IEnumerable<DescribedConfig> OfRecords()
     {
-        var settings = broker.Settings;
         yield return Row("fetch.max.bytes", ConfigType.Int, Text(settings.FetchMaxBytes), "57671680", "The most bytes one fetch answers.");
         yield return Row("log.cleaner.enable", ConfigType.Boolean, "true", "true", "Compacted topics are compacted.");
-        yield return Row("log.dirs", ConfigType.List, broker.StoreDescription, null, "The store (--storage-engine).");
+        yield return Row("log.dirs", ConfigType.List, storeDescription, null, "The store (--storage-engine).");
         yield return Row("log.flush.scheduler.interval.ms", ConfigType.Long, Never, Never, "Every acknowledged record is already durable.");
         yield return Row("log.retention.check.interval.ms", ConfigType.Long, Text(settings.Milliseconds(BrokerFlags.CompactionInterval)), "300000", "How often retention is applied (--compaction-interval).");
         yield return Row("log.retention.hours", ConfigType.Int, "168", "168", "How long records are kept where log.retention.ms is not set.");
@@ -103,9 +100,8 @@ internal static class BrokerConfigs
         yield return Row("replica.selector.class", ConfigType.String, null, null, "Consumers read from the leader.");
     }
 
-    private static IEnumerable<DescribedConfig> OfGroups(BrokerCore broker)
+    private IEnumerable<DescribedConfig> OfGroups()
     {
-        var settings = broker.Settings;
         yield return Row("group.consumer.assignors", ConfigType.List, string.Join(',', Assignors.names), "uniform,range", "The assignors of consumer groups, the default first.");
         yield return Row("group.consumer.max.size", ConfigType.Int, Text(settings.Groups.MaxSize), "2147483647", "The most members of one consumer group (--group-max-size).");
         yield return Row("group.consumer.migration.policy", ConfigType.String, "bidirectional", "bidirectional", "Running groups change between classic and consumer in both directions.");
@@ -121,11 +117,11 @@ internal static class BrokerConfigs
     }
 
     /// <summary>The defaults and limits for groups in which the broker assigns.</summary>
-    private static IEnumerable<DescribedConfig> OfNewGroups(BrokerCore broker)
+    private IEnumerable<DescribedConfig> OfNewGroups()
     {
         var defaults = new BrokerSettings();
-        yield return Row("group.share.max.share.sessions", ConfigType.Int, Text(broker.Settings.Get(BrokerFlags.GroupShareMaxSessions)), "2000", "The most share sessions (--group-share-max-share-sessions).");
-        yield return Row("group.share.max.size", ConfigType.Int, Text(ShareRules.maxSize(broker.Settings.Groups)), "200", "The most members of one share group (--group-max-size).");
+        yield return Row("group.share.max.share.sessions", ConfigType.Int, Text(settings.Get(BrokerFlags.GroupShareMaxSessions)), "2000", "The most share sessions (--group-share-max-share-sessions).");
+        yield return Row("group.share.max.size", ConfigType.Int, Text(ShareRules.maxSize(settings.Groups)), "200", "The most members of one share group (--group-max-size).");
         foreach (var definition in GroupConfig.definitions)
         {
             var name = definition.BrokerSynonym!;
@@ -134,10 +130,10 @@ internal static class BrokerConfigs
                 continue;
             }
 
-            yield return Row(name, definition.Type, broker.Settings.GroupDefaultOf(definition), definition.Default, definition.Documentation);
+            yield return Row(name, definition.Type, settings.GroupDefaultOf(definition), definition.Default, definition.Documentation);
             // For example, group.share.min.session.timeout.ms limits group.share.session.timeout.ms.
             var rest = name.IndexOf('.', "group.".Length);
-            if (broker.Settings.GroupLimitsOf(definition.Name) is var (least, most)
+            if (settings.GroupLimitsOf(definition.Name) is var (least, most)
                 && !name.Contains(".num.", StringComparison.Ordinal))
             {
                 var usual = defaults.GroupLimitsOf(definition.Name)!.Value;
@@ -147,15 +143,15 @@ internal static class BrokerConfigs
         }
     }
 
-    private static IEnumerable<DescribedConfig> OfTransactions(BrokerCore broker)
+    private IEnumerable<DescribedConfig> OfTransactions()
     {
-        var settings = broker.Settings.Transactions;
-        yield return Row("producer.id.expiration.ms", ConfigType.Int, Text(broker.Cluster.ProducerIdExpirationMs), "86400000", "How long the state of an idle producer is kept (--producer-id-expiration-ms).");
+        var transactions = settings.Transactions;
+        yield return Row("producer.id.expiration.ms", ConfigType.Int, Text(cluster.ProducerIdExpirationMs), "86400000", "How long the state of an idle producer is kept (--producer-id-expiration-ms).");
         yield return Row("transaction.abort.timed.out.transaction.cleanup.interval.ms", ConfigType.Int, "1000", "10000", "How often transactions that have timed out are looked for.");
-        yield return Row("transaction.max.timeout.ms", ConfigType.Int, Text(settings.MaxTimeoutMs), "900000", "The longest time that a transaction may be open (--transaction-max-timeout-ms).");
+        yield return Row("transaction.max.timeout.ms", ConfigType.Int, Text(transactions.MaxTimeoutMs), "900000", "The longest time that a transaction may be open (--transaction-max-timeout-ms).");
         yield return Row("transaction.partition.verification.enable", ConfigType.Boolean, "true", "true", "A batch is only taken into a transaction that is open.");
         yield return Row("transaction.two.phase.commit.enable", ConfigType.Boolean, "false", "false", "Two-phase commit (KIP-939) is not served.");
-        yield return Row("transactional.id.expiration.ms", ConfigType.Int, Text(settings.IdExpirationMs), "604800000", "How long a transactional id that nobody uses is kept (--transactional-id-expiration-ms).");
+        yield return Row("transactional.id.expiration.ms", ConfigType.Int, Text(transactions.IdExpirationMs), "604800000", "How long a transactional id that nobody uses is kept (--transactional-id-expiration-ms).");
     }
 
     /// <summary>Makes a configuration that cannot be changed while the broker runs.</summary>

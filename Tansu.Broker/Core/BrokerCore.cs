@@ -1,4 +1,3 @@
-using System.Runtime.CompilerServices;
 using Serilog;
 using Tansu.Adapters.Memory;
 using Tansu.Adapters.Stores;
@@ -10,17 +9,13 @@ using Tansu.Broker.Quotas;
 using Tansu.Broker.Requests;
 using Tansu.Broker.Settings;
 using Tansu.Broker.Usage;
-using Tansu.Client;
-using Tansu.Client.Operations;
-using Tansu.Domain;
 using Tansu.Engine;
-using Tansu.Engine.Groups;
 
 namespace Tansu.Broker.Core;
 
 /// <summary>
-/// The state that all requests to a broker share: its cluster, settings, clock, users and budgets. Handlers reach it
-/// only through the classes in <c>Access</c>, which ask the authorizer.
+/// Creates and owns the services of a broker. Only wiring code and the metrics page take this class. Every other class
+/// takes the services that it uses.
 /// </summary>
 internal sealed class BrokerCore(
     Cluster cluster, BrokerSettings settings, ILogger log, TimeProvider timeProvider, Downloader? download = null)
@@ -28,9 +23,6 @@ internal sealed class BrokerCore(
 {
     /// <summary>How long commits under way may take to end when the broker stops.</summary>
     public static readonly TimeSpan StopGrace = TimeSpan.FromSeconds(1);
-
-    /// <summary>Parsed configurations by topic. A changed topic is a new object, and so is not found here.</summary>
-    private readonly ConditionalWeakTable<Topic, TopicSettings> _settings = [];
 
     /// <summary>The store's contents: catalog, shards, groups and transactions.</summary>
     public Cluster Cluster => cluster;
@@ -64,11 +56,6 @@ internal sealed class BrokerCore(
 
     /// <summary>The requests by client, user and topic.</summary>
     public BrokerUsage Usage { get; } = new(timeProvider);
-
-    /// <summary>Asks all brokers. The function says which topics the client may see.</summary>
-    public Func<Survey, Func<string, bool>, CancellationToken, Task<SurveyReport>> SurveyAsync { get; set; } =
-        static (_, _, _) => throw new KafkaClientException(
-            new KafkaError(Codec.ErrorCode.UnsupportedVersion, "a broker within a test's process answers no surveys"));
 
     /// <summary>Logs clients in.</summary>
     public Authenticator Logins { get; } =
@@ -107,108 +94,11 @@ internal sealed class BrokerCore(
     /// <summary>The producers that are told aliases of the nodes.</summary>
     public AliasGrants AliasGrants { get; } = new(timeProvider);
 
-    /// <summary>The clock, in milliseconds since 1970.</summary>
-    public long NowMs => timeProvider.GetUtcNow().ToUnixTimeMilliseconds();
+    /// <summary>Looks up topics.</summary>
+    public TopicDirectory Topics { get; } = new(cluster, settings.CatchUpTimeout);
 
-    /// <summary>
-    /// All topics in the newest catalog that this broker knows. Internal topics appear with the first group or
-    /// transaction, as in Kafka.
-    /// </summary>
-    public IEnumerable<Topic> Topics
-    {
-        get
-        {
-            var topics = cluster.Catalog.TopicsByName.Values
-                .Where(static topic => !InternalTopics.IsInternal(topic.Name));
-            topics = cluster.Shards.Any(static shard => !shard.Replica.Current.State.Groups.IsEmpty)
-                ? topics.Append(cluster.InternalTopics.ConsumerOffsets)
-                : topics;
-            return cluster.Shards.Any(static shard => !shard.Replica.Current.State.Transactions.IsEmpty)
-                ? topics.Append(cluster.InternalTopics.TransactionState)
-                : topics;
-        }
-    }
-
-    /// <summary>
-    /// Finds a topic by id or by name in the newest catalog that this broker knows; null if there is none.
-    /// </summary>
-    public Topic? FindTopic(bool byId, Guid topicId, string? name)
-    {
-        if (cluster.InternalTopics.Find(byId, topicId, name) is { } isInternal)
-        {
-            return isInternal;
-        }
-
-        var catalog = cluster.Catalog;
-        Topic? topic;
-        if (byId)
-        {
-            return catalog.TopicsById.TryGetValue(TopicId.NewTopicId(topicId), out topic) ? topic : null;
-        }
-
-        return name is not null && catalog.TopicsByName.TryGetValue(name, out topic) ? topic : null;
-    }
-
-    /// <summary>Whether a topic has this partition, in the newest catalog that this broker knows.</summary>
-    public bool HasPartition(string topic, int partition) =>
-        FindTopic(false, default, topic) is { } found && found.Has(partition);
-
-    /// <summary>
-    /// Reads the catalog's end, to learn what other brokers have changed. If the store does not answer in time the
-    /// catalog stays as it was. The caller then finds the topic unknown, and clients ask again.
-    /// </summary>
-    /// <returns>Whether the store has answered.</returns>
-    public Task<bool> CatchUpCatalogAsync() => CatchUpCatalogWithinAsync(settings.CatchUpTimeout);
-
-    /// <summary>Reads the catalog's end within a request's own timeout. False if the store did not answer.</summary>
-    public async Task<bool> CatchUpCatalogWithinAsync(TimeSpan timeout)
-    {
-        try
-        {
-            await cluster.CatchUpCatalogAsync(timeout);
-            return true;
-        }
-        catch (TimeoutException)
-        {
-            return false;
-        }
-    }
-
-    /// <summary>
-    /// Reads the ends of shards, to learn what other brokers have appended. False if the store did not answer in time:
-    /// the known state may then be old.
-    /// </summary>
-    /// <param name="maxAge">The greatest age of the known state that needs no read; zero to read always.</param>
-    /// <param name="shards">The shards, also with repetitions.</param>
-    public async ValueTask<bool> CatchUpAsync(TimeSpan maxAge, IEnumerable<ClusterShard> shards)
-    {
-        try
-        {
-            await Task.WhenAll(shards.Distinct().Select(shard => maxAge == TimeSpan.Zero
-                ? shard.Replica.CatchUpAsync(settings.CatchUpTimeout)
-                : shard.Replica.CatchUpAsync(maxAge, settings.CatchUpTimeout)));
-            return true;
-        }
-        catch (TimeoutException)
-        {
-            return false;
-        }
-    }
-
-    /// <summary>The topic's configurations, parsed for the produce path.</summary>
-    public TopicSettings ConfigsOf(Topic topic)
-    {
-        var catalog = cluster.Catalog;
-        if (_settings.TryGetValue(topic, out var settings)
-            && ReferenceEquals(settings.Defaults, catalog.DefaultConfigs))
-        {
-            return settings;
-        }
-
-        settings = new TopicSettings(topic.Name, Catalog.configsOf(catalog, topic), catalog.DefaultConfigs);
-        _settings.AddOrUpdate(topic, settings);
-        return settings;
-    }
+    /// <summary>Records administrative changes.</summary>
+    public Auditor Auditor => field ??= new(cluster, settings.CatchUpTimeout, log, Refusals);
 
     /// <summary>Lets commits under way end, then closes the cluster. The store stays open.</summary>
     public async ValueTask DisposeAsync() => await CloseAsync(StopGrace);

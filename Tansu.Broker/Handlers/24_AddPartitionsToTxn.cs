@@ -1,5 +1,4 @@
 using Tansu.Broker.Access;
-using Tansu.Broker.Core;
 using Tansu.Broker.Requests;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
@@ -28,7 +27,7 @@ internal sealed class AddPartitionsToTxnHandler(
         var isOne = context.Version < FirstVersionWithManyTransactions;
 
         // Requests for many transactions come from brokers, which need no permission for topics.
-        var (whole, denied) = isOne ? (null, ErrorCode.None) : clusterAccess.EnterCluster(context, Operation.ClusterAction);
+        var (admin, denied) = isOne ? (null, ErrorCode.None) : clusterAccess.EnterCluster(context, Operation.ClusterAction);
         if (denied != ErrorCode.None)
         {
             return new AddPartitionsToTxnResponse { ErrorCode = denied };
@@ -46,7 +45,7 @@ internal sealed class AddPartitionsToTxnHandler(
             results[index] = new AddPartitionsToTxnResponse.AddPartitionsToTxnResult
             {
                 TransactionalId = transactions[index].TransactionalId,
-                TopicResults = await AddAsync(context, whole, transactions[index]),
+                TopicResults = await AddAsync(context, admin, transactions[index]),
             };
         }
 
@@ -68,12 +67,12 @@ internal sealed class AddPartitionsToTxnHandler(
 
     private async ValueTask<AddPartitionsToTxnResponse.AddPartitionsToTxnTopicResult[]> AddAsync(
         RequestContext context,
-        BrokerCore? whole,
+        AdminScope? admin,
         AddPartitionsToTxnRequest.AddPartitionsToTxnTransaction wanted)
     {
-        var (coordinator, denied) = whole is null
+        var (coordinator, denied) = admin is null
             ? transactionAccess.FindTransaction(context, Operation.Write, wanted.TransactionalId)
-            : (whole.Cluster.Transactions, ErrorCode.None);
+            : (admin.Cluster.Transactions, ErrorCode.None);
         if (coordinator is null)
         {
             return Answer(wanted, (_, _) => denied);
@@ -90,7 +89,7 @@ internal sealed class AddPartitionsToTxnHandler(
         {
             foreach (var partition in topic.Partitions)
             {
-                if (Find(context, whole, topic.Name, partition).Found is { } found)
+                if (Find(context, admin, topic.Name, partition).Found is { } found)
                 {
                     partitions.Add(found);
                 }
@@ -104,14 +103,14 @@ internal sealed class AddPartitionsToTxnHandler(
         if (!isComplete)
         {
             // An unknown partition fails the whole request.
-            return Answer(wanted, (topic, partition) => Find(context, whole, topic, partition) is (null, var problem)
+            return Answer(wanted, (topic, partition) => Find(context, admin, topic, partition) is (null, var problem)
                 ? problem
                 : ErrorCode.OperationNotAttempted);
         }
 
         if (wanted.VerifyOnly)
         {
-            return await VerifyAsync(context, whole, coordinator, wanted);
+            return await VerifyAsync(context, admin, coordinator, wanted);
         }
 
         var addition = ProducerOf(wanted).Adding([.. partitions], []);
@@ -125,7 +124,7 @@ internal sealed class AddPartitionsToTxnHandler(
 
     private async ValueTask<AddPartitionsToTxnResponse.AddPartitionsToTxnTopicResult[]> VerifyAsync(
         RequestContext context,
-        BrokerCore? whole,
+        AdminScope? admin,
         TransactionCoordinator coordinator,
         AddPartitionsToTxnRequest.AddPartitionsToTxnTransaction wanted)
     {
@@ -145,17 +144,18 @@ internal sealed class AddPartitionsToTxnHandler(
                 return error;
             }
 
-            return Find(context, whole, topic, partition).Found is { } found && transaction!.Partitions.ContainsKey(found.Partition)
+            return Find(context, admin, topic, partition).Found is { } found && transaction!.Partitions.ContainsKey(found.Partition)
                 ? ErrorCode.None
                 : ErrorCode.TransactionAbortable;
         });
     }
 
-    private ((TopicPartition Partition, int Shard)? Found, ErrorCode Error) Find(RequestContext context, BrokerCore? whole, string topicName, int partition)
+    private ((TopicPartition Partition, int Shard)? Found, ErrorCode Error) Find(
+        RequestContext context, AdminScope? admin, string topicName, int partition)
     {
-        var (topic, error) = whole is null
+        var (topic, error) = admin is null
             ? topicAccess.FindTopic(context, Operation.Write, topicName)
-            : (whole.FindTopic(false, default, topicName), ErrorCode.UnknownTopicOrPartition);
+            : (admin.Topics.Find(topicName), ErrorCode.UnknownTopicOrPartition);
         return topic is null ? (null, error)
             : InternalTopics.IsInternal(topicName) || !topic.Has(partition) ? (null, ErrorCode.UnknownTopicOrPartition)
             : ((new TopicPartition(topic.Id, partition), topicAccess.ShardOf(topic, partition).Index), ErrorCode.None);

@@ -1,5 +1,4 @@
 using Tansu.Broker.Access;
-using Tansu.Broker.Core;
 using Tansu.Broker.Requests;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
@@ -18,17 +17,17 @@ internal sealed class WriteTxnMarkersHandler(ClusterAccess access) : Handler<Wri
         RequestContext context,
         WriteTxnMarkersRequest request)
     {
-        var (broker, error) = access.EnterCluster(context, Operation.Alter);
-        if (broker is not null)
+        var (admin, error) = access.EnterCluster(context, Operation.Alter);
+        if (admin is not null)
         {
-            await broker.CatchUpCatalogAsync();
-            error = await broker.CatchUpAsync(TimeSpan.Zero, broker.Cluster.Shards) ? ErrorCode.None : ErrorCode.RequestTimedOut;
+            await admin.Topics.CatchUpCatalogAsync();
+            error = await admin.Topics.CatchUpAsync(TimeSpan.Zero, admin.Cluster.Shards) ? ErrorCode.None : ErrorCode.RequestTimedOut;
         }
 
         var results = new WriteTxnMarkersResponse.WritableTxnMarkerResult[request.Markers.Length];
         for (var index = 0; index < results.Length; index++)
         {
-            results[index] = await AnswerAsync(context, broker, request.Markers[index], error);
+            results[index] = await AnswerAsync(context, admin, request.Markers[index], error);
         }
 
         return new WriteTxnMarkersResponse { Markers = results };
@@ -36,12 +35,12 @@ internal sealed class WriteTxnMarkersHandler(ClusterAccess access) : Handler<Wri
 
     /// <summary>Answers a marker.</summary>
     /// <param name="context">The request.</param>
-    /// <param name="broker">The broker; null if the client may not do this.</param>
+    /// <param name="admin">The cluster; null if the client may not do this.</param>
     /// <param name="marker">The end of a transaction in some partitions.</param>
     /// <param name="error">The error for all partitions; NONE if there is none.</param>
     private async ValueTask<WriteTxnMarkersResponse.WritableTxnMarkerResult> AnswerAsync(
         RequestContext context,
-        BrokerCore? broker,
+        AdminScope? admin,
         WriteTxnMarkersRequest.WritableTxnMarker marker,
         ErrorCode error)
     {
@@ -54,7 +53,7 @@ internal sealed class WriteTxnMarkersHandler(ClusterAccess access) : Handler<Wri
                 partitions.Add(new WriteTxnMarkersResponse.WritableTxnMarkerPartitionResult
                 {
                     PartitionIndex = partition,
-                    ErrorCode = broker is null || error != ErrorCode.None ? error : await EndAsync(context, broker, marker, wanted.Name, partition),
+                    ErrorCode = admin is null || error != ErrorCode.None ? error : await EndAsync(context, admin, marker, wanted.Name, partition),
                 });
             }
 
@@ -65,14 +64,18 @@ internal sealed class WriteTxnMarkersHandler(ClusterAccess access) : Handler<Wri
     }
 
     private async ValueTask<ErrorCode> EndAsync(
-        RequestContext context, BrokerCore broker, WriteTxnMarkersRequest.WritableTxnMarker marker, string topicName, int partition)
+        RequestContext context,
+        AdminScope admin,
+        WriteTxnMarkersRequest.WritableTxnMarker marker,
+        string topicName,
+        int partition)
     {
-        if (broker.FindTopic(false, default, topicName) is not { } topic || !topic.Has(partition))
+        if (admin.Topics.Find(topicName) is not { } topic || !topic.Has(partition))
         {
             return ErrorCode.UnknownTopicOrPartition;
         }
 
-        var state = broker.Cluster.ShardOf(topic, partition).Partition(new TopicPartition(topic.Id, partition));
+        var state = admin.Cluster.ShardOf(topic, partition).Partition(new TopicPartition(topic.Id, partition));
         if (state.Producers.TryGetValue(marker.ProducerId, out var producer) && marker.ProducerEpoch < producer.Epoch)
         {
             return ErrorCode.InvalidProducerEpoch;
@@ -88,7 +91,7 @@ internal sealed class WriteTxnMarkersHandler(ClusterAccess access) : Handler<Wri
             return ErrorCode.InvalidTxnState;
         }
 
-        foreach (var shard in broker.Cluster.Shards)
+        foreach (var shard in admin.Cluster.Shards)
         {
             foreach (var (transactionalId, transaction) in shard.Replica.Current.State.Transactions)
             {
@@ -96,8 +99,8 @@ internal sealed class WriteTxnMarkersHandler(ClusterAccess access) : Handler<Wri
                 {
                     return await CoordinatorCalls.GuardAsync(async () =>
                     {
-                        await broker.Cluster.Transactions.FenceAsync(transactionalId, broker.Settings.CoordinatorTimeout);
-                        await broker.Cluster.Transactions.FinishAsync(transactionalId, broker.Settings.CoordinatorTimeout);
+                        await admin.Cluster.Transactions.FenceAsync(transactionalId, access.Settings.CoordinatorTimeout);
+                        await admin.Cluster.Transactions.FinishAsync(transactionalId, access.Settings.CoordinatorTimeout);
                         await access.AuditAsync(context, "abort transaction", [(transactionalId, "")]);
                         return ErrorCode.None;
                     });

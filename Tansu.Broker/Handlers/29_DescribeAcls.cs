@@ -15,8 +15,8 @@ internal sealed class DescribeAclsHandler(ClusterAccess access) : Handler<Descri
         RequestContext context,
         DescribeAclsRequest request)
     {
-        var (broker, denied) = access.EnterCluster(context, Operation.Describe);
-        if (broker is null)
+        var (admin, denied) = access.EnterCluster(context, Operation.Describe);
+        if (admin is null)
         {
             return new DescribeAclsResponse { ErrorCode = denied };
         }
@@ -35,7 +35,7 @@ internal sealed class DescribeAclsHandler(ClusterAccess access) : Handler<Descri
         }
 
         // Tools read back what they have written, perhaps through another broker.
-        await broker.CatchUpCatalogAsync();
+        await admin.Topics.CatchUpCatalogAsync();
         await access.Messages.HoldResponseAsync(context, [Matching().Sum(Acls.BytesOf)]);
         return new DescribeAclsResponse
         {
@@ -56,6 +56,6 @@ internal sealed class DescribeAclsHandler(ClusterAccess access) : Handler<Descri
                 })],
         };
 
-        IEnumerable<Acl> Matching() => Security.acls(broker.Cluster.Catalog.Security).Where(acl => AclModule.matches(filter, acl));
+        IEnumerable<Acl> Matching() => Security.acls(admin.Cluster.Catalog.Security).Where(acl => AclModule.matches(filter, acl));
     }
 }

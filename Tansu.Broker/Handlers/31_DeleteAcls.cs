@@ -16,8 +16,8 @@ internal sealed class DeleteAclsHandler(ClusterAccess access) : Handler<DeleteAc
         RequestContext context,
         DeleteAclsRequest request)
     {
-        var (broker, denied) = access.EnterCluster(context, Operation.Alter);
-        if (broker is null)
+        var (admin, denied) = access.EnterCluster(context, Operation.Alter);
+        if (admin is null)
         {
             return new DeleteAclsResponse
             {
@@ -26,8 +26,8 @@ internal sealed class DeleteAclsHandler(ClusterAccess access) : Handler<DeleteAc
         }
 
         // Another broker may have added permissions that pass.
-        await broker.CatchUpCatalogAsync();
-        var all = Security.acls(broker.Cluster.Catalog.Security);
+        await admin.Topics.CatchUpCatalogAsync();
+        var all = Security.acls(admin.Cluster.Catalog.Security);
         await access.Messages.HoldResponseAsync(context, request.Filters.SelectMany(filter => Find(all, filter).Acls).Select(Acls.BytesOf));
         var found = Array.ConvertAll(request.Filters, filter => Find(all, filter));
         var results = await Acls.ChangeAsync(access, context, [.. found.SelectMany(static one => one.Acls).Distinct()], SecurityCommand.NewRemoveAcls);

@@ -107,13 +107,17 @@ internal sealed class DescribeConfigsHandler(
         DescribeConfigsRequest.DescribeConfigsResource resource,
         ConfigResourceType type)
     {
-        var (whole, error) = clusterAccess.EnterCluster(context, Operation.DescribeConfigs);
-        return whole is null ? Failed(error, null) : type switch
+        var (admin, error) = clusterAccess.EnterCluster(context, Operation.DescribeConfigs);
+        return admin is null ? Failed(error, null) : type switch
         {
             ConfigResourceType.Broker when resource.ConfigurationKeys is [ProgramVersion.ConfigName] => Select(request, resource, [BrokerConfigs.Version]),
             ConfigResourceType.Broker when resource.ConfigurationKeys is [Client.KafkaAdmin.FirstAclConfig] =>
-                Select(request, resource, [BrokerConfigs.FirstAcl(whole)]),
-            ConfigResourceType.Broker => Select(request, resource, BrokerConfigs.Of(whole, ofAllBrokers: resource.ResourceName.Length == 0)),
+                Select(request, resource, [BrokerConfigs.FirstAcl(clusterAccess.IsOpenToAll, clusterAccess.Settings)]),
+            ConfigResourceType.Broker => Select(
+                request,
+                resource,
+                new BrokerConfigs(admin.Cluster, clusterAccess.Settings, admin.StoreDescription)
+                    .List(ofAllBrokers: resource.ResourceName.Length == 0)),
             ConfigResourceType.BrokerLogger => Select(
                 request, resource, [DescribedConfig.OfRootLogger(topicAccess.Settings.Get(BrokerFlags.LoggingLevel))]),
             _ => new DescribeConfigsResponse.DescribeConfigsResult(),

@@ -1,5 +1,4 @@
 using Tansu.Broker.Access;
-using Tansu.Broker.Core;
 using Tansu.Broker.Requests;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
@@ -16,7 +15,7 @@ internal sealed class AlterReplicaLogDirsHandler(ClusterAccess access) : Handler
         RequestContext context,
         AlterReplicaLogDirsRequest request)
     {
-        var (broker, denied) = access.EnterCluster(context, Operation.Alter);
+        var (admin, denied) = access.EnterCluster(context, Operation.Alter);
         await access.CatchUpCatalogForAsync(
             from directory in request.Dirs
             from topic in directory.Topics
@@ -24,12 +23,12 @@ internal sealed class AlterReplicaLogDirsHandler(ClusterAccess access) : Handler
             select (topic.Name, partition));
         return new AlterReplicaLogDirsResponse
         {
-            Results = [.. request.Dirs.SelectMany(directory => directory.Topics.Select(topic => Judge(broker, denied, directory.Path, topic)))],
+            Results = [.. request.Dirs.SelectMany(directory => directory.Topics.Select(topic => Judge(admin, denied, directory.Path, topic)))],
         };
     }
 
     private static AlterReplicaLogDirsResponse.AlterReplicaLogDirTopicResult Judge(
-        BrokerCore? broker,
+        AdminScope? admin,
         ErrorCode denied,
         string path,
         AlterReplicaLogDirsRequest.AlterReplicaLogDirTopic wanted) => new()
@@ -38,9 +37,9 @@ internal sealed class AlterReplicaLogDirsHandler(ClusterAccess access) : Handler
             Partitions = Array.ConvertAll(wanted.Partitions, partition => new AlterReplicaLogDirsResponse.AlterReplicaLogDirPartitionResult
             {
                 PartitionIndex = partition,
-                ErrorCode = broker is null ? denied
-                    : path != broker.StoreDescription ? ErrorCode.LogDirNotFound
-                    : broker.HasPartition(wanted.Name, partition) ? ErrorCode.None
+                ErrorCode = admin is null ? denied
+                    : path != admin.StoreDescription ? ErrorCode.LogDirNotFound
+                    : admin.Topics.HasPartition(wanted.Name, partition) ? ErrorCode.None
                     : ErrorCode.UnknownTopicOrPartition,
             }),
         };

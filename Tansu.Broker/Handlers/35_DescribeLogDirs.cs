@@ -17,8 +17,8 @@ internal sealed class DescribeLogDirsHandler(ClusterAccess clusterAccess, TopicA
         RequestContext context,
         DescribeLogDirsRequest request)
     {
-        var (broker, denied) = clusterAccess.EnterCluster(context, Operation.Describe);
-        if (broker is null)
+        var (admin, denied) = clusterAccess.EnterCluster(context, Operation.Describe);
+        if (admin is null)
         {
             return new DescribeLogDirsResponse { ErrorCode = denied };
         }
@@ -32,10 +32,10 @@ internal sealed class DescribeLogDirsHandler(ClusterAccess clusterAccess, TopicA
         }
 
         // If the store does not answer, the last known sizes will do: they are never exact.
-        await broker.CatchUpAsync(TimeSpan.Zero, broker.Cluster.Shards);
+        await admin.Topics.CatchUpAsync(TimeSpan.Zero, admin.Cluster.Shards);
         IEnumerable<(Topic? Topic, IEnumerable<int> Partitions)> wanted = request.Topics is null
-            ? broker.Cluster.Catalog.TopicsByName.Values.Select(static topic => ((Topic?)topic, Enumerable.Range(0, topic.PartitionCount)))
-            : request.Topics.Select(topic => (broker.FindTopic(false, default, topic.Topic), topic.Partitions.AsEnumerable()));
+            ? admin.Cluster.Catalog.TopicsByName.Values.Select(static topic => ((Topic?)topic, Enumerable.Range(0, topic.PartitionCount)))
+            : request.Topics.Select(topic => (admin.Topics.Find(topic.Topic), topic.Partitions.AsEnumerable()));
         await clusterAccess.Messages.HoldResponseAsync(context, wanted.Select(static one => (1L + one.Partitions.Count()) * MessageBudget.ItemBytes));
         var leaders = new PartitionLeaders(topicAccess, clusterAccess.RolesFor(context));
         var topics = new List<DescribeLogDirsResponse.DescribeLogDirsTopic>();
@@ -47,7 +47,7 @@ internal sealed class DescribeLogDirsHandler(ClusterAccess clusterAccess, TopicA
             }
         }
 
-        var directory = new DescribeLogDirsResponse.DescribeLogDirsResult { LogDir = broker.StoreDescription, Topics = [.. topics] };
+        var directory = new DescribeLogDirsResponse.DescribeLogDirsResult { LogDir = admin.StoreDescription, Topics = [.. topics] };
         return new DescribeLogDirsResponse { Results = [directory] };
     }
 

@@ -1,5 +1,4 @@
 using Tansu.Broker.Access;
-using Tansu.Broker.Core;
 using Tansu.Broker.Requests;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
@@ -23,8 +22,8 @@ internal sealed class ElectLeadersHandler(ClusterAccess access) : Handler<ElectL
             return new ElectLeadersResponse { ErrorCode = ErrorCode.InvalidRequest };
         }
 
-        var (broker, denied) = access.EnterCluster(context, Operation.Alter);
-        if (broker is null)
+        var (admin, denied) = access.EnterCluster(context, Operation.Alter);
+        if (admin is null)
         {
             // Version 0 has no error for the whole request.
             return new ElectLeadersResponse
@@ -41,7 +40,7 @@ internal sealed class ElectLeadersHandler(ClusterAccess access) : Handler<ElectL
 
         if (request.TopicPartitions is null)
         {
-            var names = broker.Cluster.Catalog.TopicsByName.Keys;
+            var names = admin.Cluster.Catalog.TopicsByName.Keys;
             await access.Messages.HoldResponseAsync(context, names.Select(MessageBudget.ItemOf));
 
             // A response about all partitions leaves out those that need no election.
@@ -56,19 +55,20 @@ internal sealed class ElectLeadersHandler(ClusterAccess access) : Handler<ElectL
             from wanted in request.TopicPartitions
             from partition in wanted.Partitions
             select (wanted.Topic, partition));
-        return new ElectLeadersResponse { ReplicaElectionResults = Array.ConvertAll(request.TopicPartitions, wanted => Judge(broker, wanted)) };
+        return new ElectLeadersResponse { ReplicaElectionResults = Array.ConvertAll(request.TopicPartitions, wanted => Judge(admin, wanted)) };
     }
 
-    private static ElectLeadersResponse.ReplicaElectionResult Judge(BrokerCore broker, ElectLeadersRequest.ElectedTopic wanted)
+    private static ElectLeadersResponse.ReplicaElectionResult Judge(
+        AdminScope admin, ElectLeadersRequest.ElectedTopic wanted)
     {
-        var isKnown = broker.FindTopic(false, default, wanted.Topic) is not null;
+        var isKnown = admin.Topics.Find(wanted.Topic) is not null;
         return new ElectLeadersResponse.ReplicaElectionResult
         {
             Topic = wanted.Topic,
             PartitionResult = Array.ConvertAll(wanted.Partitions, partition =>
             {
                 var result = new ElectLeadersResponse.PartitionResult { PartitionId = partition };
-                (result.ErrorCode, result.ErrorMessage) = broker.HasPartition(wanted.Topic, partition)
+                (result.ErrorCode, result.ErrorMessage) = admin.Topics.HasPartition(wanted.Topic, partition)
                     ? (ErrorCode.ElectionNotNeeded, "Leader election not needed for topic partition.")
                     : (ErrorCode.UnknownTopicOrPartition, isKnown ? $"No such partition as {wanted.Topic}-{partition}" : $"No such topic as {ErrorText.FitTopic(wanted.Topic)}");
                 return result;

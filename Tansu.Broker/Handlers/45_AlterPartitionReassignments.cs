@@ -1,5 +1,4 @@
 using Tansu.Broker.Access;
-using Tansu.Broker.Core;
 using Tansu.Broker.Requests;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
@@ -20,8 +19,8 @@ internal sealed class AlterPartitionReassignmentsHandler(ClusterAccess access)
         RequestContext context,
         AlterPartitionReassignmentsRequest request)
     {
-        var (broker, denied) = access.EnterCluster(context, Operation.Alter);
-        if (broker is null)
+        var (admin, denied) = access.EnterCluster(context, Operation.Alter);
+        if (admin is null)
         {
             return new AlterPartitionReassignmentsResponse
             {
@@ -48,7 +47,7 @@ internal sealed class AlterPartitionReassignmentsHandler(ClusterAccess access)
             Name = topic.Name,
             Partitions = Array.ConvertAll(topic.Partitions, partition =>
             {
-                var (error, message) = Judge(broker, topic.Name, partition, request.AllowReplicationFactorChange);
+                var (error, message) = Judge(admin, topic.Name, partition, request.AllowReplicationFactorChange);
                 return new AlterPartitionReassignmentsResponse.ReassignablePartitionResponse
                 {
                     PartitionIndex = partition.PartitionIndex,
@@ -66,12 +65,12 @@ internal sealed class AlterPartitionReassignmentsHandler(ClusterAccess access)
     }
 
     private static (ErrorCode Error, string? Message) Judge(
-        BrokerCore broker,
+        AdminScope admin,
         string name,
         AlterPartitionReassignmentsRequest.ReassignablePartition partition,
         bool mayChangeReplicationFactor)
     {
-        if (broker.FindTopic(false, default, name) is not { } topic)
+        if (admin.Topics.Find(name) is not { } topic)
         {
             return (ErrorCode.UnknownTopicOrPartition, $"Unable to find a topic named {ErrorText.FitTopic(name)}.");
         }
@@ -86,7 +85,7 @@ internal sealed class AlterPartitionReassignmentsHandler(ClusterAccess access)
             return (ErrorCode.NoReassignmentInProgress, "No partition reassignment is in progress.");
         }
 
-        if (Assignments.Check(broker.Cluster.Nodes, partition.Replicas) is { } refusal)
+        if (Assignments.Check(admin.Cluster.Nodes, partition.Replicas) is { } refusal)
         {
             return (Errors.Of(refusal), Errors.Describe(refusal));
         }

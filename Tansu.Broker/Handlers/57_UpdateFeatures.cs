@@ -1,7 +1,5 @@
 using Tansu.Broker.Access;
-using Tansu.Broker.Core;
 using Tansu.Broker.Requests;
-using Tansu.Broker.Securing;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
@@ -21,8 +19,8 @@ internal sealed class UpdateFeaturesHandler(ClusterAccess access) : Handler<Upda
         RequestContext context,
         UpdateFeaturesRequest request)
     {
-        var (broker, denied) = access.EnterCluster(context, Operation.Alter);
-        var result = broker is null ? new AlteredResult(denied, null) : await UpdateAsync(context, broker, request);
+        var (admin, denied) = access.EnterCluster(context, Operation.Alter);
+        var result = admin is null ? new AlteredResult(denied, null) : await UpdateAsync(context, admin, request);
         var response = new UpdateFeaturesResponse { ErrorCode = result.Error, ErrorMessage = result.Message };
         if (context.Version < FirstVersionWithOneOutcome && result.Error == ErrorCode.None)
         {
@@ -35,10 +33,11 @@ internal sealed class UpdateFeaturesHandler(ClusterAccess access) : Handler<Upda
         return response;
     }
 
-    private async Task<AlteredResult> UpdateAsync(RequestContext context, BrokerCore broker, UpdateFeaturesRequest request)
+    private async Task<AlteredResult> UpdateAsync(
+        RequestContext context, AdminScope admin, UpdateFeaturesRequest request)
     {
         var updates = request.FeatureUpdates.ToLookup(static update => update.Feature is FormatLevel.Feature or Catalog.ShardCountFeature);
-        var level = broker.Cluster.Catalog.Level;
+        var level = admin.Cluster.Catalog.Level;
         if (updates[false].FirstOrDefault(update => update.MaxVersionLevel != Features.LevelOf(update.Feature, level)) is { } changed)
         {
             return new AlteredResult(
@@ -51,7 +50,7 @@ internal sealed class UpdateFeaturesHandler(ClusterAccess access) : Handler<Upda
         var result = new AlteredResult(ErrorCode.None, null);
         if (updates[true].LastOrDefault(static update => update.Feature == FormatLevel.Feature) is { } format)
         {
-            result = await UpgradeAsync(context, broker, request, format);
+            result = await UpgradeAsync(context, admin, request, format);
         }
 
         return result.Error == ErrorCode.None
@@ -61,7 +60,10 @@ internal sealed class UpdateFeaturesHandler(ClusterAccess access) : Handler<Upda
     }
 
     private async Task<AlteredResult> UpgradeAsync(
-        RequestContext context, BrokerCore broker, UpdateFeaturesRequest request, UpdateFeaturesRequest.FeatureUpdateKey format)
+        RequestContext context,
+        AdminScope admin,
+        UpdateFeaturesRequest request,
+        UpdateFeaturesRequest.FeatureUpdateKey format)
     {
         var result = await access.AlterAsync(context, CatalogCommand.NewRaiseClusterLevel(format.MaxVersionLevel, request.ValidateOnly));
         try
@@ -69,10 +71,10 @@ internal sealed class UpdateFeaturesHandler(ClusterAccess access) : Handler<Upda
             // Do this also if the catalog had the level already: an earlier request may have been cut short.
             if (result.Error == ErrorCode.None && !request.ValidateOnly)
             {
-                await broker.Cluster.FinishUpgradeAsync(access.AdminTimeout(request.TimeoutMs));
+                await admin.Cluster.FinishUpgradeAsync(access.AdminTimeout(request.TimeoutMs));
 
                 // The lower level had no event for this.
-                await ClosedCluster.SettleAsync(broker);
+                await access.SettleClosedClusterAsync(context);
                 access.Log.Information("The cluster is at format level {Level}", format.MaxVersionLevel);
             }
 

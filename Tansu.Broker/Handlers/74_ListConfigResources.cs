@@ -1,6 +1,5 @@
 using System.Globalization;
 using Tansu.Broker.Access;
-using Tansu.Broker.Core;
 using Tansu.Broker.Requests;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
@@ -11,7 +10,8 @@ namespace Tansu.Broker.Handlers;
 /// ListConfigResources (API key 74, KIP-1142) lists the resources that have configurations. Version 0 is
 /// ListClientMetricsResources (KIP-714), and there are no subscriptions to client metrics.
 /// </summary>
-internal sealed class ListConfigResourcesHandler(ClusterAccess broker) : Handler<ListConfigResourcesRequest, ListConfigResourcesResponse>
+internal sealed class ListConfigResourcesHandler(
+    ClusterAccess access) : Handler<ListConfigResourcesRequest, ListConfigResourcesResponse>
 {
     private static readonly sbyte[] AllTypes = [.. Enum.GetValues<ConfigResourceType>().Select(static type => (sbyte)type)];
 
@@ -19,8 +19,8 @@ internal sealed class ListConfigResourcesHandler(ClusterAccess broker) : Handler
         RequestContext context,
         ListConfigResourcesRequest request)
     {
-        var (whole, denied) = broker.EnterCluster(context, Operation.DescribeConfigs);
-        if (whole is null)
+        var (admin, denied) = access.EnterCluster(context, Operation.DescribeConfigs);
+        if (admin is null)
         {
             return new ListConfigResourcesResponse { ErrorCode = denied };
         }
@@ -35,22 +35,22 @@ internal sealed class ListConfigResourcesHandler(ClusterAccess broker) : Handler
             return new ListConfigResourcesResponse { ErrorCode = ErrorCode.UnsupportedVersion };
         }
 
-        await broker.CatchUpCatalogAsync();
+        await admin.Topics.CatchUpCatalogAsync();
         var types = request.ResourceTypes.Length == 0 ? AllTypes : request.ResourceTypes;
-        var names = types.Distinct().SelectMany(type => NamesOf(whole, (ConfigResourceType)type));
-        await broker.Messages.HoldResponseAsync(context, names.Select(MessageBudget.ItemOf));
+        var names = types.Distinct().SelectMany(type => NamesOf(admin, (ConfigResourceType)type));
+        await access.Messages.HoldResponseAsync(context, names.Select(MessageBudget.ItemOf));
         return new ListConfigResourcesResponse
         {
-            ConfigResources = [.. types.Distinct().SelectMany(type => NamesOf(whole, (ConfigResourceType)type).Select(name =>
+            ConfigResources = [.. types.Distinct().SelectMany(type => NamesOf(admin, (ConfigResourceType)type).Select(name =>
                 new ListConfigResourcesResponse.ConfigResource { ResourceName = name, ResourceType = type }))],
         };
     }
 
-    private static IEnumerable<string> NamesOf(BrokerCore broker, ConfigResourceType type) => type switch
+    private static IEnumerable<string> NamesOf(AdminScope admin, ConfigResourceType type) => type switch
     {
-        ConfigResourceType.Topic => broker.Topics.Select(static topic => topic.Name),
-        ConfigResourceType.Broker or ConfigResourceType.BrokerLogger => broker.Cluster.Nodes.All.Select(static node => node.Id.ToString(CultureInfo.InvariantCulture)),
-        ConfigResourceType.Group => broker.Cluster.Catalog.GroupConfigs.Keys,
+        ConfigResourceType.Topic => admin.Topics.All.Select(static topic => topic.Name),
+        ConfigResourceType.Broker or ConfigResourceType.BrokerLogger => admin.Cluster.Nodes.All.Select(static node => node.Id.ToString(CultureInfo.InvariantCulture)),
+        ConfigResourceType.Group => admin.Cluster.Catalog.GroupConfigs.Keys,
         _ => [],
     };
 }

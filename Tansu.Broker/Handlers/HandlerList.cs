@@ -10,18 +10,18 @@ namespace Tansu.Broker.Handlers;
 /// <summary>Lists the handlers of all APIs. A new handler is added here.</summary>
 internal static class HandlerList
 {
-    /// <summary>Creates all handlers of a broker.</summary>
-    public static ApiTable Create(BrokerCore broker)
+    /// <summary>Creates all handlers of a broker. Without a surveyor they reject surveys.</summary>
+    public static ApiTable Create(BrokerCore broker, ISurveyor? surveyor = null)
     {
-        var access = new BrokerAccess(broker);
-        var topics = new TopicAccess(broker);
-        var records = new RecordAccess(broker);
-        var groups = new GroupAccess(broker);
-        var subscriptions = new SubscriptionAccess(broker);
-        var shares = new ShareAccess(broker);
-        var transactions = new TransactionAccess(broker);
-        var cluster = new ClusterAccess(broker);
-        var operations = new OperationRequests(cluster, topics);
+        var access = AccessWiring.CommonOf(broker);
+        var topics = new TopicAccess(access);
+        var records = AccessWiring.RecordsOf(broker);
+        var groups = new GroupAccess(access);
+        var subscriptions = new SubscriptionAccess(access);
+        var shares = new ShareAccess(access, broker.Cluster.Shares);
+        var transactions = new TransactionAccess(access);
+        var cluster = AccessWiring.ClusterOf(broker);
+        var operations = AccessWiring.OperationsOf(broker, surveyor);
         var watches = new ProducerWatches(
             broker.Settings, broker.AliasGrants, new WindowAdvice(broker.Log), cluster.NodesFor, broker.IsStoreSlow);
         var apiVersions = new ApiVersionsHandler(() => (broker.Cluster.ClusterId, broker.Cluster.Self.Id))

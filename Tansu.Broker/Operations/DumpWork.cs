@@ -1,9 +1,10 @@
 using System.Text;
 using Tansu.Adapters.Stores;
-using Tansu.Broker.Core;
+using Tansu.Broker.Access;
 using Tansu.Broker.Requests;
 using Tansu.Client.Operations;
 using Tansu.Codec;
+using Tansu.Engine;
 using Tansu.Log;
 
 namespace Tansu.Broker.Operations;
@@ -25,7 +26,8 @@ internal sealed class DumpWork
     private ReadDump? _next;
 
     /// <summary>Reads a page, within the memory for responses.</summary>
-    public static async Task<DumpPage> ReadAsync(BrokerCore broker, RequestContext context, ReadDump dump)
+    public static async Task<DumpPage> ReadAsync(
+        Cluster cluster, BrokerAccess access, RequestContext context, ReadDump dump)
     {
         if (dump is { From: < 0 } or { Count: < 0 } or { Part: < 0 })
         {
@@ -33,7 +35,7 @@ internal sealed class DumpWork
         }
 
         // The budget for responses is half of the limit, so at most two pages are made at a time.
-        var (cluster, limitBytes) = (broker.Cluster, broker.Messages.LimitBytes);
+        var limitBytes = access.Messages.LimitBytes;
         var state = cluster.StateBudget.Size;
         var snapshotBytes = dump.Snapshots ? SnapshotFactor * (state.IndexBytes + state.LastingBytes) : 0;
         if (snapshotBytes > limitBytes)
@@ -44,12 +46,12 @@ internal sealed class DumpWork
 
         try
         {
-            var log = await cluster.FindLogAsync(dump.Log, broker.Settings.CatchUpTimeout) ?? throw OperationRefusal.Of(
+            var log = await cluster.FindLogAsync(dump.Log, access.Settings.CatchUpTimeout) ?? throw OperationRefusal.Of(
                 ErrorCode.ResourceNotFound,
                 $"there is no such log: try catalog,{(cluster.Catalog.HasSchemaLog ? " schemas," : "")} "
                 + $"or shard-0 to shard-{cluster.Shards.Count - 1}");
-            await broker.Messages.HoldResponseAsync(context, [Math.Max(limitBytes / 4, snapshotBytes)]);
-            using var deadline = new CancellationTokenSource(broker.Settings.AdminTimeout, broker.TimeProvider);
+            await access.Messages.HoldResponseAsync(context, [Math.Max(limitBytes / 4, snapshotBytes)]);
+            using var deadline = new CancellationTokenSource(access.Settings.AdminTimeout, access.TimeProvider);
             using var either = CancellationTokenSource.CreateLinkedTokenSource(deadline.Token, context.ClientGone);
             var newest = cluster.Logs.First(status => status.Name == dump.Log).EntryNumber;
             var page = new DumpWork();
@@ -66,7 +68,7 @@ internal sealed class DumpWork
             is StoreUnavailableException or StoreRefusedException or TimeoutException or OperationCanceledException)
         {
             // A store's own words may name its user or access key, so only the log gets them.
-            broker.Log.Warning("Cannot read the store for a dump: {Reason:l}", failure.Message);
+            access.Log.Warning("Cannot read the store for a dump: {Reason:l}", failure.Message);
             throw OperationRefusal.Of(
                 ErrorCode.KafkaStorageError, "the broker cannot read its store: its log says why");
         }

@@ -1,6 +1,7 @@
 using Tansu.Broker.Core;
 using Tansu.Client.Operations;
 using Tansu.Domain;
+using Tansu.Engine;
 using Tansu.Engine.Housekeeping;
 
 namespace Tansu.Broker.Operations;
@@ -16,20 +17,20 @@ internal static class EraseWork
     private const int MostNamed = 100;
 
     /// <inheritdoc cref="PlanErasure"/>
-    public static async Task<ErasurePlanReport> PlanAsync(BrokerCore broker)
+    public static async Task<ErasurePlanReport> PlanAsync(Cluster cluster)
     {
-        var finding = broker.Cluster.Erasures.FindRemainsAsync();
+        var finding = cluster.Erasures.FindRemainsAsync();
         await ((Task)finding).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        var pending = broker.Cluster.Catalog.History.PendingRestores.Values;
+        var pending = cluster.Catalog.History.PendingRestores.Values;
         return finding.IsCompletedSuccessfully
             ? new([.. pending.Select(static one => one.RestoreSource).Take(MostNamed)], ReportsOf(await finding))
             : throw OperationRefusal.Of("the broker cannot read the store");
     }
 
     /// <summary>Starts an erasure, and waits for it. The erasure itself stops with the cluster.</summary>
-    public static async Task<object> RunAsync(BrokerCore broker, OperationJob job)
+    public static async Task<object> RunAsync(Cluster cluster, OperationJob job)
     {
-        var erasure = broker.Cluster.Erasures.Start();
+        var erasure = cluster.Erasures.Start();
         job.Progress = () => new(ReportOf(erasure), erasure.Step);
 
         // A store's own words may name its user or access key, so only the log gets them.

@@ -1,26 +1,29 @@
 using Microsoft.FSharp.Core;
+using Tansu.Broker.Access;
 using Tansu.Broker.Core;
 using Tansu.Broker.Requests;
 using Tansu.Client.Operations;
 using Tansu.Codec;
 using Tansu.Domain;
+using Tansu.Engine;
 using Tansu.Engine.Groups;
 using Tansu.Engine.Restoring;
 
 namespace Tansu.Broker.Operations;
 
 /// <summary>Carries out an operation on the history. A refusal is a <see cref="RestoreException"/>.</summary>
-/// <param name="broker">The broker.</param>
+/// <param name="cluster">The cluster.</param>
+/// <param name="access">The settings and the clock.</param>
 /// <param name="submit">Submits a command to the catalog in the client's name.</param>
 /// <param name="job">The job that does this work.</param>
 internal sealed class HistoryWork(
-    BrokerCore broker, Func<CatalogCommand, TimeSpan, Task<CatalogReply>> submit, OperationJob job)
+    Cluster cluster, BrokerAccess access, Func<CatalogCommand, TimeSpan, Task<CatalogReply>> submit, OperationJob job)
 {
     /// <summary>The limits of jobs on the history.</summary>
     public static readonly JobKind Kind =
         new(32, TimeSpan.FromMilliseconds(250), "too many requests read the history: try again later");
 
-    private ClusterHistory History => broker.Cluster.History;
+    private ClusterHistory History => cluster.History;
 
     /// <inheritdoc cref="DescribeHistory"/>
     public async Task<HistoryReport> DescribeAsync()
@@ -54,21 +57,21 @@ internal sealed class HistoryWork(
     public async Task<HistoryChangeReport> SetLengthAsync(SetHistoryLength set)
     {
         var keptMs = set.LengthMs is { } ms ? FSharpValueOption<long>.Some(ms) : FSharpValueOption<long>.None;
-        var catalog = broker.Cluster.Catalog;
+        var catalog = cluster.Catalog;
         Require(HistoryRules.judgeLength(catalog.Level, catalog.History, keptMs) is { IsError: true } judged
             ? judged.ErrorValue
             : null);
         var previous = await DescribeAsync();
         if (set.Executes)
         {
-            var reply = await submit(CatalogCommand.NewSetHistory(keptMs), broker.Settings.AdminTimeout);
+            var reply = await submit(CatalogCommand.NewSetHistory(keptMs), access.Settings.AdminTimeout);
             Require(reply is CatalogReply.ChangeJudged { refusal.IsSome: true } refused ? refused.refusal.Value : null);
         }
 
         var wantedMs = set.LengthMs ?? MsOf(History.DefaultLength);
         var lengthMs = Math.Min(wantedMs, MsOf(History.MostLength));
         var oldestMs = lengthMs < previous.LengthMs
-            ? Math.Max(previous.OldestMs, broker.NowMs - lengthMs)
+            ? Math.Max(previous.OldestMs, access.NowMs - lengthMs)
             : previous.OldestMs;
         return new HistoryChangeReport(lengthMs, wantedMs, oldestMs, previous);
     }

@@ -1,4 +1,5 @@
 using Tansu.Broker.Access;
+using Tansu.Broker.Core;
 using Tansu.Broker.Requests;
 using Tansu.Client;
 using Tansu.Client.Operations;
@@ -8,8 +9,13 @@ using Tansu.Codec.Messages;
 namespace Tansu.Broker.Operations;
 
 /// <summary>Finds operations in the requests for configurations, and gives them to the service.</summary>
-internal sealed class OperationRequests(ClusterAccess access, TopicAccess topics)
+internal sealed class OperationRequests(
+    ClusterAccess access, TopicAccess topics, OperationJobs jobs, ISurveyor? surveyor)
 {
+    /// <summary>Creates the service for one request.</summary>
+    public OperationService ServiceFor(RequestContext context, bool mayStartChange) =>
+        new(access, topics, jobs, surveyor, context, mayStartChange);
+
     /// <summary>Answers an operation, or tells how far a change is; null if the request has no operation.</summary>
     public async Task<DescribeConfigsResponse?> TryDescribeAsync(
         RequestContext context, DescribeConfigsRequest request)
@@ -22,7 +28,7 @@ internal sealed class OperationRequests(ClusterAccess access, TopicAccess topics
         // The tool of 0.2.0 starts its changes with DescribeConfigs too.
         var isOld = one.ResourceType != OperationForm.OperationType;
         var (answer, error) = await AnswerAsync(
-            new OperationService(access, topics, context, mayStartChange: isOld),
+            ServiceFor(context, mayStartChange: isOld),
             () => isOld ? FormsOf020.CallOf(one) : OperationForm.CallOf(one.ResourceName, one.ConfigurationKeys));
         var result = new DescribeConfigsResponse.DescribeConfigsResult
         {
@@ -45,7 +51,7 @@ internal sealed class OperationRequests(ClusterAccess access, TopicAccess topics
         }
 
         var (_, error) = await AnswerAsync(
-            new OperationService(access, topics, context, mayStartChange: true),
+            ServiceFor(context, mayStartChange: true),
             () => OperationForm.CallOf(one.ResourceName, [.. one.Configs.Select(static item => item.Value ?? "")])
                 is { Operation.Changes: true } call ? call : throw new FormatException("the operation is no change"));
         var result = new IncrementalAlterConfigsResponse.AlterConfigsResourceResponse

@@ -17,11 +17,15 @@ namespace Tansu.Broker.Operations;
 /// </summary>
 /// <param name="access">The cluster.</param>
 /// <param name="topics">The topics.</param>
+/// <param name="jobs">The operations that outlast their requests.</param>
+/// <param name="surveyor">Asks all brokers; null for a broker that answers no surveys.</param>
 /// <param name="context">The request.</param>
 /// <param name="mayStartChange">Whether the request may start a change. Otherwise it can only follow one.</param>
 internal sealed class OperationService(
     ClusterAccess access,
     TopicAccess topics,
+    OperationJobs jobs,
+    ISurveyor? surveyor,
     RequestContext context,
     bool mayStartChange)
 {
@@ -56,17 +60,16 @@ internal sealed class OperationService(
         return call.Operation switch
         {
             ReadDump dump =>
-                new(await DumpWork.ReadAsync(Enter(Operation.Alter, "a dump"), context, dump)),
+                new(await DumpWork.ReadAsync(Enter(Operation.Alter, "a dump").Cluster, access, context, dump)),
             ReadAudit audit => new(await ReadAuditAsync(Enter(Operation.DescribeConfigs, "the audit trail"), audit)),
-            Survey survey when SurveyWork.NeedOf(survey) is var (needed, subject) =>
-                new(await SurveyWork.RunAsync(Enter(needed, subject), topics, context, survey)),
+            Survey survey => new(await SurveyAsync(SurveyWork.QuestionOf(survey))),
             CloseConnection close => await CloseAsync(call, Enter(Operation.Alter, "closing a connection"), close),
             ReadLagTimes read => new(await LagWork.ReadAsync(topics, context, read)),
             ListTables => new(await ListTablesAsync()),
             PreviewTable preview => new(await PreviewWork.RunAsync(topics, context, preview)),
             DescribeStandby => new(await StandbyWork.DescribeAsync(Enter(Operation.DescribeConfigs, "the standby"))),
             SwitchStore order => await SwitchAsync(call, order, Enter(Operation.Alter, "a switch")),
-            PlanErasure => new(await EraseWork.PlanAsync(Enter(Operation.Alter, "an erasure"))),
+            PlanErasure => new(await EraseWork.PlanAsync(Enter(Operation.Alter, "an erasure").Cluster)),
             Erase => await EraseAsync(call, Enter(Operation.Alter, "an erasure")),
 
             // A client that may delete a topic has to know whether that can be undone.
@@ -80,25 +83,25 @@ internal sealed class OperationService(
         };
     }
 
-    private BrokerCore Enter(Operation needed, string subject)
+    private AdminScope Enter(Operation needed, string subject)
     {
-        var (broker, denied) = access.EnterCluster(context, needed);
-        return broker ?? throw OperationRefusal.Of(denied, $"{subject} needs an ACL for {needed} on the cluster");
+        var (admin, denied) = access.EnterCluster(context, needed);
+        return admin ?? throw OperationRefusal.Of(denied, $"{subject} needs an ACL for {needed} on the cluster");
     }
 
-    private async Task<AuditReport[]> ReadAuditAsync(BrokerCore broker, ReadAudit audit)
+    private async Task<AuditReport[]> ReadAuditAsync(AdminScope admin, ReadAudit audit)
     {
-        if (FormatLevel.require(Audit.Level, "The audit trail", broker.Cluster.Catalog.Level)
+        if (FormatLevel.require(Audit.Level, "The audit trail", admin.Cluster.Catalog.Level)
             is { IsSome: true, Value: Refusal.FormatLevelTooLow low })
         {
             throw OperationRefusal.Of(ErrorCode.UnsupportedVersion, low.reason);
         }
 
         // Looking at the holds adds new forks to the trail. If the store fails, a later look does.
-        await ((Task)broker.Cluster.History.Holds.ListAsync(context.ClientGone))
+        await ((Task)admin.Cluster.History.Holds.ListAsync(context.ClientGone))
             .WaitAsync(access.Settings.CatchUpTimeout, access.TimeProvider, context.ClientGone)
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        AuditRecord[] records = [.. Audit.all(broker.Cluster.Catalog.Trail).TakeLast(audit.Count)];
+        AuditRecord[] records = [.. Audit.all(admin.Cluster.Catalog.Trail).TakeLast(audit.Count)];
         await access.Messages.HoldResponseAsync(context, records.Select(BytesOf));
         return Array.ConvertAll(records, static one => new AuditReport(
             one.ChangedAtMs,
@@ -133,55 +136,63 @@ internal sealed class OperationService(
             table.Problem));
     }
 
-    private Task<OperationAnswer> CloseAsync(OperationCall call, BrokerCore broker, CloseConnection close)
+    private Task<SurveyReport> SurveyAsync(SurveyQuestion question)
     {
-        Task<object> Start(OperationJob job) => SurveyWork.CloseAsync(broker, access, context, close);
-        return FollowAsync(call, broker, JobOf(call, broker, SurveyWork.Closing, Start, out _));
+        var (needed, subject) = SurveyWork.NeedOf(question);
+        Enter(needed, subject);
+        return new SurveyWork(surveyor, topics, context).RunAsync(question);
     }
 
-    private async Task<OperationAnswer> EraseAsync(OperationCall call, BrokerCore broker)
+    private Task<OperationAnswer> CloseAsync(OperationCall call, AdminScope admin, CloseConnection close)
     {
-        var job = JobOf(call, broker, EraseWork.Kind, started => EraseWork.RunAsync(broker, started), out var isNew);
+        Task<object> Start(OperationJob job) => new SurveyWork(surveyor, topics, context).CloseAsync(close);
+        return FollowAsync(call, JobOf(call, admin, SurveyWork.Closing, Start, out _));
+    }
+
+    private async Task<OperationAnswer> EraseAsync(OperationCall call, AdminScope admin)
+    {
+        var job = JobOf(
+            call, admin, EraseWork.Kind, started => EraseWork.RunAsync(admin.Cluster, started), out var isNew);
         if (isNew)
         {
             await access.AuditAsync(context, "erase", [("deleted records", "")]);
         }
 
-        return await FollowAsync(call, broker, job);
+        return await FollowAsync(call, job);
     }
 
-    private async Task<OperationAnswer> SwitchAsync(OperationCall call, SwitchStore order, BrokerCore broker)
+    private async Task<OperationAnswer> SwitchAsync(OperationCall call, SwitchStore order, AdminScope admin)
     {
-        return order.StoreId != broker.Cluster.StoreId
-            ? new(await StandbyWork.DescribeAsync(broker))
-            : await FollowAsync(call, broker, JobOf(call, broker, StandbyWork.Kind, Start, out _));
+        return order.StoreId != admin.Cluster.StoreId
+            ? new(await StandbyWork.DescribeAsync(admin))
+            : await FollowAsync(call, JobOf(call, admin, StandbyWork.Kind, Start, out _));
 
         Task<object> Start(OperationJob job) => Task.Run(() => StandbyWork.SwitchAsync(
-            broker, job, place => access.AuditAsync(context, "switch store", [(place, "")])));
+            admin.Cluster, access.Log, job, place => access.AuditAsync(context, "switch store", [(place, "")])));
     }
 
     private Task<OperationAnswer> OnHistoryAsync<TReport>(OperationCall call, Func<HistoryWork, Task<TReport>> run)
         where TReport : class
     {
-        var broker = Enter(Operation.Alter, "the history");
+        var admin = Enter(Operation.Alter, "the history");
         var submit = access.SubmitterFor(context);
-        return FollowAsync(call, broker, JobOf(call, broker, HistoryWork.Kind, Start, out _));
+        return FollowAsync(call, JobOf(call, admin, HistoryWork.Kind, Start, out _));
 
         Task<object> Start(OperationJob job)
         {
             job.Tell("reading the history");
-            return Task.Run<object>(async () => await run(new HistoryWork(broker, submit, job)));
+            return Task.Run<object>(async () => await run(new HistoryWork(admin.Cluster, access, submit, job)));
         }
     }
 
     private OperationJob JobOf(
-        OperationCall call, BrokerCore broker, JobKind kind, Func<OperationJob, Task<object>> start, out bool isNew) =>
-        call.Operation.Changes && broker.Cluster.IsReadOnly ? throw OperationRefusal.Of(ReadOnlyStoreException.Reason)
-        : call.Operation.Changes && !mayStartChange && !broker.Jobs.Knows(call)
+        OperationCall call, AdminScope admin, JobKind kind, Func<OperationJob, Task<object>> start, out bool isNew) =>
+        call.Operation.Changes && admin.Cluster.IsReadOnly ? throw OperationRefusal.Of(ReadOnlyStoreException.Reason)
+        : call.Operation.Changes && !mayStartChange && !jobs.Knows(call)
             ? throw OperationRefusal.Of(ErrorCode.ResourceNotFound, "this broker has not started the change")
-            : broker.Jobs.GetOrStart(call, kind, start, out isNew) ?? throw OperationRefusal.Of(kind.Crowded);
+            : jobs.GetOrStart(call, kind, start, out isNew) ?? throw OperationRefusal.Of(kind.Crowded);
 
-    private async Task<OperationAnswer> FollowAsync(OperationCall call, BrokerCore broker, OperationJob job)
+    private async Task<OperationAnswer> FollowAsync(OperationCall call, OperationJob job)
     {
         await ((Task)job.Report).WaitAsync(job.Kind.Patience, access.TimeProvider, context.ClientGone)
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
@@ -193,7 +204,7 @@ internal sealed class OperationService(
         // Remember only changes, so that a request whose response was lost does not make them again.
         if (!call.Operation.Changes)
         {
-            broker.Jobs.Forget(call);
+            jobs.Forget(call);
         }
 
         if (!job.Report.IsCompletedSuccessfully)

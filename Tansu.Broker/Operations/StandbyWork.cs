@@ -1,6 +1,9 @@
+using Serilog;
 using Tansu.Adapters.Stores;
+using Tansu.Broker.Access;
 using Tansu.Broker.Core;
 using Tansu.Client.Operations;
+using Tansu.Engine;
 using Tansu.Engine.Restoring;
 using Tansu.Engine.Standby;
 using Tansu.Log;
@@ -17,18 +20,18 @@ internal static class StandbyWork
     private const long BehindMs = 30_000;
 
     /// <summary>Tells the log and the list of problems of a broker's standby.</summary>
-    public static void Announce(BrokerCore broker)
+    public static void Announce(Cluster cluster, ProblemSources problems, ILogger log)
     {
-        if (broker.Cluster.StandbyNote is { } note)
+        if (cluster.StandbyNote is { } note)
         {
-            broker.Log.Warning(
+            log.Warning(
                 "This broker refuses writes, because its store {Role:l}",
                 ClusterMovedException.Describe(note.Role, note.OtherUrl));
         }
 
-        if (broker.Cluster.Standby is { } standby)
+        if (cluster.Standby is { } standby)
         {
-            broker.Problems.Add(
+            problems.Add(
                 "standby",
                 "Run `tansu standby status`, and read the log of this broker.",
                 () => standby.IsFollowing ? ProblemOf(standby.Status) : null);
@@ -36,18 +39,18 @@ internal static class StandbyWork
     }
 
     /// <inheritdoc cref="DescribeStandby"/>
-    public static async Task<StandbyReport> DescribeAsync(BrokerCore broker)
+    public static async Task<StandbyReport> DescribeAsync(AdminScope admin)
     {
-        var cluster = broker.Cluster;
-        await broker.CatchUpAsync(TimeSpan.Zero, cluster.IsReadOnly ? cluster.Shards : []);
+        var cluster = admin.Cluster;
+        await admin.Topics.CatchUpAsync(TimeSpan.Zero, cluster.IsReadOnly ? cluster.Shards : []);
         if (cluster.StandbyNote is { } note)
         {
             return new(
-                note.OtherUrl, cluster.StoreId, broker.StoreDescription, "reading",
+                note.OtherUrl, cluster.StoreId, admin.StoreDescription, "reading",
                 Known(note.Cut.CutMs), null, 0, null);
         }
 
-        var (stores, status) = (KeeperOf(broker).Stores, KeeperOf(broker).Status);
+        var (stores, status) = (KeeperOf(cluster).Stores, KeeperOf(cluster).Status);
         var problem = ProblemOf(status);
         var state = status is { Problem: "" } and ({ IsCopying: true } or { MomentMs: 0 }) ? "copying"
             : problem is null ? "current"
@@ -68,9 +71,10 @@ internal static class StandbyWork
     /// <summary>
     /// Closes the store. The task never succeeds: the client's next call meets a broker on the new one.
     /// </summary>
-    public static async Task<object> SwitchAsync(BrokerCore broker, OperationJob job, Func<string, Task> auditAsync)
+    public static async Task<object> SwitchAsync(
+        Cluster cluster, ILogger log, OperationJob job, Func<string, Task> auditAsync)
     {
-        var (cluster, standby) = (broker.Cluster, KeeperOf(broker));
+        var standby = KeeperOf(cluster);
         if (StoreUrl.DirectoryOf(standby.Stores.Other.Url) is not null
             && (cluster.Nodes.All.Count > 1 || cluster.Peers is { Linked.Count: > 0 }))
         {
@@ -85,7 +89,7 @@ internal static class StandbyWork
         catch (Exception failure) when (failure is not RestoreException && !cluster.Completion.IsCompleted)
         {
             // A store's own words may name its user or access key, so only the log gets them.
-            broker.Log.Warning("Cannot switch to the standby: {Reason:l}", failure.Message);
+            log.Warning("Cannot switch to the standby: {Reason:l}", failure.Message);
             throw OperationRefusal.Of("a store has failed: the broker's log says why. See `tansu standby status`");
         }
 
@@ -93,7 +97,7 @@ internal static class StandbyWork
         return await new TaskCompletionSource<object>().Task;
     }
 
-    private static StandbyKeeper KeeperOf(BrokerCore broker) => broker.Cluster.Standby
+    private static StandbyKeeper KeeperOf(Cluster cluster) => cluster.Standby
         ?? throw OperationRefusal.Of("this broker has no standby: start all brokers with --standby-store");
 
     private static string? ProblemOf(StandbyStatus status) =>

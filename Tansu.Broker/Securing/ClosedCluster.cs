@@ -1,6 +1,9 @@
+using Serilog;
 using Tansu.Adapters.Stores;
 using Tansu.Broker.Core;
+using Tansu.Broker.Settings;
 using Tansu.Domain;
+using Tansu.Engine;
 
 namespace Tansu.Broker.Securing;
 
@@ -8,27 +11,27 @@ namespace Tansu.Broker.Securing;
 /// Stores that a cluster is closed, so that a broker without the same settings does not open it. The authorizer of such
 /// a broker then allows only what ACLs and super users allow.
 /// </summary>
-internal static class ClosedCluster
+internal sealed class ClosedCluster(Cluster cluster, BrokerSettings settings, Auditor auditor, ILogger log)
 {
     /// <summary>Closes or opens the cluster as the broker's settings say, or warns that they do neither.</summary>
     /// <exception cref="StoreUnavailableException">The store did not answer in time.</exception>
-    public static async Task SettleAsync(BrokerCore broker)
+    public async Task SettleAsync()
     {
-        var (settings, catalog) = (broker.Settings.Acls, broker.Cluster.Catalog);
-        if (settings.ClosesCluster)
+        var (acls, catalog) = (settings.Acls, cluster.Catalog);
+        if (acls.ClosesCluster)
         {
-            await StoreAsync(broker, isClosed: true);
+            await StoreAsync(isClosed: true);
         }
-        else if (Security.isClosed(catalog.Security) && settings.OpensCluster)
+        else if (Security.isClosed(catalog.Security) && acls.OpensCluster)
         {
-            await StoreAsync(broker, isClosed: false);
-            broker.Log.Warning(
+            await StoreAsync(isClosed: false);
+            log.Warning(
                 "--open-cluster has opened a cluster that required authentication. Unless there are ACLs, every client that can connect may read, "
                 + "write and delete everything");
         }
         else if (Security.isClosed(catalog.Security))
         {
-            broker.Log.Warning(
+            log.Warning(
                 "This cluster is closed, since one of its brokers required authentication or ACLs, and this broker requires neither. Its clients may "
                 + "do only what ACLs and SUPER_USERS allow User:ANONYMOUS. Give it the settings of the other brokers, or open the cluster to "
                 + "everybody with --open-cluster true");
@@ -36,9 +39,9 @@ internal static class ClosedCluster
     }
 
     // Level 1 has no such event. A cluster of that level counts as closed once a broker with SASL has run.
-    private static async Task StoreAsync(BrokerCore broker, bool isClosed)
+    private async Task StoreAsync(bool isClosed)
     {
-        var catalog = broker.Cluster.Catalog;
+        var catalog = cluster.Catalog;
         if (catalog.Level == FormatLevel.Lowest || (catalog.Security.IsClosed is { IsSome: true } stored && stored.Value == isClosed))
         {
             return;
@@ -47,7 +50,7 @@ internal static class ClosedCluster
         try
         {
             var command = CatalogCommand.NewAlterSecurity(SecurityCommand.NewSetClosed(isClosed), false);
-            await broker.SubmitAsAsync(broker.Itself(), command, broker.Settings.AdminTimeout);
+            await auditor.SubmitAsAsync(auditor.Itself, command, settings.AdminTimeout);
         }
         catch (TimeoutException failure)
         {

@@ -1,6 +1,6 @@
 using System.Security.Cryptography;
-using Tansu.Broker.Core;
 using Tansu.Domain;
+using Tansu.Engine;
 
 namespace Tansu.Broker.Securing;
 
@@ -13,9 +13,9 @@ internal static class DecoySecret
     private const int Bytes = 32;
 
     /// <summary>Creates the secret of a cluster that has none.</summary>
-    public static async Task CreateAsync(BrokerCore broker)
+    public static async Task CreateAsync(Cluster cluster, TimeSpan timeout)
     {
-        if (broker.Cluster.Catalog.Security.DecoySecret.Length > 0)
+        if (cluster.Catalog.Security.DecoySecret.Length > 0)
         {
             return;
         }
@@ -23,7 +23,7 @@ internal static class DecoySecret
         var command = SecurityCommand.NewCreateDecoySecret(RandomNumberGenerator.GetBytes(Bytes));
         try
         {
-            await broker.Cluster.SubmitAsync(CatalogCommand.NewAlterSecurity(command, false), broker.Settings.AdminTimeout);
+            await cluster.SubmitAsync(CatalogCommand.NewAlterSecurity(command, false), timeout);
         }
         catch (TimeoutException)
         {

@@ -1,32 +1,34 @@
 using Microsoft.FSharp.Collections;
+using Serilog;
 using Tansu.Adapters.Stores;
 using Tansu.Broker.Core;
 using Tansu.Broker.Login;
 using Tansu.Codec.Text;
 using Tansu.CommandLine;
 using Tansu.Domain;
+using Tansu.Engine;
 
 namespace Tansu.Broker.Securing;
 
 /// <summary>
 /// Creates the first user of a cluster that has none, before the broker serves clients. So nobody else can be first.
 /// </summary>
-internal static class FirstUser
+internal sealed class FirstUser(Cluster cluster, UserDirectory users, Auditor auditor, ILogger log)
 {
     private const int MaxPasswordBytes = 4096;
 
     /// <summary>Creates the user of the options, unless the cluster has users.</summary>
     /// <exception cref="StoreUnavailableException">The store did not answer in time.</exception>
-    public static async Task CreateAsync(BrokerCore broker, LoginOptions options)
+    public async Task CreateAsync(LoginOptions options, TimeSpan timeout)
     {
-        if (options.AdminUser is not { } user || broker.Logins.Users.KeysOf(user).Length > 0)
+        if (options.AdminUser is not { } user || users.KeysOf(user).Length > 0)
         {
             return;
         }
 
-        if (!broker.Logins.Users.IsEmpty)
+        if (!users.IsEmpty)
         {
-            broker.Log.Warning(
+            log.Warning(
                 "User {User} was not created, since the cluster has other users. Create it with `tansu user create`; "
                 + "if nobody may do that, see \"Getting back in\" in docs/security.md", user);
             return;
@@ -35,7 +37,7 @@ internal static class FirstUser
         var (password, problem) = PasswordOf(options);
         if (password is null)
         {
-            broker.Log.Warning("User {User} was not created: {Problem:l}", user, problem);
+            log.Warning("User {User} was not created: {Problem:l}", user, problem);
             return;
         }
 
@@ -43,7 +45,7 @@ internal static class FirstUser
         var command = CatalogCommand.NewAlterSecurity(SecurityCommand.NewCreateFirstUser(user, keys), false);
         try
         {
-            await broker.SubmitAsAsync(broker.Itself(), command, broker.Settings.AdminTimeout);
+            await auditor.SubmitAsAsync(auditor.Itself, command, timeout);
         }
         catch (TimeoutException failure)
         {
@@ -51,9 +53,9 @@ internal static class FirstUser
         }
 
         // Another broker that started at the same time may have created the user.
-        if (Security.user(user, broker.Cluster.Catalog.Security).Credentials.Equals(keys))
+        if (Security.user(user, cluster.Catalog.Security).Credentials.Equals(keys))
         {
-            broker.Log.Information("Created the first user, {User}", user);
+            log.Information("Created the first user, {User}", user);
         }
     }
 

@@ -6,27 +6,28 @@ using Tansu.CommandLine;
 using Tansu.Domain;
 using Tansu.Engine;
 using Tansu.Engine.Groups;
+using Tansu.Engine.Shares;
 
 namespace Tansu.Broker.Shares;
 
 /// <summary>Finds the topics, locks and sessions of share groups for a request.</summary>
-internal sealed class ShareAccess(BrokerCore broker) : TopicAccess(broker)
+internal sealed class ShareAccess(BrokerAccess common, ShareCoordinator shares) : TopicAccess(common)
 {
     /// <summary>The share sessions of this broker's clients.</summary>
-    public ShareSessions Sessions { get; } = new(broker.Cluster.Shares, broker.Settings.MaxFetchSessionPartitions / 4)
+    public ShareSessions Sessions { get; } = new(shares, common.Settings.MaxFetchSessionPartitions / 4)
     {
-        MaxSessions = broker.Settings.Get(BrokerFlags.GroupShareMaxSessions),
+        MaxSessions = common.Settings.Get(BrokerFlags.GroupShareMaxSessions),
     };
 
     /// <summary>The refusal of share groups at the cluster's format level; null if it allows them.</summary>
     public Refusal? LevelRefusal =>
-        ShareRules.levelProblem(Broker.Cluster.Catalog.Level) is { IsSome: true } refusal ? refusal.Value : null;
+        ShareRules.levelProblem(Cluster.Catalog.Level) is { IsSome: true } refusal ? refusal.Value : null;
 
     /// <summary>The settings of a group, which need not exist.</summary>
-    public ShareSettings SettingsOf(string groupId) => Broker.Cluster.Shares.SettingsOf(groupId);
+    public ShareSettings SettingsOf(string groupId) => Cluster.Shares.SettingsOf(groupId);
 
     /// <summary>The shard of a session's group. A request was allowed to use the session before.</summary>
-    public ClusterShard ShardOf(ShareSession session) => Broker.Cluster.ShardOf(session.GroupId);
+    public ClusterShard ShardOf(ShareSession session) => Cluster.ShardOf(session.GroupId);
 
     /// <summary>Finds the topic of a partition, if the client may read it and a share group can.</summary>
     public (Topic? Topic, ErrorCode Error) FindPartition(RequestContext context, TopicPartition key) =>
@@ -41,7 +42,7 @@ internal sealed class ShareAccess(BrokerCore broker) : TopicAccess(broker)
     public ShareTopic[] TopicsOf(string[] subscription) =>
     [
         .. from name in subscription
-           let topic = Broker.FindTopic(byId: false, default, name)
+           let topic = TopicDirectory.Find(name)
            where topic is not null && !InternalTopics.IsInternal(name)
            select new ShareTopic(name, topic.Id.Value, topic.PartitionCount),
     ];

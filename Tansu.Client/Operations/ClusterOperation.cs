@@ -114,27 +114,9 @@ internal sealed record RestoreTopic(string Topic, string NewName, long? MomentMs
     internal override bool Changes => Executes;
 }
 
-/// <summary>Asks all brokers one question. See docs/decisions/0059-surveys.md.</summary>
-/// <param name="Question">The question, which is a constant of this type.</param>
-/// <param name="Words">Texts that each row must contain.</param>
-/// <param name="Count">The most rows of a kind.</param>
-/// <param name="Order">The rate by which the busiest rows are chosen.</param>
+/// <summary>The wire form of a <see cref="SurveyQuestion"/>.</summary>
 internal sealed record Survey(string Question, string[] Words, int Count = 0, string Order = "")
-    : ClusterOperation<SurveyReport>
-{
-    public const string Problems = "problems";
-    public const string Top = "top";
-    public const string Connections = "connections";
-    public const string Cost = "cost";
-    public const string Support = "support";
-
-    /// <summary>Closes the connection whose id is the only word. Clients send <see cref="CloseConnection"/>.</summary>
-    public const string Close = "close";
-
-    /// <summary>Whether each word is in one of a row's texts.</summary>
-    public bool Fits(params string?[] texts) => Array.TrueForAll(
-        Words, word => Array.Exists(texts, text => text?.Contains(word, StringComparison.OrdinalIgnoreCase) == true));
-}
+    : ClusterOperation<SurveyReport>;
 
 /// <summary>Closes a client's connection at any broker.</summary>
 internal sealed record CloseConnection(string Id) : ClusterOperation<ConnectionReport>

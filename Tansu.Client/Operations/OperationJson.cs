@@ -48,6 +48,7 @@ internal static class OperationJson
 [JsonSerializable(typeof(DumpPage))]
 [JsonSerializable(typeof(AuditReport[]))]
 [JsonSerializable(typeof(SurveyReport))]
+[JsonSerializable(typeof(LoadReport[]))]
 [JsonSerializable(typeof(LagTimesReport[]))]
 [JsonSerializable(typeof(TableStatus[]))]
 [JsonSerializable(typeof(TablePreviewReport))]

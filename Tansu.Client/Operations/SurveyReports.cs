@@ -95,3 +95,13 @@ internal sealed record SupportReport(
 /// <param name="CommitTimesMs">The moments of the last commits.</param>
 /// <param name="LagsMs">The ages of the first unread records; 0 where all are read.</param>
 internal sealed record LagTimesReport(string Topic, long[] CommitTimesMs, long[] LagsMs);
+
+/// <summary>The roles and the recent load of one broker, as the console's overview shows them.</summary>
+internal sealed record LoadReport(
+    bool Self,
+    string? Rack,
+    bool WritesCatalog,
+    int[] WritesShards,
+    double BytesInPerSecond,
+    double BytesOutPerSecond,
+    double RequestsPerSecond);

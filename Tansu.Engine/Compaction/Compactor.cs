@@ -204,7 +204,9 @@ public sealed class Compactor
     }
 
     private async Task<CompactionCounts> InScopeAsync(
-        Func<CompactionScope, Task> work, CancellationToken cancellationToken, Action<CompactionCounts>? onCounted = null)
+        Func<CompactionScope, Task> work,
+        CancellationToken cancellationToken,
+        Action<CompactionCounts>? onCounted = null)
     {
         using var scope = new CompactionScope(_shard, _options, BetweenPartitions, onCounted, cancellationToken);
         try

@@ -7,7 +7,7 @@ using Tansu.Domain;
 using Tansu.Engine.Restoring;
 using Tansu.Host.Http;
 using Tansu.Tool.Connecting;
-using Tansu.Web.SchemaApi;
+using Tansu.Web;
 
 namespace Tansu.Testing.Hosting;
 
@@ -27,7 +27,7 @@ internal sealed class LocalBroker : IBrokerControl
         _relay = new Relay(_setup.Faults);
         if (start.Options.HasSchemaRegistry)
         {
-            var site = new RegistrySite(() => _running?.Broker, _setup.Options, isLoopback: true);
+            var site = WebWiring.RegistryOf(() => _running?.Broker, _setup.Options, isLoopback: true);
             var address = new HttpAddress(new Endpoint("127.0.0.1", 0), encrypts: false);
             _registryPort = new HttpPort(
                 address,

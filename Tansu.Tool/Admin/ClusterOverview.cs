@@ -4,7 +4,6 @@ using Tansu.Codec;
 using Tansu.Domain;
 using Tansu.Tool.OnCall;
 using Tansu.Tool.Terminal;
-
 using static Tansu.Tool.Terminal.ValueText;
 
 namespace Tansu.Tool.Admin;
@@ -40,7 +39,7 @@ internal sealed class ClusterOverview(KafkaClient client, CommandOutput output)
         }
 
         var survey = level > 0
-            ? await FindAsync(new Survey(Survey.Problems, []), "the list of problems", cancellationToken)
+            ? await FindAsync(new SurveyQuestion.Problems().ToWire(), "the list of problems", cancellationToken)
             : null;
         var history = level >= HistoryRules.Level
             ? await FindAsync(new DescribeHistory(), "the history", cancellationToken)

@@ -20,10 +20,11 @@ internal sealed class SurveyCommands(OperationClient operations, CommandOutput o
         switch (task)
         {
             case SurveyTask.ShowTop top:
-                WriteTop(await AskAsync(new(Survey.Top, top.words, top.count, top.order), cancellationToken));
+                WriteTop(await AskAsync(new SurveyQuestion.Top(top.words, top.count, top.order), cancellationToken));
                 break;
             case SurveyTask.ListConnections list:
-                WriteConnections(await AskAsync(new(Survey.Connections, list.words, list.count), cancellationToken));
+                WriteConnections(
+                    await AskAsync(new SurveyQuestion.Connections(list.words, list.count), cancellationToken));
                 break;
             case SurveyTask.EndConnection end:
                 var closed = await operations.RunAsync(new CloseConnection(end.id), cancellationToken);
@@ -32,10 +33,11 @@ internal sealed class SurveyCommands(OperationClient operations, CommandOutput o
                 output.Document(json => json.WriteReport("closed", closed));
                 break;
             case SurveyTask.ShowCost cost:
-                new Bill(await AskAsync(new(Survey.Cost, []), cancellationToken), cost.prices).Write(output);
+                new Bill(await AskAsync(new SurveyQuestion.Cost(), cancellationToken), cost.prices).Write(output);
                 break;
             case SurveyTask.WriteSupportBundle bundle:
-                SupportBundle.Write(await AskAsync(new(Survey.Support, []), cancellationToken), bundle.file, output);
+                SupportBundle.Write(
+                    await AskAsync(new SurveyQuestion.Support(), cancellationToken), bundle.file, output);
                 break;
         }
     }
@@ -53,9 +55,9 @@ internal sealed class SurveyCommands(OperationClient operations, CommandOutput o
         row.ThrottleMs > 0 ? Age(row.ThrottleMs) : null,
     ];
 
-    private async Task<SurveyReport> AskAsync(Survey survey, CancellationToken cancellationToken)
+    private async Task<SurveyReport> AskAsync(SurveyQuestion question, CancellationToken cancellationToken)
     {
-        var report = await operations.RunAsync(survey, cancellationToken);
+        var report = await operations.RunAsync(question.ToWire(), cancellationToken);
         if (report.Missing.Length > 0)
         {
             output.Notice(SurveyText.LeftOut(report));

@@ -34,6 +34,9 @@ internal sealed class BrokerMetrics(string version, DateTimeOffset startedAt, IR
     /// <summary>The broker; null before the store is open.</summary>
     public BrokerCore? Broker => _opened?.Broker;
 
+    /// <summary>The number of Kafka requests since the store was opened.</summary>
+    public long RequestCount => _opened?.Apis.All.Sum(static handler => handler.RequestCount) ?? 0;
+
     /// <summary>
     /// Returns the reason why the broker is not ready, in a few words; null if it is. A ready broker has opened the
     /// store, which answers and takes writes. It is neither unwell nor stopping.
@@ -119,8 +122,8 @@ internal sealed class BrokerMetrics(string version, DateTimeOffset startedAt, IR
             WriteState(text, opened.Broker.Cluster.StateBudget);
             WriteProblems(text, opened.Broker.Problems);
             UsageMetrics.Write(text, opened.Broker.Usage);
-            ContentMetrics.Write(text, opened.Broker);
-            TableMetrics.Write(text, opened.Broker);
+            ContentMetrics.Write(text, opened.Broker.Cluster, opened.Broker.Topics);
+            TableMetrics.Write(text, opened.Broker.Cluster, opened.Broker.TimeProvider.NowMs());
             StandbyMetrics.Write(text, opened.Broker.Cluster.Standby);
             WriteCompaction(text, opened.Broker.Cluster);
             WriteBackground(text, [.. opened.Broker.Cluster.Background]);

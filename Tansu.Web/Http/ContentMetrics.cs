@@ -26,9 +26,8 @@ internal static class ContentMetrics
     private static readonly TimeSpan MaxLagAge = TimeSpan.FromSeconds(10);
 
     /// <summary>Writes the metrics.</summary>
-    public static void Write(PrometheusText text, BrokerCore broker)
+    public static void Write(PrometheusText text, Cluster cluster, TopicDirectory topics)
     {
-        var cluster = broker.Cluster;
         var nodes = cluster.Nodes;
         var led = cluster.LedShards.ToArray();
         text.Gauge("tansu_brokers", "Brokers that are there, as far as this one knows.").Sample(nodes.All.Count);
@@ -36,7 +35,7 @@ internal static class ContentMetrics
         text.Gauge("tansu_partitions", "Partitions with records, in the shards that this broker leads.")
             .Sample(led.Sum(static shard => shard.Replica.Current.State.Partitions.Count));
         WriteSizes(text, cluster.Catalog, led);
-        WriteGroups(text, broker, led);
+        WriteGroups(text, cluster.Catalog, new Ends(cluster, topics), led);
         text.Gauge("tansu_transactional_ids", "Transactional ids, in the shards that this broker leads.")
             .Sample(led.Sum(static shard => shard.Replica.Current.State.Transactions.Count));
         text.Gauge("tansu_transactions_open", "Transactions that have begun and not ended, in the shards that this broker leads.")
@@ -67,10 +66,9 @@ internal static class ContentMetrics
         text.Gauge("tansu_all_topics_bytes", "The same for all topics together, told or not.").Sample(sizes.Values.Sum());
     }
 
-    private static void WriteGroups(PrometheusText text, BrokerCore broker, ClusterShard[] led)
+    private static void WriteGroups(PrometheusText text, CatalogState catalog, Ends ends, ClusterShard[] led)
     {
         var states = new SortedDictionary<string, int>(StringComparer.Ordinal);
-        var ends = new Ends(broker);
         var lags = new List<(string Group, string Topic, long Lag)>();
         var (members, pairs) = (0, 0);
         foreach (var shard in led)
@@ -85,7 +83,7 @@ internal static class ContentMetrics
                 var state = GroupKinds.stateName(group);
                 states[state] = states.GetValueOrDefault(state) + 1;
                 members += group.Members.Count;
-                pairs += AddLags(broker, groupId, group, lags, ends);
+                pairs += AddLags(catalog, groupId, group, lags, ends);
             }
         }
 
@@ -107,10 +105,10 @@ internal static class ContentMetrics
 
     /// <summary>Adds the lags of a group while there is room. Returns the number of its topics.</summary>
     private static int AddLags(
-        BrokerCore broker, string groupId, Group group, List<(string Group, string Topic, long Lag)> lags, Ends ends)
+        CatalogState catalog, string groupId, Group group, List<(string Group, string Topic, long Lag)> lags, Ends ends)
     {
         var committed = group.Offsets.ToLookup(static one => one.Key.TopicId);
-        Topic[] topics = [.. GroupProgress.TopicsOf(group, broker.Cluster.Catalog)];
+        Topic[] topics = [.. GroupProgress.TopicsOf(group, catalog)];
         foreach (var topic in topics.Take(groupId.Length > MaxGroupIdLength ? 0 : MaxLags - lags.Count))
         {
             var (partitions, size) = ends.Of(topic);
@@ -128,7 +126,7 @@ internal static class ContentMetrics
     }
 
     /// <summary>Looks at each topic once, since thousands of groups may each read one of its partitions.</summary>
-    private sealed class Ends(BrokerCore broker)
+    private sealed class Ends(Cluster cluster, TopicDirectory topics)
     {
         private readonly Dictionary<Guid, (Partition[] Partitions, long Size)> _topics = [];
         private readonly HashSet<int> _read = [];
@@ -146,11 +144,11 @@ internal static class ContentMetrics
 
         private Partition Find(Topic topic, int index)
         {
-            var shard = broker.Cluster.ShardOf(topic, index);
+            var shard = cluster.ShardOf(topic, index);
             if (_read.Add(shard.Index))
             {
                 // The broker may have no other reason to read the shard. The next request gets the result.
-                _ = broker.CatchUpAsync(MaxLagAge, [shard]).AsTask();
+                _ = topics.CatchUpAsync(MaxLagAge, [shard]).AsTask();
             }
 
             return shard.Partition(new(topic.Id, index));

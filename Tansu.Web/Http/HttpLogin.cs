@@ -1,5 +1,5 @@
 using System.Text;
-using Tansu.Broker.Core;
+using Tansu.Broker.Login;
 using Tansu.Broker.Network;
 using Tansu.Broker.Requests;
 using Tansu.Codec;
@@ -44,7 +44,7 @@ internal sealed class HttpLogin(MetricsAuth auth, BrokerMetrics metrics)
         HttpUser? user;
         try
         {
-            user = await SenderOfAsync(broker, request, cancellationToken);
+            user = await SenderOfAsync(broker.Logins, request, cancellationToken);
         }
         catch (KafkaFormatException busy)
         {
@@ -67,15 +67,16 @@ internal sealed class HttpLogin(MetricsAuth auth, BrokerMetrics metrics)
     /// </summary>
     /// <returns>The user; null if the request has none of these, or a wrong one.</returns>
     /// <exception cref="KafkaFormatException">Too many passwords wait for their check.</exception>
-    public static async ValueTask<HttpUser?> SenderOfAsync(BrokerCore broker, HttpRequest request, CancellationToken cancellationToken)
+    public static async ValueTask<HttpUser?> SenderOfAsync(
+        Authenticator logins, HttpRequest request, CancellationToken cancellationToken)
     {
         if (Read(request) is var (user, password))
         {
-            return HttpUser.Of(await broker.Logins.CheckAsync(request.Client, user, password, cancellationToken));
+            return HttpUser.Of(await logins.CheckAsync(request.Client, user, password, cancellationToken));
         }
 
         return TokenOf(request) is { } token
-            ? await broker.Logins.CheckTokenAsync(request.Client, token, cancellationToken)
+            ? await logins.CheckTokenAsync(request.Client, token, cancellationToken)
             : HttpUser.Of(request.CertificatePrincipal);
     }
 

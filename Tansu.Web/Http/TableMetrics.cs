@@ -1,5 +1,5 @@
-using Tansu.Broker.Core;
 using Tansu.Domain;
+using Tansu.Engine;
 using Tansu.Engine.Lake;
 
 namespace Tansu.Web.Http;
@@ -13,14 +13,14 @@ internal static class TableMetrics
     private const int MaxTables = 2_000;
 
     /// <summary>Writes the metrics.</summary>
-    public static void Write(PrometheusText text, BrokerCore broker)
+    public static void Write(PrometheusText text, Cluster cluster, long nowMs)
     {
-        var (cluster, nodes) = (broker.Cluster, broker.Cluster.Nodes);
+        var nodes = cluster.Nodes;
         var tables = (
             from topic in TableHealth.TopicsOf(cluster.Catalog)
             let writer = LakeRules.writerOf(cluster.Catalog, nodes.Candidates, topic)
             where (writer.IsSome ? writer.Value : nodes.Controller.Id) == cluster.Self.Id
-            let table = cluster.TableOf(topic, broker.NowMs)
+            let table = cluster.TableOf(topic, nowMs)
             orderby table.Problem is null, table.Lag descending
             select table).Take(MaxTables).ToArray();
 

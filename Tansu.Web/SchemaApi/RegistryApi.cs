@@ -1,9 +1,11 @@
 using System.Text.Json;
 using Serilog.Events;
 using Tansu.Broker.Core;
+using Tansu.Broker.Network;
 using Tansu.Broker.Requests;
 using Tansu.Broker.Settings;
 using Tansu.Domain.Schemas;
+using Tansu.Engine;
 using Tansu.Engine.Schemas;
 using Tansu.Log;
 using Tansu.Schemas;
@@ -13,7 +15,8 @@ using Tansu.Web.Http;
 namespace Tansu.Web.SchemaApi;
 
 /// <summary>Answers one request of Confluent's REST API. docs/schemas.md lists the routes.</summary>
-internal static class RegistryApi
+internal sealed class RegistryApi(
+    Cluster cluster, IAuthorizer authorizer, Auditor auditor, RateLimitedLog refusals, TimeProvider clock)
 {
     private const int StoreFailed = 50001;
     private const int TimedOut = 50002;
@@ -34,14 +37,15 @@ internal static class RegistryApi
     private static RegistryAnswer NotFound => RegistryAnswer.Error(404, "HTTP 404 Not Found");
 
     /// <summary>Answers a request. Refusals and failures of the store are answers too.</summary>
-    public static async Task<RegistryAnswer> AnswerAsync(BrokerCore broker, RegistryCall call)
+    public async Task<RegistryAnswer> AnswerAsync(RegistryCall call)
     {
         try
         {
             // Another broker may have changed the ACLs.
-            await broker.Cluster.CatalogNotOlderThanAsync(broker.Cluster.MaxCatalogAge);
-            var asked = new RegistryRequest(broker, call);
-            return Routes.Has(call.Method, asked.Path) ? await RouteAsync(asked, broker.Cluster.ClusterId) : NotFound;
+            await cluster.CatalogNotOlderThanAsync(cluster.MaxCatalogAge);
+            var access = new SubjectAccess(authorizer, call.Sender, call.Groups, clock);
+            var asked = new RegistryRequest(cluster.Schemas, access, auditor, call);
+            return Routes.Has(call.Method, asked.Path) ? await RouteAsync(asked, cluster.ClusterId) : NotFound;
         }
         catch (RegistryException refused)
         {
@@ -70,7 +74,7 @@ internal static class RegistryApi
         catch (Exception failure) when (Errors.IsStoreAway(failure))
         {
             // A store's own words may name its user or access key, so only the log gets them.
-            broker.Refusals.Write(LogEventLevel.Warning, "The schema registry fails to {Method:l}: {Reason:l}", call.Method, failure.Message);
+            refusals.Write(LogEventLevel.Warning, "The schema registry fails to {Method:l}: {Reason:l}", call.Method, failure.Message);
             return failure is TimeoutException
                 ? RegistryAnswer.Error(TimedOut, "The operation has timed out, and may still take effect. Try again.")
                 : RegistryAnswer.Error(StoreFailed, "The broker cannot use its store: its log says why.");

@@ -10,13 +10,12 @@ namespace Tansu.Web.SchemaApi;
 /// <summary>A call with its context and its ACLs, and the steps that its routes have in common.</summary>
 internal sealed class RegistryRequest
 {
-    private readonly BrokerCore _broker;
+    private readonly Auditor _auditor;
 
     /// <summary>Splits the call's path.</summary>
-    public RegistryRequest(BrokerCore broker, RegistryCall call)
+    public RegistryRequest(SchemaRegistry schemas, SubjectAccess access, Auditor auditor, RegistryCall call)
     {
-        (_broker, Call) = (broker, call);
-        Access = new SubjectAccess(broker.Authorizer, call.Sender, call.Groups, broker.TimeProvider);
+        (Schemas, Access, _auditor, Call) = (schemas, access, auditor, call);
         Path = Array.ConvertAll(call.Path.Split('/', StringSplitOptions.RemoveEmptyEntries), Uri.UnescapeDataString);
         if (Path is ["contexts", var context, _, ..])
         {
@@ -31,7 +30,7 @@ internal sealed class RegistryRequest
     public SubjectAccess Access { get; }
 
     /// <summary>The cluster's schemas.</summary>
-    public SchemaRegistry Schemas => _broker.Cluster.Schemas;
+    public SchemaRegistry Schemas { get; }
 
     /// <summary>The scope of the context that the path begins with; empty without one.</summary>
     public string Context { get; } = "";
@@ -59,7 +58,7 @@ internal sealed class RegistryRequest
     public Task<RegistryReply> SubmitAsync(RegistryCommand command) => Schemas.SubmitAsync(command, AuditAsync);
 
     public Task AuditAsync(AuditedChange[] changes) =>
-        _broker.RecordAsync(new Actor(Call.Sender.Principal, Call.Sender.Address.ToString()), changes);
+        _auditor.RecordAsync(new Actor(Call.Sender.Principal, Call.Sender.Address.ToString()), changes);
 
     public bool IsListed(bool isDeleted) => Call.Is("deletedOnly") ? isDeleted : !isDeleted || Call.Is("deleted");
 

@@ -1,7 +1,8 @@
 using System.Net;
-using Tansu.Broker.Core;
+using Tansu.Broker.Login;
 using Tansu.Broker.Memory;
 using Tansu.Broker.Network;
+using Tansu.Broker.Requests;
 using Tansu.Codec;
 using Tansu.CommandLine;
 using Tansu.Domain;
@@ -9,11 +10,14 @@ using Tansu.Web.Http;
 
 namespace Tansu.Web.SchemaApi;
 
+/// <summary>The services behind the registry's port, which exist only while the store is open.</summary>
+internal sealed record RegistryBackend(RegistryApi Api, Authenticator Logins, AclSettings Acls, HttpMemory Memory);
+
 /// <summary>Serves the schema registry on an HTTP port: finds the sender of each request, and reads its body.</summary>
-/// <param name="brokerOf">Returns the broker; null while it starts.</param>
+/// <param name="backendOf">Returns the services; null while the broker starts.</param>
 /// <param name="options">The broker's options.</param>
 /// <param name="isLoopback">Whether only this machine can reach the port.</param>
-internal sealed class RegistrySite(Func<BrokerCore?> brokerOf, BrokerOptions options, bool isLoopback) : IHttpSite
+internal sealed class RegistrySite(Func<RegistryBackend?> backendOf, BrokerOptions options, bool isLoopback) : IHttpSite
 {
     /// <summary>The largest body. JSON needs more than a byte for some characters of the largest schema.</summary>
     private const int MaxBodyBytes = 3 * 1024 * 1024;
@@ -22,7 +26,7 @@ internal sealed class RegistrySite(Func<BrokerCore?> brokerOf, BrokerOptions opt
 
     public TimeSpan Timeout => TimeSpan.FromSeconds(60);
 
-    public HttpMemory? Memory => brokerOf()?.HttpMemory;
+    public HttpMemory? Memory => backendOf()?.Memory;
 
     public bool Has(string path) => true;
 
@@ -59,7 +63,7 @@ internal sealed class RegistrySite(Func<BrokerCore?> brokerOf, BrokerOptions opt
 
     private async Task<RegistryAnswer> AskAsync(HttpRequest request, CancellationToken cancellationToken)
     {
-        if (brokerOf() is not { } broker)
+        if (backendOf() is not { } backend)
         {
             return RegistryAnswer.Error(503, "The broker is starting. Try again.");
         }
@@ -71,9 +75,9 @@ internal sealed class RegistrySite(Func<BrokerCore?> brokerOf, BrokerOptions opt
         }
 
         // The port lets in no more than the Kafka listeners do. Without SASL there, passwords count for nothing here.
-        var acls = broker.Settings.Acls;
+        var acls = backend.Acls;
         var user = acls.HasLogin
-            ? await HttpLogin.SenderOfAsync(broker, request, cancellationToken)
+            ? await HttpLogin.SenderOfAsync(backend.Logins, request, cancellationToken)
             : HttpUser.Of(request.CertificatePrincipal);
         if (user is null && (acls.HasLogin || options.Tls.ClientAuth == TlsClientAuth.Required))
         {
@@ -94,6 +98,6 @@ internal sealed class RegistrySite(Func<BrokerCore?> brokerOf, BrokerOptions opt
 
         var sender = new Requester(user?.Principal ?? ConnectionInfo.Anonymous, request.Client.Address);
         var call = new RegistryCall(request.Method, request.Path, request.Query, request.Body, sender);
-        return await RegistryApi.AnswerAsync(broker, call with { Groups = user?.Groups ?? UserGroups.None });
+        return await backend.Api.AnswerAsync(call with { Groups = user?.Groups ?? UserGroups.None });
     }
 }

@@ -1,5 +1,7 @@
+using Tansu.Adapters.Stores;
 using Tansu.Broker.Core;
 using Tansu.Broker.Network;
+using Tansu.Broker.Settings;
 using Tansu.CommandLine;
 using Tansu.Engine;
 using Tansu.Engine.Lake;
@@ -17,17 +19,24 @@ internal sealed class KnownProblems
     private readonly List<Func<bool>> _watches = [];
     private readonly TimeProvider _clock;
 
-    public KnownProblems(BrokerCore broker, IReadOnlyList<KafkaListener> listeners, Func<DateTime?> certificateExpiry)
+    public KnownProblems(
+        ProblemSources problems,
+        Cluster cluster,
+        BrokerSettings settings,
+        StoreMeasures? measures,
+        IReadOnlyList<KafkaListener> listeners,
+        Func<DateTime?> certificateExpiry,
+        TimeProvider clock)
     {
-        _clock = broker.TimeProvider;
-        AddStores(broker, broker.Cluster, broker.Problems);
-        AddWork(broker, broker.Cluster, broker.Problems);
+        _clock = clock;
+        AddStores(cluster, settings, measures, problems);
+        AddWork(cluster, problems);
         var hasRefused = Watch(Lately, () => listeners.Sum(static listener => listener.RefusedConnectionCount));
-        broker.Problems.Add(
+        problems.Add(
             "connections",
             "Find their client with `tansu connections`, or raise --max-connections or --max-connections-per-ip.",
             () => hasRefused() ? "Too many connections: some were refused in the last five minutes." : null);
-        broker.Problems.Add(
+        problems.Add(
             "certificate",
             "Replace its files. The broker reads them without a restart.",
             () => certificateExpiry() is { } end
@@ -45,10 +54,10 @@ internal sealed class KnownProblems
     /// <summary>Looks at the counters, so that an old rise does not seem new to the first question.</summary>
     public void Sample() => _watches.ForEach(static watch => watch());
 
-    private void AddStores(BrokerCore broker, Cluster cluster, ProblemSources problems)
+    private void AddStores(Cluster cluster, BrokerSettings settings, StoreMeasures? measures, ProblemSources problems)
     {
         var away = ProblemSources.StoreAway;
-        problems.Add(away.Kind, away.Cure, () => broker.StoreMeasures?.Outage?.IsAway == true ? away.Text : null);
+        problems.Add(away.Kind, away.Cure, () => measures?.Outage?.IsAway == true ? away.Text : null);
         problems.Add(
             "writes",
             "The broker's log has the store's reason.",
@@ -60,7 +69,7 @@ internal sealed class KnownProblems
                 : cluster.Disk is { IsShort: true } ? "The store's disk is nearly full."
                 : null);
 
-        var (data, limitBytes) = (cluster.DataStore, broker.Settings.Get(BrokerFlags.DataStoreBacklog));
+        var (data, limitBytes) = (cluster.DataStore, settings.Get(BrokerFlags.DataStoreBacklog));
         problems.Add(
             "data-store",
             "Check that the broker reaches it. Producers are refused when the backlog is above --data-store-backlog.",
@@ -75,7 +84,7 @@ internal sealed class KnownProblems
             () => isDamaged() ? "Reads have found damaged or missing records in the last hour." : null);
     }
 
-    private void AddWork(BrokerCore broker, Cluster cluster, ProblemSources problems)
+    private void AddWork(Cluster cluster, ProblemSources problems)
     {
         problems.Add(
             "unwell",
@@ -104,7 +113,7 @@ internal sealed class KnownProblems
             OfTables,
             "`tansu lake status` has the reason for each.",
             () => TableHealth.TopicsOf(cluster.Catalog)
-                .Count(topic => cluster.TableOf(topic, broker.NowMs).Problem is not null) switch
+                .Count(topic => cluster.TableOf(topic, _clock.NowMs()).Problem is not null) switch
             {
                 0 => null,
                 1 => "1 table fails or is behind.",

@@ -3,6 +3,7 @@ using Tansu.Broker.Core;
 using Tansu.Broker.Operations;
 using Tansu.Client.Operations;
 using Tansu.Domain;
+using Tansu.Engine;
 using Tansu.Engine.Lake;
 using Tansu.Engine.Restoring;
 using Tansu.Tool.Terminal;
@@ -10,7 +11,8 @@ using Tansu.Tool.Terminal;
 namespace Tansu.Web.Surveys;
 
 /// <summary>Prices the bytes that the whole cluster keeps, which any broker knows. Safe for any thread.</summary>
-internal sealed class StorageCosts(BrokerCore broker)
+internal sealed class StorageCosts(
+    Cluster cluster, TopicDirectory directory, string storeDescription, TimeProvider clock)
 {
     private const string Records = "stored records";
     private const string Past = "stored history, estimated";
@@ -29,8 +31,7 @@ internal sealed class StorageCosts(BrokerCore broker)
     /// <exception cref="Client.KafkaClientException">The store does not answer.</exception>
     public async Task<SurveyReport> ReportAsync()
     {
-        var cluster = broker.Cluster;
-        if (!await broker.CatchUpAsync(StateAge, cluster.Shards))
+        if (!await directory.CatchUpAsync(StateAge, cluster.Shards))
         {
             throw OperationRefusal.Of("the broker cannot read the store");
         }
@@ -40,7 +41,7 @@ internal sealed class StorageCosts(BrokerCore broker)
             .Select(static sizes => sizes.Sum() / StorePrices.GigabyteBytes)
             .DefaultIfEmpty()
             .ToArray();
-        var store = cluster.DataStore?.Connection.Description ?? broker.Bucket?.Description ?? broker.StoreDescription;
+        var store = cluster.DataStore?.Connection.Description ?? storeDescription;
         List<CostReport> costs = [Cost(Records, topics.Sum(), "storage", store)];
         List<SavingReport> savings =
         [
@@ -83,11 +84,11 @@ internal sealed class StorageCosts(BrokerCore broker)
         Task<HistoryStatus> estimate;
         lock (_lock)
         {
-            var isOld = broker.TimeProvider.GetElapsedTime(_estimatedAt) > EstimateAge;
+            var isOld = clock.GetElapsedTime(_estimatedAt) > EstimateAge;
             if (_estimate is null or { IsFaulted: true } || (_estimate.IsCompleted && isOld))
             {
-                _estimatedAt = broker.TimeProvider.GetTimestamp();
-                _estimate = Task.Run(() => broker.Cluster.History.DescribeAsync(CancellationToken.None));
+                _estimatedAt = clock.GetTimestamp();
+                _estimate = Task.Run(() => cluster.History.DescribeAsync(CancellationToken.None));
             }
 
             estimate = _estimate;

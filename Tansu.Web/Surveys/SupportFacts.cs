@@ -1,8 +1,8 @@
 using System.Runtime.InteropServices;
-using Tansu.Broker.Core;
 using Tansu.Broker.Settings;
 using Tansu.Client.Operations;
 using Tansu.CommandLine;
+using Tansu.Engine;
 using Tansu.Engine.Work;
 using Tansu.Web.Http;
 using Tansu.Web.WebConsole;
@@ -10,16 +10,17 @@ using Tansu.Web.WebConsole;
 namespace Tansu.Web.Surveys;
 
 /// <summary>Collects this broker's part of a support bundle, without a request to the store.</summary>
-internal static class SupportFacts
+internal sealed class SupportFacts(
+    Cluster cluster, BrokerSettings settings, string storeDescription, BrokerMetrics metrics)
 {
     private const int MostSeries = 100;
 
     /// <summary>The flags whose texts are shown. Any other text may be a secret, also that of a future flag.</summary>
     private static readonly BrokerFlag[] Harmless = [BrokerFlags.ClusterId, BrokerFlags.Rack];
 
-    public static async Task<SupportReport> OfAsync(string name, BrokerCore broker, BrokerMetrics metrics)
+    public async Task<SupportReport> ReportAsync(string name)
     {
-        var (cluster, listeners) = (broker.Cluster, broker.Settings.Listeners);
+        var listeners = settings.Listeners;
         var facts = new Dictionary<string, string>
         {
             ["version"] = ProgramVersion.Text,
@@ -31,16 +32,16 @@ internal static class SupportFacts
             ["clusterId"] = cluster.ClusterId,
             ["formatLevel"] = $"{cluster.Catalog.Level}",
             ["shards"] = $"{cluster.Shards.Count}",
-            ["store"] = broker.StoreDescription,
+            ["store"] = storeDescription,
             ["listeners"] = string.Join(',', listeners.Select(static one => one.Format(one.Address))),
             ["advertisedListeners"] = string.Join(',', listeners.Select(static one => one.Format(one.Told))),
             ["stateIndexBytes"] = $"{cluster.StateBudget.Size.IndexBytes}",
             ["stateLastingBytes"] = $"{cluster.StateBudget.Size.LastingBytes}",
             ["stateLimitBytes"] = $"{cluster.StateBudget.CapacityBytes}",
         };
-        var settings = broker.Settings.Options.Given.ToDictionary(
+        var flags = settings.Options.Given.ToDictionary(
             static given => given.Key, static given => TextOf(given.Key, given.Value));
-        return new(name, facts, settings, RecentWarnings.OfProcess.Texts(), await SeriesAsync(cluster.Work, metrics));
+        return new(name, facts, flags, RecentWarnings.OfProcess.Texts(), await SeriesAsync(cluster.Work, metrics));
     }
 
     private static string TextOf(string flag, object? value) => value switch

@@ -12,7 +12,7 @@ internal static class SurveySums
     private const int MostConnections = 1000;
 
     /// <summary>Adds reports up, and leaves out the topics that the client may not see.</summary>
-    public static SurveyReport Of(Survey survey, SurveyReport[] all, Func<string, bool> showsTopic) => new()
+    public static SurveyReport Of(SurveyQuestion question, SurveyReport[] all, Func<string, bool> showsTopic) => new()
     {
         Brokers = InOrder(all.SelectMany(static one => one.Brokers)),
         Missing = InOrder(all.SelectMany(static one => one.Missing)),
@@ -21,13 +21,15 @@ internal static class SurveySums
             .. all.SelectMany(static one => one.Problems).GroupBy(static one => one.Text).Select(
                 static same => same.First() with { Brokers = InOrder(same.SelectMany(static one => one.Brokers)) }),
         ],
-        Usage = Busiest(
+        Usage = question is not SurveyQuestion.Top top ? [] : Busiest(
             all.SelectMany(static one => one.Usage)
                 .GroupBy(static row => new { row.Kind, row.Name, row.User, row.Host }, static (_, rows) => Sum(rows))
                 .Where(row => row.Kind != "topic" || row.Name == TallyTable.Others || showsTopic(row.Name)),
-            survey.Order,
-            survey.Count),
-        Connections = Latest(all.SelectMany(static one => one.Connections), survey.Count),
+            top.Order,
+            top.Count),
+        Connections = Latest(
+            all.SelectMany(static one => one.Connections),
+            question is SurveyQuestion.Connections list ? list.Count : MostConnections),
         ConnectionCount = all.Sum(static one => one.ConnectionCount),
         Costs =
         [

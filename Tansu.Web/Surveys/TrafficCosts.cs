@@ -1,10 +1,11 @@
 using System.Net;
 using Tansu.Adapters.Stores;
 using Tansu.Broker.Access;
-using Tansu.Broker.Core;
+using Tansu.Broker.Settings;
 using Tansu.Broker.Usage;
 using Tansu.Client.Operations;
 using Tansu.CommandLine;
+using Tansu.Engine;
 
 namespace Tansu.Web.Surveys;
 
@@ -25,7 +26,12 @@ internal sealed class TrafficCosts
     private static readonly TimeSpan Window = TimeSpan.FromHours(1);
     private static readonly TimeSpan SampleEvery = TimeSpan.FromMinutes(5);
 
-    private readonly BrokerCore _broker;
+    private readonly Cluster _cluster;
+    private readonly BrokerSettings _settings;
+    private readonly BrokerUsage _usage;
+    private readonly S3Store? _bucket;
+    private readonly StoreMeasures? _measures;
+    private readonly TimeProvider _clock;
     private readonly Lock _lock = new();
     private readonly List<Sample> _samples = [];
 
@@ -35,12 +41,23 @@ internal sealed class TrafficCosts
     /// <summary>The sums at the start of the present interval.</summary>
     private Sums _rolled;
 
-    public TrafficCosts(BrokerCore broker)
+    public TrafficCosts(
+        Cluster cluster,
+        BrokerSettings settings,
+        BrokerUsage usage,
+        S3Store? bucket,
+        StoreMeasures? measures,
+        TimeProvider clock)
     {
-        _broker = broker;
-        var intervalMs = broker.Settings.Get(BrokerFlags.CommitInterval)?.TotalMilliseconds ?? 0;
+        _cluster = cluster;
+        _settings = settings;
+        _usage = usage;
+        _bucket = bucket;
+        _measures = measures;
+        _clock = clock;
+        var intervalMs = _settings.Get(BrokerFlags.CommitInterval)?.TotalMilliseconds ?? 0;
         _longerInterval = TimeSpan.FromMilliseconds(Math.Max(250, 2 * intervalMs));
-        _rolled = new(broker.TimeProvider.GetTimestamp(), CommitsByShard(), 0, 0, 0);
+        _rolled = new(_clock.GetTimestamp(), CommitsByShard(), 0, 0, 0);
         _samples.Add(new(_rolled, [.. CostsOf(_rolled)]));
     }
 
@@ -50,7 +67,7 @@ internal sealed class TrafficCosts
         lock (_lock)
         {
             _rolled = SumsNow();
-            _broker.Usage.Roll();
+            _usage.Roll();
             if (Since(_samples[^1].Sums) >= SampleEvery)
             {
                 _samples.Add(new(_rolled, [.. CostsOf(_rolled)]));
@@ -110,26 +127,26 @@ internal sealed class TrafficCosts
     private static CostReport OfZones(string item, double bytes) =>
         new(item, bytes / StorePrices.GigabyteBytes, "GB", "zone", ZonePrice, "AWS, between zones");
 
-    private TimeSpan Since(Sums sums) => _broker.TimeProvider.GetElapsedTime(sums.At);
+    private TimeSpan Since(Sums sums) => _clock.GetElapsedTime(sums.At);
 
     private long[] CommitsByShard() =>
-        [.. _broker.Cluster.Shards.Select(static shard => shard.Replica.Status.Commits.Latency.Cumulated()[^1])];
+        [.. _cluster.Shards.Select(static shard => shard.Replica.Status.Commits.Latency.Cumulated()[^1])];
 
     /// <summary>The quantities since the broker's start.</summary>
     private List<CostReport> CostsOf(Sums sums)
     {
-        var (bucket, data) = (_broker.Bucket, _broker.Cluster.DataStore?.Connection);
+        var data = _cluster.DataStore?.Connection;
         var (standby, copiedBytes) =
-            (_broker.Cluster.Standby?.Bucket, _broker.Cluster.Standby?.Status.CopiedBytes ?? 0);
+            (_cluster.Standby?.Bucket, _cluster.Standby?.Status.CopiedBytes ?? 0);
         List<CostReport> costs =
         [
-            .. OfStore(bucket?.Description, bucket?.Requests, BytesOf(_broker.StoreMeasures)),
+            .. OfStore(_bucket?.Description, _bucket?.Requests, BytesOf(_measures)),
             .. Named("data store", "data-", OfStore(data?.Description, data?.Requests, BytesOf(data?.Measures))),
             .. Named("standby", "standby-", OfStore(standby?.Description, standby?.Requests, (copiedBytes, 0))),
         ];
-        if (_broker.Settings.Get(BrokerFlags.Rack) is { } rack)
+        if (_settings.Get(BrokerFlags.Rack) is { } rack)
         {
-            var far = _broker.Cluster.Peers?.Traffic.Where(one => one.Key != rack && one.Key != "") ?? [];
+            var far = _cluster.Peers?.Traffic.Where(one => one.Key != rack && one.Key != "") ?? [];
             costs.Add(OfZones("traffic of brokers between zones", far.Sum(static one => one.Value.SentBytes)));
             costs.Add(OfZones("traffic of clients in other zones", sums.FarBytes));
             costs.Add(OfZones(OfUnzoned, sums.UnzonedBytes));
@@ -151,7 +168,7 @@ internal sealed class TrafficCosts
             "Clients then stay in their zones. Each zone needs an advertised address of its own.",
             OfUnzoned,
             times * (now.UnzonedBytes - first.UnzonedBytes) / StorePrices.GigabyteBytes);
-        if (_broker.Cluster is { Nodes.All.Count: > 1, NodeLeaseTime: var lease })
+        if (_cluster is { Nodes.All.Count: > 1, NodeLeaseTime: var lease })
         {
             // A node renews its lease three times in each lease time.
             yield return new(
@@ -169,15 +186,15 @@ internal sealed class TrafficCosts
         var spare = commits.Select((count, shard) => count - _rolled.Commits.ElementAtOrDefault(shard))
             .Sum(count => Math.Max(0, count - allowed));
         var (far, unzoned) = (_rolled.FarBytes, _rolled.UnzonedBytes);
-        if (_broker.Settings.Get(BrokerFlags.Rack) is { } rack)
+        if (_settings.Get(BrokerFlags.Rack) is { } rack)
         {
-            var others = _broker.Cluster.Peers?.Linked.Select(static peer => peer.Card.Rack).OfType<string>() ?? [];
+            var others = _cluster.Peers?.Linked.Select(static peer => peer.Card.Rack).OfType<string>() ?? [];
             string[] zones = [.. others.Append(rack).Distinct()];
-            foreach (var client in _broker.Usage.Clients.All.Where(static one => one.IsActive && !one.IsInRack))
+            foreach (var client in _usage.Clients.All.Where(static one => one.IsActive && !one.IsInRack))
             {
                 var bytes = client.SinceRoll(Counted.BytesIn) + client.SinceRoll(Counted.BytesOut);
                 var zone = ClientZone.OfId(client.Name, zones) ?? (IPAddress.TryParse(client.Host, out var address)
-                    ? ClientZone.OfAddress(address, _broker.Settings.Get(BrokerFlags.RackCidrs))
+                    ? ClientZone.OfAddress(address, _settings.Get(BrokerFlags.RackCidrs))
                     : null);
                 far += zone is not null && zone != rack ? bytes : 0;
 
@@ -186,7 +203,7 @@ internal sealed class TrafficCosts
             }
         }
 
-        return new(_broker.TimeProvider.GetTimestamp(), commits, _rolled.SpareCommits + spare, far, unzoned);
+        return new(_clock.GetTimestamp(), commits, _rolled.SpareCommits + spare, far, unzoned);
     }
 
     /// <summary>Sums since the broker's start. Spare commits are those that the longer interval would save.</summary>

@@ -1,6 +1,7 @@
 using System.Text;
-using Tansu.Broker.Core;
+using Tansu.Broker.Login;
 using Tansu.Broker.Network;
+using Tansu.Broker.Settings;
 using Tansu.Codec.Text;
 using Tansu.CommandLine;
 using Tansu.Web.Http;
@@ -11,25 +12,25 @@ namespace Tansu.Web.Tables;
 /// Authenticates the clients of the broker's Iceberg catalog. Many engines lack HTTP Basic, so the token endpoint takes
 /// a user and a password as OAuth's client credentials (RFC 6749, 4.4).
 /// </summary>
-internal sealed class CatalogLogin(BrokerCore broker)
+internal sealed class CatalogLogin(BrokerSettings settings, Authenticator logins, TimeProvider expiryClock)
 {
     private const int MaxFormBytes = 16 * 1024;
 
     /// <summary>The grant of RFC 8693, with which Iceberg's Java client renews its token.</summary>
     private const string Exchange = "urn:ietf:params:oauth:grant-type:token-exchange";
 
-    private readonly CatalogTokens _tokens = new(broker.Logins.Users.FindSigningSecret, broker.ExpiryClock);
+    private readonly CatalogTokens _tokens = new(logins.Users.FindSigningSecret, expiryClock);
 
     /// <summary>Whether clients need a user. The port lets in no more than the Kafka listeners do.</summary>
     private bool HasLogin =>
-        broker.Settings.Acls.HasLogin || broker.Settings.Get(BrokerFlags.MetricsAuthentication) != MetricsAuth.None;
+        settings.Acls.HasLogin || settings.Get(BrokerFlags.MetricsAuthentication) != MetricsAuth.None;
 
     /// <summary>Finds the sender of a request; null if the sender must authenticate first.</summary>
     public async ValueTask<HttpUser?> SenderOfAsync(HttpRequest request, CancellationToken cancellationToken) =>
         !HasLogin ? HttpUser.Of(request.CertificatePrincipal
-            ?? (broker.Settings.Options.Tls.ClientAuth == TlsClientAuth.Required ? null : ConnectionInfo.Anonymous))
+            ?? (settings.Options.Tls.ClientAuth == TlsClientAuth.Required ? null : ConnectionInfo.Anonymous))
         : _tokens.FindUser(HttpLogin.TokenOf(request)) is { } user ? HttpUser.Of($"User:{user}")
-        : await HttpLogin.SenderOfAsync(broker, request, cancellationToken);
+        : await HttpLogin.SenderOfAsync(logins, request, cancellationToken);
 
     /// <summary>Answers a request for a token, with a status and JSON.</summary>
     public async Task<(int Status, byte[] Body)> IssueAsync(HttpRequest request, CancellationToken cancellationToken)
@@ -79,7 +80,7 @@ internal sealed class CatalogLogin(BrokerCore broker)
             return _tokens.FindUser(form.Parameter("subject_token"));
         }
 
-        var principal = await broker.Logins.CheckAsync(request.Client, user, password, cancellationToken);
+        var principal = await logins.CheckAsync(request.Client, user, password, cancellationToken);
         return principal == $"User:{user}" ? user : null;
     }
 }

@@ -1,11 +1,11 @@
 using System.Buffers;
 using Tansu.Adapters.Stores;
-using Tansu.Broker.Core;
 using Tansu.Broker.Memory;
 using Tansu.Broker.Requests;
 using Tansu.Codec;
 using Tansu.Codec.Text;
 using Tansu.Domain;
+using Tansu.Engine;
 using Tansu.Engine.Lake;
 using Tansu.Engine.Work;
 using Tansu.Lake;
@@ -20,7 +20,13 @@ namespace Tansu.Web.Tables;
 /// Serves the read-only Iceberg REST catalog on the metrics port. A client sees the tables of the topics that it may
 /// read. The catalog gives no credentials for the files.
 /// </summary>
-internal sealed class LakeCatalogSite(BrokerCore broker, LakeConnection lake) : IHttpSite
+internal sealed class LakeCatalogSite(
+    Cluster cluster,
+    LakeConnection lake,
+    CatalogLogin login,
+    IAuthorizer authorizer,
+    HttpMemory memory,
+    TimeProvider clock) : IHttpSite
 {
     /// <summary>The path of the catalog's URL.</summary>
     public const string Root = "/iceberg";
@@ -30,7 +36,6 @@ internal sealed class LakeCatalogSite(BrokerCore broker, LakeConnection lake) : 
 
     private const string TokensPath = Root + "/v1/oauth/tokens";
 
-    private readonly CatalogLogin _login = new(broker);
     private int _requestCount;
 
     /// <summary>The routes, from the list that the catalog gives to its clients.</summary>
@@ -44,7 +49,7 @@ internal sealed class LakeCatalogSite(BrokerCore broker, LakeConnection lake) : 
            select string.Join('/', parts.Select(static part => part.StartsWith('{') ? "*" : part)),
     ]);
 
-    public HttpMemory Memory => broker.HttpMemory;
+    public HttpMemory Memory => memory;
 
     public TimeSpan Timeout => TimeSpan.FromSeconds(30);
 
@@ -98,25 +103,25 @@ internal sealed class LakeCatalogSite(BrokerCore broker, LakeConnection lake) : 
 
     private async Task<HttpAnswer> AskAsync(HttpRequest request, CancellationToken cancellationToken)
     {
-        await broker.Cluster.CatalogNotOlderThanAsync(TimeSpan.FromSeconds(1));
+        await cluster.CatalogNotOlderThanAsync(TimeSpan.FromSeconds(1));
         if (request is { Method: "POST", Path: TokensPath })
         {
-            var issued = await _login.IssueAsync(request, cancellationToken);
+            var issued = await login.IssueAsync(request, cancellationToken);
             return Json(issued.Status, issued.Body);
         }
 
-        if (await _login.SenderOfAsync(request, cancellationToken) is not { } user)
+        if (await login.SenderOfAsync(request, cancellationToken) is not { } user)
         {
             return Error(401, "NotAuthorizedException", "Authenticate as at the Kafka port: by password (HTTP Basic), token or certificate.");
         }
 
-        var context = RequestContext.OfHttp(user.Principal, request.Client.Address, user.Groups, broker.TimeProvider);
-        var catalog = broker.Cluster.Catalog;
+        var context = RequestContext.OfHttp(user.Principal, request.Client.Address, user.Groups, clock);
+        var catalog = cluster.Catalog;
         var topics =
             from topic in TableHealth.TopicsOf(catalog)
             where LakeRules.formatOf(topic.Configs) == "iceberg"
                 && LakeRules.reportOf(catalog, topic).TableLake == lake.Files.Url
-                && broker.Authorizer.Allows(context, Operation.Read, ResourceType.Topic, topic.Name)
+                && authorizer.Allows(context, Operation.Read, ResourceType.Topic, topic.Name)
             orderby topic.Name
             select topic.Name;
         string[] names = [.. topics];

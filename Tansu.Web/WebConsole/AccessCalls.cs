@@ -1,5 +1,6 @@
 using Tansu.Broker.Configs;
-using Tansu.Broker.Core;
+using Tansu.Broker.Requests;
+using Tansu.Broker.Settings;
 using Tansu.Client;
 using Tansu.Codec.Messages;
 using Tansu.CommandLine;
@@ -12,7 +13,8 @@ using Tansu.Web.Http;
 namespace Tansu.Web.WebConsole;
 
 /// <summary>Changes users, ACLs and quotas, where the tool's commands would ask at the broker's terminal.</summary>
-internal sealed class AccessCalls(HttpRequest request, JsonAnswer answer, BrokerCore broker)
+internal sealed class AccessCalls(
+    HttpRequest request, JsonAnswer answer, BrokerSettings settings, IAuthorizer authorizer)
 {
     /// <summary>Creates a user, or gives one a new password. The password is in the body, never in the URL.</summary>
     public async Task SetPasswordAsync(KafkaClient client, CancellationToken cancellationToken)
@@ -99,11 +101,12 @@ internal sealed class AccessCalls(HttpRequest request, JsonAnswer answer, Broker
 
     private string? WarningOfFirstAcl()
     {
-        var shuts = broker.Settings.Acls.HasLogin
+        var shuts = settings.Acls.HasLogin
             ? ""
             : "The console then shuts, because this broker has no authentication";
-        return BrokerConfigs.FirstAcl(broker).Value == "true" ? $"{AclCommands.FirstAclWarning}. {shuts}".TrimEnd()
-            : broker.Authorizer.IsOpenToAll && shuts.Length > 0 ? $"this is the cluster's first ACL. {shuts}"
+        return BrokerConfigs.FirstAcl(authorizer.IsOpenToAll, settings).Value == "true"
+            ? $"{AclCommands.FirstAclWarning}. {shuts}".TrimEnd()
+            : authorizer.IsOpenToAll && shuts.Length > 0 ? $"this is the cluster's first ACL. {shuts}"
             : null;
     }
 }

@@ -1,9 +1,12 @@
 using System.Text.Json;
 using Tansu.Broker.Core;
+using Tansu.Broker.Requests;
+using Tansu.Broker.Settings;
 using Tansu.Client;
 using Tansu.Client.Operations;
 using Tansu.Codec.Messages;
 using Tansu.CommandLine;
+using Tansu.Engine;
 using Tansu.Tool;
 using Tansu.Tool.Admin;
 using Tansu.Tool.OnCall;
@@ -11,6 +14,7 @@ using Tansu.Tool.Operations;
 using Tansu.Tool.Records;
 using Tansu.Tool.Terminal;
 using Tansu.Web.Http;
+using Tansu.Web.SchemaApi;
 
 namespace Tansu.Web.WebConsole;
 
@@ -18,16 +22,21 @@ namespace Tansu.Web.WebConsole;
 internal delegate Task ClusterCall(KafkaClient client, CancellationToken cancellationToken);
 
 /// <summary>The paths of the API that ask the cluster. Most run a command of the tool, and answer its JSON.</summary>
-internal static class ClusterCalls
+internal sealed class ClusterCalls(
+    Cluster cluster,
+    TopicDirectory directory,
+    BrokerSettings settings,
+    IAuthorizer authorizer,
+    RegistryApi registry,
+    TimeProvider clock)
 {
     /// <summary>Finds the call for a request.</summary>
-    public static ClusterCall Find(
-        HttpRequest request, JsonAnswer answer, BrokerCore broker, LocalConnection connection, int maxBytes)
+    public ClusterCall Find(HttpRequest request, JsonAnswer answer, LocalConnection connection, int maxBytes)
     {
-        var schemas = new ConsoleSchemas(broker, connection.User);
-        var subject = new SubjectCalls(request, broker, connection.User);
-        var topics = new ConsoleTopics(broker, connection.User);
-        var access = new AccessCalls(request, answer, broker);
+        var schemas = new ConsoleSchemas(cluster, directory, authorizer, connection.User);
+        var subject = new SubjectCalls(request, registry, connection.User);
+        var topics = new ConsoleTopics(cluster, directory, authorizer, clock, connection.User);
+        var access = new AccessCalls(request, answer, settings, authorizer);
         var history = new HistoryCalls(request, answer, connection);
         var operations = new OperationClient(connection.AskAsync);
         RecordPieces Pieces() => new(request, answer, schemas, maxBytes);

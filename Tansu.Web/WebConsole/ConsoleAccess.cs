@@ -2,12 +2,14 @@ using System.Net;
 using System.Security.Cryptography;
 using System.Text;
 using System.Text.Json;
-using Tansu.Broker.Core;
+using Serilog;
 using Tansu.Broker.Login;
 using Tansu.Broker.Network;
 using Tansu.Broker.Requests;
+using Tansu.Broker.Settings;
 using Tansu.Codec;
 using Tansu.CommandLine;
+using Tansu.Engine;
 using Tansu.Tool.Terminal;
 using Tansu.Web.Http;
 
@@ -27,7 +29,14 @@ internal sealed record Visitor(ConnectionInfo? User)
 }
 
 /// <summary>Decides who may use the console's API, and as which principal. docs/console.md has the reasons.</summary>
-internal sealed class ConsoleAccess(BrokerCore broker, BrokerOptions options)
+internal sealed class ConsoleAccess(
+    Cluster cluster,
+    BrokerSettings settings,
+    IAuthorizer authorizer,
+    Authenticator logins,
+    ConsoleToken? consoleToken,
+    ILogger log,
+    TimeProvider expiryClock)
 {
     private const string Unauthorized = ConsoleException.Unauthorized;
     private const string UserPrefix = "User:";
@@ -35,23 +44,22 @@ internal sealed class ConsoleAccess(BrokerCore broker, BrokerOptions options)
     private static readonly string[] ProxyHeaders = ["Forwarded:", "Via:", "X-Forwarded-", "X-Real-IP:", "X-Envoy-", "CF-Connecting-IP:", "Fly-Client-IP:"];
 
     private readonly byte[] _secret = RandomNumberGenerator.GetBytes(32);
-    private readonly ConsoleToken? _consoleToken = ConsoleToken.Of(options, broker);
-    private readonly ConsoleLogin _userLogin = new(broker.Logins.Users.FindSigningSecret, broker.ExpiryClock);
+    private readonly ConsoleLogin _userLogin = new(logins.Users.FindSigningSecret, expiryClock);
 
-    private ConsoleLogin TokenLogin => new(_ => _consoleToken?.Secret, broker.ExpiryClock);
+    private ConsoleLogin TokenLogin => new(_ => consoleToken?.Secret, expiryClock);
 
     private bool IsProtected =>
-        broker.Settings.Acls.HasLogin
-        || options.Tls.ClientAuth != TlsClientAuth.None
-        || options.Get(BrokerFlags.MetricsAuthentication) != MetricsAuth.None
-        || broker.Authorizer is not AclAuthorizer { IsOpenToAll: true };
+        settings.Acls.HasLogin
+        || settings.Options.Tls.ClientAuth != TlsClientAuth.None
+        || settings.Get(BrokerFlags.MetricsAuthentication) != MetricsAuth.None
+        || authorizer is not AclAuthorizer { IsOpenToAll: true };
 
     /// <summary>Tells the operator why the console's token opens nothing.</summary>
     public void WarnIfTokenIsUseless()
     {
-        if (_consoleToken is not null && IsProtected)
+        if (consoleToken is not null && IsProtected)
         {
-            broker.Log.Warning(
+            log.Warning(
                 "--web-console-token has no effect, because this broker has authentication or ACLs. "
                 + "The console takes only users of the cluster");
         }
@@ -67,13 +75,13 @@ internal sealed class ConsoleAccess(BrokerCore broker, BrokerOptions options)
         }
 
         // Another broker may have taken the first permission.
-        await broker.Cluster.CatalogNotOlderThanAsync(broker.Cluster.MaxCatalogAge);
+        await cluster.CatalogNotOlderThanAsync(cluster.MaxCatalogAge);
         var principal = TakesCertificateOf(request) ? request.CertificatePrincipal
             : TakesPasswordsFrom(request) ? await LogInAsync(request, cancellationToken)
             : PrincipalWithoutLogin(request);
         var visitor = new Visitor(principal is null
             ? null
-            : new ConnectionInfo(0, request.Client.ToString(), broker.Settings.Listeners[0].Name, cancellationToken)
+            : new ConnectionInfo(0, request.Client.ToString(), settings.Listeners[0].Name, cancellationToken)
             {
                 Principal = principal,
                 Address = request.Client.Address,
@@ -90,7 +98,7 @@ internal sealed class ConsoleAccess(BrokerCore broker, BrokerOptions options)
         json.WriteString("principal", visitor.User?.Principal);
         json.WriteString("token", visitor.User is { } user ? TokenOf(user) : null);
         json.WriteString("limited", visitor.User is null ? Visitor.NotLocal : null);
-        json.WriteObjects("listeners", visitor.User is null ? [] : broker.Settings.Listeners, listener =>
+        json.WriteObjects("listeners", visitor.User is null ? [] : settings.Listeners, listener =>
         {
             json.WriteString("protocol", Listener.SchemeOf(listener.Protocol));
             json.WriteString("address", listener.Told.Text);
@@ -102,7 +110,7 @@ internal sealed class ConsoleAccess(BrokerCore broker, BrokerOptions options)
     {
         // A login must not prolong itself, so the request needs the password or token that has admitted it.
         var takesPasswords = TakesPasswordsFrom(request);
-        if (request.Header("Authorization") is null || (!takesPasswords && _consoleToken is null))
+        if (request.Header("Authorization") is null || (!takesPasswords && consoleToken is null))
         {
             throw new ConsoleException(
                 ConsoleException.Forbidden, "a login begins with a password or the console's token");
@@ -118,7 +126,7 @@ internal sealed class ConsoleAccess(BrokerCore broker, BrokerOptions options)
     /// <summary>Refuses a visitor who may not read <c>/metrics</c>.</summary>
     public void RequireMetrics(Visitor visitor)
     {
-        if (options.Get(BrokerFlags.MetricsAuthentication) != MetricsAuth.None)
+        if (settings.Get(BrokerFlags.MetricsAuthentication) != MetricsAuth.None)
         {
             Require(visitor, Operation.Describe);
         }
@@ -128,7 +136,7 @@ internal sealed class ConsoleAccess(BrokerCore broker, BrokerOptions options)
     public void Require(Visitor visitor, Operation operation)
     {
         var user = visitor.RequireUser();
-        if (!broker.Authorizer.Allows(new RequestContext(user, 0, 0, null), operation, ResourceType.Cluster, null))
+        if (!authorizer.Allows(new RequestContext(user, 0, 0, null), operation, ResourceType.Cluster, null))
         {
             throw new ConsoleException(ConsoleException.Forbidden, $"{user.Principal} needs an ACL for {operation} on the cluster");
         }
@@ -147,13 +155,13 @@ internal sealed class ConsoleAccess(BrokerCore broker, BrokerOptions options)
     // A password must open no more here than at a listener. Beside client certificates a user may exist only for
     // /metrics, while the cluster has no permissions that would hold that user back.
     private bool TakesPasswordsFrom(HttpRequest request) =>
-        broker.Settings.Login.Mechanisms.Any(static mechanism => mechanism != BearerExchange.Name)
-        && broker.Settings.Listeners.Any(listener => listener.RequiresLogin && Reaches(request, listener));
+        settings.Login.Mechanisms.Any(static mechanism => mechanism != BearerExchange.Name)
+        && settings.Listeners.Any(listener => listener.RequiresLogin && Reaches(request, listener));
 
     private bool TakesCertificateOf(HttpRequest request) =>
         request.CertificatePrincipal is not null
         && request.Header("Authorization") is null
-        && broker.Settings.Listeners.Any(listener => listener.Protocol == ListenerProtocol.Tls && Reaches(request, listener));
+        && settings.Listeners.Any(listener => listener.Protocol == ListenerProtocol.Tls && Reaches(request, listener));
 
     private static bool Reaches(HttpRequest request, Listener listener) => IsLocal(request) || listener.Address.Host is "::" or "0.0.0.0";
 
@@ -167,8 +175,8 @@ internal sealed class ConsoleAccess(BrokerCore broker, BrokerOptions options)
         }
 
         // With a token the address counts for nothing: a proxy on this machine may look like a local browser.
-        _consoleToken?.Require(request, TokenLogin);
-        return _consoleToken is not null || IsLocal(request) ? ConnectionInfo.Anonymous : null;
+        consoleToken?.Require(request, TokenLogin);
+        return consoleToken is not null || IsLocal(request) ? ConnectionInfo.Anonymous : null;
     }
 
     private async Task<string> LogInAsync(HttpRequest request, CancellationToken cancellationToken)
@@ -181,7 +189,7 @@ internal sealed class ConsoleAccess(BrokerCore broker, BrokerOptions options)
         var (user, password) = HttpLogin.Read(request) ?? throw new ConsoleException(Unauthorized, "log in as a user of the cluster");
         try
         {
-            return await broker.Logins.CheckAsync(request.Client, user, password, cancellationToken)
+            return await logins.CheckAsync(request.Client, user, password, cancellationToken)
                 ?? throw new ConsoleException(Unauthorized, "wrong user or password");
         }
         catch (KafkaFormatException busy)

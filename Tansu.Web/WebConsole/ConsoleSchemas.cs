@@ -1,8 +1,10 @@
 using System.Text.Json;
 using Tansu.Broker.Core;
 using Tansu.Broker.Network;
+using Tansu.Broker.Requests;
 using Tansu.Domain;
 using Tansu.Domain.Schemas;
+using Tansu.Engine;
 using Tansu.Engine.Schemas;
 using Tansu.Engine.Work;
 using Tansu.Schemas;
@@ -13,19 +15,20 @@ using Tansu.Web.SchemaApi;
 namespace Tansu.Web.WebConsole;
 
 /// <summary>The schema registry for one request of the console, with the ACLs of the registry's own API.</summary>
-internal sealed class ConsoleSchemas(BrokerCore broker, ConnectionInfo user)
+internal sealed class ConsoleSchemas(
+    Cluster cluster, TopicDirectory topics, IAuthorizer authorizer, ConnectionInfo user)
 {
     private const int MaxRows = 1000;
 
     private readonly SubjectAccess _access =
-        new(broker.Authorizer, new Requester(user.Principal, user.Address), user.Groups, user.TimeProvider);
+        new(authorizer, new Requester(user.Principal, user.Address), user.Groups, user.TimeProvider);
     private Task<RegistryState>? _state;
     private Task<RegistryState>? _recent;
 
     /// <summary>Whether the cluster has ever had a schema. Costs no request to the store.</summary>
-    public bool IsInUse => broker.Cluster.Catalog.HasSchemaLog;
+    public bool IsInUse => cluster.Catalog.HasSchemaLog;
 
-    private SchemaRegistry Schemas => broker.Cluster.Schemas;
+    private SchemaRegistry Schemas => cluster.Schemas;
 
     /// <summary>Writes the first subjects whose names contain a text, and their number.</summary>
     public async Task WriteSubjectsAsync(HttpRequest request, Utf8JsonWriter json)
@@ -136,7 +139,7 @@ internal sealed class ConsoleSchemas(BrokerCore broker, ConnectionInfo user)
     private string? NamedSubjectOf(string topic, string part) =>
         ConfigOf(topic, $"tansu.{part}.schema.subject") is { Length: > 0 } subject ? SubjectName.qualify("", subject) : null;
 
-    private string? ConfigOf(string topic, string name) => broker.FindTopic(false, default, topic)?.Configs.TryFind(name)?.Value;
+    private string? ConfigOf(string topic, string name) => topics.Find(topic)?.Configs.TryFind(name)?.Value;
 
     private Task<RegistryState> StateAsync() => _state ??= Schemas.ReadAsync().AsTask();
 

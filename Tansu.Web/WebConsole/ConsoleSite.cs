@@ -1,9 +1,6 @@
 using Tansu.Adapters.Stores;
-using Tansu.Broker.Core;
 using Tansu.Broker.Memory;
 using Tansu.Broker.Network;
-using Tansu.Broker.Requests;
-using Tansu.CommandLine;
 using Tansu.Engine.Schemas;
 using Tansu.Schemas;
 using Tansu.Web.Http;
@@ -11,7 +8,15 @@ using Tansu.Web.Http;
 namespace Tansu.Web.WebConsole;
 
 /// <summary>The console: the files of its page, and the JSON API of docs/console.md. Safe for any thread.</summary>
-internal sealed class ConsoleSite : IHttpSite, IDisposable
+internal sealed class ConsoleSite(
+    ConsoleAccess access,
+    History history,
+    Overview overview,
+    ClusterCalls calls,
+    Func<ConnectionInfo, LocalConnection> connect,
+    HttpMemory memory,
+    int maxBytes,
+    TimeProvider clock) : IHttpSite, IDisposable
 {
     /// <summary>
     /// The most requests of the API that wait, run or send. Health checks keep the port's other connections.
@@ -19,38 +24,10 @@ internal sealed class ConsoleSite : IHttpSite, IDisposable
     private const int MaxRequests = 12;
 
     private const int MaxBodyBytes = 64 * 1024;
-    private const int MiB = 1024 * 1024;
 
-    private readonly BrokerCore _broker;
-    private readonly ConsoleAccess _access;
-    private readonly History _history;
-    private readonly Overview _overview;
-    private readonly ConsoleTurns _turns;
-    private readonly Func<ConnectionInfo, LocalConnection> _connect;
-    private readonly int _maxBytes;
+    private readonly ConsoleTurns _turns = new(clock);
     private int _requestCount;
     private int _admittingCount;
-
-    /// <summary>Begins to keep the history. All other work waits for a request.</summary>
-    public ConsoleSite(
-        BrokerCore broker,
-        ApiTable apis,
-        RequestBudget budget,
-        BrokerMetrics metrics,
-        BrokerLoads loads,
-        BrokerOptions options,
-        long heapBytes)
-    {
-        var dispatcher = new RequestDispatcher(apis, broker.Log) { Quotas = broker.Quotas, Usage = broker.Usage };
-        _broker = broker;
-        _maxBytes = (int)Math.Clamp(heapBytes / 128, MiB, 16 * MiB);
-        _access = new ConsoleAccess(broker, options);
-        _access.WarnIfTokenIsUseless();
-        _history = new History(broker, apis);
-        _overview = new Overview(broker, metrics, _history, loads);
-        _turns = new ConsoleTurns(broker.TimeProvider);
-        _connect = user => new LocalConnection(broker, dispatcher, budget, user, _maxBytes);
-    }
 
     /// <summary>The routes of the page's files and of the API.</summary>
     public static HttpRoutes Routes { get; } = new(
@@ -66,7 +43,7 @@ internal sealed class ConsoleSite : IHttpSite, IDisposable
         "GET DELETE /api/connections",
         "POST DELETE /api/login");
 
-    public HttpMemory Memory => _broker.HttpMemory;
+    public HttpMemory Memory => memory;
 
     public TimeSpan Timeout { get; } = TimeSpan.FromSeconds(12);
 
@@ -128,7 +105,7 @@ internal sealed class ConsoleSite : IHttpSite, IDisposable
         JsonAnswer.Failure(isBusy ? ConsoleException.TooMany : ConsoleException.Refused, message);
 
     /// <summary>Stops keeping the history.</summary>
-    public void Dispose() => _history.Dispose();
+    public void Dispose() => history.Dispose();
 
     private static bool IsOfApi(string path) => path.StartsWith("/api/", StringComparison.Ordinal);
 
@@ -139,7 +116,7 @@ internal sealed class ConsoleSite : IHttpSite, IDisposable
         {
             return Interlocked.Increment(ref _admittingCount) > MaxRequests
                 ? throw new ConsoleException(ConsoleException.TooMany, "the console is busy: try again")
-                : await _access.AdmitAsync(request, cancellationToken);
+                : await access.AdmitAsync(request, cancellationToken);
         }
         finally
         {
@@ -157,29 +134,29 @@ internal sealed class ConsoleSite : IHttpSite, IDisposable
             throw ConsoleException.NotFound();
         }
 
-        using var answer = new JsonAnswer(_maxBytes);
+        using var answer = new JsonAnswer(maxBytes);
         switch (request.Method, request.Path)
         {
             case ("GET", "/api/session"):
-                _access.WriteSession(answer.Json, visitor);
+                access.WriteSession(answer.Json, visitor);
                 break;
             case ("POST", "/api/login"):
-                answer.Header = _access.BeginLogin(request, answer.Json, visitor);
+                answer.Header = access.BeginLogin(request, answer.Json, visitor);
                 break;
             case ("DELETE", "/api/login"):
                 answer.Header = ConsoleLogin.End(request);
                 break;
             case ("GET", "/api/overview"):
-                _access.RequireMetrics(visitor);
-                await _overview.WriteAsync(answer.Json, withAddresses: visitor.User is not null);
+                access.RequireMetrics(visitor);
+                await overview.WriteAsync(answer.Json, withAddresses: visitor.User is not null);
                 break;
             case ("GET", "/api/warnings"):
-                _access.Require(visitor, Operation.Alter);
+                access.Require(visitor, Operation.Alter);
                 RecentWarnings.OfProcess.Write(answer.Json);
                 break;
             default:
-                var connection = _connect(visitor.RequireUser());
-                var call = ClusterCalls.Find(request, answer, _broker, connection, _maxBytes);
+                var connection = connect(visitor.RequireUser());
+                var call = calls.Find(request, answer, connection, maxBytes);
                 await _turns.RunAsync(connection, call, cancellationToken);
                 break;
         }

@@ -1,7 +1,7 @@
 using System.Security.Cryptography;
 using System.Text;
+using Serilog;
 using Serilog.Events;
-using Tansu.Broker.Core;
 using Tansu.Broker.Network;
 using Tansu.CommandLine;
 using Tansu.Web.Http;
@@ -24,7 +24,7 @@ internal sealed class ConsoleToken(string token, RateLimitedLog refusals)
     public byte[] Secret => _hash;
 
     /// <summary>Returns the token of the options, or null. Shows a random token, and never any other.</summary>
-    public static ConsoleToken? Of(BrokerOptions options, BrokerCore broker)
+    public static ConsoleToken? Of(BrokerOptions options, ILogger log, TimeProvider clock)
     {
         var token = options.Get(BrokerFlags.WebConsoleToken);
         if (token == BrokerFlags.RandomToken)
@@ -34,7 +34,7 @@ internal sealed class ConsoleToken(string token, RateLimitedLog refusals)
             Console.Error.WriteLine($"The console's token, until this broker stops: {token}");
         }
 
-        return token is null ? null : new ConsoleToken(token, new RateLimitedLog(broker.Log, broker.TimeProvider));
+        return token is null ? null : new ConsoleToken(token, new RateLimitedLog(log, clock));
     }
 
     /// <summary>Refuses a request without this token, or a login that was made with it.</summary>

@@ -8,6 +8,7 @@ using Tansu.Broker.Requests;
 using Tansu.Codec.Records;
 using Tansu.CommandLine;
 using Tansu.Domain;
+using Tansu.Engine;
 using Tansu.Engine.Groups;
 using Tansu.Engine.Reading;
 using Tansu.Engine.Work;
@@ -20,7 +21,8 @@ namespace Tansu.Web.WebConsole;
 
 /// <summary>Counts records and reads dead letters, with a user's ACLs. Kafka's protocol has no such requests.</summary>
 /// <remarks>A count is of offsets, so it includes the gaps of compaction and the markers of transactions.</remarks>
-internal sealed class ConsoleTopics(BrokerCore broker, ConnectionInfo user)
+internal sealed class ConsoleTopics(
+    Cluster cluster, TopicDirectory directory, IAuthorizer authorizer, TimeProvider clock, ConnectionInfo user)
 {
     private const int LookupsAtOnce = 16;
 
@@ -33,11 +35,11 @@ internal sealed class ConsoleTopics(BrokerCore broker, ConnectionInfo user)
     public async Task WriteCountsAsync(Utf8JsonWriter json)
     {
         // If the store does not answer, the last known counts will do.
-        await broker.CatchUpAsync(TimeSpan.FromSeconds(1), broker.Cluster.Shards);
+        await directory.CatchUpAsync(TimeSpan.FromSeconds(1), cluster.Shards);
         json.WriteStartObject("records");
 
         // The offsets of internal topics have vast gaps.
-        var ordinary = broker.Topics.Where(static topic => !InternalTopics.IsInternal(topic.Name));
+        var ordinary = directory.All.Where(static topic => !InternalTopics.IsInternal(topic.Name));
         foreach (var topic in ordinary.Where(topic => Allows(Operation.Describe, topic.Name)))
         {
             json.WriteNumber(topic.Name, CountOf(topic));
@@ -52,8 +54,8 @@ internal sealed class ConsoleTopics(BrokerCore broker, ConnectionInfo user)
         var topic = await RequireTopicAsync(request.Required("topic"), Operation.AlterConfigs);
         var name = request.Required("name");
         var value = request.Parameter("value") is { } text ? Validate(name, text) : null;
-        var defaults = broker.Cluster.Catalog.DefaultConfigs;
-        var configs = Catalog.configsOf(broker.Cluster.Catalog, topic);
+        var defaults = cluster.Catalog.DefaultConfigs;
+        var configs = Catalog.configsOf(cluster.Catalog, topic);
         var before = CleanupModule.ofConfigs(configs);
         var after = CleanupModule.ofConfigs(With(configs, name, value ?? defaults.TryFind(name)?.Value));
         json.WriteString("value", value);
@@ -66,14 +68,14 @@ internal sealed class ConsoleTopics(BrokerCore broker, ConnectionInfo user)
     public async Task WriteDeadLettersAsync(string name, Utf8JsonWriter json, CancellationToken cancellationToken)
     {
         var topic = await RequireTopicAsync(name, Operation.Read);
-        if (broker.Cluster.Lake is not { } lake
+        if (cluster.Lake is not { } lake
             || !Enum.TryParse<TableFormat>(LakeRules.formatOf(topic.Configs), ignoreCase: true, out var format)
-            || LakeRules.reportOf(broker.Cluster.Catalog, topic).TableLake != lake.Files.Url)
+            || LakeRules.reportOf(cluster.Catalog, topic).TableLake != lake.Files.Url)
         {
             throw new ConsoleException(ConsoleException.Refused, "the topic has no table in this broker's lake");
         }
 
-        Workspace.Keep(Math.Min(broker.Cluster.Work.StepBytes, TableReadBytes), "Reading dead letters");
+        Workspace.Keep(Math.Min(cluster.Work.StepBytes, TableReadBytes), "Reading dead letters");
         var settings = new TableSettings(name, topic.Id.Value, format);
         try
         {
@@ -117,9 +119,9 @@ internal sealed class ConsoleTopics(BrokerCore broker, ConnectionInfo user)
                 ConsoleException.Refused, $"{user.Principal} needs ACLs for Describe and {needed} on the topic");
         }
 
-        return !await broker.CatchUpCatalogAsync() || !await broker.CatchUpAsync(TimeSpan.Zero, broker.Cluster.Shards)
+        return !await directory.CatchUpCatalogAsync() || !await directory.CatchUpAsync(TimeSpan.Zero, cluster.Shards)
             ? throw StoreAway()
-            : broker.FindTopic(false, default, name)
+            : directory.Find(name)
                 ?? throw new ConsoleException(ConsoleException.Refused, $"there is no topic {name}");
     }
 
@@ -130,7 +132,7 @@ internal sealed class ConsoleTopics(BrokerCore broker, ConnectionInfo user)
             after.Deletes && limit >= 0 && (!before.Deletes || old < 0 || limit < old);
 
         var isShorter = IsLower(after.RetentionMs, before.RetentionMs);
-        var nowMs = broker.NowMs;
+        var nowMs = clock.NowMs();
         var count = 0L;
         if (isShorter || IsLower(after.RetentionBytes, before.RetentionBytes))
         {
@@ -151,7 +153,7 @@ internal sealed class ConsoleTopics(BrokerCore broker, ConnectionInfo user)
                 // The state knows only whole chunks, and retention looks inside the first one that stays.
                 if (isShorter && start < partition.HighWatermark && nowMs > after.RetentionMs)
                 {
-                    var shard = broker.Cluster.ShardOf(topic, index);
+                    var shard = cluster.ShardOf(topic, index);
                     var kept = await OffsetLookup.FirstAtOrAfterAsync(
                         shard, partition, nowMs - after.RetentionMs, cancellationToken);
                     start = Math.Max(start, kept.Offset);
@@ -171,8 +173,8 @@ internal sealed class ConsoleTopics(BrokerCore broker, ConnectionInfo user)
         .Sum(static partition => partition.HighWatermark - partition.LogStartOffset);
 
     private Partition PartitionOf(Topic topic, int index) =>
-        broker.Cluster.ShardOf(topic, index).Partition(new TopicPartition(topic.Id, index));
+        cluster.ShardOf(topic, index).Partition(new TopicPartition(topic.Id, index));
 
     private bool Allows(Operation operation, string topic) =>
-        broker.Authorizer.Allows(_context, operation, ResourceType.Topic, topic);
+        authorizer.Allows(_context, operation, ResourceType.Topic, topic);
 }

@@ -3,6 +3,7 @@ using Tansu.Adapters.Stores;
 using Tansu.Broker.Core;
 using Tansu.Broker.Requests;
 using Tansu.Codec;
+using Tansu.Engine;
 using Tansu.Tool.Terminal;
 
 namespace Tansu.Web.WebConsole;
@@ -17,16 +18,30 @@ internal sealed class History : IDisposable
 
     private readonly Queue<long[]> _samples = [];
     private readonly Lock _lock = new();
-    private readonly BrokerCore _broker;
+    private readonly Cluster _cluster;
+    private readonly RecordTraffic _produced;
+    private readonly RecordTraffic _fetched;
+    private readonly StoreMeasures? _measures;
+    private readonly TimeProvider _clock;
     private readonly ApiTable _apis;
     private readonly ITimer _timer;
 
     /// <summary>Begins to take samples.</summary>
-    public History(BrokerCore broker, ApiTable apis)
+    public History(
+        Cluster cluster,
+        RecordTraffic produced,
+        RecordTraffic fetched,
+        StoreMeasures? measures,
+        TimeProvider clock,
+        ApiTable apis)
     {
-        _broker = broker;
+        _cluster = cluster;
+        _produced = produced;
+        _fetched = fetched;
+        _measures = measures;
+        _clock = clock;
         _apis = apis;
-        _timer = broker.TimeProvider.CreateTimer(_ => Keep(), null, TimeSpan.Zero, Interval);
+        _timer = _clock.CreateTimer(_ => Keep(), null, TimeSpan.Zero, Interval);
     }
 
     /// <summary>Writes an array for each counter. The last elements are of this moment.</summary>
@@ -65,7 +80,7 @@ internal sealed class History : IDisposable
     private long[] Sample()
     {
         long commits = 0, commitMicroseconds = 0, errors = 0;
-        foreach (var log in _broker.Cluster.Logs)
+        foreach (var log in _cluster.Logs)
         {
             commits += log.Commits.Latency.Cumulated()[^1];
             commitMicroseconds += log.Commits.Latency.Sum;
@@ -82,10 +97,13 @@ internal sealed class History : IDisposable
 
         foreach (var kind in StoreMeasures.Kinds)
         {
-            errors += _broker.StoreMeasures?.Of(kind).Errors ?? 0;
+            errors += _measures?.Of(kind).Errors ?? 0;
         }
 
-        var (produced, fetched) = (_broker.Produced, _broker.Fetched);
-        return [_broker.NowMs, produced.Records, fetched.Records, produced.Bytes, fetched.Bytes, commits, commitMicroseconds, errors];
+        return
+        [
+            _clock.NowMs(), _produced.Records, _fetched.Records, _produced.Bytes, _fetched.Bytes,
+            commits, commitMicroseconds, errors,
+        ];
     }
 }

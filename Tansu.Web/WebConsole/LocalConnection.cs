@@ -2,13 +2,14 @@ using System.Buffers;
 using System.Buffers.Binary;
 using System.Diagnostics;
 using Tansu.Broker.Access;
-using Tansu.Broker.Core;
 using Tansu.Broker.Network;
 using Tansu.Broker.Operations;
+using Tansu.Broker.Quotas;
 using Tansu.Broker.Requests;
 using Tansu.Client;
 using Tansu.Client.Operations;
 using Tansu.Codec;
+using Tansu.Engine;
 using Tansu.Tool.Connecting;
 
 namespace Tansu.Web.WebConsole;
@@ -17,12 +18,23 @@ namespace Tansu.Web.WebConsole;
 /// Gives the requests of one call of the console to the broker's handlers and operations, one at a time and without a
 /// socket. So permissions, quotas, validation and memory budgets hold as for any client.
 /// </summary>
-/// <param name="broker">The broker, which answers for all nodes.</param>
+/// <param name="cluster">The cluster, for all of whose nodes this broker answers.</param>
+/// <param name="access">The settings, the clock and the ACLs.</param>
+/// <param name="operations">Tansu's own operations.</param>
+/// <param name="quotas">The quotas of clients.</param>
 /// <param name="dispatcher">The way to the handlers.</param>
 /// <param name="budget">The memory of requests.</param>
 /// <param name="user">The principal and the address of the visitor.</param>
 /// <param name="maxBytes">The limit for all replies together, whose copies and objects are in no budget.</param>
-internal sealed class LocalConnection(BrokerCore broker, RequestDispatcher dispatcher, RequestBudget budget, ConnectionInfo user, int maxBytes)
+internal sealed class LocalConnection(
+    Cluster cluster,
+    ClusterAccess access,
+    OperationRequests operations,
+    QuotaManager quotas,
+    RequestDispatcher dispatcher,
+    RequestBudget budget,
+    ConnectionInfo user,
+    int maxBytes)
 {
     /// <summary>Room for the replies around a batch of the limit's size.</summary>
     private const int SpareBytes = 64 * 1024;
@@ -45,7 +57,7 @@ internal sealed class LocalConnection(BrokerCore broker, RequestDispatcher dispa
     /// <summary>The client that uses this connection for every address.</summary>
     public KafkaClient Client => field ??= new(new ClientOptions
     {
-        BootstrapServers = [broker.Settings.Listeners[0].Told.ToAddress()],
+        BootstrapServers = [access.Settings.Listeners[0].Told.ToAddress()],
         ClientId = ClientId,
         Timeout = ClientTimeout,
         InProcess = ExchangeAsync,
@@ -57,7 +69,6 @@ internal sealed class LocalConnection(BrokerCore broker, RequestDispatcher dispa
 
     private async Task<OperationAnswer> AnswerAsync(OperationCall call, CancellationToken cancellationToken)
     {
-        var access = new ClusterAccess(broker);
         var context = new RequestContext(user, 0, 0, ClientId)
         {
             ClientGone = cancellationToken,
@@ -67,10 +78,9 @@ internal sealed class LocalConnection(BrokerCore broker, RequestDispatcher dispa
         {
             await WaitAsync(access.RenewConfigsAndAclsAsync());
             var startedAt = Stopwatch.GetTimestamp();
-            var answering = new OperationService(access, new(broker), context, mayStartChange: true)
-                .AnswerAsync(call);
+            var answering = operations.ServiceFor(context, mayStartChange: true).AnswerAsync(call);
             var computed = Stopwatch.GetElapsedTime(startedAt);
-            context.Use(user.QuotasOf(broker.Quotas, ClientId)?.RequestTime, computed.TotalSeconds * 100);
+            context.Use(user.QuotasOf(quotas, ClientId)?.RequestTime, computed.TotalSeconds * 100);
             await WaitAsync(answering);
             var answer = await answering;
             Count(answer.Report is { } report ? MessageBudget.BytesOf(OperationJson.Write(report)) : 0);
@@ -89,9 +99,9 @@ internal sealed class LocalConnection(BrokerCore broker, RequestDispatcher dispa
     /// <summary>Gives the thread back after each request, since clients may wait for it.</summary>
     private async Task WaitAsync(Task work)
     {
-        var begun = broker.TimeProvider.GetTimestamp();
+        var begun = access.TimeProvider.GetTimestamp();
         await work.ConfigureAwait(ConfigureAwaitOptions.ForceYielding | ConfigureAwaitOptions.SuppressThrowing);
-        Waited += broker.TimeProvider.GetElapsedTime(begun);
+        Waited += access.TimeProvider.GetElapsedTime(begun);
         await work;
     }
 
@@ -115,7 +125,7 @@ internal sealed class LocalConnection(BrokerCore broker, RequestDispatcher dispa
         request.Payload().CopyTo(frame.Free.Span);
         frame.Advance(request.Length);
         var apiKey = BinaryPrimitives.ReadInt16BigEndian(frame.Memory.Span);
-        user.ListedNodeId = broker.Cluster.NodesBehind(user.Listener).All.FirstOrDefault(node => node.Host == address.Host && node.Port == address.Port)?.Id;
+        user.ListedNodeId = cluster.NodesBehind(user.Listener).All.FirstOrDefault(node => node.Host == address.Host && node.Port == address.Port)?.Id;
         try
         {
             var answering = dispatcher.ProcessAsync(user, frame, cancellationToken).AsTask();

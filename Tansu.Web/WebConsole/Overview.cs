@@ -1,9 +1,11 @@
 using System.Text.Json;
 using Tansu.Broker.Core;
+using Tansu.Broker.Operations;
 using Tansu.Broker.Settings;
 using Tansu.Client.Operations;
 using Tansu.CommandLine;
 using Tansu.Domain;
+using Tansu.Engine;
 using Tansu.Engine.Lake;
 using Tansu.Tool.Admin;
 using Tansu.Tool.Terminal;
@@ -12,7 +14,8 @@ using Tansu.Web.Http;
 namespace Tansu.Web.WebConsole;
 
 /// <summary>Tells whether the cluster is well. Uses no handler, so it also answers while the store is away.</summary>
-internal sealed class Overview(BrokerCore broker, BrokerMetrics metrics, History history, BrokerLoads loads)
+internal sealed class Overview(
+    Cluster cluster, BrokerMetrics metrics, History history, ISurveyor surveyor, TimeProvider clock)
 {
     /// <summary>All visitors share a check for this time, since each check asks the store.</summary>
     private static readonly TimeSpan CheckAge = TimeSpan.FromSeconds(4);
@@ -28,8 +31,8 @@ internal sealed class Overview(BrokerCore broker, BrokerMetrics metrics, History
         json.WriteString("version", ProgramVersion.Text);
         json.WriteString("problem", health.Problem);
         json.WriteNumber("storeMicroseconds", (long)health.Elapsed.TotalMicroseconds);
-        json.WriteNumber("tablesWithProblem", TableHealth.TopicsOf(broker.Cluster.Catalog)
-            .Count(topic => broker.Cluster.TableOf(topic, broker.NowMs).Problem is not null));
+        json.WriteNumber("tablesWithProblem", TableHealth.TopicsOf(cluster.Catalog)
+            .Count(topic => cluster.TableOf(topic, clock.NowMs()).Problem is not null));
         json.WriteReport("problems", Array.ConvertAll(
             health.Survey.Problems, problem => withAddresses ? problem : problem with { Brokers = [] }));
         json.WriteNumber("answeringBrokers", health.Survey.Brokers.Length);
@@ -40,19 +43,19 @@ internal sealed class Overview(BrokerCore broker, BrokerMetrics metrics, History
             return;
         }
 
-        json.WriteString("clusterId", broker.Cluster.ClusterId);
-        json.WriteFormatLevel(broker.Cluster.Catalog.Level, FormatLevel.Highest);
-        var processes = await loads.AskAllAsync();
-        var nodes = broker.Cluster.Nodes;
+        json.WriteString("clusterId", cluster.ClusterId);
+        json.WriteFormatLevel(cluster.Catalog.Level, FormatLevel.Highest);
+        var processes = await surveyor.AskLoadsAsync();
+        var nodes = cluster.Nodes;
         var housekept = Enumerable.Range(0, nodes.ShardCount).ToLookup(shard => nodes.HousekeeperOf(shard).Id);
         json.WriteObjects("brokers", nodes.All, node =>
         {
             json.WriteNumber("id", node.Id);
             json.WriteString("address", new Endpoint(node.Host, node.Port).Text);
-            json.WriteBoolean("self", node.Id == broker.Cluster.Self.Id);
+            json.WriteBoolean("self", node.Id == cluster.Self.Id);
             json.WriteString("rack", nodes.RackOf(node.Id));
             json.WriteNumbers("mergesShards", housekept[node.Id]);
-            json.WriteArray("processes", processes[node.Id], process => json.WriteRawValue(process.Span));
+            json.WriteReport("processes", processes[node.Id].ToArray());
         });
     }
 
@@ -60,9 +63,9 @@ internal sealed class Overview(BrokerCore broker, BrokerMetrics metrics, History
     {
         lock (_lock)
         {
-            if (_check is null || (_check.IsCompleted && broker.TimeProvider.GetElapsedTime(_checkedAt) >= CheckAge))
+            if (_check is null || (_check.IsCompleted && clock.GetElapsedTime(_checkedAt) >= CheckAge))
             {
-                _checkedAt = broker.TimeProvider.GetTimestamp();
+                _checkedAt = clock.GetTimestamp();
                 _check = CheckAsync(_checkedAt);
             }
 
@@ -72,8 +75,8 @@ internal sealed class Overview(BrokerCore broker, BrokerMetrics metrics, History
 
     private async Task<Health> CheckAsync(long begun) => new(
         await metrics.ProblemAsync().ConfigureAwait(ConfigureAwaitOptions.ForceYielding),
-        broker.TimeProvider.GetElapsedTime(begun),
-        await broker.SurveyAsync(new(Survey.Problems, []), static _ => false, CancellationToken.None));
+        clock.GetElapsedTime(begun),
+        await surveyor.AskAsync(new SurveyQuestion.Problems(), static _ => false, CancellationToken.None));
 
     private sealed record Health(string? Problem, TimeSpan Elapsed, SurveyReport Survey);
 }

@@ -1,6 +1,5 @@
 using System.Text.Json;
 using System.Text.Json.Nodes;
-using Tansu.Broker.Core;
 using Tansu.Broker.Network;
 using Tansu.Domain;
 using Tansu.Tool.Schemas;
@@ -10,7 +9,7 @@ using Tansu.Web.SchemaApi;
 namespace Tansu.Web.WebConsole;
 
 /// <summary>Changes a subject for the console through the registry's API, with its ACLs and its audit trail.</summary>
-internal sealed class SubjectCalls(HttpRequest request, BrokerCore broker, ConnectionInfo user)
+internal sealed class SubjectCalls(HttpRequest request, RegistryApi registry, ConnectionInfo user)
 {
     // Without a subject, a path would name the whole registry.
     private string Subject => request.Required("subject") is { Length: > 0 } subject
@@ -42,7 +41,7 @@ internal sealed class SubjectCalls(HttpRequest request, BrokerCore broker, Conne
     {
         var query = request.Parameter("force") == "true" ? "force=true" : "";
         var call = new RegistryCall(method, path, query, body, new Requester(user.Principal, user.Address));
-        var answer = await RegistryApi.AnswerAsync(broker, call);
+        var answer = await registry.AnswerAsync(call);
         var fields = JsonNode.Parse(answer.Body)!;
         return answer.Status == 200 ? fields : throw new ConsoleException(
             answer.Status >= 500 ? ConsoleException.Unavailable : ConsoleException.Refused, $"{fields["message"]}");

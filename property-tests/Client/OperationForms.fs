@@ -45,6 +45,31 @@ let tests =
                 Expect.equal (OperationForm.CallOf(present.ResourceName, present.ConfigurationKeys)) call "from JSON"
         }
 
+        test "survey questions and the load keep the forms of 0.3.0" {
+            let questions: (SurveyQuestion * string) list = [
+                SurveyQuestion.Problems(), "'problems','words':[],'count':0,'order':''"
+                SurveyQuestion.Top([| "a" |], 5, "errors"), "'top','words':['a'],'count':5,'order':'errors'"
+                SurveyQuestion.Connections([| "a" |], 5), "'connections','words':['a'],'count':5,'order':''"
+                SurveyQuestion.Cost(), "'cost','words':[],'count':0,'order':''"
+                SurveyQuestion.Support(), "'support','words':[],'count':0,'order':''"
+                SurveyQuestion.Close "a-1", "'close','words':['a-1'],'count':1,'order':''"
+            ]
+
+            let jsonOf (value: obj) =
+                OperationJson.Write(value).Replace("\"", "'")
+
+            for question, fields in questions do
+                let wire = question.ToWire()
+                Expect.equal (jsonOf wire) ("{'operation':'survey','question':" + fields + "}") "the form"
+                Expect.equal (SurveyQuestion.FromWire wire) question "the question"
+
+            let load =
+                "{'self':false,'rack':null,'writesCatalog':true,'writesShards':[1],"
+                + "'bytesInPerSecond':2,'bytesOutPerSecond':3,'requestsPerSecond':0.5}"
+
+            Expect.equal (jsonOf (OperationJson.Read<LoadReport>(load.Replace("'", "\"")))) load "the load"
+        }
+
         test "steps and reports come back from both forms" {
             for operation, answer in answers do
                 Expect.equal (shown (FormsOf020.AnswerOf(operation, FormsOf020.ItemsOf answer))) (shown answer) "0.2.0"

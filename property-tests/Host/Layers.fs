@@ -193,6 +193,20 @@ let tests =
             Expect.equal (inCycles (uses ([ "x", "a"; "c", "y" ] @ cycle))) (uses cycle) "the uses in the cycle"
         }
 
+        test "only wiring code and the metrics port use BrokerCore" {
+            let core = typeof<Tansu.Broker.Core.BrokerCore>
+            let wiring = Set [ "BrokerCore"; "AccessWiring"; "HandlerList"; "WebWiring" ]
+
+            let users = [
+                for project in [ "Tansu.Broker"; "Tansu.Web" ] do
+                    for user in Assembly.Load(project).GetTypes() do
+                        if List.contains core (usedBy user) then
+                            (outermost user).Name
+            ]
+
+            Expect.equal (Set users - wiring) (Set [ "BrokerMetrics"; "HttpLogin" ]) "take only the services in use"
+        }
+
         for assembly, root in
             [
                 for name in [ "Codec"; "Schemas"; "Lake"; "Client"; "Adapters"; "Log"; "Engine"; "Tool"; "Broker"; "Web" ] do

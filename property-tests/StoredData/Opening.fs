@@ -181,7 +181,7 @@ let private serveAt (clock: TimeProvider) (flags: string list) (port: int) (body
         use registry =
             new HttpPort(options.Get BrokerFlags.SchemaRegistryListenerUrl, "the registry", null, 100, log, clock)
 
-        let site = new RegistrySite((fun () -> broker.Core), options, true)
+        let site = Tansu.Web.WebWiring.RegistryOf((fun () -> broker.Core), options, true)
         registry.Start(fun _ -> site)
         do! body ()
         do! listeners.StopAsync BrokerCommand.Grace

@@ -97,7 +97,7 @@ let private sceneTestWith (level: int) (hasDates: bool) name (body: Scene -> Tas
             let! _ = busy.Create("t", 1, [])
             use! sleeper = start second TimeProvider.System clock
             let! _ = sleeper.Produce("t", [ 0, batch 1 ])
-            let! _ = sleeper.Broker.CatchUpCatalogAsync()
+            let! _ = sleeper.Broker.Topics.CatchUpCatalogAsync()
             do! body { sleeper = sleeper; busy = busy; time = time; mock = mock; sign = sign }
         })
 
@@ -254,7 +254,7 @@ let tests =
                 let! _ = deleteTopic bob
                 let! retried = deleteTopic bob
                 Expect.equal retried.Responses[0].ErrorCode ErrorCode.TopicAuthorizationFailed "the retry"
-                Expect.isTrue (scene.sleeper.Broker.HasPartition("t", 0)) "the topic exists"
+                Expect.isTrue (scene.sleeper.Broker.Topics.HasPartition("t", 0)) "the topic exists"
             })
 
         sceneTest "a lone broker serves the admin request that wakes it" (fun scene ->

@@ -372,7 +372,7 @@ let private creations =
             Expect.equal error ErrorCode.TopicAuthorizationFailed "not created"
             let! error = metadataOf desk "shop-1"
             Expect.equal error ErrorCode.None "still seen"
-            Expect.isNull (box (desk.Broker.FindTopic(false, Guid.Empty, "shop-2"))) "there is no such topic"
+            Expect.isNull (box (desk.Broker.Topics.Find("shop-2"))) "there is no such topic"
             do! (desk :> IAsyncDisposable).DisposeAsync()
         })
 
@@ -397,7 +397,7 @@ let private offsetsTopic =
             let! _ = desk.Ask<_, OffsetCommitResponse>(commit, 9)
             do! grant desk [ creation eve Operation.Read ResourceType.Topic "__consumer_offsets" ]
             desk.Principal <- eve
-            let topic = desk.Broker.FindTopic(false, Guid.Empty, "__consumer_offsets")
+            let topic = desk.Broker.Topics.Find "__consumer_offsets"
 
             let request =
                 fetch topic.Name [ for partition in 0 .. topic.PartitionCount - 1 -> wanted partition 0L 10_000 ]
@@ -534,7 +534,14 @@ let private cost =
             let authorizer = desk.Broker.Authorizer
 
             let connection =
-                ConnectionInfo(1L, "test", "test", CancellationToken.None, TimeProvider = TimeProvider.System, Principal = "User:7")
+                ConnectionInfo(
+                    1L,
+                    "test",
+                    "test",
+                    CancellationToken.None,
+                    TimeProvider = TimeProvider.System,
+                    Principal = "User:7"
+                )
 
             let context = RequestContext(connection, 9s, 1, "test")
 

@@ -24,7 +24,7 @@ let private raiseTo (desk: Desk) (count: int) (expected: ErrorCode) =
     }
 
 let private shardsOf (desk: Desk) (name: string) =
-    let topic = desk.Broker.FindTopic(false, Guid.Empty, name)
+    let topic = desk.Broker.Topics.Find name
     List.init topic.PartitionCount (fun partition -> desk.Broker.Cluster.ShardOf(topic, partition).Index)
 
 let private keyShards (desk: Desk) =

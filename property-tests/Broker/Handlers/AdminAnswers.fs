@@ -340,9 +340,9 @@ let private halfChanged =
                 do! delete "anna" ScramMechanism.Sha512
                 let! _ = warned 2
                 Expect.isFalse (users.FindNewest("anna").HasValue) "nothing is left"
-                do! DecoySecret.CreateAsync desk.Broker
+                do! DecoySecret.CreateAsync(desk.Broker.Cluster, desk.Broker.Settings.AdminTimeout)
                 let secret = desk.Broker.Cluster.Catalog.Security.DecoySecret
-                do! DecoySecret.CreateAsync desk.Broker
+                do! DecoySecret.CreateAsync(desk.Broker.Cluster, desk.Broker.Settings.AdminTimeout)
                 Expect.equal desk.Broker.Cluster.Catalog.Security.DecoySecret secret "one secret for made-up salts"
                 Expect.isNonEmpty secret "which the catalog has"
                 Expect.equal [ for struct (name, _) in users.All -> name ] [ "bert" ] "the secret is no user"

@@ -151,7 +151,7 @@ type Desk private (broker: BrokerCore, handlers: ApiTable, stopping: Cancellatio
 
     /// Returns the broker's state of a partition.
     member _.Partition(topic: string, partition: int) =
-        let topic = broker.FindTopic(false, Guid.Empty, topic)
+        let topic = broker.Topics.Find topic
         broker.Cluster.ShardOf(topic, partition).Partition({ TopicId = topic.Id; Partition = partition })
 
     /// Returns the task for which the connection waits before it takes its next request.

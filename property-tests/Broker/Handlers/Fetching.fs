@@ -119,7 +119,7 @@ let private limits =
         test "topic ids from version 13 on" (fun desk ->
             task {
                 do! filled desk 0 1
-                let topic = desk.Broker.FindTopic(false, Guid.Empty, "a")
+                let topic = desk.Broker.Topics.Find "a"
 
                 let request (id: Guid) =
                     FetchRequest(

@@ -37,8 +37,11 @@ let private once =
     deskTest "200 replies with 100,000 partitions take the memory of one" (fun desk ->
         task {
             let! _ = desk.Create("a", 100_000, [])
-            let shared = SharedMetadata(Tansu.Broker.Access.TopicAccess desk.Broker)
-            let shown = desk.Broker.Topics |> Seq.map (fun topic -> ShownTopic(topic, 0))
+
+            let shared =
+                SharedMetadata(Tansu.Broker.Access.TopicAccess(AccessWiring.CommonOf desk.Broker))
+
+            let shown = desk.Broker.Topics.All |> Seq.map (fun topic -> ShownTopic(topic, 0))
             let nodes = desk.Broker.Cluster.Nodes
             let uses = [ for _ in 1..200 -> shared.Use(shown, nodes, 12s) ]
             let! bytes = Task.WhenAll [| for one in uses -> one.Bytes |]

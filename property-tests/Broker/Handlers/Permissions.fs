@@ -222,6 +222,13 @@ let tests =
 
         testCase "no handler holds the broker or its cluster: a request that names its operation gets what it needs"
         <| fun () ->
+            let unchecked = [
+                typeof<BrokerCore>
+                typeof<Cluster>
+                typeof<TopicDirectory>
+                typeof<Tansu.Broker.Access.AdminScope>
+            ]
+
             let holders = [
                 for holder in typeof<Handler>.Assembly.GetTypes() do
                     if
@@ -230,7 +237,7 @@ let tests =
                         || holder = typeof<FetchReader>
                     then
                         for field in holder.GetFields(BindingFlags.Instance ||| BindingFlags.NonPublic) do
-                            if field.FieldType = typeof<BrokerCore> || field.FieldType = typeof<Cluster> then
+                            if List.contains field.FieldType unchecked then
                                 holder.Name
             ]
 

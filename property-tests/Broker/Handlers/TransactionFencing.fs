@@ -295,7 +295,7 @@ let private timedOut =
                 let! _ = one.Create("a", 5, [])
                 let! response = initialize one "tx" 3000
                 let coordinator = one.Broker.Cluster.Transactions.ShardOf "tx"
-                let topic = one.Broker.FindTopic(false, Guid.Empty, "a")
+                let topic = one.Broker.Topics.Find "a"
 
                 // Use a partition outside the coordinator's shard, so that no broker looks at the coordinator's log
                 // any more.

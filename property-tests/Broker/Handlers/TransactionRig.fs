@@ -200,7 +200,7 @@ type Transactor(transactionalId: string, isV2: bool) =
     /// Sends TxnOffsetCommit without adding the group to the transaction.
     member this.SendOffset(desk: Desk, group: string, topic: string, partition: int, offset: int64) =
         task {
-            let found = desk.Broker.FindTopic(false, Guid.Empty, topic)
+            let found = desk.Broker.Topics.Find topic
 
             let topicId = if isNull (box found) then Guid.Empty else found.Id.Value
 
@@ -249,7 +249,7 @@ type Transactor(transactionalId: string, isV2: bool) =
 let fetchFrom (desk: Desk) (isolation: sbyte) (topic: string) (partition: int) (offset: int64) =
     task {
         // Read the log's end first: a fetch that does not wait may be answered from slightly older state.
-        let! _ = desk.Broker.CatchUpAsync(TimeSpan.Zero, desk.Broker.Cluster.Shards)
+        let! _ = desk.Broker.Topics.CatchUpAsync(TimeSpan.Zero, desk.Broker.Cluster.Shards)
         let request = fetch topic [ wanted partition offset 1_000_000 ]
         request.IsolationLevel <- isolation
         request.MaxBytes <- 1_000_000

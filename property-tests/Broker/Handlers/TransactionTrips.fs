@@ -28,7 +28,7 @@ let private gather (rig: Rig) =
         do! rig.Sleep(TimeSpan.FromMinutes 3.0)
 
         for node in nodes do
-            let! _ = node.Do(fun desk -> desk.Broker.CatchUpCatalogAsync())
+            let! _ = node.Do(fun desk -> desk.Broker.Topics.CatchUpCatalogAsync())
             ()
 
         return [|
@@ -40,7 +40,7 @@ let private gather (rig: Rig) =
 
 let private partitionIn (node: Node) shard =
     let broker = node.Desk.Broker
-    let topic = broker.FindTopic(false, Guid.Empty, "out")
+    let topic = broker.Topics.Find "out"
 
     Seq.find (fun partition -> broker.Cluster.ShardOf(topic, partition).Index = shard) (seq { 0 .. shards - 1 })
 

@@ -51,7 +51,8 @@ type LoginBroker private (listener: KafkaListener, broker: BrokerCore, lines: Lo
             let! cluster = Cluster.OpenAsync(store, cluster, CancellationToken.None)
             let settings = BrokerSettings(Login = LoginSettings.From options)
             let broker = BrokerCore(cluster, settings, log, defaultArg time TimeProvider.System)
-            do! FirstUser.CreateAsync(broker, options)
+            let first = FirstUser(cluster, broker.Logins.Users, broker.Auditor, log)
+            do! first.CreateAsync(options, settings.AdminTimeout)
             listener.Start(RequestDispatcher(HandlerList.Create broker, log))
             return new LoginBroker(listener, broker, lines)
         }

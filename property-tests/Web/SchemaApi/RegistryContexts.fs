@@ -134,7 +134,7 @@ let tests =
                 ] do
                 let framed = [ "confluent.value.schema.validation", "true" ]
                 wait (api.Desk.Create(name, 1, framed @ configs)) |> ignore
-                let topic = api.Desk.Broker.FindTopic(false, Guid.Empty, name)
+                let topic = api.Desk.Broker.Topics.Find name
                 let config = LakeRules.configOf topic.Configs
                 let schemas = wait (ValueSchemas.ReadAsync(api.Schemas, topic, [||], config))
                 let value = ReadOnlyMemory(Framing.Write(1, ReadOnlySpan [| 2uy |]))

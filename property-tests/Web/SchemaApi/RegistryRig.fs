@@ -50,7 +50,7 @@ type Api(desk: Desk) =
         let call =
             RegistryCall(parts[0], parts[1], query, Encoding.UTF8.GetBytes sent, sender)
 
-        let answer = wait (RegistryApi.AnswerAsync(desk.Broker, call))
+        let answer = wait (Tansu.Web.WebWiring.RegistryApiOf(desk.Broker).AnswerAsync call)
         answer.Status, Encoding.UTF8.GetString answer.Body
 
     /// Sends a request that must succeed.

@@ -133,7 +133,9 @@ type private Port(desk: Desk) =
     let time = ManualTime()
     let address: HttpAddress = { Endpoint = { Host = "127.0.0.1"; Port = 0 }; Encrypts = false }
     let port = new HttpPort(address, "test", null, 100, Serilog.Core.Logger.None, time)
-    let site = RegistrySite((fun () -> desk.Broker), BrokerOptions.Defaults, true)
+
+    let site =
+        Tansu.Web.WebWiring.RegistryOf((fun () -> desk.Broker), BrokerOptions.Defaults, true)
 
     let http =
         new HttpClient(new SocketsHttpHandler(UseProxy = false), Timeout = patience * 3.0)
@@ -260,7 +262,7 @@ let private http =
                     ()
 
                 let text = PrometheusText()
-                ContentMetrics.Write(text, desk.Broker)
+                ContentMetrics.Write(text, desk.Broker.Cluster, desk.Broker.Topics)
                 Expect.stringContains (string text) "tansu_group_lag{group=\"short\"" "the usual group"
                 Expect.stringContains (string text) "tansu_group_lags 2" "both count"
                 Expect.isLessThan (string text).Length 30_000 "characters"

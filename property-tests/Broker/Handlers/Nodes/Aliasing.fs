@@ -102,7 +102,7 @@ let private sceneTest name (body: Scene -> unit) =
     deskTest name (fun desk ->
         task {
             let! _ = desk.Create("t", 64, [])
-            body (Scene(desk.Broker.FindTopic(false, Guid.Empty, "t")))
+            body (Scene(desk.Broker.Topics.Find("t")))
         })
 
 let private java = "apache-kafka-java 4.4.0"

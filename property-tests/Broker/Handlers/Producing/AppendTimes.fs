@@ -121,7 +121,10 @@ let tests =
             task {
                 let! id = desk.Create("t", 1, [])
                 let key: TopicPartition = { TopicId = TopicId id; Partition = 0 }
-                let futureMs = desk.Broker.NowMs + 600_000L
+
+                let futureMs =
+                    desk.Broker.TimeProvider.GetUtcNow().ToUnixTimeMilliseconds() + 600_000L
+
                 let stamped = ReadOnlyMemory(batch 1)
                 let created = ReadOnlyMemory(batchAt CompressionCodec.None futureMs 1 1)
 

@@ -445,7 +445,7 @@ let private offsets =
                 task {
                     let! topicId = queue node 1 0 []
                     do! configure node "g" [ "share.auto.offset.reset", reset ]
-                    let nowMs = node.Desk.Broker.NowMs
+                    let nowMs = node.Desk.Broker.TimeProvider.GetUtcNow().ToUnixTimeMilliseconds()
 
                     for ageMs, records in [ 90_000_000L, 1; 60_000L, 2 ] do
                         let! _ =

@@ -1,0 +1,82 @@
+using Tansu.Broker.Core;
+using Tansu.Broker.Network;
+using Tansu.Broker.Usage;
+using Tansu.Client.Operations;
+
+namespace Tansu.Web.Surveys;
+
+/// <summary>Answers surveys for this broker alone. Safe for any thread.</summary>
+internal sealed class LocalReports(
+    ProblemSources sources, BrokerUsage usage, KafkaListeners listeners, TrafficCosts traffic, SupportFacts support)
+{
+    /// <summary>Begins the ids of connections, so that an id never names a connection of another process.</summary>
+    private readonly string _process = Guid.NewGuid().ToString("N")[..6];
+
+    /// <summary>Makes the report of this broker, under the given name.</summary>
+    public async Task<SurveyReport> AnswerAsync(SurveyQuestion question, string name)
+    {
+        var problems = sources.Current.Select(
+            problem => problem.Kind == KnownProblems.OfTables ? problem : problem with { Brokers = [name] });
+        var report = question switch
+        {
+            SurveyQuestion.Problems => new() { Problems = [.. problems] },
+            SurveyQuestion.Top top => new()
+            {
+                Usage = SurveySums.Busiest(
+                    usage.Rates().Where(row => Fits(top.Words, row.Name, row.User, row.Host)), top.Order),
+                MeasuredMs = (long)usage.Window.TotalMilliseconds,
+            },
+            SurveyQuestion.Connections list => ListConnections(list, name),
+            SurveyQuestion.Close close => Close(close.Id, name),
+            SurveyQuestion.Cost => traffic.Report(),
+            SurveyQuestion.Support => new() { Problems = [.. problems], Support = [await support.ReportAsync(name)] },
+            _ => throw new ArgumentOutOfRangeException(nameof(question)),
+        };
+        return report with { Brokers = [name] };
+    }
+
+    /// <summary>Whether each word is in one of a row's texts.</summary>
+    private static bool Fits(string[] words, params string?[] texts) => Array.TrueForAll(
+        words, word => Array.Exists(texts, text => text?.Contains(word, StringComparison.OrdinalIgnoreCase) == true));
+
+    private SurveyReport ListConnections(SurveyQuestion.Connections list, string name)
+    {
+        ConnectionReport[] fitting =
+        [
+            .. listeners.Connections.Select(connection => ReportOf(connection, name))
+                .Where(one => Fits(
+                    list.Words, one.Id, one.Address, one.User, one.ClientId, one.Software, one.LastRequest)),
+        ];
+        return new() { Connections = SurveySums.Latest(fitting, list.Count), ConnectionCount = fitting.Length };
+    }
+
+    private SurveyReport Close(string id, string name)
+    {
+        if (listeners.Connections.FirstOrDefault(one => IdOf(one) == id) is not { } found)
+        {
+            return new();
+        }
+
+        found.Wire.Abort();
+        return new() { Connections = [ReportOf(found, name)] };
+    }
+
+    private string IdOf(Connection connection) => $"{_process}-{connection.Id}";
+
+    private ConnectionReport ReportOf(Connection connection, string name)
+    {
+        var (info, age) = (connection.Info, connection.Wire.Age);
+        return new(
+            IdOf(connection),
+            name,
+            info.RemoteAddress,
+            info.Listener,
+            BrokerUsage.Cut(info.Principal).ToString(),
+            info.Sender?.ClientId,
+            info.Software == ConnectionInfo.UnknownSoftware ? null : info.Software,
+            (long)age.TotalMilliseconds,
+            info.LastApi,
+            (long)(info.LastRequestAt == 0 ? age : info.TimeProvider.GetElapsedTime(info.LastRequestAt))
+                .TotalMilliseconds);
+    }
+}

@@ -1,0 +1,92 @@
+using Tansu.Broker.Core;
+using Tansu.Broker.Handlers;
+using Tansu.Broker.Network;
+using Tansu.Broker.Operations;
+using Tansu.Broker.Requests;
+using Tansu.CommandLine;
+using Tansu.Lake.Storage;
+using Tansu.Web.Http;
+using Tansu.Web.SchemaApi;
+using Tansu.Web.Surveys;
+using Tansu.Web.Tables;
+using Tansu.Web.WebConsole;
+
+namespace Tansu.Web;
+
+/// <summary>Connects the HTTP sites and the surveys to a broker's services.</summary>
+internal static class WebWiring
+{
+    private const int MiB = 1024 * 1024;
+
+    /// <summary>Creates the surveyor, and the sampler of its counters. The caller starts both.</summary>
+    public static (Surveyor Surveyor, Sampler Sampler) SurveysOf(
+        BrokerCore broker, KafkaListeners listeners, BrokerMetrics metrics, Func<DateTime?> certificateExpiry)
+    {
+        var (cluster, settings, clock) = (broker.Cluster, broker.Settings, broker.TimeProvider);
+        var problems = new KnownProblems(
+            broker.Problems, cluster, settings, broker.StoreMeasures, listeners.All, certificateExpiry, clock);
+        var traffic = new TrafficCosts(cluster, settings, broker.Usage, broker.Bucket, broker.StoreMeasures, clock);
+        var storage = new StorageCosts(
+            cluster, broker.Topics, broker.Bucket?.Description ?? broker.StoreDescription, clock);
+        var support = new SupportFacts(cluster, settings, broker.StoreDescription, metrics);
+        var local = new LocalReports(broker.Problems, broker.Usage, listeners, traffic, support);
+        var load = new LoadMeter(
+            cluster,
+            settings.Get(BrokerFlags.Rack),
+            () => new(clock.GetTimestamp(), broker.Produced.Bytes, broker.Fetched.Bytes, metrics.RequestCount),
+            clock);
+        return (new Surveyor(cluster, local, load, storage), new Sampler(load, problems, traffic));
+    }
+
+    /// <summary>Creates the console, which begins to record the counters for its charts.</summary>
+    public static ConsoleSite ConsoleOf(
+        BrokerCore broker,
+        ApiTable apis,
+        RequestBudget budget,
+        BrokerMetrics metrics,
+        ISurveyor surveyor,
+        long heapBytes)
+    {
+        var (cluster, settings, clock) = (broker.Cluster, broker.Settings, broker.TimeProvider);
+        var token = ConsoleToken.Of(settings.Options, broker.Log, clock);
+        var access = new ConsoleAccess(
+            cluster, settings, broker.Authorizer, broker.Logins, token, broker.Log, broker.ExpiryClock);
+        access.WarnIfTokenIsUseless();
+
+        var maxBytes = (int)Math.Clamp(heapBytes / 128, MiB, 16 * MiB);
+        var dispatcher = new RequestDispatcher(apis, broker.Log) { Quotas = broker.Quotas, Usage = broker.Usage };
+        var clusterAccess = AccessWiring.ClusterOf(broker);
+        var operations = AccessWiring.OperationsOf(broker, surveyor);
+        var history = new History(cluster, broker.Produced, broker.Fetched, broker.StoreMeasures, clock, apis);
+        return new ConsoleSite(
+            access,
+            history,
+            new Overview(cluster, metrics, history, surveyor, clock),
+            new ClusterCalls(cluster, broker.Topics, settings, broker.Authorizer, RegistryApiOf(broker), clock),
+            user => new(cluster, clusterAccess, operations, broker.Quotas, dispatcher, budget, user, maxBytes),
+            broker.HttpMemory,
+            maxBytes,
+            clock);
+    }
+
+    /// <summary>Creates the schema registry's site, which outlasts a reload of the broker.</summary>
+    public static RegistrySite RegistryOf(Func<BrokerCore?> brokerOf, BrokerOptions options, bool isLoopback)
+    {
+        return new RegistrySite(BackendOf, options, isLoopback);
+
+        RegistryBackend? BackendOf() => brokerOf() is { } broker
+            ? new(RegistryApiOf(broker), broker.Logins, broker.Settings.Acls, broker.HttpMemory)
+            : null;
+    }
+
+    /// <summary>Creates the schema registry's API, which has no state of its own.</summary>
+    public static RegistryApi RegistryApiOf(BrokerCore broker) =>
+        new(broker.Cluster, broker.Authorizer, broker.Auditor, broker.Refusals, broker.TimeProvider);
+
+    /// <summary>Creates the Iceberg REST catalog.</summary>
+    public static LakeCatalogSite CatalogOf(BrokerCore broker, LakeConnection lake)
+    {
+        var login = new CatalogLogin(broker.Settings, broker.Logins, broker.ExpiryClock);
+        return new(broker.Cluster, lake, login, broker.Authorizer, broker.HttpMemory, broker.TimeProvider);
+    }
+}
