@@ -434,7 +434,10 @@ type Broker(number: int, world: World) =
         let options =
             world.OptionsOf(number, time, note, port, SimulatedTuning(world, this.OnCommitted))
 
-        Determinism.set options [ nameof options.Disruptions, stack.Disruptions ]
+        Determinism.set options [
+            nameof options.Disruptions, box stack.Disruptions
+            nameof options.Clients, stack.Listeners
+        ]
         |> ignore
 
         if has Feature.Tables then

@@ -117,6 +117,7 @@ type internal Node(bed: Testbed, number: int) =
             nameof options.NodeLease, TimeSpan.FromSeconds 9.0
             nameof options.DefaultHistory, TimeSpan.Zero
             nameof options.Disruptions, stack.Disruptions
+            nameof options.Clients, stack.Listeners
             nameof options.BeforeRollback, before
             nameof options.TimeProvider, own.Time
             nameof options.Patience, StorePatience(StorePatience.OfStart, note, own.Time)

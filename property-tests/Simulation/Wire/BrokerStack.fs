@@ -84,12 +84,6 @@ type internal BrokerStack
         core <- new BrokerCore(engine, settings, log, owner.Time, Authorizer = authorizer)
         listeners.Start(BrokerWiring.DispatcherOf(core, HandlerList.Create core))
 
-        if not (isNull engine.Health) then
-            engine.Health.DismissClients <- Action listeners.Dismiss
-
-        if not (isNull engine.Standby) then
-            engine.Standby.HoldClients <- Func<TimeSpan, Task> listeners.HoldAsync
-
     /// Shuts down gracefully, as after SIGTERM.
     member _.Stop(grace: TimeSpan) : Task =
         task {
