@@ -238,6 +238,23 @@ let tests =
             using (new Broker(world, "source", standby = "standby")) (_.Erase() >> ignore)
             Expect.isFalse (holds world "standby" "stray-value") "erased")
 
+        testCase "a follower that runs into another broker's switchover does not report a failover" (fun () ->
+            use world = new World(false)
+            using (new Broker(world, "source")) (follow world)
+            use follower = new Broker(world, "source", standby = "standby")
+            use switcher = new Broker(world, "source", standby = "standby")
+
+            let switchWith (broker: Broker) (meanwhile: unit -> Threading.Tasks.Task) =
+                broker.Cluster.Standby.SwitchAsync(Func<_> meanwhile)
+
+            // The follower's next round starts after the store has been closed.
+            let late =
+                switchWith follower (fun () -> switchWith switcher (fun () -> Threading.Tasks.Task.CompletedTask))
+
+            Expect.throwsT<ClusterMovedException> (fun () -> finish late) "the second switchover"
+            let moved = follower.Cluster.Standby.Moved.Exception.InnerException
+            Expect.equal (moved :?> ClusterMovedException).Role StoreRole.Closed "the role that the host sees")
+
         testCase "a start never makes a new cluster beside a standby" (fun () ->
             use world = new World(true)
 
