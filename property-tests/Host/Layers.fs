@@ -3,150 +3,9 @@
 module Tansu.PropertyTests.Host.Layers
 
 open System
-open System.IO
 open System.Reflection
-open System.Reflection.Emit
-open System.Reflection.Metadata
-open System.Reflection.Metadata.Ecma335
 open Expecto
-
-let private declared =
-    BindingFlags.DeclaredOnly
-    ||| BindingFlags.Public
-    ||| BindingFlags.NonPublic
-    ||| BindingFlags.Instance
-    ||| BindingFlags.Static
-
-let private operands =
-    dict [
-        for field in typeof<OpCodes>.GetFields() do
-            let code = field.GetValue null :?> OpCode
-            code.Value, code.OperandType
-    ]
-
-/// Lists the tokens of the types, fields and methods that instructions name.
-let private tokensIn (code: byte array) = [
-    let mutable at = 0
-
-    while at < code.Length do
-        let isLong = code[at] = 0xFEuy
-
-        let operand =
-            operands[(if isLong then
-                          0xFE00s ||| int16 code[at + 1]
-                      else
-                          int16 code[at])]
-
-        at <- at + (if isLong then 2 else 1)
-
-        match operand with
-        | OperandType.InlineField
-        | OperandType.InlineMethod
-        | OperandType.InlineTok
-        | OperandType.InlineType ->
-            yield BitConverter.ToInt32(code, at)
-            at <- at + 4
-        | OperandType.InlineNone -> ()
-        | OperandType.ShortInlineBrTarget
-        | OperandType.ShortInlineI
-        | OperandType.ShortInlineVar -> at <- at + 1
-        | OperandType.InlineVar -> at <- at + 2
-        | OperandType.InlineI8
-        | OperandType.InlineR -> at <- at + 8
-        | OperandType.InlineSwitch -> at <- at + 4 + 4 * BitConverter.ToInt32(code, at)
-        | _ -> at <- at + 4
-]
-
-/// Takes a type apart: an array of lists of X names the list and X.
-let rec private partsOf (named: Type) : Type list =
-    if isNull named || named.IsGenericParameter then
-        []
-    elif named.HasElementType then
-        partsOf (named.GetElementType())
-    else
-        named :: List.collect partsOf (List.ofArray named.GenericTypeArguments)
-
-let private namedBy (method: MethodBase) : Type list = [
-    for parameter in method.GetParameters() do
-        yield parameter.ParameterType
-
-    match method with
-    | :? MethodInfo as info -> yield info.ReturnType
-    | _ -> ()
-
-    match method.GetMethodBody() with
-    | null -> ()
-    | body ->
-        let ofMethod =
-            if method.IsGenericMethod then
-                method.GetGenericArguments()
-            else
-                null
-
-        for clause in body.ExceptionHandlingClauses do
-            if clause.Flags = ExceptionHandlingClauseOptions.Clause then
-                yield clause.CatchType
-
-        for token in tokensIn (body.GetILAsByteArray()) do
-            match method.Module.ResolveMember(token, method.DeclaringType.GetGenericArguments(), ofMethod) with
-            | :? Type as named -> yield named
-            | :? MethodInfo as called -> yield! called.DeclaringType :: List.ofArray (called.GetGenericArguments())
-            | other -> yield other.DeclaringType
-]
-
-/// Lists the types that a type derives from, stores, takes, returns, catches or calls.
-let private usedBy (user: Type) =
-    List.collect partsOf [
-        user.BaseType
-        yield! user.GetInterfaces()
-        for field in user.GetFields declared do
-            field.FieldType
-        for method in user.GetMethods declared do
-            yield! namedBy method
-        for method in user.GetConstructors declared do
-            yield! namedBy method
-    ]
-
-let rec private outermost (named: Type) =
-    if named.IsNested then
-        outermost named.DeclaringType
-    else
-        named
-
-/// Finds the source file of each type in the symbols of a project.
-let private filesOf (project: Assembly) =
-    use provider =
-        MetadataReaderProvider.FromPortablePdbStream(File.OpenRead(Path.ChangeExtension(project.Location, "pdb")))
-
-    let symbols = provider.GetMetadataReader()
-
-    let pathOf (document: DocumentHandle) =
-        symbols.GetString(symbols.GetDocument(document).Name)
-
-    // The compiler notes the file of a type without code, such as an interface, under this id.
-    let typeDocuments = Guid "932E74BC-DBA9-4478-8D46-0F32A7BAB3D3"
-
-    dict [
-        for handle in symbols.MethodDebugInformation do
-            let document = symbols.GetMethodDebugInformation(handle).Document
-
-            if not document.IsNil then
-                let token =
-                    MetadataTokens.GetToken(
-                        MethodDefinitionHandle.op_Implicit (handle.ToDefinitionHandle()): EntityHandle
-                    )
-
-                (outermost (project.ManifestModule.ResolveMethod token).DeclaringType).MetadataToken, pathOf document
-
-        for handle in symbols.CustomDebugInformation do
-            let note = symbols.GetCustomDebugInformation handle
-
-            if symbols.GetGuid note.Kind = typeDocuments then
-                let mutable documents = symbols.GetBlobReader note.Value
-
-                MetadataTokens.GetToken note.Parent,
-                pathOf (MetadataTokens.DocumentHandle(documents.ReadCompressedInteger()))
-    ]
+open Tansu.PropertyTests.Host.CompiledCode
 
 /// Lists each use of one folder by another, with an example. The files directly in the root count as one folder.
 let private usesIn (assembly: string) (root: string) =
@@ -183,6 +42,42 @@ let rec private inCycles (uses: Map<string * string, string>) =
         |> Map.filter (fun (from, into) _ -> used.Contains from && users.Contains into)
 
     if left.Count = uses.Count then uses else inCycles left
+
+/// Classifies a member that reaches the machine's network, threads or clocks without a port.
+let private machinePartOf (user: Type) (used: MemberInfo) =
+    let takes (wanted: Type) =
+        match used with
+        | :? MethodBase as method -> method.GetParameters() |> Array.exists (fun one -> one.ParameterType = wanted)
+        | _ -> false
+
+    let owner =
+        match used with
+        | :? Type as named -> named
+        | _ -> used.DeclaringType
+
+    match owner.Namespace, owner.Name, used.Name with
+    | ("System.Net.Sockets" | "System.Net.Http" | "System.Net.Security"), _, _
+    | "System.Net", "Dns", _ -> Some "socket"
+    | "System.Threading", "Thread", _ -> Some "thread"
+    | "System.Diagnostics", "Stopwatch", _
+    | ("System.Threading" | "System.Timers"), "Timer", _
+    | "System", _, ("get_Now" | "get_UtcNow" | "get_Today" | "get_TickCount" | "get_TickCount64" | "get_System") ->
+        Some "clock"
+    // OperationJobs creates its token sources with the broker's clock, which CancelAfter then uses.
+    | _, "CancellationTokenSource", "CancelAfter" when user.Name <> "OperationJobs" -> Some "timeout"
+    | _, ("CancellationTokenSource" | "PeriodicTimer"), ".ctor"
+    | ("System.Threading" | "System.Threading.Tasks"), _, ("Delay" | "Wait" | "WaitAsync") when
+        (takes typeof<TimeSpan> || takes typeof<int>) && not (takes typeof<TimeProvider>)
+        ->
+        Some "timeout"
+    | _ -> None
+
+let private machineUsesIn (assembly: string) = [
+    for user in Assembly.Load(assembly).GetTypes() do
+        for used in Seq.collect membersNamedBy (methodsOf user) do
+            for part in Option.toList (machinePartOf (outermost user) used) do
+                part, $"{(outermost user).Name} uses {used.DeclaringType}.{used.Name}"
+]
 
 let tests =
     testList "layers" [
@@ -222,12 +117,22 @@ let tests =
                     failtest $"Move a type to a lower folder, or give it less:\n{cycles}"
             }
 
+        test "Tansu.Broker has no socket, thread or clock of its own" {
+            let ofHost = machineUsesIn "tansu" |> List.map fst |> Set
+            Expect.equal ofHost (Set [ "socket"; "thread"; "clock"; "timeout" ]) "the check finds each in the host"
+            Expect.equal (machineUsesIn "Tansu.Broker") [] "use ITransport and the broker's TimeProvider"
+        }
+
         for project, unknown in
             [
                 "Tansu.Adapters", "Tansu.Domain"
+                "Tansu.Adapters", "Tansu.Lake"
                 "Tansu.Log", "Tansu.Lake"
                 "Tansu.Log", "System.Net.Sockets"
                 "Tansu.Engine", "System.Net.Sockets"
+                "Tansu.Broker", "System.Net.Sockets"
+                "Tansu.Broker", "Tansu.Tool"
+                "Tansu.Web", "System.Net.Sockets"
             ] do
             test $"{project} does not use {unknown}" {
                 let known = [ for name in Assembly.Load(project).GetReferencedAssemblies() -> name.Name ]
