@@ -30,7 +30,18 @@ jobs:
       - run: dotnet build Tansu.Host -c Release
       - run: .ci/smoke Tansu.Host/bin/Release/net10.0/tansu
       - if: runner.os == 'Linux'
-        run: ./test
+        run: ./test --seed 1
+
+  all:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v5
+        with: { fetch-depth: 0, persist-credentials: false }
+      - uses: actions/setup-dotnet@v5
+        with: { global-json-file: global.json }
+      - uses: mamba-org/setup-micromamba@v2
+      - run: sudo --preserve-env env "PATH=$PATH" .ci/run
 
   program:
     if: startsWith(github.ref, 'refs/tags/v')
@@ -67,7 +78,7 @@ jobs:
         with: { name: "${{ matrix.processor }}", path: built }
 
   release:
-    needs: [test, program]
+    needs: [test, all, program]
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     permissions:
