@@ -1,4 +1,4 @@
-module Tansu.Tests.Adapters.Main
+module Tansu.Tests.Engine.Main
 
 open Tansu.PropertyTests
 

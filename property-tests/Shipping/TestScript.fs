@@ -29,6 +29,15 @@ shift 3
 [ "$1" = --seed ] && shift 2
 echo $name "$@" """
 
+/// Stands in for `dotnet`. A runner prints nothing until `./test` has read its progress from a named pipe.
+let private silentRunner =
+    """case $1 in *.dll) ;; *) exit ;; esac
+sleep 1
+mkfifo $3.running
+printf '2 finished:\noldest\nnewest\n' >$3.running
+sleep 3
+echo 3 passed, 0 failed >$3"""
+
 let private withCountingRunner (arguments: string list) =
     task {
         use scratch = new Scratch()
@@ -87,20 +96,17 @@ let tests =
             })
         |> Layer.slow
 
-        testCaseTask "installs nothing without arguments, checks the sources, and runs the quick layer" (fun () ->
+        testCaseTask "installs nothing without arguments, and runs the quick layer" (fun () ->
             task {
                 let! ended = withCountingRunner []
 
                 let expected = [
                     "building, which takes some minutes the first time..."
-                    "ok      everything builds"
-                    "Tansu.PropertyTests.dll --quick --without .simulation."
+                    "ok      the quick tests build"
+                    "Tansu.Tests.Quick.dll --quick --without .simulation."
                     "the simulation:"
-                    "Tansu.PropertyTests.dll --quick .simulation."
-                    "ok      the generated messages are current"
-                    "ok      dotnet format changes nothing"
-                    "ok      fantomas changes nothing"
-                    "10 passed, 0 failed\n"
+                    "Tansu.Tests.Quick.dll --quick .simulation."
+                    "7 passed, 0 failed\n"
                 ]
 
                 Expect.equal ended.output (String.concat "\n" expected) "output"
@@ -121,6 +127,14 @@ let tests =
                     let! ended = withCountingRunner names
                     Expect.isMatch ended.output $"^ok [^\n]* build\n{runner} [^\n]*\n4 passed, 0 failed\n$" "output"
                 })
+
+        testCaseTask "reports progress while a runner is silent" (fun () ->
+            task {
+                use scratch = new Scratch()
+                let path = Launching.pathWith scratch "dotnet" silentRunner
+                let! ended = runBy [ script ] scratch.Path [ "PATH", path ] [ "lint" ]
+                Expect.isMatch ended.output @"\n\[\d+ s\] 2 finished: oldest\n4 passed, 0 failed\n$" "output"
+            })
 
         testCase "leaves no process of its tests behind when it is killed"
         <| fun () ->

@@ -103,29 +103,25 @@ let private withoutNeeds (printer: Impl.TestPrinters) =
             exn = fun name error took -> unlessNeed (string error) (fun () -> printer.exn name error took)
     }
 
-/// Keeps a file with the names of the tests that run. If the process dies, the file says during which tests.
-/// Prints them every five minutes, so that the output of a run that hangs says where.
+/// Keeps a file with the number of finished tests and the names of the running ones. `./test` shows it as progress, and
+/// if the process dies.
 type private Running(path: string) =
-    let names = HashSet<string>()
+    let names = ResizeArray<string>()
+    let mutable finished = 0
 
-    let tell () =
-        while true do
-            Thread.Sleep(TimeSpan.FromMinutes 5.)
-
-            for name in lock names (fun () -> List.ofSeq names) do
-                Console.Out.WriteLine $"running {name}"
-
-    do Thread(tell, IsBackground = true).Start()
-
-    let change (change: HashSet<string> -> bool) =
+    let update (change: unit -> unit) =
         async {
             lock names (fun () ->
-                if change names then
-                    File.WriteAllLines(path, Seq.sort names))
+                change ()
+                File.WriteAllLines(path, [ $"{finished} tests finished, running:"; yield! names ]))
         }
 
-    member _.Begin name = change (fun names -> names.Add name)
-    member _.End name = change (fun names -> names.Remove name)
+    member _.Begin name = update (fun () -> names.Add name)
+
+    member _.End name =
+        update (fun () ->
+            names.Remove name |> ignore
+            finished <- finished + 1)
 
     /// Adds the writing of the file to a printer of test results.
     member this.In(printer: Impl.TestPrinters) =
