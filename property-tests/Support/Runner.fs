@@ -113,7 +113,8 @@ type private Running(path: string) =
         async {
             lock names (fun () ->
                 change ()
-                File.WriteAllLines(path, [ $"{finished} tests finished, running:"; yield! names ]))
+                File.WriteAllLines($"{path}.new", [ $"{finished} tests finished, running:"; yield! names ])
+                File.Move($"{path}.new", path, true))
         }
 
     member _.Begin name = update (fun () -> names.Add name)

@@ -10,7 +10,7 @@ internal enum Flow
     Outbound,
 }
 
-/// <summary>What the kernel knows about a connection. Members are thread-safe and never throw.</summary>
+/// <summary>The kernel's view of a connection. Members are thread-safe and never throw.</summary>
 internal interface IPeerState
 {
     /// <summary>Whether the client has closed its side, even if some of its bytes are still unread.</summary>

@@ -239,7 +239,7 @@ let tests =
             Expect.isFalse (holds world "standby" "stray-value") "erased")
 
         testCase "a follower that runs into another broker's switchover does not report a failover" (fun () ->
-            use world = new World(false)
+            use world = new World(false, isShared = true)
             using (new Broker(world, "source")) (follow world)
             use follower = new Broker(world, "source", standby = "standby")
             use switcher = new Broker(world, "source", standby = "standby")

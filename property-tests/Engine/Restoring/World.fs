@@ -48,13 +48,13 @@ type Clock() =
         base.CreateTimer(callback, state, (if isLate then Timeout.InfiniteTimeSpan else dueTime), period)
 
 /// Places for stores, in memory or in directories.
-type World(isOnDisk: bool) =
+type World(isOnDisk: bool, ?isShared: bool) =
     let directory = new TemporaryDirectory(false)
     let spaces = ConcurrentDictionary<string, MemorySpace>()
     let clock = Clock()
 
     let limits =
-        StoreLimits(2000, TimeSpan.Zero, IsShared = false, SnapshotEveryEntries = 8)
+        StoreLimits(2000, TimeSpan.Zero, IsShared = defaultArg isShared false, SnapshotEveryEntries = 8)
 
     member _.Clock = clock
 

@@ -19,7 +19,9 @@ let private lines () = [
             List.ofArray (line.Split ' ')
 ]
 
-let private hostTypes () = typeof<HttpRoutes>.Assembly.GetTypes()
+let private hostTypes () =
+    [| typeof<Tansu.Host.Broker>; typeof<HttpRoutes>; typeof<Tansu.Broker.Requests.Handler> |]
+    |> Array.collect _.Assembly.GetTypes()
 
 /// The routes of a site. Only the registry's site leaves them to another type.
 let private routesOf (site: Type) =
