@@ -1,3 +1,5 @@
+using System.Buffers.Binary;
+using Tansu.Adapters.Threads;
 using Tansu.Broker.Access;
 using Tansu.Broker.Requests;
 using Tansu.Codec;
@@ -74,6 +76,15 @@ internal sealed class JoinGroupHandler(GroupAccess broker) : Handler<JoinGroupRe
         }),
     };
 
+    /// <summary>Makes a UUID of version 7 whose random bits the simulation can seed.</summary>
+    private static Guid NewVersion7(long nowMs)
+    {
+        var bytes = RandomGuid.Next().ToByteArray(bigEndian: true);
+        var randomBits = BinaryPrimitives.ReadInt64BigEndian(bytes) & 0x0FFF;
+        BinaryPrimitives.WriteInt64BigEndian(bytes, (nowMs << 16) | 0x7000 | randomBits);
+        return new Guid(bytes, bigEndian: true);
+    }
+
     /// <summary>Makes the command.</summary>
     /// <param name="context">The request's client and version.</param>
     /// <param name="request">The request.</param>
@@ -81,10 +92,9 @@ internal sealed class JoinGroupHandler(GroupAccess broker) : Handler<JoinGroupRe
     private static GroupJoin ToJoin(RequestContext context, JoinGroupRequest request, long nowMs)
     {
         var clientId = context.ClientId ?? "";
-        var now = DateTimeOffset.FromUnixTimeMilliseconds(nowMs);
         return new GroupJoin(
             request.MemberId,
-            MemberIds.create(request.GroupInstanceId ?? clientId, Guid.CreateVersion7(now)),
+            MemberIds.create(request.GroupInstanceId ?? clientId, NewVersion7(nowMs)),
             request.GroupInstanceId,
             clientId,
             Groups.HostOf(context),
