@@ -2,14 +2,9 @@
 module Tansu.PropertyTests.Simulation.Actors
 
 open System
-open System.Collections.Generic
-open System.Threading
 open System.Threading.Tasks
-open Tansu.Log
-open Tansu.Engine.Reading
 open Tansu.Adapters.Stores
 open Tansu.Codec
-open Tansu.Domain
 
 let newProcess (cluster: Cluster) name =
     cluster.Scheduler.NewProcess(name, TimeSpan.Zero)
@@ -78,48 +73,6 @@ let expectAccepted (cluster: Cluster) (allowed: ErrorCode list) (response: IHasE
 
     if not (List.contains error (ErrorCode.None :: allowed)) then
         cluster.Judge.Violation $"wrongly refused: {error} in {response.GetType().Name}"
-
-/// Filters records as clients do: removes markers, and the records of aborted transactions that a fetch lists.
-let private readable isCommitted (aborted: AbortedTransaction[]) (found: struct (int64 * SimulatedRecord) list) =
-    let waiting =
-        Queue<AbortedTransaction>(aborted |> Seq.sortBy (fun (one: AbortedTransaction) -> one.FirstOffset))
-
-    let passing = HashSet<int64>()
-
-    [
-        for struct (offset, record) in found do
-            while waiting.Count > 0 && waiting.Peek().FirstOffset <= offset do
-                passing.Add(waiting.Dequeue().ProducerId) |> ignore
-
-            if record.IsControl then
-                if record.Id = 0L then
-                    passing.Remove record.ProducerId |> ignore
-            elif not (isCommitted && record.IsTransactional && passing.Contains record.ProducerId) then
-                struct (offset, record)
-    ]
-
-/// Reads some records from an offset on. Returns those that a client gets, and the offset at which it goes on.
-let read (shard: Tansu.Engine.ClusterShard) isCommitted (partition: Partition) (offset: int64) (endOffset: int64) =
-    task {
-        use lease = new RecordLease()
-
-        if shard.Reader.ReadAheadBytes > 0 then
-            let position = ReadPosition(shard.Reader, partition, offset, endOffset, 400)
-            do! ReadAheadPlan.StartAsync([| position |], 400L, CancellationToken.None)
-
-        let! bytes =
-            shard.Reader.ReadAsync(partition, offset, endOffset, ReadLimits(400, true), lease, CancellationToken.None)
-
-        let found, next = Batches.readAll (bytes.Joined().ToArray())
-
-        // Compaction may have removed all decided records here. Then a client waits for more.
-        let next = if bytes.Length = 0 && isCommitted then endOffset else next
-
-        let given =
-            readable isCommitted (Partition.abortedBetween offset next partition) found
-
-        return given |> List.filter (fun struct (at, _) -> at >= offset), next
-    }
 
 /// Crashes, pauses and disconnects brokers until `isOver` holds.
 let nemesis (cluster: Cluster) (isOver: unit -> bool) =

@@ -338,26 +338,9 @@ type Broker(number: int, world: World) =
                 judge.Findings.Count "added shards that are read at their first use"
         | _ -> ()
 
-    /// Returns a shard. If the broker has not opened it, it reads the catalog, and the client has to ask again.
-    member this.ShardAt(index: int) : ClusterShard =
-        if index >= this.Engine.Shards.Count then
-            judge.Findings.Count "requests for a shard that the broker has not opened"
-            this.Engine.CatchUpCatalogAsync settings.BrokerPatience |> ignore
-            raise (NotThereException())
-
-        if not this.Engine.Shards[index].Replica.IsRead then
-            judge.Findings.Count "added shards that are read at their first use"
-
-        this.Engine.Shards[index]
-
-    /// Returns the shard of a partition. The broker's own catalog need not have the partition.
-    member this.ShardOf(key: TopicPartition) =
-        match judge.Topics.ShardOf key with
-        | Some index -> this.ShardAt index
-        | None -> raise (NotThereException())
-
-    /// Returns the shard of a group or a transactional id.
-    member this.ShardOfName(key: string) = this.Engine.ShardOf key
+    /// Returns the shard of a partition, which the broker must have opened.
+    member this.ShardOf(key: TopicPartition) : ClusterShard =
+        this.Engine.Shards[(judge.Topics.ShardOf key).Value]
 
     /// Runs work that has no Kafka API inside the broker. Fails with `TimeoutException` or `NotThereException`.
     member this.Run(client: Process, timeout: TimeSpan, work: Broker -> Task<'Reply>) : Task<'Reply> =

@@ -203,6 +203,7 @@ module Controls =
     /// Turns request tickets off for the controls that they would hide.
     let internal network control (options: Tansu.Broker.Network.ConnectionOptions) =
         match control with
+        | LateCommits
         | LateDeletions
         | NumbersIgnored
         | AnyTransactionEnds -> Determinism.set options [ nameof options.Disruptions, null ] |> ignore

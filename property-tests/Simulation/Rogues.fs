@@ -72,8 +72,7 @@ let start (cluster: Cluster) (isOver: unit -> bool) =
             while not (isOver ()) do
                 do! rest cluster client (TimeSpan.FromSeconds 3.0)
 
-                let working: Task =
-                    Connection(cluster, client, cluster.AnyBroker()).Call(clientPatience cluster, work)
+                let working: Task = cluster.AnyBroker().Run(client, clientPatience cluster, work)
 
                 do! Tansu.Adapters.Threads.Settling.Settled working
         }

@@ -4,15 +4,21 @@
 module Tansu.PropertyTests.Simulation.ConsumerMembers
 
 open System
-open System.Threading
 open System.Threading.Tasks
-open Tansu.Adapters.Stores
+open Tansu.Codec
+open Tansu.Codec.Messages
 open Tansu.Domain
 
-/// The group's topic has no records, and no other actor knows it.
-let private topic: SubscribedTopic = { Name = "consumed"; Id = (Topics.partition 900).TopicId; PartitionCount = 5 }
+/// The group's topic has no records, and no other actor uses it.
+let private topic =
+    Topics.describe "consumed" (Topics.partition 900).TopicId 5 Map.empty
 
-let private keyOf number : TopicPartition = { TopicId = topic.Id; Partition = number }
+/// A classic consumer's subscription to the topic, in version 0 and without user data.
+let private subscription = [|
+    yield! [| 0uy; 0uy; 0uy; 0uy; 0uy; 1uy; 0uy; byte topic.Name.Length |]
+    yield! Text.Encoding.ASCII.GetBytes topic.Name
+    yield! Array.create 4 255uy
+|]
 
 /// The beliefs of a client.
 type private Belief() =
@@ -52,13 +58,13 @@ let private expectOneOwner (cluster: Cluster) (groupId: string) (beliefs: Belief
 type private Member
     (
         cluster: Cluster,
+        groupId: string,
         number: int,
         beliefs: Belief[],
         migrates: bool,
         tasks: StreamsClient.Tasks option,
         isLast: unit -> bool
     ) =
-    let groupId = if tasks.IsSome then "application" else "consumers"
     let scheduler = cluster.Scheduler
     let random = scheduler.Random
 
@@ -73,35 +79,9 @@ type private Member
     let patience = cluster.Settings.BrokerPatience
     let clientPatience = TimeSpan.FromSeconds 1.0 + patience * 2.0 * random.NextDouble()
     let instanceId = if random.Next 3 = 0 then $"instance-{number}" else null
-    let mutable connection = Connection(cluster, client, cluster.AnyBroker())
 
-    let reconnect () =
-        connection.Close()
-        connection <- Connection(cluster, client, cluster.AnyBroker())
-
-    let callWithin timeout (request: Tansu.Engine.Groups.GroupCoordinator -> Task<'Reply>) : Task<'Reply option> =
-        task {
-            if random.Next 10 = 0 then
-                reconnect ()
-
-            try
-                let! reply =
-                    connection.Call(timeout, fun broker -> request (broker.ShardOfName groupId).Groups)
-
-                return Some reply
-            with
-            | :? TimeoutException
-            | :? StoreUnavailableException
-            | :? OperationCanceledException
-            | :? NotThereException ->
-                reconnect ()
-                return None
-        }
-
-    let call request = callWithin clientPatience request
-
-    let known (groups: Tansu.Engine.Groups.GroupCoordinator) =
-        groups.Find groupId |> Option.ofObj |> Option.defaultValue Group.initial
+    let coordinator =
+        CoordinatorClient(cluster, client, groupId, instanceId, clientPatience)
 
     let restart (memberId: string) =
         belief.MemberId <- memberId
@@ -114,125 +94,96 @@ type private Member
 
     let startAnew () = startAs (migrates && random.Next 4 > 0)
 
-    let heartbeat (epoch: int) =
-        let sent: ConsumerHeartbeat = {
-            MemberId = belief.MemberId
-            Epoch = epoch
-            InstanceId = instanceId
-            RackId = null
-            ClientId = "client"
-            ClientHost = "/127.0.0.1"
-            RebalanceTimeoutMs = 20_000
-            Names = Some [| topic.Name |]
-            Regex = null
-            Assignor = null
-            Owned = Some [| for partition in belief.Positions.Keys -> keyOf partition |]
-            Matched = "", [||]
-            Topics = [| topic |]
-            KnownEntry = 0L
-            SessionTimeoutMs = 20_000
-            AssignmentIntervalMs = 1000
+    /// Sends a full heartbeat. Returns the new epoch and the assigned partitions.
+    let heartbeat (epoch: int) : Task<Coordinated<int * int[]>> =
+        let owned = Seq.toArray belief.Positions.Keys
+
+        let request =
+            ConsumerGroupHeartbeatRequest(
+                GroupId = groupId,
+                MemberId = belief.MemberId,
+                MemberEpoch = epoch,
+                InstanceId = instanceId,
+                RebalanceTimeoutMs = coordinator.RebalanceTimeoutMs,
+                SubscribedTopicNames = [| topic.Name |],
+                TopicPartitions = [|
+                    if owned.Length > 0 then
+                        ConsumerGroupHeartbeatRequest.TopicPartitionsData(TopicId = topic.Id.Value, Partitions = owned)
+                |]
+            )
+
+        let assignedBy (response: ConsumerGroupHeartbeatResponse) =
+            if epoch < 0 then
+                [||]
+            else
+                response.Assignment.TopicPartitions |> Array.collect _.Partitions
+
+        task {
+            match tasks with
+            | Some tasks ->
+                let! outcome = coordinator.Send(1, tasks.Request request)
+                return outcome.Map(fun response -> response.MemberEpoch, tasks.Adopt response)
+            | None ->
+                let! outcome = coordinator.Send(1, request)
+                return outcome.Map(fun response -> response.MemberEpoch, assignedBy response)
         }
 
-        let ofStreams = tasks |> Option.map _.Request(sent)
-
-        call (fun groups ->
-            let entry = (ConsumerState.memberOf sent.MemberId (known groups)).ProgressEntry
-
-            let nowMs = client.Time.GetUtcNow().ToUnixTimeMilliseconds()
-
-            let judge =
-                Func<Group, GroupHeartbeat>(fun group ->
-                    match ofStreams with
-                    | Some beat ->
-                        let common: ConsumerHeartbeat = { beat.Common with KnownEntry = entry }
-                        StreamsRules.judge GroupSettings.Default nowMs { beat with Common = common } group
-                    | None -> ConsumerRules.judge GroupSettings.Default nowMs { sent with KnownEntry = entry } group)
-
-            groups.HeartbeatAsync(groupId, sent.MemberId, judge, patience))
+    let own (partitions: int[]) =
+        belief.Positions <- Map [ for one in partitions -> one, Option.flatten (belief.Positions.TryFind one) ]
+        expectOneOwner cluster groupId beliefs
 
     let beat () =
         task {
-            let! reply = heartbeat belief.Epoch
-
-            let taken =
-                match tasks, reply with
-                | Some tasks, Some reply -> Some(tasks.Take(reply, fun what -> cluster.Judge.Findings.Count what))
-                | _ -> reply
-
-            match taken with
-            | Some(ConsumersAnswered reply) ->
-                let had = belief.Positions
-                belief.Epoch <- reply.Epoch
+            match! heartbeat belief.Epoch with
+            | Coordinated.Accepted(epoch, assigned) ->
+                belief.Epoch <- epoch
 
                 // A client reads on until its application has finished the records that it has.
-                if
-                    had.Keys
-                    |> Seq.exists (fun partition -> not (Array.contains (keyOf partition) reply.Assignment.Value))
-                then
+                if not (Set.isSubset (set belief.Positions.Keys) (set assigned)) then
                     cluster.Judge.Findings.Count "partitions that a consumer group has moved"
                     do! Task.Delay(TimeSpan.FromSeconds(5.0 * random.NextDouble()), client.Time)
 
-                belief.Positions <-
-                    Map [
-                        for key in reply.Assignment.Value -> key.Partition, Option.flatten (had.TryFind key.Partition)
-                    ]
-
-                expectOneOwner cluster groupId beliefs
-            | Some(GroupRefused(UnknownMemberId | FencedMemberEpoch _ | FencedInstanceId | GroupIdNotFound | WrongGroupType _)) ->
-                restart belief.MemberId
-            | Some(GroupRefused(CommitOvertaken | UnreleasedInstanceId | FormatLevelTooLow _))
-            | None -> ()
-            | Some _ -> cluster.Judge.Violation $"{name} gets a reply that no heartbeat should"
+                own assigned
+            | Coordinated.Rejected(ErrorCode.UnknownMemberId | ErrorCode.GroupIdNotFound)
+            | Coordinated.Rejected(ErrorCode.FencedMemberEpoch | ErrorCode.FencedInstanceId) -> restart belief.MemberId
+            | Coordinated.Rejected(ErrorCode.UnreleasedInstanceId | ErrorCode.UnsupportedVersion)
+            | Coordinated.Unknown -> ()
+            | Coordinated.Rejected error -> cluster.Judge.Violation $"a heartbeat of {name} fails with {error}"
         }
 
-    let giveUp (refusal: Refusal) =
-        match refusal with
-        | UnknownMemberId
-        | FencedInstanceId -> restart ""
-        | IllegalGeneration
-        | RebalanceInProgress
-        | CommitOvertaken -> restart belief.MemberId
-        | other -> cluster.Judge.Violation $"{name} is refused with %A{other}"
+    let giveUp (error: ErrorCode) =
+        match error with
+        | ErrorCode.UnknownMemberId
+        | ErrorCode.FencedInstanceId -> restart ""
+        | ErrorCode.IllegalGeneration
+        | ErrorCode.RebalanceInProgress -> restart belief.MemberId
+        | other -> cluster.Judge.Violation $"{name} is rejected with {other}"
 
     let joinClassic () =
+        let encode partitions =
+            ConsumerProtocol.writeAssignment 0 [| topic.Name, partitions |]
+
         task {
-            let join =
-                EagerRequests.join topic.Name belief.MemberId (Groups.newMemberId random client) instanceId
-
-            let timeout = TimeSpan.FromSeconds 25.0
-
-            match!
-                callWithin timeout (fun groups -> groups.JoinAsync(groupId, join, patience, CancellationToken.None))
-            with
-            | Some(JoinRefused(MemberIdRequired, memberId)) -> restart memberId
-            | Some(JoinRefused(refusal, _)) -> giveUp refusal
-            | Some(JoinAccepted joined) ->
+            match! coordinator.Join(belief.MemberId, 20_000, subscription) with
+            | Coordinated.Accepted joined when joined.ErrorCode = ErrorCode.MemberIdRequired -> restart joined.MemberId
+            | Coordinated.Accepted joined ->
                 restart joined.MemberId
-                let sync = EagerRequests.sync topic joined instanceId
 
-                match! call (fun groups -> groups.SyncAsync(groupId, sync, patience, CancellationToken.None)) with
-                | Some(IsAssigned(_, _, assignment)) ->
-                    belief.Epoch <- joined.Generation
-
-                    belief.Positions <-
-                        Map [ for partition in EagerRequests.partitionsOf assignment -> partition, None ]
-
-                    expectOneOwner cluster groupId beliefs
-                | Some(SyncFailed refusal) -> giveUp refusal
-                | _ -> ()
-            | _ -> ()
+                match! coordinator.Sync(joined, topic.PartitionCount, encode) with
+                | Coordinated.Accepted synced ->
+                    belief.Epoch <- joined.GenerationId
+                    own (Array.collect snd (ConsumerProtocol.readAssignment (synced.Assignment.ToArray())).Value)
+                | Coordinated.Rejected error -> giveUp error
+                | Coordinated.Unknown -> ()
+            | Coordinated.Rejected error -> giveUp error
+            | Coordinated.Unknown -> ()
         }
 
     let beatClassic () =
         task {
-            let memberId, generation = belief.MemberId, belief.Epoch
-
-            if generation > 0 then
-                match!
-                    call (fun groups -> groups.HeartbeatAsync(groupId, memberId, instanceId, generation, patience))
-                with
-                | Some refusal when not (isNull (box refusal)) -> giveUp refusal
+            if belief.Epoch > 0 then
+                match! coordinator.Heartbeat(belief.MemberId, belief.Epoch) with
+                | Coordinated.Rejected error -> giveUp error
                 | _ -> ()
 
             if belief.Epoch = 0 then
@@ -240,11 +191,10 @@ type private Member
         }
 
     let leave (epoch: int) : Task =
-        let leaving = Leave [| { MemberId = belief.MemberId; InstanceId = instanceId } |]
         belief.Positions <- Map.empty
 
         if belief.IsClassic then
-            call (fun groups -> groups.AskAsync(groupId, leaving, patience))
+            coordinator.Leave belief.MemberId
         else
             heartbeat epoch
 
@@ -267,22 +217,8 @@ type private Member
 
     let fetchOffsets () =
         task {
-            let acknowledged = cluster.Judge.CommitsAcknowledged groupId
-
-            let fetch (groups: Tansu.Engine.Groups.GroupCoordinator) =
-                task {
-                    do! groups.CatchUpAsync patience
-
-                    return
-                        Map [
-                            for KeyValue(key, offset) in (known groups).Offsets -> key.Partition, offset.Offset
-                        ]
-                }
-
-            match! call fetch with
+            match! coordinator.FetchOffsets(fun _ -> topic.Name) with
             | Some offsets ->
-                cluster.Judge.OnOffsetsFetched(name, groupId, acknowledged, offsets)
-
                 belief.Positions <-
                     belief.Positions
                     |> Map.map (fun partition at ->
@@ -290,27 +226,16 @@ type private Member
             | None -> ()
         }
 
-    let commit () =
+    let commit () : Task =
+        let offsets =
+            belief.Positions |> Map.map (fun _ at -> at.Value + int64 (random.Next 3))
+
+        belief.Positions <- Map.map (fun _ -> Some) offsets
+        coordinator.Commit(belief.MemberId, belief.Epoch, (fun _ -> topic.Name), offsets)
+
+    let live (prepared: Task) () =
         task {
-            belief.Positions <- belief.Positions |> Map.map (fun _ at -> Some(at.Value + int64 (random.Next 3)))
-            let memberId, epoch = belief.MemberId, belief.Epoch
-
-            let offsets: OffsetToCommit[] = [|
-                for KeyValue(partition, at) in belief.Positions ->
-                    { Partition = keyOf partition; Offset = at.Value; LeaderEpoch = -1; Metadata = "" }
-            |]
-
-            match!
-                call (fun groups -> groups.CommitAsync(groupId, memberId, instanceId, epoch, offsets, -1L, patience))
-            with
-            | Some(OffsetsJudged _) ->
-                for offset in offsets do
-                    cluster.Judge.OnCommitAcknowledged(groupId, offset.Partition, offset.Offset)
-            | _ -> ()
-        }
-
-    let live () =
-        task {
+            do! prepared
             startAnew ()
 
             while not (
@@ -350,27 +275,42 @@ type private Member
                     do! commit ()
 
             do! leave ConsumerState.LeaveEpoch
+            coordinator.Close()
         }
 
-    member _.Run() = scheduler.Spawn(client, live)
+    member _.Run(prepared: Task) = scheduler.Spawn(client, live prepared)
+
+/// Creates the topic, configures the group, and then starts its members.
+let private startGroup (cluster: Cluster) groupId configs count migrates tasksOf isLast =
+    let admin = Actors.newProcess cluster $"administrator of {groupId}"
+    let beliefs = Array.init count (fun _ -> Belief())
+
+    let prepare () =
+        task {
+            do! Changes.submit cluster admin (CreateTopics([| topic |], false))
+            do! Groups.configure cluster admin groupId configs
+        }
+
+    let prepared = cluster.Scheduler.Spawn(admin, prepare)
+
+    Array.init count (fun number ->
+        Member(cluster, groupId, number, beliefs, migrates, tasksOf number, isLast).Run prepared)
 
 /// Starts the members of the group. Those of the new protocol wait until their shard has format level 2.
 let start (cluster: Cluster) (count: int) (isLast: unit -> bool) =
-    let beliefs = Array.init count (fun _ -> Belief())
     let control = cluster.Settings.Control
 
     let migrates =
         control = UpgradeForgetsOwners
         || (control = Sound && cluster.Scheduler.Random.Next 3 > 0)
 
-    Array.init count (fun number -> Member(cluster, number, beliefs, migrates, None, isLast).Run())
+    startGroup cluster "consumers" [ "consumer.session.timeout.ms", "20000" ] count migrates (fun _ -> None) isLast
 
 /// Starts the members of a streams group.
 let startStreams (cluster: Cluster) (count: int) (isLast: unit -> bool) =
-    let beliefs = Array.init count (fun _ -> Belief())
     let random = cluster.Scheduler.Random
-    let standbyCount = random.Next 2
 
-    Array.init count (fun number ->
-        let tasks = StreamsClient.Tasks(topic, number, standbyCount, random)
-        Member(cluster, number, beliefs, false, Some tasks, isLast).Run())
+    let tasksOf number =
+        Some(StreamsClient.Tasks(number, random, cluster.Judge.Findings))
+
+    startGroup cluster "application" (StreamsClient.configs (random.Next 2)) count false tasksOf isLast

@@ -3,62 +3,81 @@
 module Tansu.PropertyTests.Simulation.StreamsClient
 
 open System
-open Tansu.Domain
+open Tansu.Codec.Messages
+
+/// The configurations of the group. Most warm-up tasks report an acceptable lag.
+let configs (standbyCount: int) = [
+    "streams.session.timeout.ms", "20000"
+    "streams.num.standby.replicas", string standbyCount
+    "streams.num.warmup.replicas", "1"
+    "streams.acceptable.recovery.lag", "10"
+]
+
+/// The broker creates the changelog topic.
+let private topologyOf (sources: string[]) =
+    let changelog = StreamsGroupHeartbeatRequest.TopicInfo(Name = "changelog")
+
+    let part =
+        StreamsGroupHeartbeatRequest.Subtopology(
+            SubtopologyId = "0",
+            SourceTopics = sources,
+            StateChangelogTopics = [| changelog |]
+        )
+
+    StreamsGroupHeartbeatRequest.TopologyData(Subtopologies = [| part |])
+
+let private idsOf (numbers: int[]) = [|
+    if numbers.Length > 0 then
+        StreamsGroupHeartbeatRequest.TaskIds(SubtopologyId = "0", Partitions = numbers)
+|]
+
+let private offsetOf (number: int) (offset: int64) =
+    StreamsGroupHeartbeatRequest.TaskOffset(SubtopologyId = "0", Partition = number, Offset = offset)
 
 /// The tasks of a member, and the translation of its heartbeats. The first two members share a process.
-type Tasks(topic: SubscribedTopic, number: int, standbyCount: int, random: Random) =
-    let changelog: SubscribedTopic = { topic with Name = "changelog"; Id = (Topics.partition 901).TopicId }
-    let idle: StreamsAssignment = { Active = Set.empty; Standby = Set.empty; Warmup = Set.empty }
-    let mutable running = idle
+type Tasks(number: int, random: Random, findings: Findings) =
+    let mutable active: int[] = [||]
+    let mutable standby: int[] = [||]
+    let mutable warmup: int[] = [||]
 
-    let topology: StreamsTopology =
-        let log: InternalTopic = {
-            Name = changelog.Name
-            PartitionCount = 0
-            ReplicationFactor = 0s
-            Configs = Map.empty
-        }
+    /// Makes the heartbeat of a streams group from that of a consumer group.
+    member _.Request(beat: ConsumerGroupHeartbeatRequest) =
+        if beat.MemberEpoch <= 0 then
+            active <- [||]
+            standby <- [||]
+            warmup <- [||]
 
-        let part: Subtopology = {
-            Id = "0"
-            Sources = [| topic.Name |]
-            Repartitions = [||]
-            Sinks = [||]
-            Changelogs = [| log |]
-            Copartitions = [||]
-        }
+        StreamsGroupHeartbeatRequest(
+            GroupId = beat.GroupId,
+            MemberId = beat.MemberId,
+            MemberEpoch = beat.MemberEpoch,
+            InstanceId = beat.InstanceId,
+            RebalanceTimeoutMs = beat.RebalanceTimeoutMs,
+            Topology =
+                (if beat.MemberEpoch = 0 then
+                     topologyOf beat.SubscribedTopicNames
+                 else
+                     null),
+            ProcessId = $"p{number / 2}",
+            ActiveTasks = idsOf active,
+            StandbyTasks = idsOf standby,
+            WarmupTasks = idsOf warmup,
+            TaskOffsets = [| for one in warmup -> offsetOf one (random.NextInt64 15L) |],
+            TaskEndOffsets = [| for one in warmup -> offsetOf one 15L |]
+        )
 
-        { Epoch = 0; Subtopologies = [| part |] }
+    /// Adopts the assignment of a response, if it has one. Returns the active tasks.
+    member _.Adopt(response: StreamsGroupHeartbeatResponse) =
+        if not (isNull response.ActiveTasks) then
+            active <- response.ActiveTasks |> Array.collect _.Partitions
 
-    /// Makes the heartbeat of a streams group from that of a consumer group. Warm-up tasks have mostly caught up.
-    member _.Request(beat: ConsumerHeartbeat) : StreamsHeartbeat =
-        if beat.Epoch <= 0 then
-            running <- idle
+            if
+                Array.append standby warmup
+                |> Array.exists (fun one -> Array.contains one active)
+            then
+                findings.Count "standby and warm-up tasks that became active"
 
-        {
-            Common = { beat with Names = Some [||]; Topics = [| topic; changelog |] }
-            Topology = if beat.Epoch = 0 then Some topology else None
-            Profile = { StreamsState.newcomer.Profile with ProcessId = $"p{number / 2}"; ReportsOffsets = true }
-            Owned = Some running
-            Offsets = Map [ for one in running.Warmup -> one, random.NextInt64 15L ]
-            EndOffsets = Map [ for one in running.Warmup -> one, 15L ]
-            AsksShutdown = false
-            Settings = { StandbyCount = standbyCount; WarmupCount = 1; AcceptableLag = 10L; InitialDelayMs = 3000 }
-        }
+            standby <- response.StandbyTasks |> Array.collect _.Partitions
+            warmup <- response.WarmupTasks |> Array.collect _.Partitions
 
-    /// Takes a reply's tasks, and returns the reply that a consumer group would give.
-    member _.Take(reply: GroupReply, count: string -> unit) =
-        match reply with
-        | StreamsAnswered answer ->
-            let before = running
-            running <- defaultArg answer.Assignment running
-
-            if not (Set.intersect (before.Standby + before.Warmup) running.Active).IsEmpty then
-                count "standby and warm-up tasks that became active"
-
-            let keys: TopicPartition[] = [|
-                for one in running.Active -> { TopicId = topic.Id; Partition = one.Number }
-            |]
-
-            ConsumersAnswered { Epoch = answer.Epoch; Assignment = Some keys; IsWaiting = answer.IsWaiting }
-        | other -> other
+        active

@@ -30,7 +30,11 @@ type private Scenario(cluster: Cluster, main: Process) =
 
     let rest seconds = Task.Delay(upTo seconds, main.Time)
     let anyBroker () = Array.randomChoiceWith random brokers
-    let ask request () = anyBroker().Try(main, request)
+
+    let ask request () =
+        PairConnection(pair, main, anyBroker ()).Try request
+
+    let createTopics = ask (PairAdmin.createTopics pair)
 
     /// Repeats a step until it succeeds. After 30 s the trouble rests, and then it must.
     let insist (what: string) (step: unit -> Task<bool>) =
@@ -81,13 +85,13 @@ type private Scenario(cluster: Cluster, main: Process) =
     /// Sends requests into the middle of a switch or a promotion, and strikes there.
     let onRole (role: StoreRole) =
         if not cluster.IsHealed then
-            ask
-                (if random.Next 3 = 0 then
-                     clients.Transact
-                 else
-                     clients.Produce)
-                ()
-            |> ignore
+            let requests =
+                if random.Next 3 = 0 then
+                    clients.Transact
+                else
+                    clients.Produce
+
+            scheduler.Spawn(main, ask requests) |> ignore
 
             match random.Next(4 + 2 * settings.Shards), Seq.tryLast tools with
             | 0, Some tool when pair.Standby.Roles[0] = StoreRole.Promoting ->
@@ -101,9 +105,6 @@ type private Scenario(cluster: Cluster, main: Process) =
                 findings.Count $"strikes when a log becomes {role}"
                 brokers |> Array.filter (fun _ -> random.Next 3 > 0) |> Array.iter strike
             | _ -> ()
-
-    let switch (engine: Engine) =
-        task { do! engine.Standby.SwitchAsync(fun () -> Task.CompletedTask) }
 
     /// Runs `tansu promote`, and waits some time for it. A command that sleeps may meet the next one.
     let promote (site: Site) () =
@@ -181,14 +182,14 @@ type private Scenario(cluster: Cluster, main: Process) =
             | 3 ->
                 let step () =
                     if source.IsOpen then
-                        ask switch ()
+                        ask (PairAdmin.switch pair source) ()
                     else
                         Task.FromResult true
 
                 do! insist "a switch begins" step
             | kind ->
                 if kind = 4 then
-                    ask switch () |> ignore
+                    ask (PairAdmin.switch pair source) () |> ignore
                     do! rest 2.0
 
                 // Either store may be lost in the middle of a switch.
@@ -227,7 +228,7 @@ type private Scenario(cluster: Cluster, main: Process) =
         task {
             pair.Judge.OnRole <- onRole
             brokers |> Array.iter _.Start()
-            do! insist "the topics exist" (ask clients.CreateTopics)
+            do! insist "the topics exist" createTopics
             repeat 2.5 (ask clients.Produce >> ignore)
             repeat 12.0 (ask clients.Transact >> ignore)
             repeat 12.0 (ask clients.Change >> ignore)
@@ -237,11 +238,11 @@ type private Scenario(cluster: Cluster, main: Process) =
 
             for _ in 1..4 do
                 do! act ()
-                ask clients.CreateTopics () |> ignore
+                createTopics () |> ignore
 
             isOver <- true
             Seq.iter scheduler.Resume tools
-            do! insist "the topics exist" (ask clients.CreateTopics)
+            do! insist "the topics exist" createTopics
             do! insist "a transaction ends" (ask clients.Transact)
             do! until "the standby is current" isCurrent
             do! insist "all is read" (ask clients.ReadAll)

@@ -28,6 +28,7 @@ type Pair(world: World) =
     member _.World = world
     member _.Judge = judge
     member _.Findings = world.Judge.Findings
+    member _.ClientTimeout = TimeSpan.FromSeconds(if world.IsHealed then 60.0 else 8.0)
 
     /// The stores of `--storage-engine` and `--standby-store`.
     member val Given = [| judge.NewSite(); judge.NewSite() |]
@@ -39,6 +40,14 @@ type Pair(world: World) =
 
     member this.Standby =
         this.Given |> Array.find (fun site -> site.Url <> this.Source.Url)
+
+    member this.Catalog = this.Source.CatalogAt this.Source.Ends[0]
+
+    /// Raises `NotThereException` if a failover has lost the topic.
+    member this.PartitionCount(topic: string) =
+        match this.Catalog.TopicsByName.TryGetValue topic with
+        | true, found -> found.PartitionCount
+        | _ -> raise (NotThereException())
 
     member _.NewProgram name =
         world.NewProgram(name, TimeSpan.FromMilliseconds(float (random.Next(-skewMs, skewMs))))
@@ -101,6 +110,7 @@ type PairBroker(number: int, pair: Pair) =
         world.Scheduler, world.Settings, CancellationToken.None
 
     let mutable port: LinkPort = null
+    let mutable stack: BrokerStack = null
 
     let note (text: string) =
         findings.Note $"{name}: {text}"
@@ -121,19 +131,20 @@ type PairBroker(number: int, pair: Pair) =
     /// The open cluster; null while the broker is down, starting or moving.
     member val Engine: Engine = null with get, set
 
+    /// The leader epoch of the cluster that has served the broker's latest requests.
+    member val Epoch = 0 with get, set
+
     /// The URL of a store that only this broker cannot reach.
     member val CutOffFrom = "" with get, set
 
     /// Opens the cluster, as `Broker.StartAsync` of the host does.
-    member private this.Open(given: Site[], switched: Task<StorePair>) =
+    member private this.Open(given: Site[], known: StorePair) =
         task {
             let time = this.Process.Time
             let patience = StorePatience(StorePatience.OfStart, Action<string> note, time)
 
             let place site =
                 pair.PlaceOf(site, this.Process, (fun one -> one.Url = this.CutOffFrom))
-
-            let! known = switched
 
             let! stores =
                 if not (isNull known) then
@@ -153,38 +164,61 @@ type PairBroker(number: int, pair: Pair) =
                         world.OptionsOf(number, time, Action<string> note, port, PairTuning world)
 
                     let measures = StoreMeasures(time, Outage = StoreOutage((fun _ -> ()), time))
-                    Determinism.set options [ nameof options.Stores, stores ] |> ignore
+
+                    Determinism.set options [
+                        nameof options.Stores, box stores
+                        nameof options.Disruptions, stack.Disruptions
+                    ]
+                    |> ignore
+
                     return! Engine.OpenAsync(new MeasuredStore(store, measures), options, token)
                 }
 
             return! stores.StartAsync(Func<_, _> start, none)
         }
 
+    /// Serves clients until the cluster moves. A switchover keeps their connections, and a failover closes them.
+    /// Returns the stores after a finished switchover, or null.
+    member private this.Serve(engine: Engine) : Task<StorePair> =
+        task {
+            this.Engine <- engine
+            this.Epoch <- RememberedIds.leaderEpoch engine.Catalog.EpochStarts
+            stack.Serve engine
+
+            try
+                do! engine.Completion
+                return failwith "the cluster has ended without a reason"
+            with :? ClusterMovedException as moved ->
+                note $"starts again: {moved.Message}"
+                this.Engine <- null
+                let grace = TimeSpan.FromMilliseconds 400.0
+
+                let requests, switched =
+                    if moved.Role = StoreRole.Closed then
+                        stack.Listeners.SuspendAsync grace, engine.Standby.AwaitSwitchAsync()
+                    else
+                        stack.Listeners.PauseAsync grace, Task.FromResult<StorePair> null
+
+                do! Task.WhenAll(stack.Core.CloseAsync TimeSpan.Zero, requests)
+                return! switched
+        }
+
     member this.Start() =
         let given = Array.copy pair.Given
         this.Process <- pair.NewProgram name
+        stack <- world.NewStack(name, this.Process)
 
         let run () =
             task {
-                let unknown = Task.FromResult<StorePair> null
-                let mutable switched = unknown
+                let mutable switched: StorePair = null
 
                 while findings.Violations.Count = 0 do
                     try
                         let opening = this.Open(given, switched)
-                        switched <- unknown
+                        switched <- null
                         let! engine = opening
-                        this.Engine <- engine
-                        let! _ = Task.WhenAny [| engine.Completion |]
-                        this.Engine <- null
-
-                        match engine.Completion.Exception.InnerException with
-                        | :? ClusterMovedException as moved when moved.Role = StoreRole.Closed ->
-                            switched <- engine.Standby.AwaitSwitchAsync()
-                        | _ -> ()
-
-                        do! engine.DisposeAsync()
-                        do! engine.Completion
+                        let! stores = this.Serve engine
+                        switched <- stores
                     with
                     | :? ClusterMovedException
                     | :? StoreUnavailableException as failure -> note $"starts again: {failure.Message}"
@@ -199,38 +233,28 @@ type PairBroker(number: int, pair: Pair) =
             note "crashes"
             scheduler.Kill this.Process
             this.Engine <- null
+            let withMachine = scheduler.Random.Next 3 = 0
+            stack.Crash withMachine
 
             if not (isNull port) then
-                port.Crash(scheduler.Random.Next 3 = 0)
+                port.Crash withMachine
 
             scheduler.After(world.First.Process, TimeSpan.FromSeconds(scheduler.Random.NextDouble() * 5.0), this.Start)
 
-    /// Runs a request in the broker. Returns whether it has succeeded in time.
-    member this.Try(client: Process, request: Engine -> Task<unit>) : Task<bool> =
-        let answer = TaskCompletionSource<bool>()
-
-        let reply (seconds: float) isDone =
-            scheduler.After(client, TimeSpan.FromSeconds seconds, (fun () -> answer.TrySetResult isDone |> ignore))
-
-        let run (engine: Engine) () =
+    /// Runs work that has no Kafka API inside the broker.
+    member this.Run(client: Process, work: Engine -> Task<unit>) : Task<unit> =
+        let run () =
             task {
-                try
-                    do! request engine
-                    reply 0.001 true
-                with failure ->
-                    reply 0.1 false
+                let engine =
+                    if isNull this.Engine then
+                        raise (NotThereException())
+                    else
+                        this.Engine
 
-                    match failure with
-                    | :? ClusterMovedException
-                    | :? RestoreException -> note $"refuses: {failure.Message}"
-                    | _ when Actors.isRetriable failure || engine.Completion.IsCompleted -> ()
-                    | _ -> findings.Violation $"a request to {name} fails: {failure}"
+                try
+                    do! work engine
+                with failure when failure :? ClusterMovedException || engine.Completion.IsCompleted ->
+                    raise (NotThereException())
             }
 
-        if isNull this.Engine then
-            reply 0.1 false
-        else
-            scheduler.Spawn(this.Process, run this.Engine) |> ignore
-            reply (if world.IsHealed then 60.0 else 8.0) false
-
-        answer.Task
+        scheduler.Spawn(this.Process, run).WaitAsync(pair.ClientTimeout, client.Time)

@@ -17,7 +17,6 @@ type Deal = { OfGroup: string; RecordIds: int64 list; MayCommit: bool }
 type PairJudge(world: World, skewMs: int64) =
     let findings = world.Judge.Findings
     let sites, receipts, deals = List<Site>(), List<Receipt>(), List<Deal>()
-    let kept = Topics.partition 0
 
     /// The records with which each promotion has begun its epoch, with their offsets.
     let inherited = Dictionary<int, Dictionary<int64, int64>>()
@@ -80,12 +79,9 @@ type PairJudge(world: World, skewMs: int64) =
             for KeyValue(key, partition) in state.Partitions do
                 let aborted = (Shard.partition key ended[shard]).AbortedTransactions
 
-                if
-                    not (
-                        catalog.TopicsById.ContainsKey key.TopicId
-                        && catalog.TopicsById[key.TopicId].Has key.Partition
-                    )
-                then
+                let isKnown, topic = catalog.TopicsById.TryGetValue key.TopicId
+
+                if not (isKnown && topic.Has key.Partition) then
                     findings.Violation $"{what} has records of a partition that its catalog lacks"
 
                 for offset, record in site.Records(shard, partition) do
@@ -95,7 +91,8 @@ type PairJudge(world: World, skewMs: int64) =
                         && offset <= one.LastOffset
 
                     if
-                        key.TopicId = kept.TopicId
+                        isKnown
+                        && topic.Name = Topics.name 0
                         && not record.IsControl
                         && not (Seq.exists covers aborted)
                     then
