@@ -15,6 +15,11 @@ internal sealed class ShareGroupHeartbeatHandler(ShareAccess broker, GroupAccess
         RequestContext context,
         ShareGroupHeartbeatRequest request)
     {
+        if (!await broker.TryConfirmLevelAsync())
+        {
+            return new ShareGroupHeartbeatResponse { ErrorCode = CoordinatorAccess.NotNow };
+        }
+
         var error = Judge(context, request);
         if (error.Code != ErrorCode.None || groups.FindGroup(context, Operation.Read, request.GroupId).Shard is not { } shard)
         {

@@ -168,6 +168,7 @@ type private Worker(cluster: Cluster, queue: Queue, number: int) =
 
             while not (hasJoined && queue.IsAssigned) do
                 do! rest cluster client (TimeSpan.FromSeconds 8.0)
+                let level = (judge.LogOfName GroupId).State.Level
 
                 match! coordinator.Send(1, request) with
                 | Coordinated.Accepted response ->
@@ -181,7 +182,7 @@ type private Worker(cluster: Cluster, queue: Queue, number: int) =
                         queue.IsAssigned <- true
                     elif (judge.Topics.ShardOf key).IsNone then
                         do! beginTopic ()
-                | Coordinated.Rejected ErrorCode.UnsupportedVersion
+                | Coordinated.Rejected ErrorCode.UnsupportedVersion when (ShareRules.levelProblem level).IsSome -> ()
                 | Coordinated.Unknown -> ()
                 | Coordinated.Rejected error -> judge.Violation $"a heartbeat of {client.Name} fails with {error}"
 
