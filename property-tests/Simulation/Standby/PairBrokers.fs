@@ -168,6 +168,7 @@ type PairBroker(number: int, pair: Pair) =
                     Determinism.set options [
                         nameof options.Stores, box stores
                         nameof options.Disruptions, stack.Disruptions
+                        nameof options.Clients, stack.Listeners
                     ]
                     |> ignore
 
