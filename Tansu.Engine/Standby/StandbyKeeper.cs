@@ -44,9 +44,6 @@ public sealed class StandbyKeeper : IErasedStandby
     private volatile bool _isFollowing;
     private volatile Task _leaving = Task.CompletedTask;
 
-    /// <summary>Whether this broker closed the store, so that <see cref="_leaving"/> opens the standby.</summary>
-    private volatile bool _hasClosed;
-
     /// <summary>The number of switches, erasures and sweeps that use the session.</summary>
     private int _users;
 
@@ -133,7 +130,7 @@ public sealed class StandbyKeeper : IErasedStandby
     /// <returns>The stores in their new roles; null if the broker has to look at both.</returns>
     public async Task<StorePair?> AwaitSwitchAsync()
     {
-        var opening = _hasClosed ? _leaving : Stores.AwaitOtherAsync(ClusterIdentity.NameOf(_cluster.Identity));
+        var opening = Moved.IsCompleted ? _leaving : Stores.AwaitOtherAsync(ClusterIdentity.NameOf(_cluster.Identity));
         await opening.Settled();
         return opening.IsCompletedSuccessfully ? new StorePair(Stores.Other, Stores.Own) : null;
     }
@@ -228,12 +225,6 @@ public sealed class StandbyKeeper : IErasedStandby
             _progress.OnRoundDone(nowMs);
             return session;
         }
-        catch (ClusterMovedException moved) when (moved.Role == StoreRole.Closed)
-        {
-            // Another broker runs a switchover. Reporting it as a failover would disconnect this broker's clients.
-            _moved.TrySetException(moved);
-            throw;
-        }
         catch (ClusterMovedException)
         {
             Leave(StoreRole.Fenced, late => session.Source.FenceAsync(session.Target, nowMs, late));
@@ -302,7 +293,6 @@ public sealed class StandbyKeeper : IErasedStandby
     private void Leave(StoreRole role, Func<CancellationToken, Task> work)
     {
         _leaving = RunAsync();
-        _hasClosed = role == StoreRole.Closed;
         _links?.TellClosed();
         _moved.TrySetException(new ClusterMovedException(role, Stores.Other.Name));
 

@@ -210,8 +210,7 @@ internal sealed class Follower(FollowScope scope, Func<bool, CancellationToken, 
         var (own, other) = (Source.Facts, Target.Facts);
         if (own.CatalogRole != StoreRole.Open || StandbyRules.isSuperseded(own, other))
         {
-            var role = own.CatalogRole == StoreRole.Closed ? StoreRole.Closed : StoreRole.Fenced;
-            throw new ClusterMovedException(role, Target.Url);
+            throw new ClusterMovedException(StoreRole.Fenced, Target.Url);
         }
 
         if (Target.Catalog.End.Entry > 0 && other.StoreEpoch < own.StoreEpoch)
