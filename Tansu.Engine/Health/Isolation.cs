@@ -103,9 +103,12 @@ internal sealed class Isolation(
         var isOverdue = _hasLostStore || catalog.Replica.Age > nodes.Registry.LookInterval + Grace;
         if ((!isCutOff && alone < Alert) || (alone is not null && isOverdue))
         {
+            var begunAt = _clock.GetTimestamp();
             var reading = catalog.CatchUpAsync(StorePatience);
             await reading.WaitAsync(stopping).Settled();
-            NoteStore(isLost: reading.IsFaulted);
+
+            // A read that fails at once has met a switchover or a rollback, which must not disconnect the clients.
+            NoteStore(isLost: reading.IsFaulted && Since(begunAt) > StorePatience / 2);
             lock (_lock)
             {
                 _readAfter = aloneSince;

@@ -238,22 +238,25 @@ let tests =
             using (new Broker(world, "source", standby = "standby")) (_.Erase() >> ignore)
             Expect.isFalse (holds world "standby" "stray-value") "erased")
 
-        testCase "a follower that runs into another broker's switchover does not report a failover" (fun () ->
+        testCase "the last broker to leave a closed store stays healthy, and so keeps its clients" (fun () ->
             use world = new World(false, isShared = true)
             using (new Broker(world, "source")) (follow world)
-            use follower = new Broker(world, "source", standby = "standby")
-            use switcher = new Broker(world, "source", standby = "standby")
+            use last = new Broker(world, "source", isLinked = true)
+            last.Create("t", 1, [])
+            use first = new Broker(world, "source", standby = "standby", isLinked = true)
+            let peers = last.Cluster.Peers
+            Waiting.until "linked" (fun () -> peers.Linked.Count = 1)
+            finish (first.Cluster.Standby.SwitchAsync(fun () -> Threading.Tasks.Task.CompletedTask))
+            first.Cluster.Peers.Dispose()
 
-            let switchWith (broker: Broker) (meanwhile: unit -> Threading.Tasks.Task) =
-                broker.Cluster.Standby.SwitchAsync(Func<_> meanwhile)
+            // Only the loss of its last peer makes this broker read the log.
+            Waiting.until "alone on a closed store" (fun () ->
+                peers.Linked.Count = 0 && last.Cluster.Completion.IsFaulted)
 
-            // The follower's next round starts after the store has been closed.
-            let late =
-                switchWith follower (fun () -> switchWith switcher (fun () -> Threading.Tasks.Task.CompletedTask))
+            let isUnhealthy () =
+                not (isNull last.Cluster.Health.Problem)
 
-            Expect.throwsT<ClusterMovedException> (fun () -> finish late) "the second switchover"
-            let moved = follower.Cluster.Standby.Moved.Exception.InnerException
-            Expect.equal (moved :?> ClusterMovedException).Role StoreRole.Closed "the role that the host sees")
+            Expect.isFalse (Threading.SpinWait.SpinUntil(Func<_> isUnhealthy, 500)) "unhealthy")
 
         testCase "a start never makes a new cluster beside a standby" (fun () ->
             use world = new World(true)

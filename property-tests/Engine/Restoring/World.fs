@@ -141,6 +141,7 @@ type Broker
         ?level: int,
         ?wrap: IStore -> IStore,
         ?standby: string,
+        ?isLinked: bool,
         ?timeline: int64,
         ?before: Rollbacks.ViewBeforeRollback
     ) =
@@ -150,8 +151,16 @@ type Broker
 
     let notices = ConcurrentQueue<string>()
 
+    let links =
+        if defaultArg isLinked false then
+            let keys = Tansu.Adapters.Links.StoredKeys(store.Blobs, store.Blobs, world.Clock)
+            snd (Tansu.PropertyTests.Replica.LinkRig.listen keys)
+        else
+            null
+
     let options =
         ClusterOptions(
+            Links = links,
             AdvertisedHost = name,
             AdvertisedPort = 9092,
             ShardCount = 3,

@@ -20,23 +20,26 @@ let private made = ref 0
 let private nextId () =
     Guid(Threading.Interlocked.Increment made, 0s, 0s, Guid.NewGuid().ToByteArray()[8..])
 
-/// A broker's links. Their clock stands still until a test moves it, so that a slow machine closes no link.
-type Links(blobs: IBlobStore, rack: string, ?dialects: Dialects, ?both: IBlobStore) =
+/// Opens a port for inter-broker connections.
+let listen (keys: StoredKeys) : IPEndPoint * ILinkNetwork =
     let socket =
         new Socket(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp)
 
-    do
-        socket.Bind(IPEndPoint(IPAddress.Loopback, 0))
-        socket.Listen()
-
+    socket.Bind(IPEndPoint(IPAddress.Loopback, 0))
+    socket.Listen()
     let endpoint = socket.LocalEndPoint :?> IPEndPoint
+    endpoint, new TcpLinkNetwork(socket, string endpoint, keys)
+
+/// A broker's links. Their clock stands still until a test moves it, so that a slow machine closes no link.
+type Links(blobs: IBlobStore, rack: string, ?dialects: Dialects, ?both: IBlobStore) =
     let time = ManualTime()
+    let endpoint, network = listen (StoredKeys(blobs, defaultArg both blobs, time))
     let notices = ConcurrentQueue<string>()
     let changes = ConcurrentQueue<PeerChange>()
 
     let peers =
         new Peers(
-            new TcpLinkNetwork(socket, string endpoint, StoredKeys(blobs, defaultArg both blobs, time)),
+            network,
             nextId (),
             defaultArg dialects (Dialects("2", "1")),
             time,
