@@ -16,6 +16,7 @@ internal sealed class Committer<TState, TCommand, TEvent, TReply>(
     where TState : class
 {
     private long _commitNumber;
+    private long _checkedPeerMs;
 
     /// <summary>
     /// Decides the round on the newest state and appends its entry, again after each conflict, until the entry is in
@@ -44,6 +45,22 @@ internal sealed class Committer<TState, TCommand, TEvent, TReply>(
             }
 
             var nowMs = fold.NowMs;
+            if (options is { Disruptions.PeerTimeMs: var peerMs, StoreClock: { } storeClock }
+                && peerMs - nowMs > PeerClocks.MinLagMs)
+            {
+                if (_checkedPeerMs != peerMs)
+                {
+                    // The response has the store's time.
+                    await fold.CatchUpAsync(stopping);
+                    _checkedPeerMs = peerMs;
+                    continue;
+                }
+
+                // With the time of a frozen clock, the peers' producers would expire as soon as that clock is set.
+                // One clock alone may be wrong, so go only as far as both the peer and the store have come.
+                nowMs = Math.Clamp(storeClock.StoreTime?.ToUnixTimeMilliseconds() ?? 0, nowMs, peerMs);
+            }
+
             round.Decide(known.State, known.EntryNumber + 1, nowMs, options.StateBudget);
             if (round.Events.Count == 0 && !round.IsFence)
             {

@@ -80,6 +80,9 @@ internal sealed class RecordAccess(
     /// <summary>The records that this broker has read for consumers.</summary>
     public RecordTraffic Fetched => fetched;
 
+    /// <summary>The store's time; 0 if unknown. It also reveals a clock that has lagged since the start.</summary>
+    public long StoreTimeMs => Cluster.StoreClock?.StoreTime?.ToUnixTimeMilliseconds() ?? 0;
+
     /// <inheritdoc cref="StoreClock.WallClockLag"/>
     public long ClockLagMs => (long)(Cluster.StoreClock?.WallClockLag.TotalMilliseconds ?? 0);
 

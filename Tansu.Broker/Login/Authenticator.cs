@@ -28,6 +28,8 @@ internal sealed class Authenticator : IDisposable
     /// <summary>The greatest age of the users by whom clients log in.</summary>
     private static readonly TimeSpan UserAge = TimeSpan.FromSeconds(1);
 
+    private static readonly TimeSpan ClockCheckTimeout = TimeSpan.FromSeconds(3);
+
     private readonly LoginSettings _settings;
     private readonly Cluster _cluster;
     private readonly ILogger _log;
@@ -37,6 +39,7 @@ internal sealed class Authenticator : IDisposable
     private readonly FailureDelays _failureDelays;
     private readonly TokenKeySource? _tokenKeys;
     private readonly UserLookups _lookups;
+    private readonly UserLookups _clockChecks;
     private readonly UserSessions _sessions;
     private long _successCount;
     private long _failureCount;
@@ -54,6 +57,9 @@ internal sealed class Authenticator : IDisposable
         _failureDelays = new FailureDelays(settings.FailureDelay, timeProvider);
         _tokenKeys = settings.Tokens is { } given ? new TokenKeySource(given.Keys, log, timeProvider, download) : null;
         _lookups = new UserLookups(() => cluster.CatalogNotOlderThanAsync(TimeSpan.Zero), timeProvider);
+        _clockChecks = cluster.Peers is null
+            ? _lookups
+            : new UserLookups(() => cluster.TryCheckClockAsync(ClockCheckTimeout), timeProvider);
         _sessions = new UserSessions(
             user => cluster.Catalog.Security.Users.ContainsKey(user),
             () => cluster.CatalogNotOlderThanAsync(cluster.MaxCatalogAge),
@@ -299,7 +305,7 @@ internal sealed class Authenticator : IDisposable
     private ILoginExchange? Create(string mechanism) => !_settings.Mechanisms.Contains(mechanism, StringComparer.Ordinal) ? null
         : mechanism == PlainExchange.Name ? new PlainExchange(Users, _passwordChecks)
         : mechanism == BearerExchange.Name && _settings.Tokens is { } tokens
-            ? new BearerExchange(tokens, _tokenKeys!, _timeProvider) { CheckClockAsync = _lookups.LookAsync }
+            ? new BearerExchange(tokens, _tokenKeys!, _timeProvider) { CheckClockAsync = _clockChecks.LookAsync }
         : ScramMechanism.All.FirstOrDefault(one => one.Name == mechanism) is { } scram ? new ScramExchange(scram, Users)
         : null;
 }

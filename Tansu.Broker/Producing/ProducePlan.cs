@@ -280,7 +280,10 @@ internal sealed class ProducePlan(
 
         // The store and the producer agree that the clock lags.
         var lagMs = Math.Min(clockLagMs, Math.Max(validation.MaxTimestampMs, 0) - nowMs);
-        if (lagMs > recordAccess.HarmfulLagMs(configs, isSequenced))
+        var suitsStoreTime = validation.Outcome == RecordBatchOutcome.BadTimestamp
+            && recordAccess.StoreTimeMs is var storeMs && storeMs > nowMs
+            && RecordBatchValidator.Validate(records, configs.BatchLimits(storeMs, 0, limits.AllowsZstd)).IsValid;
+        if (suitsStoreTime || lagMs > recordAccess.HarmfulLagMs(configs, isSequenced))
         {
             Refuse(answer, ErrorCode.RequestTimedOut, "The broker's clock is behind; retry when it is synchronized.");
             return;

@@ -1,4 +1,3 @@
-using System.Buffers.Binary;
 using Tansu.Adapters.Links;
 using Tansu.Adapters.Stores;
 using Tansu.Domain.Writers;
@@ -11,8 +10,6 @@ namespace Tansu.Log;
 /// </summary>
 public sealed class Disruptions : IDisposable
 {
-    private const string TimeService = "time";
-
     /// <summary>Readings closer together than this take no lock.</summary>
     private const long ResolutionMs = 50;
 
@@ -28,6 +25,7 @@ public sealed class Disruptions : IDisposable
     private readonly long _startedAt;
     private readonly ITimer _timer;
     private volatile Reading _last;
+    private volatile PeerClocks? _peerClocks;
     private long _disruptedAtMs;
     private long _othersWroteAtMs;
     private long _newestEntryMs;
@@ -42,6 +40,9 @@ public sealed class Disruptions : IDisposable
     }
 
     internal Stall LastStall => _last.Stall;
+
+    /// <inheritdoc cref="PeerClocks.LatestMs"/>
+    internal long PeerTimeMs => _peerClocks?.LatestMs ?? 0;
 
     internal long DisruptedAtMs => Volatile.Read(ref _disruptedAtMs);
 
@@ -58,9 +59,12 @@ public sealed class Disruptions : IDisposable
     /// <param name="shownMs">A time that another machine's clock has shown, in milliseconds since 1970.</param>
     public long NowMs(long shownMs = 0)
     {
-        shownMs = Math.Max(shownMs, _clock.GetUtcNow().ToUnixTimeMilliseconds());
+        var wallMs = _clock.GetUtcNow().ToUnixTimeMilliseconds();
         var last = _last;
-        var nowMs = Math.Max(shownMs, last.OriginMs + ElapsedMs());
+        var elapsedMs = ElapsedMs();
+        _peerClocks?.ReportJump(wallMs - elapsedMs);
+        shownMs = Math.Max(shownMs, wallMs);
+        var nowMs = Math.Max(shownMs, last.OriginMs + elapsedMs);
         return nowMs - last.AtMs < ResolutionMs ? nowMs : Advance(shownMs, errorMs: 0);
     }
 
@@ -114,23 +118,8 @@ public sealed class Disruptions : IDisposable
         };
     }
 
-    /// <summary>
-    /// Exchanges the time on each new link. A resumed broker could otherwise forward commands before it reads an entry.
-    /// </summary>
-    internal void Watch(Peers? peers)
-    {
-        peers?.Listen(
-            TimeService, (_, body) => NowMs(BinaryPrimitives.TryReadInt64BigEndian(body.Span, out var ms) ? ms : 0));
-        peers?.Changed += (card, change) =>
-        {
-            if (change == PeerChange.Linked)
-            {
-                Span<byte> body = stackalloc byte[sizeof(long)];
-                BinaryPrimitives.WriteInt64BigEndian(body, _clock.GetUtcNow().ToUnixTimeMilliseconds());
-                peers.Find(card.Id)?.Send(TimeService, body);
-            }
-        };
-    }
+    /// <summary>Exchanges the time with the linked brokers.</summary>
+    internal void Watch(Peers? peers) => _peerClocks = peers is null ? null : new(peers, _clock, ms => NowMs(ms));
 
     private long Advance(long shownMs, long errorMs)
     {

@@ -78,6 +78,11 @@ let tests =
                     && plan.BrokerCount > 1
                     && plan.Injected.Length = 1))
 
+            slow "continue while only some brokers have had their clocks set" (fun () ->
+                [ for offset in [ 469; 1781; 5837; 14760 ] -> ClientRun.firstSeed + offset ]
+                |> Workers.runSeeds _.Violations.IsEmpty "Sound"
+                |> expectSound)
+
             slow "a failed seed shrinks to its cause" shrinks
 
             for bug in KnownBugs.all do

@@ -23,8 +23,6 @@ let private limitOf (plan: Plan) (anomaly: Anomaly) =
 let private isExpected (plan: Plan) (error: string) =
     match error with
     | "TopicAuthorizationFailed" -> plan.Injects DeniedWrites
-    // A broker that reloads before its wall clock is set takes the lag for a constant offset of the store's clock.
-    | "InvalidTimestamp" -> plan.Injects IdleHours && plan.Injects LostTail
     // Retries ran out, or a transaction timed out.
     | "NetworkException"
     | "CoordinatorNotAvailable"
