@@ -7,7 +7,7 @@ public sealed record PartitionName(string Topic, int Index)
     public override string ToString() => $"{Topic}-{Index}";
 }
 
-/// <summary>What a client knows about the effect of its operation.</summary>
+/// <summary>A client's knowledge of the effect of its operation.</summary>
 public enum OperationResult
 {
     /// <summary>The operation may or may not have taken effect.</summary>

@@ -67,7 +67,8 @@ let private machinePartOf (user: Type) (used: MemberInfo) =
     | _, "CancellationTokenSource", "CancelAfter" when user.Name <> "OperationJobs" -> Some "timeout"
     | _, ("CancellationTokenSource" | "PeriodicTimer"), ".ctor"
     | ("System.Threading" | "System.Threading.Tasks"), _, ("Delay" | "Wait" | "WaitAsync") when
-        (takes typeof<TimeSpan> || takes typeof<int>) && not (takes typeof<TimeProvider>)
+        (takes typeof<TimeSpan> || takes typeof<int>)
+        && not (takes typeof<TimeProvider>)
         ->
         Some "timeout"
     | _ -> None
@@ -104,7 +105,19 @@ let tests =
 
         for assembly, root in
             [
-                for name in [ "Codec"; "Schemas"; "Lake"; "Client"; "Adapters"; "Log"; "Engine"; "Tool"; "Broker"; "Web" ] do
+                for name in
+                    [
+                        "Codec"
+                        "Schemas"
+                        "Lake"
+                        "Client"
+                        "Adapters"
+                        "Log"
+                        "Engine"
+                        "Tool"
+                        "Broker"
+                        "Web"
+                    ] do
                     $"Tansu.{name}", $"Tansu.{name}"
                 "tansu", "Tansu.Host"
             ] do

@@ -71,7 +71,11 @@ let tests =
             let actionlint = $"{Machine.repository}/artifacts/actionlint/bin/actionlint"
             let _, found = run [ actionlint; "-" ] "on: push\n"
             Expect.stringContains found "syntax-check" "the check sees a fault"
-            Expect.equal (run [ actionlint; ".github/workflows/build.yml"; ".github/workflows/seeds.yml" ] "") (0, "") "findings"
+
+            Expect.equal
+                (run [ actionlint; ".github/workflows/build.yml"; ".github/workflows/seeds.yml" ] "")
+                (0, "")
+                "findings"
 
         testCase "the Python scripts that judge schemas and tables pass mypy"
         <| fun () ->

@@ -127,7 +127,14 @@ let private warnings host (clients: string list) =
         let address = IPAddress.Parse client
 
         let info =
-            ConnectionInfo(1L, client, "PLAINTEXT", CancellationToken.None, TimeProvider = TimeProvider.System, Address = address)
+            ConnectionInfo(
+                1L,
+                client,
+                "PLAINTEXT",
+                CancellationToken.None,
+                TimeProvider = TimeProvider.System,
+                Address = address
+            )
 
         warning.Check(info, LiveNodes([| node |], [| 1 |], 1))
 

@@ -16,7 +16,7 @@ let private rounds (context: ClientContext) (round: unit -> Task<unit>) (close: 
         close ()
     }
 
-/// One producer instance, from its creation to a fatal error or a restart.
+/// A producer instance, from its creation to a fatal error or a restart.
 type private Producer(context: ClientContext, plan: ProducerPlan) =
     let client = ClusterClient(context, plan.Partitions |> List.map _.Topic)
     let state = ProducerState(context, plan)

@@ -20,7 +20,11 @@ let private lines () = [
 ]
 
 let private hostTypes () =
-    [| typeof<Tansu.Host.Broker>; typeof<HttpRoutes>; typeof<Tansu.Broker.Requests.Handler> |]
+    [|
+        typeof<Tansu.Host.Broker>
+        typeof<HttpRoutes>
+        typeof<Tansu.Broker.Requests.Handler>
+    |]
     |> Array.collect _.Assembly.GetTypes()
 
 /// The routes of a site. Only the registry's site leaves them to another type.
