@@ -59,7 +59,7 @@ let private walk =
             let! impatient = impatient
             // Another thread reads the broker's standard error, and may be behind the start line.
             FlagRig.soon "the end of the build" (fun () -> (broker.Log + impatient.error).Contains "Built in")
-            Expect.isMatch (broker.Log + impatient.error) "(?s)minutes.*Tansu.Host is compiled.*Built in" "progress"
+            Expect.isMatch (broker.Log + impatient.error) "(?s)a minute.*Tansu.Host is compiled.*Built in" "progress"
 
             let! read = sh clone start[1]
             Expect.equal read.output "hello\nworld\n" "the records"

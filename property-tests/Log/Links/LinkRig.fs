@@ -83,10 +83,11 @@ type Fleet() =
     member val Level = Tansu.Domain.FormatLevel.Highest with get, set
 
     /// Opens a replica, and waits until it is linked with all others. The first one becomes the writer.
-    member this.Join(?rack: string, ?dialects: Dialects) =
+    member this.Join(?rack: string, ?dialects: Dialects, ?disruptions: Disruptions, ?storeClock: StoreClock) =
         task {
             let links = new Links(blobsOf space, defaultArg rack null, ?dialects = dialects)
             opened.Add links
+            disruptions |> Option.iter _.Watch(links.Peers)
 
             let linked =
                 ReplicaOptions(
@@ -98,6 +99,8 @@ type Fleet() =
                     WriterPatience = this.WriterPatience,
                     WriterPlace = this.WriterPlace,
                     PassOnEvery = TimeSpan.Zero,
+                    Disruptions = Option.toObj disruptions,
+                    StoreClock = Option.toObj storeClock,
                     Peers = links.Peers
                 )
 

@@ -51,6 +51,28 @@ let tests =
 
             Expect.equal (recovered.IsUnwell, proofAt 20.0, proofAt 400.0) (false, 8, 4) "good probes"
 
+        testCaseTask "whose clock is frozen dates entries only as far as a peer and the store agree" (fun () ->
+            task {
+                use fleet = new Fleet()
+                let storeClock = Tansu.Adapters.Stores.StoreClock TimeProvider.System
+                let peerClock = Tansu.PropertyTests.Clocks.ShiftedTime TimeSpan.Zero
+                use frozen = new Disruptions(TimeProvider.System)
+                use ofPeer = new Disruptions(peerClock)
+                let! writer, _ = fleet.Join(disruptions = frozen, storeClock = storeClock)
+                let! peer, _ = fleet.Join(disruptions = ofPeer)
+
+                let hoursAhead timeMs =
+                    round (DateTimeOffset.FromUnixTimeMilliseconds timeMs - DateTimeOffset.UtcNow).TotalHours
+
+                peerClock.Ahead <- TimeSpan.FromHours 30.0
+                do! eventually "the peer reports its jump" (fun () -> hoursAhead frozen.PeerTimeMs = 30.0)
+
+                for storeHours, expected in [ 0.0, 0.0; 20.0, 20.0; 1000.0, 30.0 ] do
+                    storeClock.Report(storeClock.GetTimestamp(), DateTimeOffset.UtcNow.AddHours storeHours)
+                    let! _ = append peer (partition 0) 1
+                    Expect.equal (hoursAhead writer.replica.Current.TimeMs) expected "the entry's lead in hours"
+            })
+
         withTwo "is suspected after two late answers, and again soon after one witness was no quicker" patience
         <| fun (_, links) _ ->
             task {
