@@ -7,7 +7,7 @@ namespace Tansu.Adapters.Stores;
 internal sealed class S3Continuity(S3Client client, S3Entries entries, S3Hints hints, string logName)
 {
     /// <summary>A restore or a regional failover takes longer, and a log in use needs no extra request.</summary>
-    private static readonly TimeSpan Interruption = TimeSpan.FromMinutes(1);
+    public static readonly TimeSpan Interruption = TimeSpan.FromMinutes(1);
 
     private long _contactAt = client.Clock.GetTimestamp();
 

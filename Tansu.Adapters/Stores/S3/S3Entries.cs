@@ -29,8 +29,14 @@ internal sealed class S3Entries(S3Client client, S3Keys keys, string logName)
     /// Entries that the last read found behind one that the store failed to give. The next read requests only the
     /// others.
     /// </summary>
-    private Dictionary<long, Task<EntryHead?>>? _kept;
+    private Kept? _kept;
     private volatile bool _hasSeenEnd;
+
+    /// <summary>The current timestamp, for <see cref="IsRecent"/>.</summary>
+    public long Now => client.Clock.GetTimestamp();
+
+    /// <summary>Whether a read is too recent for a rollback of the bucket to have removed its entries.</summary>
+    public bool IsRecent(long readAt) => client.Clock.GetElapsedTime(readAt) < S3Continuity.Interruption;
 
     /// <summary>Remembers where an entry's payload begins, so that reading it takes one request.</summary>
     public void Remember(in S3Frame frame)
@@ -82,11 +88,12 @@ internal sealed class S3Entries(S3Client client, S3Keys keys, string logName)
     /// <exception cref="StoreUnavailableException">The store failed to give the first entry.</exception>
     public async Task<EntryHeads> ReadHeadsAsync(long first, int count, CancellationToken cancellationToken)
     {
-        var kept = Interlocked.Exchange(ref _kept, null);
+        var kept = Interlocked.Exchange(ref _kept, null) is { } last && IsRecent(last.ReadAt) ? last : null;
+        var oldestReadAt = kept?.ReadAt ?? Now;
         var reads = new Task<EntryHead?>[count];
         for (var i = 0; i < count; i++)
         {
-            reads[i] = kept?.GetValueOrDefault(first + i) ?? ReadHeadAsync(first + i, cancellationToken);
+            reads[i] = kept?.Reads.GetValueOrDefault(first + i) ?? ReadHeadAsync(first + i, cancellationToken);
         }
 
         await SettleAsync(first, reads, cancellationToken).ConfigureAwait(false);
@@ -120,7 +127,7 @@ internal sealed class S3Entries(S3Client client, S3Keys keys, string logName)
         catch (StoreUnavailableException)
         {
             var left = Enumerable.Range(heads.Count, count - heads.Count).Where(i => IsFound(reads[i]));
-            Volatile.Write(ref _kept, left.ToDictionary(i => first + i, i => reads[i]));
+            Volatile.Write(ref _kept, new(oldestReadAt, left.ToDictionary(i => first + i, i => reads[i])));
             if (heads.Count == 0)
             {
                 throw;
@@ -272,4 +279,6 @@ internal sealed class S3Entries(S3Client client, S3Keys keys, string logName)
         {
             IsDamage = true,
         };
+
+    private sealed record Kept(long ReadAt, Dictionary<long, Task<EntryHead?>> Reads);
 }

@@ -17,7 +17,7 @@ internal sealed class S3ReadAhead(S3Entries entries)
     /// <summary>Begins to read entries that the caller will request soon.</summary>
     public void Start(long first, CancellationToken cancellationToken)
     {
-        if (Volatile.Read(ref _ahead)?.First == first)
+        if (Volatile.Read(ref _ahead) is { } ahead && ahead.First == first && entries.IsRecent(ahead.StartedAt))
         {
             // A read of these entries is under way already. The caller tries again because a concurrent request failed.
             return;
@@ -29,7 +29,7 @@ internal sealed class S3ReadAhead(S3Entries entries)
             CancellationToken.None,
             TaskContinuationOptions.OnlyOnFaulted | TaskContinuationOptions.ExecuteSynchronously,
             TaskScheduler.Default);
-        Volatile.Write(ref _ahead, new Ahead(first, reading));
+        Volatile.Write(ref _ahead, new Ahead(first, entries.Now, reading));
     }
 
     /// <summary>
@@ -39,6 +39,7 @@ internal sealed class S3ReadAhead(S3Entries entries)
     {
         if (Interlocked.Exchange(ref _ahead, null) is { } ahead
             && ahead.First == first
+            && entries.IsRecent(ahead.StartedAt)
             && await FoundAsync(ahead.Reading, cancellationToken).ConfigureAwait(false) is { Count: > 0 } found)
         {
             var wasEnd = found.IsEnd && found.Count <= maxEntries;
@@ -73,5 +74,5 @@ internal sealed class S3ReadAhead(S3Entries entries)
         }
     }
 
-    private sealed record Ahead(long First, Task<EntryHeads> Reading);
+    private sealed record Ahead(long First, long StartedAt, Task<EntryHeads> Reading);
 }

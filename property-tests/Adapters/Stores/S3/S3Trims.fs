@@ -69,6 +69,41 @@ let private rolledBack = [
             do! failsWith<StoreRolledBackException> "an append" (fun () -> tryAppend log 4L [| 1uy |] [||])
         })
 
+    testCaseTask "entries that a failed read has kept are not used after an outage" (fun () ->
+        task {
+            use mock = new S3Mock.S3Mock(S3Mock.ordinary)
+            use! writer = openFrom (mock.Endpoint 0) (at "test/blobs/x")
+            let! written = writer.OpenLogAsync("shard-0", none)
+            do! appendRange written 1L 4L
+            let clock = TwoClocks()
+
+            let failSecond: Decide =
+                fun request _ send ->
+                    if
+                        clock.Monotonic = TimeSpan.Zero
+                        && request.RequestUri.AbsolutePath.EndsWith "0002"
+                    then
+                        Task.FromResult(new HttpResponseMessage(Net.HttpStatusCode.Forbidden))
+                    else
+                        send ()
+
+            use! store =
+                openFrom (mock.Endpoint 0) {
+                    at "test/blobs/x" with
+                        options = atOnce clock
+                        wrap = intercept failSecond
+                }
+
+            let! log = store.OpenLogAsync("shard-0", none)
+            let! before = readHeads log 0L 16
+            Expect.hasLength before 1 "the read ends at the failure"
+            use! outer = openFrom (mock.Endpoint 0) (at "test")
+            do! outer.Blobs.DeleteAsync([| for number in 3..4 -> $"x/shard-0/entries/{number:D20}" |], none)
+            clock.Monotonic <- TimeSpan.FromMinutes 2.0
+            let! after = readHeads log 1L 16
+            Expect.hasLength after 1 "only entry 2 has survived"
+        })
+
     for name, lastEntry in [ "shorter", 3L; "equally long", 5L; "longer", 7L ] do
         testCaseTask $"after an outage a broker does not use a bucket with another history that is {name}" (fun () ->
             task {
