@@ -60,11 +60,10 @@ public sealed class Disruptions : IDisposable
     public long NowMs(long shownMs = 0)
     {
         var wallMs = _clock.GetUtcNow().ToUnixTimeMilliseconds();
-        var last = _last;
-        var elapsedMs = ElapsedMs();
-        _peerClocks?.ReportJump(wallMs - elapsedMs);
+        _peerClocks?.Report(wallMs);
         shownMs = Math.Max(shownMs, wallMs);
-        var nowMs = Math.Max(shownMs, last.OriginMs + elapsedMs);
+        var last = _last;
+        var nowMs = Math.Max(shownMs, last.OriginMs + ElapsedMs());
         return nowMs - last.AtMs < ResolutionMs ? nowMs : Advance(shownMs, errorMs: 0);
     }
 

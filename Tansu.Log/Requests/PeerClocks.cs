@@ -4,7 +4,7 @@ using Tansu.Adapters.Links;
 namespace Tansu.Log;
 
 /// <summary>
-/// Exchanges the wall clock's time on each new link, and after that clock has been set. A resumed broker could
+/// Exchanges the wall clock's time on each new link, and whenever it has moved by a minute. A resumed broker could
 /// otherwise forward or append commands before it learns of its freeze. Safe to use from any thread.
 /// </summary>
 internal sealed class PeerClocks
@@ -18,7 +18,7 @@ internal sealed class PeerClocks
     private readonly TimeProvider _clock;
     private readonly Lock _lock = new();
     private long _latestMs;
-    private long _offsetMs;
+    private long _reportedMs;
 
     /// <param name="peers">The linked brokers.</param>
     /// <param name="clock">The machine's clocks.</param>
@@ -49,11 +49,10 @@ internal sealed class PeerClocks
     /// <summary>The latest time that a peer's wall clock has shown, in milliseconds since 1970.</summary>
     public long LatestMs => Volatile.Read(ref _latestMs);
 
-    /// <summary>Reports the time to all peers if the wall clock has jumped.</summary>
-    /// <param name="offsetMs">The wall clock's time less the monotonic clock's.</param>
-    public void ReportJump(long offsetMs)
+    /// <summary>Reports the time to all peers if their last report is outdated.</summary>
+    public void Report(long wallMs)
     {
-        if (Math.Abs(offsetMs - Volatile.Read(ref _offsetMs)) < MinLagMs)
+        if (Math.Abs(wallMs - Volatile.Read(ref _reportedMs)) < MinLagMs)
         {
             return;
         }
@@ -64,7 +63,7 @@ internal sealed class PeerClocks
         }
 
         // Set this last, so that no other thread forwards a command ahead of the report.
-        Volatile.Write(ref _offsetMs, offsetMs);
+        Volatile.Write(ref _reportedMs, wallMs);
     }
 
     private void SendTime(Peer? peer)

@@ -78,8 +78,10 @@ let tests =
                     && plan.BrokerCount > 1
                     && plan.Injected.Length = 1))
 
-            slow "continue while only some brokers have had their clocks set" (fun () ->
-                [ for offset in [ 469; 1781; 5837; 14760 ] -> ClientRun.firstSeed + offset ]
+            slow "see no anomaly in seeds that have found bugs" (fun () ->
+                [
+                    for offset in [ 469; 1781; 5837; 14760; 24679; 26391 ] -> ClientRun.firstSeed + offset
+                ]
                 |> Workers.runSeeds _.Violations.IsEmpty "Sound"
                 |> expectSound)
 
