@@ -670,14 +670,17 @@ type Judge
         | true, before when before >= offset -> ()
         | _ -> commits[known] <- offset
 
+    /// Groups that have lived through a failover, which may lose commits and generations.
+    member val FailedOverGroups = HashSet<string>()
+
     /// Compares committed offsets that a client got with those that were acknowledged before its request.
-    member _.OnOffsetsFetched
+    member this.OnOffsetsFetched
         (client: string, groupId: string, acknowledged: Map<int, int64>, fetched: Map<int, int64>)
         =
         for KeyValue(partition, offset) in acknowledged do
             let found = Map.tryFind partition fetched |> Option.defaultValue -1L
 
-            if found < offset then
+            if found < offset && not (this.FailedOverGroups.Contains groupId) then
                 violation
                     $"lost commit: {client} is given offset {found} of partition {partition} in {groupId}, after {offset} was acknowledged"
 

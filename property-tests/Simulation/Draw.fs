@@ -384,5 +384,6 @@ let paired (random: Random) (control: Control) =
             SnapshotEveryEntries = drawn.SnapshotEveryEntries * 2
             NodeLease = seconds 30.0
             Faults = drawFaults (0.2 * share) random
+            OtherFaults = drawFaults (0.2 * share) random
             Control = control
     }

@@ -9,11 +9,11 @@ open Tansu.Domain
 
 let private sessionTimeout = TimeSpan.FromSeconds 10.0
 
-/// Sets configurations of a group, as an operator does.
-let configure (cluster: Cluster) (client: Process) (groupId: string) (configs: (string * string) list) =
+/// Returns the command that sets configurations of a group.
+let configuration (groupId: string) (configs: (string * string) list) =
     let changes = [| for name, value in configs -> SetConfig(name, value) |]
     let request: OwnerConfigChanges = { Owner = OneGroup groupId; ReplacesAll = false; Changes = changes }
-    Changes.submit cluster client (AlterOwnerConfigs(request, false))
+    AlterOwnerConfigs(request, false)
 
 /// Member through its generations, pauses and restarts. Ends once `isLast` holds and it has committed and sent a
 /// heartbeat without error.

@@ -128,6 +128,8 @@ let private live (cluster: Cluster) (main: Process) =
             History.operator cluster
         |]
 
+        let home = ConsumerMembers.homeOf cluster
+
         let readers = [|
             for number in 1 .. settings.Readers do
                 let key = Topics.partition (number % settings.Partitions)
@@ -137,10 +139,10 @@ let private live (cluster: Cluster) (main: Process) =
                 Groups.groupMember cluster number isLast
 
             if settings.Has Feature.ConsumerGroups then
-                yield! ConsumerMembers.start cluster 3 isLast
+                yield! ConsumerMembers.start cluster home "consumers" 3 isLast
 
             if settings.Has Feature.StreamsGroups then
-                yield! ConsumerMembers.startStreams cluster 3 isLast
+                yield! ConsumerMembers.startStreams cluster home "application" 3 isLast
 
             if settings.Has Feature.ShareGroups then
                 ShareWorkers.start cluster isLast

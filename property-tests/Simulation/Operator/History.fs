@@ -142,8 +142,15 @@ let private restoreMoment (cluster: Cluster) (client: Process) =
         | _ -> ()
     }
 
-/// Runs `tansu erase` at one broker. After a success, no object from before may have a record that was deleted before.
+/// Checks that no object from before an erasure has a deleted record.
 /// Newer objects prove nothing: a paused broker uploads its old copies of records at any time.
+let expectErased (findings: Findings) (began: DateTimeOffset) (isDeleted: int64 -> bool) (bucket: Bucket) =
+    for found in bucket.List "" do
+        if found.WrittenAt < began - TimeSpan.FromSeconds 15.0 then
+            for record in Batches.idsIn found.Content |> Seq.filter isDeleted do
+                findings.Violation $"not erased: {found.Key} in {bucket.Url} has the deleted record {record}"
+
+/// Runs `tansu erase` at one broker, and checks the stores after a success.
 let erase (cluster: Cluster) (client: Process) =
     task {
         let judge = cluster.Judge
@@ -152,7 +159,7 @@ let erase (cluster: Cluster) (client: Process) =
             cluster.CatalogJudge.State.TopicsById.ContainsKey
 
         let deleted, placed = judge.DeletedIds(live ()), Seq.toList judge.Topics.Placed.Keys
-        let before = cluster.First.Now - TimeSpan.FromSeconds 15.0
+        let began = cluster.First.Now
         let broker = cluster.AnyBroker()
         let incarnation = broker.Process
 
@@ -186,10 +193,8 @@ let erase (cluster: Cluster) (client: Process) =
 
                 // A restore whose broker was paused may have finished meanwhile.
                 if List.ofSeq judge.Topics.Placed.Keys = placed then
-                    for found in Seq.append (cluster.First.List "") (cluster.Data.List "") do
-                        if found.WrittenAt < before then
-                            for record in Batches.idsIn found.Content |> Seq.filter deleted.Contains do
-                                judge.Violation $"not erased: {found.Key} has the deleted record {record}"
+                    for bucket in [ cluster.First; cluster.Data ] do
+                        expectErased judge.Findings began deleted.Contains bucket
         with failure when isRetriable failure ->
             ()
     }

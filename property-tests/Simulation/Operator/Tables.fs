@@ -33,32 +33,37 @@ let isComplete (cluster: Cluster) (topic: Topic) =
     keysOf topic
     |> List.forall (fun key -> LakeRules.nextOffset report key.Partition >= (cluster.Judge.RecordsOf key).Count)
 
-/// Reads a table. Returns none while plain Parquet files are committed, but still staged.
-let private tryRead (cluster: Cluster) (topic: Topic) =
+let private recordOf (row: Text.Json.Nodes.JsonObject) =
+    let id = Convert.FromBase64String(string (row["kafka_headers"].[0].["value"]))
+    BinaryPrimitives.ReadInt64BigEndian id, TableRows.number "kafka_offset" row
+
+/// Reads the record id and offset of each row. Returns none while plain Parquet files are committed, but still staged.
+let tryReadRows (world: World) (topic: Topic) =
     let lake =
-        cluster.OpenLake(Line.Of(null, (fun () -> Faults.none)), cluster.Lake.Process.Time)
+        world.OpenLake(Line.Of(null, (fun () -> Faults.none)), world.Lake.Process.Time)
 
     try
-        Some(TableRows.read lake.Files topic.Name (formatOf topic))
+        Some(TableRows.read lake.Files topic.Name (formatOf topic) |> List.map recordOf)
     with :? AggregateException as failed when
         formatOf topic = TableFormat.Parquet
         && (failed.InnerException :? IO.FileNotFoundException) ->
-        // A deleted topic's last commit stays staged until a topic with its name has records.
-        let isEmpty key = (cluster.Judge.RecordsOf key).Count = 0
-        if List.forall isEmpty (keysOf topic) then Some [] else None
+        None
+
+let private tryRead (cluster: Cluster) (topic: Topic) =
+    let isEmpty key = (cluster.Judge.RecordsOf key).Count = 0
+
+    match tryReadRows cluster topic with
+    // A deleted topic's last commit stays staged until a topic with its name has records.
+    | None when List.forall isEmpty (keysOf topic) -> Some []
+    | rows -> rows
 
 /// Checks that each row is a committed record, that none is there twice, and that the table lacks none that it is owed.
 /// A table also keeps the rows of earlier topics with its name.
-let private judgeRows (cluster: Cluster) (topic: Topic) (read: Text.Json.Nodes.JsonObject list) =
+let private judgeRows (cluster: Cluster) (topic: Topic) (read: (int64 * int64) list) =
     let judge = cluster.Judge
     let rows = HashSet<int64 * int64>()
 
-    for row in read do
-        let offset = TableRows.number "kafka_offset" row
-
-        let id =
-            BinaryPrimitives.ReadInt64BigEndian(Convert.FromBase64String(string (row["kafka_headers"].[0].["value"])))
-
+    for id, offset in read do
         let key = (judge.BatchOf id).Partition
         judge.Findings.Count "rows"
         judge.OnReadCommitted("the table", key, offset, { (judge.RecordsOf key)[int offset] with Id = id })

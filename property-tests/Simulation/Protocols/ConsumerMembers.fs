@@ -31,14 +31,27 @@ type private Belief() =
     /// The partitions that the client reads, with its positions as far as it has fetched them.
     member val Positions: Map<int, int64 option> = Map.empty with get, set
 
-let private newestGroup (cluster: Cluster) (groupId: string) =
-    Shard.group groupId (cluster.Judge.LogOfName groupId).State
-    |> ValueOption.defaultValue Group.initial
+/// The cluster of a group, which may have one store or two.
+[<NoComparison; NoEquality>]
+type Home = {
+    /// Returns the newest stored state of a group.
+    Find: string -> Group voption
+    /// Repeats a command to the catalog until it succeeds.
+    Submit: Process -> CatalogCommand -> Task<unit>
+}
+
+let homeOf (cluster: Cluster) = {
+    Find = fun groupId -> Shard.group groupId (cluster.Judge.LogOfName groupId).State
+    Submit = Changes.submit cluster
+}
+
+let private newestGroup (home: Home) (groupId: string) =
+    home.Find groupId |> ValueOption.defaultValue Group.initial
 
 /// Checks that no two clients read one partition. A client that the group has removed may be the last to know.
-let private expectOneOwner (cluster: Cluster) (groupId: string) (beliefs: Belief[]) =
+let private expectOneOwner (cluster: Cluster) (home: Home) (groupId: string) (beliefs: Belief[]) =
     let isMember (one: Belief) =
-        let group = newestGroup cluster groupId
+        let group = newestGroup home groupId
         let progress = (ConsumerState.memberOf one.MemberId group).Progress
 
         if not (group.Members.ContainsKey one.MemberId) then
@@ -51,13 +64,14 @@ let private expectOneOwner (cluster: Cluster) (groupId: string) (beliefs: Belief
             one.Epoch = progress.Epoch || one.Epoch = progress.PreviousEpoch
 
     for partition, count in beliefs |> Seq.filter isMember |> Seq.collect _.Positions.Keys |> Seq.countBy id do
-        if count > 1 then
+        if count > 1 && not (cluster.Judge.FailedOverGroups.Contains groupId) then
             cluster.Judge.Violation $"{count} members of group {groupId} read partition {partition}"
 
 /// Member through its epochs, pauses and restarts. Ends once `isLast` holds and every rebalance has ended.
 type private Member
     (
         cluster: Cluster,
+        home: Home,
         groupId: string,
         number: int,
         beliefs: Belief[],
@@ -130,7 +144,7 @@ type private Member
 
     let own (partitions: int[]) =
         belief.Positions <- Map [ for one in partitions -> one, Option.flatten (belief.Positions.TryFind one) ]
-        expectOneOwner cluster groupId beliefs
+        expectOneOwner cluster home groupId beliefs
 
     let beat () =
         task {
@@ -200,7 +214,7 @@ type private Member
 
     /// Counts a change of the group's kind through which this client has stayed a member.
     let countMigration (before: Group) =
-        let after = newestGroup cluster groupId
+        let after = newestGroup home groupId
 
         if
             Group.isClassic before <> Group.isClassic after
@@ -241,9 +255,9 @@ type private Member
             while not (
                 isLast ()
                 && belief.Epoch > 0
-                && GroupKinds.stateName (newestGroup cluster groupId) = "Stable"
+                && GroupKinds.stateName (newestGroup home groupId) = "Stable"
             ) do
-                let before = newestGroup cluster groupId
+                let before = newestGroup home groupId
                 do! Task.Delay(TimeSpan.FromSeconds(6.0 * random.NextDouble()), client.Time)
 
                 match if isLast () then -1 else random.Next 16 with
@@ -281,36 +295,36 @@ type private Member
     member _.Run(prepared: Task) = scheduler.Spawn(client, live prepared)
 
 /// Creates the topic, configures the group, and then starts its members.
-let private startGroup (cluster: Cluster) groupId configs count migrates tasksOf isLast =
+let private startGroup (cluster: Cluster) (home: Home) groupId configs count migrates tasksOf isLast =
     let admin = Actors.newProcess cluster $"administrator of {groupId}"
     let beliefs = Array.init count (fun _ -> Belief())
 
     let prepare () =
         task {
-            do! Changes.submit cluster admin (CreateTopics([| topic |], false))
-            do! Groups.configure cluster admin groupId configs
+            do! home.Submit admin (CreateTopics([| topic |], false))
+            do! home.Submit admin (Groups.configuration groupId configs)
         }
 
     let prepared = cluster.Scheduler.Spawn(admin, prepare)
 
     Array.init count (fun number ->
-        Member(cluster, groupId, number, beliefs, migrates, tasksOf number, isLast).Run prepared)
+        Member(cluster, home, groupId, number, beliefs, migrates, tasksOf number, isLast).Run prepared)
 
 /// Starts the members of the group. Those of the new protocol wait until their shard has format level 2.
-let start (cluster: Cluster) (count: int) (isLast: unit -> bool) =
+let start (cluster: Cluster) (home: Home) (groupId: string) (count: int) (isLast: unit -> bool) =
     let control = cluster.Settings.Control
 
     let migrates =
         control = UpgradeForgetsOwners
         || (control = Sound && cluster.Scheduler.Random.Next 3 > 0)
 
-    startGroup cluster "consumers" [ "consumer.session.timeout.ms", "20000" ] count migrates (fun _ -> None) isLast
+    startGroup cluster home groupId [ "consumer.session.timeout.ms", "20000" ] count migrates (fun _ -> None) isLast
 
 /// Starts the members of a streams group.
-let startStreams (cluster: Cluster) (count: int) (isLast: unit -> bool) =
+let startStreams (cluster: Cluster) (home: Home) (groupId: string) (count: int) (isLast: unit -> bool) =
     let random = cluster.Scheduler.Random
 
     let tasksOf number =
         Some(StreamsClient.Tasks(number, random, cluster.Judge.Findings))
 
-    startGroup cluster "application" (StreamsClient.configs (random.Next 2)) count false tasksOf isLast
+    startGroup cluster home groupId (StreamsClient.configs (random.Next 2)) count false tasksOf isLast

@@ -267,7 +267,11 @@ type private Worker(cluster: Cluster, queue: Queue, number: int) =
 
             // By default a group begins at the end. It must not do so in a partition that was added to its topic.
             if not queue.KnewTopic then
-                do! Groups.configure cluster client GroupId [ "share.auto.offset.reset", "earliest" ]
+                do!
+                    Changes.submit
+                        cluster
+                        client
+                        (Groups.configuration GroupId [ "share.auto.offset.reset", "earliest" ])
 
             while not (isOver () && queue.IsDrained) do
                 if random.Next 8 = 0 then

@@ -34,7 +34,15 @@ type private Scenario(cluster: Cluster, main: Process) =
     let ask request () =
         PairConnection(pair, main, anyBroker ()).Try request
 
-    let createTopics = ask (PairAdmin.createTopics pair)
+    let groups, table = PairGroups(cluster, pair, anyBroker), PairTable pair
+    let deletions = PairDeletions(pair, clients)
+
+    let createTopics =
+        ask (fun connection ->
+            task {
+                do! PairAdmin.createTopics pair connection
+                do! table.Create connection
+            })
 
     /// Repeats a step until it succeeds. After 30 s the trouble rests, and then it must.
     let insist (what: string) (step: unit -> Task<bool>) =
@@ -54,7 +62,7 @@ type private Scenario(cluster: Cluster, main: Process) =
                     cluster.Wires.Heal()
                     brokers |> Array.iter (fun broker -> scheduler.Resume broker.Process)
 
-                if seconds > 200.0 then
+                if seconds > 200.0 && not isDone then
                     findings.Violation $"it never happens that {what}"
 
                 do! rest 0.5
@@ -171,6 +179,9 @@ type private Scenario(cluster: Cluster, main: Process) =
                 Array.Reverse pair.Given
                 anyBroker().Restart()
 
+            if settings.Has Feature.Erasure && random.Next 3 = 0 then
+                do! Task.WhenAny(ask deletions.Erase (), rest 40.0) :> Task
+
             match random.Next 7 with
             | 0 ->
                 findings.Note $"{standby.Url} is away"
@@ -187,7 +198,10 @@ type private Scenario(cluster: Cluster, main: Process) =
                         Task.FromResult true
 
                 do! insist "a switch begins" step
+                groups.OnSwitchover()
             | kind ->
+                groups.OnFailover()
+
                 if kind = 4 then
                     ask (PairAdmin.switch pair source) () |> ignore
                     do! rest 2.0
@@ -233,19 +247,31 @@ type private Scenario(cluster: Cluster, main: Process) =
             repeat 12.0 (ask clients.Transact >> ignore)
             repeat 12.0 (ask clients.Change >> ignore)
 
+            if settings.Has Feature.Restores || settings.Has Feature.Erasure then
+                repeat 8.0 (ask deletions.Step >> ignore)
+
             if settings.MeanPeace > TimeSpan.Zero then
                 repeat (settings.MeanPeace.TotalSeconds * 4.0) (anyBroker >> strike)
 
+            groups.Start()
+
             for _ in 1..4 do
                 do! act ()
+                groups.Start()
                 createTopics () |> ignore
 
             isOver <- true
             Seq.iter scheduler.Resume tools
             do! insist "the topics exist" createTopics
             do! insist "a transaction ends" (ask clients.Transact)
+            do! until "the groups are stable" groups.TryFinish
             do! until "the standby is current" isCurrent
             do! insist "all is read" (ask clients.ReadAll)
+            do! until "the table has exactly the committed records" table.IsExact
+
+            if settings.Has Feature.Erasure then
+                do! insist "an erasure succeeds" (ask deletions.Erase)
+
             do! until "the standby has only objects of the source" isSwept
         }
 

@@ -41,7 +41,7 @@ type Pair(world: World) =
     member this.Standby =
         this.Given |> Array.find (fun site -> site.Url <> this.Source.Url)
 
-    member this.Catalog = this.Source.CatalogAt this.Source.Ends[0]
+    member this.Catalog = this.Source.Catalog
 
     /// Raises `NotThereException` if a failover has lost the topic.
     member this.PartitionCount(topic: string) =
@@ -169,6 +169,10 @@ type PairBroker(number: int, pair: Pair) =
                         nameof options.Stores, box stores
                         nameof options.Disruptions, stack.Disruptions
                         nameof options.Clients, stack.Listeners
+
+                        if settings.Has Feature.Tables then
+                            let line = Line.Of(this.Process, (fun () -> world.FaultsOf world.Lake))
+                            nameof options.Lake, box (world.OpenLake(line, time))
                     ]
                     |> ignore
 

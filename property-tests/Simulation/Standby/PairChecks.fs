@@ -81,7 +81,12 @@ type PairJudge(world: World, skewMs: int64) =
 
                 let isKnown, topic = catalog.TopicsById.TryGetValue key.TopicId
 
-                if not (isKnown && topic.Has key.Partition) then
+                if
+                    not (
+                        isKnown && topic.Has key.Partition
+                        || site.HasDeleted(key.TopicId, cut.EntryAt 0)
+                    )
+                then
                     findings.Violation $"{what} has records of a partition that its catalog lacks"
 
                 for offset, record in site.Records(shard, partition) do
@@ -184,12 +189,14 @@ type PairJudge(world: World, skewMs: int64) =
     /// Runs after each entry that changes the role of a log.
     member val OnRole: StoreRole -> unit = ignore with get, set
 
-    /// Checks the committed records that a reader of the open store has got, by their ids.
-    member _.OnRead(site: Site, beganMs: int64, found) =
-        expectOwed "the last reader" site.Epoch beganMs found
-
+    /// Checks the newest state of an open store, and returns the offsets of its committed records by their ids.
+    member _.CommittedIn(site: Site) =
         judgeCut site site.Epoch { CutEntries = Array.copy site.Ends; CutMs = Int64.MaxValue }
-        |> ignore
+
+    /// Checks the committed records that a reader of the open store has got, by their ids.
+    member this.OnRead(site: Site, beganMs: int64, found) =
+        expectOwed "the last reader" site.Epoch beganMs found
+        this.CommittedIn site |> ignore
 
     member private this.OnEntry(site: Site, place, key, content) =
         let before =

@@ -135,12 +135,16 @@ type PairClients(pair: Pair) =
                 offset <- next
         }
 
-    member _.Produce(connection: PairConnection) =
+    /// Produces a record to any partition of a topic, and returns its id.
+    member _.ProduceTo(connection: PairConnection, topic: string) =
         task {
-            let topic = Topics.name (max 0 (random.Next 4 - 1))
-            let count = pair.PartitionCount topic
-            do! append connection null noProducer topic (random.Next count) (nextId ()) :> Task
+            let number = random.Next(pair.PartitionCount topic)
+            let! id, _ = append connection null noProducer topic number (nextId ())
+            return id
         }
+
+    member this.Produce(connection: PairConnection) =
+        task { do! this.ProduceTo(connection, Topics.name (max 0 (random.Next 4 - 1))) :> Task }
 
     /// Takes a transactional id over, and runs two transactions.
     member _.Transact(connection: PairConnection) =

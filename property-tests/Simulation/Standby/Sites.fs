@@ -104,10 +104,24 @@ type Site(bucket: Bucket, firstShards: int, findings: Findings) =
     /// The places of the logs that the catalog names.
     member this.Places = [
         0
-        if (this.CatalogAt ends[0]).HasSchemaLog then
+        if this.Catalog.HasSchemaLog then
             1
-        yield! [ 2 .. 1 + Catalog.shardCount settings (this.CatalogAt ends[0]) ]
+        yield! [ 2 .. 1 + Catalog.shardCount settings this.Catalog ]
     ]
+
+    member this.Catalog = this.CatalogAt ends[0]
+
+    /// The newest state of each shard.
+    member _.Shards = shards |> Array.map Seq.last
+
+    /// Whether the catalog has had a topic up to an entry, and no longer has it.
+    member _.HasDeleted(topicId: TopicId, entry: int64) =
+        let knows (state: CatalogState) =
+            state.TopicsById.ContainsKey topicId
+            || state.TopicsBeingRemoved.ContainsKey topicId
+
+        not (catalogs[int entry].TopicsById.ContainsKey topicId)
+        && catalogs |> Seq.take (int entry + 1) |> Seq.exists knows
 
     /// Applies the next entry of a log, and returns its note.
     member _.Append(place: int, key: string, content: byte[]) : StandbyNote option =
@@ -174,6 +188,16 @@ type Site(bucket: Bucket, firstShards: int, findings: Findings) =
             yield! parsed[place]
     ]
 
+    /// Returns the ids of the records that consumers can still read.
+    member this.ReadableIds = [
+        for shard, state in Array.indexed this.Shards do
+            for KeyValue(key, partition) in state.Partitions do
+                if this.Catalog.TopicsById.ContainsKey key.TopicId then
+                    for offset, record in this.Records(shard, partition) do
+                        if offset >= partition.LogStartOffset && not record.IsControl then
+                            record.Id
+    ]
+
     /// Returns the facts of a log's state that must be equal in both stores. Times and places in entries differ.
     member this.Facts(place: int, entry: int64) =
         HashSet<obj> [
@@ -202,6 +226,8 @@ type Site(bucket: Bucket, firstShards: int, findings: Findings) =
                     box (id, one.ProducerId, one.Number, Transaction.isOngoing one, Transaction.isPrepared one)
 
                 for KeyValue(id, group) in state.Groups do
-                    for one in group.Offsets.Values do
-                        box (id, one.Metadata)
+                    box (id, group.Generation, List.ofSeq group.Members.Keys)
+
+                    for KeyValue(key, one) in group.Offsets do
+                        box (id, key, one.Offset, one.Metadata)
         ]
