@@ -51,6 +51,7 @@ type ShardDecider(settings: ShardSettings, firstLevel: int) =
         member _.PrecedenceOf(state, command) = ShardSize.precedence state command
         member _.OldestEntry state = Shard.oldestEntry state
         member _.ObjectsSinceMs state = state.ObjectsCollectedBeforeMs
+        member _.UploadsOf(events, before, after) = NewObjects.uploaded events before after
 
 /// The interface to the catalog's rules that a replica calls. The cluster was created at `firstLevel`.
 [<Sealed>]
@@ -86,3 +87,4 @@ type CatalogDecider(settings: CatalogSettings, firstLevel: int) =
         // Entries of the catalog have no payload.
         member _.OldestEntry _ = System.Int64.MaxValue
         member _.ObjectsSinceMs _ = 0L
+        member _.UploadsOf(_, _, _) = [||]

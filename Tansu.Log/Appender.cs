@@ -24,6 +24,7 @@ internal enum Attempt
 /// <summary>Writes the entry of a round to the store, and finds out whose entry the store has taken.</summary>
 internal sealed class Appender<TState, TCommand, TEvent, TReply>(
     IEventLog log,
+    IBlobStore blobs,
     EntryCodec<TState, TEvent> codec,
     ICommitObserver<TEvent> observer,
     LogFold<TState, TCommand, TEvent, TReply> fold,
@@ -71,10 +72,17 @@ internal sealed class Appender<TState, TCommand, TEvent, TReply>(
         var backoff = options.Backoff(options.MaxBackoff);
         var room = new RoomWait(options, head.Length + payload.Length);
         var isInDoubt = false;
+        var uploads = UploadCheckOf(round);
         while (true)
         {
             try
             {
+                if (uploads is not null)
+                {
+                    var lagMs = (long)(options.StoreClock?.WallClockLag.TotalMilliseconds ?? 0);
+                    await uploads.VerifyAsync(fold.NowMs + lagMs, stopping);
+                }
+
                 var begun = options.TimeProvider.GetTimestamp();
                 var appending = log.TryAppendAsync(number, new ReadOnlySequence<byte>(head), payload, stopping);
                 if (!isTold)
@@ -132,5 +140,14 @@ internal sealed class Appender<TState, TCommand, TEvent, TReply>(
             measures.AddRetry();
             await backoff.WaitAsync(stopping);
         }
+    }
+
+    /// <summary>Returns null if the round has no upload, or the store cannot be restored while it is in use.</summary>
+    private UploadCheck? UploadCheckOf(Round<TState, TCommand, TEvent, TReply> round)
+    {
+        var known = fold.Current;
+        return options.IsShared && fold.Decider.UploadsOf(round.Events, known.State, round.State) is [_, ..] names
+            ? new(log, blobs, known.EntryNumber + 1, names, fold.Decider.ObjectsSinceMs(known.State))
+            : null;
     }
 }

@@ -58,7 +58,7 @@ public sealed class Replica<TState, TCommand, TEvent, TReply> : IAsyncDisposable
         }
 
         var appender = new Appender<TState, TCommand, TEvent, TReply>(
-            log, entries, observer, _fold, _turn, Measures, options, stopping);
+            log, blobs, entries, observer, _fold, _turn, Measures, options, stopping);
         var committer = new Committer<TState, TCommand, TEvent, TReply>(
             _fold, appender, links?.Router, _waiting, uploader, _turn, Measures, options, stopping);
         _loop = new(_fold, committer, links, _waiting, _turn, options, stopping);

@@ -99,3 +99,6 @@ type IDecider<'State, 'Command, 'Event, 'Reply> =
     /// Data objects named before this time (milliseconds since 1970) may have been deleted unless the state refers to
     /// them. A new entry must not refer to such an object, so the broker uploads the batches again under a new name.
     abstract ObjectsSinceMs: state: 'State -> int64
+
+    /// The names of the objects that were uploaded for events, which lead from one state to another.
+    abstract UploadsOf: events: IReadOnlyList<'Event> * before: 'State * after: 'State -> string[]

@@ -201,31 +201,6 @@ module StandbyRules =
 
         { state with Partitions = Seq.fold add PartitionTable.Empty keys }
 
-    /// The objects to which events add references, and which the state before them does not show to exist.
-    let newObjects (events: seq<ShardEvent>) (before: ShardState) =
-        let names = SortedSet<string> StringComparer.Ordinal
-
-        let add (name: string | null) =
-            match name with
-            | NonNull name when snd (before.Objects.TryGetValue name) <= 0 -> names.Add name |> ignore
-            | _ -> ()
-
-        for event in events do
-            match event with
-            | BatchAppended batch -> add batch.DataObject
-            | MarkerAppended marker -> add marker.DataObject
-            | LedgerChanged change -> change.NewParts |> Array.iter (fun part -> add part.ObjectName)
-            | ChunksReplaced replaced ->
-                replaced.Pages |> Array.iter (fun page -> add page.ObjectName)
-                replaced.Chunks |> Array.iter (fun chunk -> add chunk.Source.ObjectName)
-
-                for struct (name, count) in replaced.PagedReferences do
-                    if count > 0 then
-                        add name
-            | _ -> ()
-
-        Seq.toArray names
-
     /// Whether a cut with this event may need later events of other shards.
     let endsTransaction (event: ShardEvent) =
         match event with

@@ -275,3 +275,4 @@ type RegistryDecider(isCopy: bool) =
             |> Seq.fold (fun oldest schema -> min oldest schema.Entry) Int64.MaxValue
 
         member _.ObjectsSinceMs _ = 0L
+        member _.UploadsOf(_, _, _) = [||]

@@ -10,6 +10,7 @@ let tests =
         Gathering.tests
         Starting.tests
         Objects.tests
+        LostUploads.tests
         Following.tests
         Linking.tests
         ZoneReading.tests

@@ -118,6 +118,7 @@ type internal Bent<'State, 'Command, 'Event, 'Reply>(inner: IDecider<'State, 'Co
         member _.PrecedenceOf(state, command) = inner.PrecedenceOf(state, command)
         member this.OldestEntry state = this.OldestEntry state
         member this.ObjectsSinceMs state = this.ObjectsSinceMs state
+        member _.UploadsOf(events, before, after) = inner.UploadsOf(events, before, after)
 
 /// Clock that stands still at a given moment, so that a store takes its last look at the trims for a recent one.
 [<Sealed>]

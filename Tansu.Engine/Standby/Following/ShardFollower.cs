@@ -109,7 +109,7 @@ internal sealed class ShardFollower(int index, FollowScope scope)
 
     protected override Task PrepareAsync(
         List<ShardEvent> events, Published<ShardState> after, CancellationToken token) =>
-        StandbyRules.newObjects(events, Target.Latest.State) is { Length: > 0 } names
+        NewObjects.referenced(events, Target.Latest.State) is { Length: > 0 } names
             ? CopierOf(StandbyRules.touched(events, after.State))
                 .CopyNamedAsync(names, after.TimeMs - NewObjectMs, token)
             : Task.CompletedTask;
