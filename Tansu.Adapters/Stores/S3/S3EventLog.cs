@@ -1,4 +1,5 @@
 using System.Buffers;
+using Tansu.Adapters.Threads;
 
 namespace Tansu.Adapters.Stores;
 
@@ -22,6 +23,7 @@ internal sealed class S3EventLog : IEventLog
     private readonly Lock _gate = new();
     private readonly CancellationTokenSource _disposal = new();
     private Task<S3Hint>? _renewal;
+    private Task? _withdrawal;
     private long _tail;
     private bool _isKnownToBeNew;
 
@@ -36,10 +38,10 @@ internal sealed class S3EventLog : IEventLog
         _protection = new S3Protection(client);
         _hints = new S3Hints(client, _keys, name, _protection);
         _entries = new S3Entries(client, _keys, name);
-        _snapshots = new S3Snapshots(client, _keys, _hints, name);
-        _trimmer = new S3Trimmer(client, _keys, _hints, options.S3TrimGrace);
+        _continuity = new S3Continuity(client, _keys, _entries, _hints, name);
+        _snapshots = new S3Snapshots(client, _keys, _hints, _continuity, name);
+        _trimmer = new S3Trimmer(client, _keys, _hints, _continuity, options.S3TrimGrace);
         _readAhead = new S3ReadAhead(_entries);
-        _continuity = new S3Continuity(client, _entries, _hints, name);
     }
 
     public string Name { get; }
@@ -71,6 +73,7 @@ internal sealed class S3EventLog : IEventLog
         // The hint's response may have revealed that the machine's clocks were frozen.
         await _continuity.VerifyAsync(cancellationToken).ConfigureAwait(false);
         var content = S3Frame.Make(S3Kind.Entry, number, head, payload);
+        _continuity.Sent.Note(number, head);
         for (var attempt = 0; attempt < MaxConditionalTries; attempt++)
         {
             var asked = _protection.Now;
@@ -128,7 +131,9 @@ internal sealed class S3EventLog : IEventLog
         _continuity.NoteContact(asked.Timestamp);
         if (heads.Count > 0)
         {
-            NoteEntry(heads[^1]);
+            await _continuity.VerifyLateAsync(heads[^1].Number, heads[^1].Head, asked, cancellationToken)
+                .ConfigureAwait(false);
+            _continuity.Seen.Note(heads[^1].Number, new(heads[^1].Head));
             ExistsUpTo(heads[^1].Number);
             return heads;
         }
@@ -147,7 +152,7 @@ internal sealed class S3EventLog : IEventLog
         return heads;
     }
 
-    public void NoteEntry(EntryHead head) => _continuity.Seen.Note(head.Number, new(head.Head));
+    public void NoteEntry(EntryHead head) => _continuity.NotePushed(head);
 
     public async ValueTask ReadPayloadAsync(
         long number,
@@ -217,7 +222,10 @@ internal sealed class S3EventLog : IEventLog
     public ValueTask DisposeAsync()
     {
         _disposal.Cancel();
-        return ValueTask.CompletedTask;
+        lock (_gate)
+        {
+            return new(_withdrawal ??= _continuity.WithdrawAsync());
+        }
     }
 
     /// <summary>Whether the number has not been trimmed, and the entry before it exists or existed.</summary>
@@ -253,7 +261,10 @@ internal sealed class S3EventLog : IEventLog
     /// </remarks>
     private async Task<AppendOutcome> ConfirmAsync(long number, byte[] content, S3Moment asked, CancellationToken cancellationToken)
     {
-        if (!_protection.Proves(number))
+        var isFramed = S3Frame.TryRead(content, out var frame);
+        Invariant.Require(isFramed, "an own entry has a frame");
+        var head = content.AsMemory(S3Frame.Size, frame.HeadLength);
+        if (!_protection.Proves(number) || !_entries.IsRecent(asked.Timestamp))
         {
             try
             {
@@ -264,6 +275,7 @@ internal sealed class S3EventLog : IEventLog
                 }
 
                 await _continuity.VerifyAsync(cancellationToken).ConfigureAwait(false);
+                await _continuity.VerifyLateAsync(number, head, asked, cancellationToken).ConfigureAwait(false);
             }
             catch (Exception failure) when (failure is StoreUnavailableException or OperationCanceledException)
             {
@@ -271,12 +283,8 @@ internal sealed class S3EventLog : IEventLog
             }
         }
 
-        if (S3Frame.TryRead(content, out var frame))
-        {
-            _entries.Remember(frame);
-            _continuity.Seen.Note(number, new(content, S3Frame.Size, frame.HeadLength));
-        }
-
+        _entries.Remember(frame);
+        _continuity.Seen.Note(number, new(head));
         ExistsUpTo(number);
         _protection.LearnEnd(number, asked);
         _continuity.NoteContact(asked.Timestamp);

@@ -27,6 +27,9 @@ internal sealed class S3Hints(S3Client client, S3Keys keys, string logName, S3Pr
     /// <summary>The version that was read or written last; null before the first.</summary>
     public S3HintVersion? Known => _known;
 
+    /// <summary>A snapshot of this broker that may belong to a lost history; 0 if there is none.</summary>
+    public long UnverifiedSnapshot { get; set; }
+
     /// <summary>
     /// Reads the hint. Afterwards <see cref="S3Protection"/> covers all numbers that are not trimmed.
     /// </summary>
@@ -70,8 +73,10 @@ internal sealed class S3Hints(S3Client client, S3Keys keys, string logName, S3Pr
     /// Makes the new hint from a version. Called again for each version that others have written meanwhile. Returns an
     /// equal hint if there is nothing to change.
     /// </param>
+    /// <param name="verify">Runs before each write, and throws if the change belongs to a lost history.</param>
     /// <param name="cancellationToken">Abandons the change, which may then be made or not.</param>
-    public async Task<S3HintVersion> ChangeAsync(Func<S3HintVersion, S3Hint> change, CancellationToken cancellationToken)
+    public async Task<S3HintVersion> ChangeAsync(
+        Func<S3HintVersion, S3Hint> change, Func<CancellationToken, Task> verify, CancellationToken cancellationToken)
     {
         var version = _known ?? await ReadAsync(cancellationToken).ConfigureAwait(false);
         for (var attempt = 0; attempt < MaxAttempts; attempt++)
@@ -83,6 +88,7 @@ internal sealed class S3Hints(S3Client client, S3Keys keys, string logName, S3Pr
             }
 
             await AwaitTurnAsync(cancellationToken).ConfigureAwait(false);
+            await verify(cancellationToken).ConfigureAwait(false);
             var asked = protection.Now;
             var put = await client.ReplaceAsync(keys.Hint, version.ETag, next.Encode(), cancellationToken).ConfigureAwait(false);
             if (put.IsDone)
@@ -197,17 +203,23 @@ internal sealed class S3Hints(S3Client client, S3Keys keys, string logName, S3Pr
         var hint = S3Hint.None;
         foreach (var number in await ListSnapshotsAsync(cancellationToken).ConfigureAwait(false))
         {
-            hint = hint.WithSnapshot(number);
+            if (number != UnverifiedSnapshot || number <= _known?.Hint.Newest)
+            {
+                hint = hint.WithSnapshot(number);
+            }
         }
 
         var first = await FirstEntryAsync(cancellationToken).ConfigureAwait(false);
 
+        // If the known snapshots are gone too, the store has rolled back, and the bound belongs to a lost history.
+        var known = _known?.Hint ?? S3Hint.None;
+        var isRolledBack = known.Newest > hint.Newest;
+
         // An entry after the newest snapshot was never trimmed. If it is missing, it is lost.
-        var isBeyond = first == 0 || (hint.Newest > 0 && first > hint.Newest);
+        var isBeyond = first == 0 || ((hint.Newest > 0 || isRolledBack) && first > hint.Newest);
 
         // A late write may have re-created an entry below the known bound, so the listing must not lower that bound.
-        // But if the known snapshots are gone too, the store has rolled back, and the bound belongs to a lost history.
-        var knownBound = _known is { } known && known.Hint.Newest <= hint.Newest ? known.Hint.TrimBelow : 1;
+        var knownBound = isRolledBack ? 1 : known.TrimBelow;
         hint = hint with { TrimBelow = Math.Max(isBeyond ? hint.Newest + 1 : first, knownBound) };
         if (client.Options.IsReadOnly)
         {

@@ -3,12 +3,17 @@ using System.Buffers;
 namespace Tansu.Adapters.Stores;
 
 /// <summary>The snapshots of one log. The hint names the newest three.</summary>
-internal sealed class S3Snapshots(S3Client client, S3Keys keys, S3Hints hints, string logName)
+internal sealed class S3Snapshots(S3Client client, S3Keys keys, S3Hints hints, S3Continuity continuity, string logName)
 {
     public async Task SaveAsync(long number, ReadOnlySequence<byte> content, CancellationToken cancellationToken)
     {
         var bytes = S3Frame.Make(S3Kind.Snapshot, number, content, ReadOnlySequence<byte>.Empty);
+        hints.UnverifiedSnapshot = number;
         await client.PutAsync(keys.Snapshot(number), new ReadOnlySequence<byte>(bytes), cancellationToken).ConfigureAwait(false);
+
+        // The response may have revealed that the machine's clocks were frozen.
+        await continuity.VerifyAsync(cancellationToken).ConfigureAwait(false);
+        hints.UnverifiedSnapshot = 0;
         HashSet<long> dropped = [];
         var version = await hints.ChangeAsync(
             found =>
@@ -19,6 +24,7 @@ internal sealed class S3Snapshots(S3Client client, S3Keys keys, S3Hints hints, s
                 dropped.UnionWith(found.Hint.Snapshots.Append(number).Except(next.Snapshots));
                 return next;
             },
+            continuity.VerifyAsync,
             cancellationToken).ConfigureAwait(false);
         dropped.ExceptWith(version.Hint.Snapshots);
         await client.DeleteAsync([.. dropped.Select(keys.Snapshot)], cancellationToken).ConfigureAwait(false);

@@ -188,11 +188,7 @@ public sealed class S3Store : IStore, IScratchLogs
             _logs.Clear();
         }
 
-        foreach (var log in logs)
-        {
-            await log.DisposeAsync().ConfigureAwait(false);
-        }
-
+        await Task.WhenAll(logs.Select(static log => log.DisposeAsync().AsTask())).ConfigureAwait(false);
         await _client.DisposeAsync().ConfigureAwait(false);
     }
 

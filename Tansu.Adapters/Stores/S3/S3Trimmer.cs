@@ -5,7 +5,7 @@ namespace Tansu.Adapters.Stores;
 /// the next trim of any broker deletes them.
 /// </summary>
 /// <remarks>A trim deletes the entries of the last announcement before it makes the next one.</remarks>
-internal sealed class S3Trimmer(S3Client client, S3Keys keys, S3Hints hints, TimeSpan grace)
+internal sealed class S3Trimmer(S3Client client, S3Keys keys, S3Hints hints, S3Continuity continuity, TimeSpan grace)
 {
     /// <summary>The shortest grace period that is much longer than <see cref="S3Protection"/> lasts.</summary>
     private static readonly TimeSpan LeastSafeGrace = TimeSpan.FromMinutes(1);
@@ -13,7 +13,9 @@ internal sealed class S3Trimmer(S3Client client, S3Keys keys, S3Hints hints, Tim
     /// <summary>Trims, and returns whether no entry below the number is left.</summary>
     public async Task<bool> EraseAsync(long below, long tail, bool isUrgent, CancellationToken cancellationToken)
     {
-        var trimmer = isUrgent && grace > LeastSafeGrace ? new S3Trimmer(client, keys, hints, LeastSafeGrace) : this;
+        var trimmer = isUrgent && grace > LeastSafeGrace
+            ? new S3Trimmer(client, keys, hints, continuity, LeastSafeGrace)
+            : this;
         await trimmer.TrimAsync(below, tail, cancellationToken).ConfigureAwait(false);
         await foreach (var found in client.ListAsync(keys.Entries, null, 1, cancellationToken).ConfigureAwait(false))
         {
@@ -40,6 +42,7 @@ internal sealed class S3Trimmer(S3Client client, S3Keys keys, S3Hints hints, Tim
         await DeleteAnnouncedAsync(version, cancellationToken).ConfigureAwait(false);
         var changed = await hints.ChangeAsync(
             found => below > found.Hint.TrimBelow && IsDue(found) ? found.Hint with { TrimBelow = below } : found.Hint,
+            continuity.VerifyAsync,
             cancellationToken).ConfigureAwait(false);
         if (changed.Hint.TrimBelow > version.Hint.TrimBelow)
         {
@@ -86,6 +89,7 @@ internal sealed class S3Trimmer(S3Client client, S3Keys keys, S3Hints hints, Tim
             await AddForgottenSnapshotsAsync(version.Hint, deletedKeys, cancellationToken).ConfigureAwait(false);
         }
 
+        await continuity.VerifyAsync(cancellationToken).ConfigureAwait(false);
         await client.DeleteAsync(deletedKeys, cancellationToken).ConfigureAwait(false);
     }
 

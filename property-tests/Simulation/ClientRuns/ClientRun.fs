@@ -71,8 +71,4 @@ let run (isTold: bool) (trial: Trial) =
 
     Seq.iter findings.Note parts.Values
 
-    Harness.run trial parts scheduler findings isBug ignore (fun _ ->
-        task {
-            let! first = Task.WhenAny(bed.Spawn(bed.Director, live bed), bed.Voided.Task)
-            do! first
-        })
+    Harness.run trial parts scheduler findings isBug ignore (fun _ -> task { do! bed.Spawn(bed.Director, live bed) })

@@ -30,8 +30,7 @@ type FaultyStore(scheduler: Scheduler, findings: Findings, isActive: FaultKind -
     /// Corrupt and missing objects, by the ETag of the intact version.
     let damaged = Dictionary<string, StoredObject option>()
 
-    /// Keys that the rollback has lost.
-    let lost = HashSet<string>()
+    let mutable hasRolledBack = false
 
     let applyAfter (maxMs: int) name key =
         let apply () =
@@ -137,21 +136,7 @@ type FaultyStore(scheduler: Scheduler, findings: Findings, isActive: FaultKind -
     /// Returns to an earlier content. Requests in transit are lost with the old server.
     member _.RollBack backup =
         detained.Clear()
-        lost.UnionWith(bucket.List "" |> Seq.map _.Key)
-        lost.ExceptWith(backup |> List.map (fun (kept: StoredObject) -> kept.Key))
+        hasRolledBack <- true
         bucket.Restore backup
 
-    member _.HasRolledBack = lost.Count > 0
-
-    /// Whether the rollback has lost the predecessor of an entry.
-    member _.FollowsLostEntry key =
-        match key with
-        | EntryKey(log, number) -> lost.Contains $"{log}/entries/{number - 1L:D20}"
-        | _ -> false
-
-    /// Whether the rollback has lost a data object, but no entry of its log by which a broker could notice that.
-    member _.IsLostUnnoticed key =
-        match key with
-        | _ when not (lost.Contains key) -> false
-        | ObjectKey(log, _) -> not (lost |> Seq.exists _.StartsWith($"{log}/entries/"))
-        | _ -> false
+    member _.HasRolledBack = hasRolledBack

@@ -71,18 +71,21 @@ type internal Node(bed: Testbed, number: int) =
         ]
         |> ignore
 
+    let onStoreNotice (text: string) =
+        note text
+
+        if text.StartsWith "Deleted the unacknowledged entry" then
+            bed.Findings.Count "withdrawn entries"
+
     let openStore (clock: StoreClock) : Task<IStore> =
         let bucket = bed.Store.Bucket
 
-        let line = {
-            KnownGaps.watch bed number (bed.Store.LineOf(number, own)) with
-                HidesTime = bed.Has LeaseByLocalClock
-        }
+        let line = { bed.Store.LineOf(number, own) with HidesTime = bed.Has LeaseByLocalClock }
 
         let options =
             StoreOptions(
                 Clock = clock,
-                OnNotice = note,
+                OnNotice = onStoreNotice,
                 TimeProvider = own.Time,
                 EndsAtFailover = not (bed.Has RollbackUnnoticed),
                 Hedges = has Hedging,

@@ -102,13 +102,13 @@ module Plan =
             fault.UntilMs + restoreMs
     ]
 
-    /// Whether a broker's clocks miss a part of the outage after `LostTail`.
-    let sleepsInRestore plan broker =
+    /// Whether a broker's clocks miss the whole outage after `LostTail`.
+    let sleepsInRestore plan =
         List.allPairs plan.Injected plan.Injected
         |> List.exists (fun (loss, sleep) ->
-            (loss.Kind, sleep.Kind, sleep.Broker) = (LostTail, Freeze, broker)
-            && sleep.UntilMs > loss.UntilMs
-            && sleep.FromMs < loss.UntilMs + restoreMs)
+            (loss.Kind, sleep.Kind) = (LostTail, Freeze)
+            && sleep.FromMs < loss.UntilMs
+            && sleep.UntilMs > loss.UntilMs + restoreMs)
 
     let private withoutLastBroker plan =
         let count = plan.BrokerCount - 1

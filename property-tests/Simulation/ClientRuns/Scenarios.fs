@@ -73,4 +73,17 @@ let private takeover (random: Random) (plan: Plan) = {
         Injected = [ fault Pause (random.Next(1000, 3000)) (random.Next(10_000, 20_000)) ]
 }
 
-let all = [ lateWrite; firstBatchInOutage; hangUp; takeover ]
+/// A busy broker is frozen during the whole restore of its bucket.
+let private missedRestore (random: Random) (plan: Plan) =
+    let loss = fault LostTail (random.Next(200, 1000)) (random.Next(300, 1500))
+
+    {
+        plan with
+            Enabled = plan.Enabled.Remove DataObjects
+            Injected = [
+                loss
+                fault Freeze (loss.UntilMs - 50) (Plan.restoreMs + random.Next(100, 5000))
+            ]
+    }
+
+let all = [ lateWrite; firstBatchInOutage; hangUp; takeover; missedRestore ]

@@ -31,9 +31,6 @@ type Testbed(scheduler: Scheduler, findings: Findings, plan: Plan, regression: R
     member val History = ClientHistory()
     member val ClientProcesses = List<Process>()
 
-    /// Completes if the run has met one of the `KnownGaps`.
-    member val Voided = TaskCompletionSource()
-
     /// The process that injects faults and restarts brokers. Its clock is the plan's, and stops during idle hours.
     member _.Director = director
 

@@ -55,6 +55,19 @@ let private shrinks () =
 let private expectFixed count (canOccur: Plan -> bool) () =
     expectSound (Workers.runSeeds _.Violations.IsEmpty "Sound" (KnownBugs.seedsWhere canOccur |> Seq.truncate count))
 
+/// Runs seeds until a broker has appended to a lost history, and has deleted that entry.
+let private withdraws () =
+    let hasWithdrawn (outcome: RunOutcome) =
+        outcome.Counts.ContainsKey "withdrawn entries"
+
+    let outcomes =
+        KnownBugs.seedsWhere Plan.sleepsInRestore
+        |> Seq.truncate 300
+        |> Workers.runSeeds (hasWithdrawn >> not) "Sound"
+
+    expectSound outcomes
+    Expect.exists outcomes hasWithdrawn "a withdrawn entry"
+
 let private slow name body = Layer.slow (testCase name body)
 
 let tests =
@@ -70,6 +83,8 @@ let tests =
                 "continue after a rollback"
                 (expectFixed 40 (fun plan -> plan.Injects LostTail && plan.Injected.Length = 1))
 
+            slow "continue after a broker was frozen during a rollback" withdraws
+
             slow
                 "continue after linked brokers were frozen for hours"
                 (expectFixed 40 (fun plan ->
@@ -80,7 +95,8 @@ let tests =
 
             slow "see no anomaly in seeds that have found bugs" (fun () ->
                 [
-                    for offset in [ 469; 1781; 5837; 14760; 24679; 26391 ] -> ClientRun.firstSeed + offset
+                    for offset in [ 469; 1781; 2553; 2578; 3627; 3678; 5727; 5837; 6889; 14760; 24679; 26391 ] ->
+                        ClientRun.firstSeed + offset
                 ]
                 |> Workers.runSeeds _.Violations.IsEmpty "Sound"
                 |> expectSound)

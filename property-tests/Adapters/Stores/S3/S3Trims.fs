@@ -104,6 +104,59 @@ let private rolledBack = [
             Expect.hasLength after 1 "only entry 2 has survived"
         })
 
+    for name, lost, hasSuccessor, remaining in
+        [
+            "deletes its entry after lost commits", [ 3; 4 ], false, [ 1; 2 ]
+            "keeps its entry in an intact log", [], false, [ 1..5 ]
+            "keeps an entry that has a successor", [ 4 ], true, [ 1; 2; 3; 5; 6 ]
+        ] do
+        testCaseTask $"a broker that learns of a freeze only after its PUT {name}" (fun () ->
+            task {
+                use mock = new S3Mock.S3Mock(S3Mock.ordinary)
+
+                let clock, keyOf =
+                    TwoClocks(), fun (number: int) -> $"x/shard-0/entries/{number:D20}"
+
+                let loseFifthResponse: Decide =
+                    fun request _ send ->
+                        task {
+                            let! response = send ()
+
+                            if
+                                request.Method = HttpMethod.Put
+                                && request.RequestUri.AbsolutePath.EndsWith "0005"
+                            then
+                                clock.Monotonic <- TimeSpan.FromHours 1.0
+                                response.StatusCode <- Net.HttpStatusCode.InternalServerError
+
+                            return response
+                        }
+
+                let! store =
+                    openFrom (mock.Endpoint 0) {
+                        at "test/blobs/x" with
+                            options = StoreOptions(TimeProvider = clock, EndsAtFailover = true)
+                            wrap = intercept loseFifthResponse
+                    }
+
+                let! log = store.OpenLogAsync("shard-0", none)
+                do! appendRange log 1L 4L
+                use! outer = openFrom (mock.Endpoint 0) (at "test")
+                do! outer.Blobs.DeleteAsync(List.map keyOf lost, none)
+                let! outcome = tryAppend log 5L [| 1uy |] [||]
+                Expect.equal outcome AppendOutcome.Unknown "not acknowledged"
+
+                if hasSuccessor then
+                    do! outer.Blobs.PutAsync(keyOf 6, sequence [| 1uy |], none)
+
+                do! store.DisposeAsync()
+
+                let listing =
+                    outer.Blobs.ListAsync("x/shard-0/entries/", none).ToBlockingEnumerable()
+
+                Expect.equal [ for found in listing -> found.Name ] (List.map keyOf remaining) "entries"
+            })
+
     for name, lastEntry in [ "shorter", 3L; "equally long", 5L; "longer", 7L ] do
         testCaseTask $"after an outage a broker does not use a bucket with another history that is {name}" (fun () ->
             task {
