@@ -39,7 +39,7 @@ internal sealed class Broker(BrokerCore core, IStore stores, Task completion) : 
 
     /// <summary>
     /// Faults when a log can no longer be used, or when another broker has taken the store's directory: this broker
-    /// must end.
+    /// must end. Succeeds when the cluster has moved.
     /// </summary>
     public Task Completion => completion;
 
@@ -166,6 +166,9 @@ internal sealed class Broker(BrokerCore core, IStore stores, Task completion) : 
                 Clients = clients,
                 Stores = pair,
                 IsReadOnly = isReadOnly,
+                ReadPlace = isReadOnly && store.Limits.IsShared
+                    ? new(url, null, storeOptions, StoreUrl.OpenAsync)
+                    : null,
                 StoreTimeline = (store as PostgresStore)?.Timeline ?? 0,
                 BeforeRollback = beforeRollback,
                 TimeProvider = timeProvider,
@@ -282,7 +285,7 @@ internal sealed class Broker(BrokerCore core, IStore stores, Task completion) : 
             await verifying;
             var cluster = await opening;
             await await Task.WhenAny(meeting, Task.Delay(RegionPatience, options.TimeProvider, cancellationToken));
-            var end = cluster.Completion;
+            var end = cluster.Ended;
             var lost = (store as FileStore)?.Lost ?? (store as PostgresStore)?.RolledBack ?? end;
             return (cluster, Task.WhenAny(RefusalOfAsync(meeting, end), lost, end).Unwrap());
         }

@@ -139,7 +139,8 @@ public static class BrokerCommand
 
             log.Debug("The heap may grow to {HeapBytes} bytes: {Memory}", heapBytes, memory);
 
-            if (await UntilAsync(started.Completion, signalled).ConfigureAwait(false) is not { } change)
+            var (moved, rollback) = await UntilAsync(started, signalled).ConfigureAwait(false);
+            if (moved is null && rollback is null)
             {
                 log.Information("Stopping");
                 metrics.Stop();
@@ -150,20 +151,24 @@ public static class BrokerCommand
             startedAt = Stopwatch.GetTimestamp();
             metrics.Close();
             metricsListener?.Serve();
-            await LeaveAsync(started, change).ConfigureAwait(false);
+            await LeaveAsync(started, moved, rollback).ConfigureAwait(false);
             return true;
         }
 
-        async Task LeaveAsync(Broker broker, StoreRefusedException change)
+        async Task LeaveAsync(Broker broker, StoreMove? moved, StoreRolledBackException? rollback)
         {
-            if (change is ClusterMovedException moved)
+            if (moved is not null)
             {
                 log.Information("Opening the cluster again, because its store {Change:l}", moved.Change);
                 var isSwitch = moved.Role == StoreRole.Closed;
                 var requests = isSwitch ? listeners.SuspendAsync(HeadStart) : listeners.PauseAsync(HeadStart);
                 switched = await broker.LeaveStoreAsync(moved.Role, requests).ConfigureAwait(false);
+                if (moved.Replaced is { } standby)
+                {
+                    await ReaderWatch.AwaitRefillAsync(standby, signalled).ConfigureAwait(false);
+                }
             }
-            else if (change is StoreRolledBackException rollback)
+            else if (rollback is not null)
             {
                 log.Warning("Reloading the cluster; clients wait or retry meanwhile. {Reason:l}", rollback.Message);
                 var requests = listeners.SuspendAsync(HeadStart);
@@ -303,18 +308,20 @@ public static class BrokerCommand
     }
 
     // Ends with an exception if a log can no longer be used, which ends the broker. Returns a move or a rollback.
-    private static async Task<StoreRefusedException?> UntilAsync(Task cluster, CancellationToken signalled)
+    private static async Task<(StoreMove?, StoreRolledBackException?)> UntilAsync(
+        Broker broker, CancellationToken signalled)
     {
         var stop = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         using var registration = signalled.UnsafeRegister(_ => stop.TrySetResult(), null);
         try
         {
-            await (await Task.WhenAny(stop.Task, cluster).ConfigureAwait(false)).ConfigureAwait(false);
-            return null;
+            var first = await Task.WhenAny(stop.Task, broker.Completion).ConfigureAwait(false);
+            await first.ConfigureAwait(false);
+            return (first == stop.Task ? null : await broker.Core.Cluster.Ended.ConfigureAwait(false), null);
         }
-        catch (StoreRefusedException change) when (change is ClusterMovedException or StoreRolledBackException)
+        catch (StoreRolledBackException rollback)
         {
-            return change;
+            return (null, rollback);
         }
     }
 

@@ -1,4 +1,5 @@
 using Tansu.Adapters.Threads;
+using Tansu.Domain;
 
 namespace Tansu.Log;
 
@@ -159,6 +160,7 @@ internal sealed class Committer<TState, TCommand, TEvent, TReply>(
         var published = new Published<TState>(round.State, number, nowMs)
         {
             CommitId = commitId,
+            Lineage = Lineages.append(new(commitId.WriterNonce, number, nowMs), known.Lineage),
             Size = known.Size + round.Growth,
         };
         fold.ProvenEnd.Note(begun, number);

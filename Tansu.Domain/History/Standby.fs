@@ -42,99 +42,12 @@ type StandbyCut = {
         CutMs = max cut.CutMs other.CutMs
     }
 
-/// The facts that decide which of two stores has the cluster.
-type StoreFacts = {
-    /// The id of the cluster, and the time of its creation.
-    OfCluster: string
-    /// The store's id; zero unless the store was created as a standby.
-    OwnStoreId: Guid
-    /// The role of the catalog.
-    CatalogRole: StoreRole
-    /// The store that the catalog follows, or was closed for.
-    OtherStoreId: Guid
-    /// The leader epoch, which each promotion raises.
-    StoreEpoch: int
-}
-
-/// The result of a look at a store.
-[<RequireQualifiedAccess>]
-type StoreSight =
-    /// The store does not answer.
-    | Away
-    /// The store has no cluster that can be read.
-    | Absent
-    /// The store has a cluster.
-    | Seen of facts: StoreFacts
-
-/// The next step of a broker that has been given two stores.
-type StoreStep =
-    /// Run on `--storage-engine`.
-    | UseFirst = 0
-    /// Run on `--standby-store`.
-    | UseSecond = 1
-    /// Finish the switch to `--storage-engine`.
-    | FinishToFirst = 2
-    /// Finish the switch to `--standby-store`.
-    | FinishToSecond = 3
-    /// Look again: a store is away, or a promotion is under way.
-    | Wait = 4
-    /// Neither store is open, and only an operator can change that.
-    | Refuse = 5
-
-/// The rules of a standby (decision 0054).
+/// The content of a standby (decision 0054). `PairMachine` decides the roles.
 [<RequireQualifiedAccess>]
 module StandbyRules =
     /// The format level from which a cluster can have a standby.
     [<Literal>]
     let Level = 3
-
-    /// Whether a planned switch has closed one store, and has not opened the other one yet.
-    let isSwitching (closed: StoreFacts) (standby: StoreFacts) =
-        closed.OfCluster = standby.OfCluster
-        && closed.CatalogRole = StoreRole.Closed
-        && closed.OtherStoreId = standby.OwnStoreId
-        && standby.CatalogRole = StoreRole.Following
-        && standby.OtherStoreId = closed.OwnStoreId
-
-    /// Whether a promotion of the other store ends the writing in this one.
-    let isSuperseded (own: StoreFacts) (other: StoreFacts) =
-        own.OfCluster = other.OfCluster
-        && (other.CatalogRole = StoreRole.Promoting || other.StoreEpoch > own.StoreEpoch)
-
-    /// Whether the other store has the cluster now. `own` has the last known facts of a store that does not answer.
-    let hasTakenOver (own: StoreFacts) (other: StoreFacts) =
-        own.OfCluster = other.OfCluster
-        && own.OwnStoreId <> other.OwnStoreId
-        && other.CatalogRole = StoreRole.Open
-        && other.StoreEpoch >= own.StoreEpoch
-
-    /// Chooses between `--storage-engine` and `--standby-store`.
-    let choose (first: StoreSight) (second: StoreSight) =
-        let isOpen (facts: StoreFacts) = facts.CatalogRole = StoreRole.Open
-
-        match first, second with
-        | StoreSight.Seen one, StoreSight.Seen other when one.OfCluster = other.OfCluster ->
-            if isOpen one && not (isSuperseded one other) then
-                StoreStep.UseFirst
-            elif isOpen other && not (isSuperseded other one) then
-                StoreStep.UseSecond
-            elif isSwitching one other then
-                StoreStep.FinishToSecond
-            elif isSwitching other one then
-                StoreStep.FinishToFirst
-            // The two looks are not of one moment, so a store may have opened between them.
-            else
-                StoreStep.Wait
-        | StoreSight.Seen one, _ when isOpen one -> StoreStep.UseFirst
-        // A mistyped URL must not lead into a cluster that was never a standby.
-        | (StoreSight.Away | StoreSight.Absent), StoreSight.Seen other when
-            isOpen other && other.OwnStoreId <> Guid.Empty
-            ->
-            StoreStep.UseSecond
-        | StoreSight.Absent, StoreSight.Absent -> StoreStep.UseFirst
-        | StoreSight.Away, _
-        | _, StoreSight.Away -> StoreStep.Wait
-        | (StoreSight.Absent | StoreSight.Seen _), (StoreSight.Absent | StoreSight.Seen _) -> StoreStep.Refuse
 
     let private hasLeft (node: Node) = { node with LeaseUntilMs = Lease.Ended }
 
@@ -220,14 +133,14 @@ module StandbyRules =
 
     /// The catalog after a promotion. `shards` lack the markers that end their open transactions: the old store has
     /// given those offsets to records.
-    let promotedCatalog settings (record: AuditRecord) (random: int) (cut: CatalogState) (shards: ShardState[]) =
+    let promotedCatalog settings record (random: int) (replacesSource: bool) (cut: CatalogState) (shards: ShardState[]) =
         let copy = Restoration.catalogOfCopy settings false record random cut cut shards
 
         {
             copy with
                 EpochStarts = [|
                     yield! cut.EpochStarts
-                    { Array.last copy.EpochStarts with IsPromotion = true }
+                    { Array.last copy.EpochStarts with IsPromotion = replacesSource }
                 |]
                 // A shard that was added after the cut stays, or no pass would ever delete its lost records.
                 AddedShards = shards.Length - settings.ShardCount
@@ -238,19 +151,22 @@ module StandbyRules =
         }
 
     /// Moves the end of the shared offsets back to the transactions that were open there, and have been aborted.
-    let private beforeAborted (now: Partition) (shared: int64) =
+    let beforeAborted (now: Partition) (shared: int64) =
         now.AbortedTransactions
         |> Seq.filter (fun aborted -> aborted.LastOffset >= shared)
         |> Seq.fold (fun first aborted -> min first aborted.FirstOffset) shared
 
-    /// The first offset of a partition in a fenced store that the promoted cluster lacks, or has aborted.
-    let firstLostOffset (old: CatalogState) (promoted: CatalogState) (key: TopicPartition) (now: Partition) =
-        let copies =
-            promoted.EpochStarts |> Array.filter (fun start -> not start.IsRollback)
+    /// The offset at which the first promotion or rollback that only one of two stores has seen splits a partition.
+    let sharedEnd (old: CatalogState) (current: CatalogState) (key: TopicPartition) =
+        let endBefore (catalog: CatalogState) (other: CatalogState) =
+            let copies =
+                catalog.EpochStarts
+                |> Array.filter (fun start -> not (start.IsRollback || Array.contains start other.EpochStarts))
 
-        RememberedIds.endOfEpoch copies (RememberedIds.storeEpoch old.EpochStarts) key 0L
-        |> min (RememberedIds.endOfEpoch (Rollback.missedBy promoted old) 0 key Int64.MaxValue)
-        |> beforeAborted now
+            RememberedIds.endOfEpoch copies 0 key (if copies.Length = 0 then Int64.MaxValue else 0L)
+
+        min (endBefore current old) (endBefore old current)
+        |> min (RememberedIds.endOfEpoch (Rollback.missedBy current old) 0 key Int64.MaxValue)
 
     let private failovers (catalog: CatalogState) =
         catalog.EpochStarts

@@ -39,6 +39,7 @@ public sealed class Cluster : IAsyncDisposable
     private readonly ShardSet _shards;
     private readonly ClusterNodes _nodes;
     private readonly JobRunner _runner;
+    private readonly ReaderWatch? _readerWatch;
     private readonly Housekeeper _housekeeper;
     private readonly UrgentCompaction _urgent;
     private readonly NodeListeners _nodeListeners;
@@ -134,6 +135,7 @@ public sealed class Cluster : IAsyncDisposable
         };
         var remains = new RemainSearch(catalog, shards, holds, Lake, options);
         (StoreId, Standby) = (identity.StoreId, options.Stores is { } stores ? KeeperOf(logs, stores) : null);
+        _readerWatch = options.ReadPlace is { } place ? new(FollowedOf(logs), place) : null;
         Erasures = new Erasures(catalog, shards, History, remains, turn, options) { Standby = Standby };
     }
 
@@ -251,6 +253,9 @@ public sealed class Cluster : IAsyncDisposable
 
     /// <summary>Faults when a log or a job has failed for good, so that the broker must end.</summary>
     public Task Completion => _runner.Completion;
+
+    /// <summary>Like <see cref="Completion"/>, but a switchover or a failover is a result, not a failure.</summary>
+    public Task<StoreMove?> Ended => field ??= StoreMove.AwaitAsync(Completion, Standby?.Moved ?? _readerWatch?.Moved);
 
     /// <summary>The runs and failures of the background jobs.</summary>
     public IEnumerable<JobCounts> Background => _runner.Counts;
@@ -545,6 +550,8 @@ public sealed class Cluster : IAsyncDisposable
         await HousekeepAsync();
     }
 
+    private FollowedCluster FollowedOf(OpenedLogs logs) => new(logs.Store, logs.Identity, _catalog, _shards, Schemas);
+
     private StandbyKeeper KeeperOf(OpenedLogs logs, StorePair stores)
     {
         // A promotion reads the entries since the last snapshot, and each has the events of many.
@@ -558,8 +565,7 @@ public sealed class Cluster : IAsyncDisposable
             OnNotice = _options.OnNotice,
         });
         var turn = new PassTurn(_options.PassInterval, _runner.Stopping(Stage.Housekeeping));
-        var followed = new FollowedCluster(logs.Store, logs.Identity, _catalog, _shards, Schemas);
-        return new(followed, stores, Peers, _options.Clients, turn, following, _options);
+        return new(FollowedOf(logs), stores, Peers, _options.Clients, turn, following, _options);
     }
 
     /// <summary>Connects the events that wake jobs, starts the jobs, and opens the links.</summary>
@@ -575,6 +581,7 @@ public sealed class Cluster : IAsyncDisposable
         if (LocalShard is { } local)
         {
             _runner.Start(Stage.Coordination, local.Groups.Job);
+            _readerWatch?.Start(_runner);
             return;
         }
 

@@ -135,6 +135,9 @@ public sealed record ClusterOptions : CommonOptions
     /// <summary>The open store and its standby (<c>--standby-store</c>); null for no standby.</summary>
     public StorePair? Stores { get; init; }
 
+    /// <summary>The shared store that a read-only broker watches for a replacement; otherwise null.</summary>
+    public StorePlace? ReadPlace { get; init; }
+
     /// <summary>The memory for the records on their way to the standby, in bytes.</summary>
     public long StandbyBytes { get; init; } = 32 * 1024 * 1024;
 

@@ -3,7 +3,7 @@ using Tansu.Engine.Restoring;
 
 namespace Tansu.Engine.Standby;
 
-/// <summary>Offsets of a partition whose records only the store from before a promotion has.</summary>
+/// <summary>Offsets of a partition whose records only the old one of two diverged stores has.</summary>
 /// <param name="Topic">The topic's name in the old store.</param>
 /// <param name="Partition">The partition.</param>
 /// <param name="FirstOffset">
@@ -12,33 +12,38 @@ namespace Tansu.Engine.Standby;
 /// <param name="LastOffset">The old store's last offset.</param>
 public sealed record LostRecords(string Topic, int Partition, long FirstOffset, long LastOffset)
 {
-    /// <summary>Compares the two stores. Changes nothing.</summary>
-    /// <exception cref="RestoreException">The second store was not promoted in place of the first.</exception>
+    /// <summary>Compares the two stores, from their common ancestor. Changes nothing.</summary>
+    /// <exception cref="RestoreException">The second store has neither replaced nor forked from the first.</exception>
     public static async Task<LostRecords[]> FindAsync(StorePlace old, StorePlace promoted, CancellationToken token)
     {
-        var (before, now) =
-            (await old.LookAsync(readsAll: true, token), await promoted.LookAsync(readsAll: true, token));
-        if (before.Facts.OfCluster != now.Facts.OfCluster || now.Facts.StoreEpoch <= before.Facts.StoreEpoch)
+        await using var oldStore = await old.OpenToReadAsync(token);
+        await using var newStore = await promoted.OpenToReadAsync(token);
+        var before = await TrackedStore.ReadAsync(oldStore, old.Url, token);
+        var now = await TrackedStore.ReadAsync(newStore, promoted.Url, token);
+        await now.RefreshAsync(token);
+        await before.RefreshAsync(token);
+        if (!PairMachine.canCountLosses(before.Facts, now.Facts, await PairAncestry.OfAsync(before, now, token)))
         {
             throw new RestoreException(
                 $"{now.Url} was not promoted in place of {before.Url}. "
                 + "Name the old store first, then the promoted one.");
         }
 
-        var catalog = before.Catalog.Latest.State;
-        return
-        [
-            .. from topic in catalog.TopicsById.Values.OrderBy(static one => one.Name, StringComparer.Ordinal)
-               from index in Enumerable.Range(0, topic.PartitionCount)
-               let kept = PartitionOf(before, topic, index)
-               let first = Math.Max(kept.LogStartOffset, StandbyRules.firstLostOffset(
-                   catalog, now.Catalog.Latest.State, new(topic.Id, index), PartitionOf(now, topic, index)))
-               where first < kept.HighWatermark
-               select new LostRecords(topic.Name, index, first, kept.HighWatermark - 1),
-        ];
-    }
+        var lost = new List<LostRecords>();
+        foreach (var (index, shard) in before.Shards.Index())
+        {
+            var fork = index < now.Shards.Count ? await ShardFork.FindAsync(before, now, index, token) : null;
+            foreach (var (key, kept) in shard.Latest.State.Partitions)
+            {
+                var first = Math.Max(kept.LogStartOffset, fork is null ? 0 : await fork.FirstLostAsync(key, token));
+                if (first < kept.HighWatermark
+                    && before.Catalog.Latest.State.TopicsById.TryGetValue(key.TopicId, out var topic))
+                {
+                    lost.Add(new LostRecords(topic.Name, key.Partition, first, kept.HighWatermark - 1));
+                }
+            }
+        }
 
-    private static Domain.Partition PartitionOf(TrackedStore store, Domain.Topic topic, int index) => Shard.partition(
-        new(topic.Id, index),
-        store.Shards.ElementAtOrDefault(Catalog.shardOf(store.Settings, topic, index))?.Latest.State ?? Shard.initial);
+        return [.. lost.OrderBy(static one => one.Topic, StringComparer.Ordinal).ThenBy(static one => one.Partition)];
+    }
 }

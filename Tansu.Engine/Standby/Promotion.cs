@@ -15,12 +15,15 @@ namespace Tansu.Engine.Standby;
 /// <param name="Topics">The number of topics.</param>
 /// <param name="RecordBytes">The stored size of all records.</param>
 /// <param name="OldRole">The role of the old store; null if it cannot be read.</param>
-/// <param name="FinishesSwitch">Whether a planned switch is finished, which loses nothing.</param>
+/// <param name="Step">The action that the stores' roles call for.</param>
 public sealed record PromotionReport(
-    string Store, string OldStore, long MomentMs, int Topics, long RecordBytes, StoreRole? OldRole, bool FinishesSwitch)
+    string Store, string OldStore, long MomentMs, int Topics, long RecordBytes, StoreRole? OldRole, PromotionStep Step)
 {
-    /// <summary>The store's leader epoch before the promotion.</summary>
-    internal int Epoch => Seen.Facts.StoreEpoch;
+    /// <summary>Whether a planned switchover is finished, which loses nothing.</summary>
+    public bool FinishesSwitch => Step == PromotionStep.FinishSwitch;
+
+    /// <summary>The location at which the brokers have written the standby; empty if unknown.</summary>
+    public string RecordedUrl => Seen.Catalog.Note!.OwnUrl;
 
     /// <summary>The store as the plan has read it, which saves reading its shards again.</summary>
     internal TrackedStore Seen { get; init; } = null!;
@@ -49,6 +52,8 @@ public sealed class Promotion(StorePlace place, Actor actor)
         var old = await TryOldAsync(
             token => place.Beside(note.OtherUrl).LookAsync(readsAll: false, token), OldPatience, cancellationToken);
         var facts = old?.Facts.OfCluster == own.Facts.OfCluster ? old.Facts : null;
+        var sight = facts is null ? StoreSight.Away : StoreSight.NewSeen(facts);
+        var whereabouts = await LocateAsync(note.OwnUrl, cancellationToken);
         return new PromotionReport(
             own.Url,
             note.OtherUrl,
@@ -56,7 +61,7 @@ public sealed class Promotion(StorePlace place, Actor actor)
             own.Catalog.Latest.State.TopicsById.Count,
             own.Shards.SelectMany(static shard => shard.Latest.State.Partitions.Values).Sum(PartitionModule.sizeBytes),
             facts?.CatalogRole,
-            facts is not null && StandbyRules.isSwitching(facts, own.Facts))
+            PairMachine.promote(own.Facts, !cut.IsEmpty, whereabouts, sight))
         {
             Seen = own,
         };
@@ -77,18 +82,19 @@ public sealed class Promotion(StorePlace place, Actor actor)
         await own.LearnShardsAsync(plan.Seen, cancellationToken);
         await own.RequireWholeAsync(cancellationToken);
         RequirePromotable(own);
-        if (own.Facts.StoreEpoch != plan.Epoch)
+        if (own.Epoch != plan.Seen.Epoch)
         {
             throw new RestoreException($"another command has promoted {own.Url} meanwhile. See `tansu cluster`.");
         }
 
         await PairMark.WriteAsync(own, cancellationToken);
         var known = own.Shards.ConvertAll(static shard => shard.Latest);
-        var cut = await StopFollowingAsync(own, cancellationToken);
-        var fenced = plan.OldRole == StoreRole.Open
+        var isCopy = plan.Step == PromotionStep.OpenCopy;
+        var cut = await StopFollowingAsync(own, isCopy, cancellationToken);
+        var fenced = plan.Step == PromotionStep.FenceAndOpen
             ? await TryOldAsync(FenceAsync, FencePatience, cancellationToken)
             : null;
-        await OpenAsync(own, cut, known, cancellationToken);
+        await OpenAsync(own, cut, isCopy, known, cancellationToken);
         return plan with { MomentMs = cut.CutMs, OldRole = fenced?.Catalog.Role ?? plan.OldRole };
 
         async Task<TrackedStore> FenceAsync(CancellationToken token)
@@ -100,23 +106,40 @@ public sealed class Promotion(StorePlace place, Actor actor)
         }
     }
 
-    private static void RequirePromotable(TrackedStore own)
+    /// <summary>Rejects a store that is open, or has no recovery point yet.</summary>
+    internal static void RequirePromotable(TrackedStore own)
     {
-        if (own.Facts.CatalogRole == StoreRole.Open)
+        var step = PairMachine.promote(own.Facts, !own.NotedCut.IsEmpty, Whereabouts.Here, StoreSight.Away);
+        if (step == PromotionStep.RejectOpen)
         {
             throw new RestoreException($"{own.Url} is open already: start a broker on it.");
         }
 
-        if (own.Facts.CatalogRole == StoreRole.Following && own.NotedCut.IsEmpty)
+        if (step == PromotionStep.RejectIncomplete)
         {
             throw new RestoreException($"the first copy into {own.Url} has not finished, so it has no whole moment.");
         }
     }
 
-    /// <summary>Ends each log with a note, so that no follower names a later cut. Returns the last cut.</summary>
-    private static async Task<StandbyCut> StopFollowingAsync(TrackedStore own, CancellationToken cancellationToken)
+    private async Task<Whereabouts> LocateAsync(string recordedUrl, CancellationToken token)
     {
-        var note = new StandbyNote(StoreRole.Promoting, own.Catalog.Note!.OtherId, own.Catalog.Note.OtherUrl);
+        if (StoreLocator.IsAt(place, recordedUrl))
+        {
+            return Whereabouts.Here;
+        }
+
+        await using var store = await place.OpenAsync(token);
+        var own = await TrackedStore.ReadAsync(store, place.Url, token);
+        return await StoreLocator.FindAsync(place, own, recordedUrl, token);
+    }
+
+    /// <summary>Ends each log with a note, so that no follower names a later cut. Returns the last cut.</summary>
+    private static async Task<StandbyCut> StopFollowingAsync(
+        TrackedStore own, bool isCopy, CancellationToken cancellationToken)
+    {
+        var last = own.Catalog.Note!;
+        var replacedId = isCopy ? own.Identity.StoreId : last.OtherId;
+        var note = new StandbyNote(StoreRole.Promoting, replacedId, last.OtherUrl) { OwnUrl = last.OwnUrl };
         await NoteCatalogAsync(own.NotedCut);
         await own.NoteOthersAsync(log => note with { Cut = log.Note?.Cut ?? StandbyCut.Nothing }, cancellationToken);
 
@@ -136,7 +159,7 @@ public sealed class Promotion(StorePlace place, Actor actor)
 
     /// <summary>Gives each log its state of the cut, as a restore would make it. The catalog comes last.</summary>
     private async Task OpenAsync(
-        TrackedStore own, StandbyCut cut, List<Published<ShardState>> known, CancellationToken token)
+        TrackedStore own, StandbyCut cut, bool isCopy, List<Published<ShardState>> known, CancellationToken token)
     {
         var nowMs = own.All.Select(static log => log.End.TimeMs).Append(place.NowMs).Max();
         var note = own.Catalog.Note! with { Role = StoreRole.Open, Cut = StandbyCut.Nothing };
@@ -158,7 +181,7 @@ public sealed class Promotion(StorePlace place, Actor actor)
         var record = Audit.records(nowMs, actor, [change])[0];
         var random = RandomGuid.Next().GetHashCode();
         await own.Catalog.ReplaceAsync(
-            StandbyRules.promotedCatalog(own.Settings, record, random, catalog, shards), note, nowMs, token);
+            StandbyRules.promotedCatalog(own.Settings, record, random, !isCopy, catalog, shards), note, nowMs, token);
 
         Task<TState> ReadAsync<TState, TEvent>(TrackedLog<TState, TEvent> log, Published<TState>? from = null)
             where TState : class => PastCluster.AtAsync(

@@ -38,11 +38,13 @@ public sealed class StandbyKeeper : IErasedStandby
     private readonly PassTurn _turn;
     private readonly FollowProgress _progress;
     private readonly PromotionWatch _watch;
-    private readonly TaskCompletionSource _moved = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly TaskCompletionSource<StoreMove> _moved = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private volatile StandbySession? _session;
     private volatile StandbyStatus? _ofOther;
     private volatile bool _isFollowing;
-    private volatile Task _leaving = Task.CompletedTask;
+
+    /// <summary>The last work on a store that the cluster has left. True if it has opened the standby.</summary>
+    private volatile Task<bool> _leaving = Task.FromResult(false);
 
     /// <summary>The number of switches, erasures and sweeps that use the session.</summary>
     private int _users;
@@ -72,15 +74,15 @@ public sealed class StandbyKeeper : IErasedStandby
     /// <summary>Whether this broker keeps the standby current. Otherwise a linked one does.</summary>
     public bool IsFollowing => _isFollowing;
 
-    /// <summary>The standby, if it is an object store that this broker has open.</summary>
-    public S3Store? Bucket => _session?.Target.Store as S3Store;
+    /// <summary>The standby, if this broker has it open.</summary>
+    public IStore? Store => _session?.Target.Store;
 
     /// <summary>The state of the following.</summary>
     public StandbyStatus Status =>
         _ofOther ?? _progress.StatusAt(_following.NowMs, _session is { Follower.IsCopyingBase: true });
 
-    /// <summary>Fails with <see cref="ClusterMovedException"/> when the broker has to leave its store.</summary>
-    internal Task Moved => _moved.Task;
+    /// <summary>Completes when the broker has to leave its store.</summary>
+    internal Task<StoreMove> Moved => _moved.Task;
 
     /// <summary>Closes the store for a planned switch. The broker then ends, and opens the standby.</summary>
     /// <param name="beforeClosing">Runs once nothing speaks against the switch.</param>
@@ -100,10 +102,13 @@ public sealed class StandbyKeeper : IErasedStandby
         await WhenCurrentAsync(async session =>
         {
             await PairMark.WriteAsync(session.Source, token);
-            await session.Follower.CheckAsync(token);
+            session.Follower.Detach();
+            await session.Target.RequireWholeAsync(token);
+            await RequireCurrentAsync();
             await Task.WhenAll(HoldClientsAsync(), _links?.HoldClientsAsync(HoldPatience) ?? Task.CompletedTask);
             await session.CloseCatalogAsync(token);
-            Leave(StoreRole.Closed, late => Retrying.DoAsync(() => session.Follower.FinishSwitchAsync(late), late));
+            var switchover = new Switchover(session.Follower);
+            Leave(StoreRole.Closed, late => Retrying.RunAsync(() => switchover.FinishAsync(late), late));
         });
     });
 
@@ -132,7 +137,7 @@ public sealed class StandbyKeeper : IErasedStandby
     {
         var opening = Moved.IsCompleted ? _leaving : Stores.AwaitOtherAsync(ClusterIdentity.NameOf(_cluster.Identity));
         await opening.Settled();
-        return opening.IsCompletedSuccessfully ? new StorePair(Stores.Other, Stores.Own) : null;
+        return opening.IsCompletedSuccessfully && await opening ? new StorePair(Stores.Other, Stores.Own) : null;
     }
 
     /// <summary>Starts the jobs.</summary>
@@ -198,7 +203,7 @@ public sealed class StandbyKeeper : IErasedStandby
                 _progress.OnStatusOfOther(other, nowMs);
                 await (_users == 0 && !Moved.IsCompleted ? EndSessionAsync() : Task.CompletedTask);
             }
-            else if (Moved.IsCompleted || _session?.HasNews(_peers is { Linked.Count: > 0 }) != false)
+            else if (Moved.IsCompleted || await IsRoundDueAsync(stopping))
             {
                 await CatchUpAsync(stopping);
             }
@@ -211,24 +216,47 @@ public sealed class StandbyKeeper : IErasedStandby
         });
     }
 
-    /// <summary>Runs a round. The caller has the turn.</summary>
-    private async Task<StandbySession> CatchUpAsync(CancellationToken token)
+    private async Task<bool> IsRoundDueAsync(CancellationToken token)
     {
-        await (Moved.IsCompleted ? Moved : Task.CompletedTask);
+        if (_session is not { } session || session.HasNews(_peers is { Linked.Count: > 0 }))
+        {
+            return true;
+        }
+
+        await session.Follower.WatchAsync(token);
+        return !session.Follower.IsCurrent;
+    }
+
+    /// <summary>Runs a round for work that cannot continue once the cluster has moved.</summary>
+    private async Task<StandbySession> RequireCurrentAsync() =>
+        await CatchUpAsync(_turn.Stopping) ?? throw new ClusterMovedException((await Moved).Role, Stores.Other.Name);
+
+    /// <summary>Runs a round; null if the cluster has moved. The caller has the turn.</summary>
+    private async Task<StandbySession?> CatchUpAsync(CancellationToken token)
+    {
+        if (Moved.IsCompleted)
+        {
+            return null;
+        }
+
         var nowMs = _following.NowMs;
         _progress.OnRoundBegun();
         var session = _session ??= await StandbySession.OpenAsync(
             _cluster, Stores, _following, _options.StoreTimeout, token);
         try
         {
-            await session.Follower.CatchUpAsync(token);
+            if (!await session.Follower.CatchUpAsync(token))
+            {
+                Leave(StoreRole.Fenced, async late =>
+                {
+                    await session.Source.FenceAsync(session.Target, nowMs, late);
+                    return false;
+                });
+                return null;
+            }
+
             _progress.OnRoundDone(nowMs);
             return session;
-        }
-        catch (ClusterMovedException)
-        {
-            Leave(StoreRole.Fenced, late => session.Source.FenceAsync(session.Target, nowMs, late));
-            throw;
         }
         catch (Exception failure) when (failure is StoreRefusedException { IsDamage: false }
             || (failure is RestoreException && !session.Follower.IsStuck))
@@ -245,7 +273,7 @@ public sealed class StandbyKeeper : IErasedStandby
 
     private Pause OnFailure(Exception failure, bool isRepeated)
     {
-        if (failure is OvertakenException or ClusterMovedException)
+        if (failure is OvertakenException)
         {
             return Pause.Of(FailurePause);
         }
@@ -283,23 +311,23 @@ public sealed class StandbyKeeper : IErasedStandby
     {
         if (await _watch.LookAsync(stopping) is { } role)
         {
-            _moved.TrySetException(new ClusterMovedException(role, Stores.Other.Name));
+            _moved.TrySetResult(new StoreMove(role, Stores.Other.Name));
         }
 
         return Pause.Of(Period);
     }
 
     /// <summary>Ends the broker's use of its store, and meanwhile does the last work on it.</summary>
-    private void Leave(StoreRole role, Func<CancellationToken, Task> work)
+    private void Leave(StoreRole role, Func<CancellationToken, Task<bool>> work)
     {
         _leaving = RunAsync();
         _links?.TellClosed();
-        _moved.TrySetException(new ClusterMovedException(role, Stores.Other.Name));
+        _moved.TrySetResult(new StoreMove(role, Stores.Other.Name));
 
-        async Task RunAsync()
+        async Task<bool> RunAsync()
         {
             using var late = new CancellationTokenSource(_options.StoreTimeout, _options.TimeProvider);
-            await work(late.Token);
+            return await work(late.Token);
         }
     }
 
@@ -307,7 +335,7 @@ public sealed class StandbyKeeper : IErasedStandby
     private Task<StandbySession> WhenCurrentAsync(Func<StandbySession, Task> work) => RetryAsync(
         () => _turn.TakeAsync(async () =>
         {
-            var session = await CatchUpAsync(_turn.Stopping);
+            var session = await RequireCurrentAsync();
             await work(session);
             return session;
         }));

@@ -10,7 +10,23 @@ namespace Tansu.Engine.Standby;
 
 /// <summary>The parts of an open cluster that following reads.</summary>
 internal sealed record FollowedCluster(
-    IStore Store, ClusterObject Identity, CatalogLog Catalog, ShardSet Shards, SchemaRegistry Schemas);
+    IStore Store, ClusterObject Identity, CatalogLog Catalog, ShardSet Shards, SchemaRegistry Schemas)
+{
+    /// <summary>Gives the replicas' states to the open logs of a tracked store.</summary>
+    public void ShareStates(TrackedStore tracked)
+    {
+        tracked.Catalog.Learn(Catalog.Replica.Current);
+        foreach (var (log, replica) in tracked.Shards.Zip(Shards))
+        {
+            log.Learn(replica.Current);
+        }
+
+        if (Schemas.Log is { } schemas)
+        {
+            tracked.Schemas?.Learn(schemas.Replica.Current);
+        }
+    }
+}
 
 /// <summary>An open standby and its follower, which learns the source's states from the broker's replicas.</summary>
 internal sealed class StandbySession : IAsyncDisposable
@@ -60,7 +76,7 @@ internal sealed class StandbySession : IAsyncDisposable
 
             await ClusterGuard.CompareAsync(store, options.OnNotice, isReadOnly: false, token);
             await target.RequireWholeAsync(token);
-            return new StandbySession(cluster, new FollowScope(source, target, options), timeout);
+            return new StandbySession(cluster, new(source, target, options) { SourcePlace = stores.Own }, timeout);
         }
         catch
         {
@@ -107,19 +123,7 @@ internal sealed class StandbySession : IAsyncDisposable
     }
 
     /// <summary>Takes over the states that the replicas have.</summary>
-    public void Learn()
-    {
-        Source.Catalog.Learn(_cluster.Catalog.Replica.Current);
-        foreach (var (log, replica) in Source.Shards.Zip(_cluster.Shards))
-        {
-            log.Learn(replica.Current);
-        }
-
-        if (_cluster.Schemas.Log is { } schemas)
-        {
-            Source.Schemas?.Learn(schemas.Replica.Current);
-        }
-    }
+    public void Learn() => _cluster.ShareStates(Source);
 
     public ValueTask DisposeAsync()
     {

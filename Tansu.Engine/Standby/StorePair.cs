@@ -48,12 +48,18 @@ public sealed record StorePair(StorePlace Own, StorePlace Other)
             {
                 case StoreStep.UseFirst or StoreStep.UseSecond:
                     return pair with { Facts = facts };
-                case StoreStep.Refuse when !wasRefused:
+                case StoreStep.Refuse or StoreStep.RefuseDiverged when !wasRefused:
                     // Another broker may have created the cluster and its standby between the two looks.
                     wasRefused = true;
                     break;
                 case StoreStep.Refuse:
                     throw new StoreRefusedException(problem);
+                case StoreStep.RefuseDiverged:
+                    throw new StoreRefusedException(
+                        $"{first.Name} and {second.Name} have diverged: both are open, and each may have records that "
+                        + $"the other lacks. Neither was changed. `tansu standby lost {first.Name} {second.Name}` "
+                        + "lists those of the first; swap the arguments for the second. Start with the store to keep "
+                        + "as --storage-engine, and an empty --standby-store.");
                 case var _ when first.Clock.GetElapsedTime(begun) < SwitchPatience:
                     await Task.Delay(LookPause, first.Clock, cancellationToken);
                     break;
@@ -94,11 +100,11 @@ public sealed record StorePair(StorePlace Own, StorePlace Other)
     internal async Task<bool> HasOtherTakenOverAsync(StoreFacts? own, CancellationToken cancellationToken)
     {
         var other = (await Other.LookAsync(readsAll: false, cancellationToken)).Facts;
-        return own is null ? other.CatalogRole == StoreRole.Open : StandbyRules.hasTakenOver(own, other);
+        return own is null ? other.CatalogRole == StoreRole.Open : PairMachine.hasTakenOver(own, other);
     }
 
-    /// <summary>Completes when the standby is open for this cluster, or fails after a short time.</summary>
-    internal async Task AwaitOtherAsync(string cluster)
+    /// <summary>Returns true when the standby is open for this cluster, or fails after a short time.</summary>
+    internal async Task<bool> AwaitOtherAsync(string cluster)
     {
         using var late = new CancellationTokenSource(SwitchPatience, Other.Clock);
         await using var store = await Other.OpenToReadAsync(late.Token);
@@ -108,6 +114,8 @@ public sealed record StorePair(StorePlace Own, StorePlace Other)
             await Task.Delay(LookPause / 2, Other.Clock, late.Token);
             await read.Catalog.RefreshAsync(late.Token);
         }
+
+        return true;
     }
 
     /// <summary>Finishes a switch, unless somebody else has.</summary>
@@ -130,11 +138,7 @@ public sealed record StorePair(StorePlace Own, StorePlace Other)
             }
 
             var options = new FollowOptions(FinishingBytes) { TimeProvider = closed.Clock };
-            await new Follower(new(source, target, options), lookAsync: null).FinishSwitchAsync(token);
-        }
-        catch (ClusterMovedException)
-        {
-            // The caller looks at both stores again.
+            await new Switchover(new Follower(new(source, target, options), lookAsync: null)).FinishAsync(token);
         }
         catch (Exception failure) when (failure is RestoreException or EntryMissingException or BlobMissingException)
         {
@@ -160,9 +164,8 @@ public sealed record StorePair(StorePlace Own, StorePlace Other)
         cancellationToken.ThrowIfCancellationRequested();
         return result;
 
-        StoreStep Choose() => Of(other, second).IsMarked && !Of(one, first).Sight.IsSeen
-            ? StoreStep.UseSecond
-            : StandbyRules.choose(Of(one, first).Sight, Of(other, second).Sight);
+        StoreStep Choose() =>
+            PairMachine.choose(Of(one, first).Sight, Of(other, second).Sight, Of(other, second).IsMarked);
 
         static Look Of(Task<Look> look, StorePlace place) =>
             look.IsCompletedSuccessfully ? look.Result : new(StoreSight.Away, $"{place.Name} does not answer");

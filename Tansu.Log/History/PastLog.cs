@@ -196,7 +196,8 @@ internal sealed class PastLog<TState, TEvent>(
         LogChain.Require(log.Name, before.CommitId, number, entry);
         var state = _codec.RestoredBy(entry, number)
             ?? evolve(before.State, entry.Events, new EntryContext(number, entry.TimeMs));
-        return new(state, number, entry.TimeMs) { CommitId = entry.CommitId, Note = entry.Note };
+        var lineage = entry.Extend(before.Lineage, number);
+        return new(state, number, entry.TimeMs) { CommitId = entry.CommitId, Note = entry.Note, Lineage = lineage };
     }
 
     private async IAsyncEnumerable<(long Number, Entry<TEvent> Entry)> EntriesAsync(

@@ -14,8 +14,8 @@ public sealed class ClusterMovedException(StoreRole role, string otherUrl)
     /// <summary>The log's role.</summary>
     public StoreRole Role => role;
 
-    /// <summary>The role, as words that follow the name of the store.</summary>
-    public string Change => Describe(role, otherUrl);
+    /// <summary>The other store, without secrets.</summary>
+    public string OtherUrl => otherUrl;
 
     /// <summary>Describes a role, as words that follow the name of a store.</summary>
     public static string Describe(StoreRole role, string otherUrl) => role switch

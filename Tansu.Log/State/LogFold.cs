@@ -264,9 +264,15 @@ internal sealed class LogFold<TState, TCommand, TEvent, TReply>
         }
 
         LogChain.Require(_log.Name, _current.CommitId, head.Number, entry);
+        var lineage = entry.Extend(_current.Lineage, head.Number);
         if (_codec.RestoredBy(entry, head.Number) is { } restored)
         {
-            SkipTo(new(restored, head.Number, entry.TimeMs) { CommitId = entry.CommitId, Note = entry.Note });
+            SkipTo(new(restored, head.Number, entry.TimeMs)
+            {
+                CommitId = entry.CommitId,
+                Note = entry.Note,
+                Lineage = lineage,
+            });
             return;
         }
 
@@ -276,6 +282,7 @@ internal sealed class LogFold<TState, TCommand, TEvent, TReply>
             CommitId = entry.CommitId,
             Size = _current.Size + growth,
             Note = entry.Note,
+            Lineage = lineage,
         };
         Interlocked.Exchange(ref _lastOfOthers, head.Number);
         NoteWriter(entry.CommitId.WriterNonce, entry.LinkAddress);

@@ -37,6 +37,7 @@ internal sealed class PromoteCommand(CommandOutput output)
             json.WriteNumber("bytes", report.RecordBytes);
             json.WriteBoolean("oldStoreIsClosed", report.OldRole is not (null or StoreRole.Open));
             json.WriteBoolean("finishesSwitch", report.FinishesSwitch);
+            json.WriteBoolean("isCopy", report.Step == PromotionStep.OpenCopy);
         });
     }
 
@@ -75,6 +76,8 @@ internal sealed class PromoteCommand(CommandOutput output)
         output.Line("  later records are lost, open transactions are aborted, and members of groups join again");
         output.Line(plan.OldRole switch
         {
+            _ when plan.Step == PromotionStep.OpenCopy =>
+                $"  this store is a copy of {plan.RecordedUrl}: it becomes independent, and no other store is changed",
             null => $"  the old store {plan.OldStore} cannot be read",
             StoreRole.Open =>
                 $"  the old store {plan.OldStore} still answers: `tansu standby switch` would lose nothing",
@@ -85,9 +88,16 @@ internal sealed class PromoteCommand(CommandOutput output)
     private void ShowResult(PromotionReport done)
     {
         output.Line(done.FinishesSwitch ? "Switched." : $"Promoted, as of {Moment(done.MomentMs)}.");
+        if (done.Step == PromotionStep.OpenCopy)
+        {
+            output.Line($"{done.OldStore} and its standby are unaffected. Start a broker with only this store.");
+            return;
+        }
+
         if (done.OldRole is null or StoreRole.Open)
         {
             output.Line("The old store is not fenced. Stop its brokers if they cannot reach this store.");
+            output.Line("Brokers that can reach it move within about a second, or within 15 s if they are idle.");
         }
 
         output.Line("Brokers with both stores go on in this one. Start them with the same flags if they have ended.");

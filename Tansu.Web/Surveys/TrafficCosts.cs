@@ -137,7 +137,7 @@ internal sealed class TrafficCosts
     {
         var data = _cluster.DataStore?.Connection;
         var (standby, copiedBytes) =
-            (_cluster.Standby?.Bucket, _cluster.Standby?.Status.CopiedBytes ?? 0);
+            (_cluster.Standby?.Store as S3Store, _cluster.Standby?.Status.CopiedBytes ?? 0);
         List<CostReport> costs =
         [
             .. OfStore(_bucket?.Description, _bucket?.Requests, BytesOf(_measures)),

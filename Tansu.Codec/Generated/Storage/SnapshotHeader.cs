@@ -38,6 +38,10 @@ public sealed class SnapshotHeader : IStoredMessage<SnapshotHeader>
     /// <remarks>Only in version 1.</remarks>
     public long CommitNumber { get; set; }
 
+    /// <summary>The log's timelines, as LineageCodec encodes them. Version 0.3.0 skips and omits them.</summary>
+    /// <remarks>Tagged field 0.</remarks>
+    public ReadOnlyMemory<byte> Lineage { get; set; }
+
     /// <inheritdoc/>
     public static SnapshotHeader Read(ref KafkaReader reader, short version)
     {
@@ -53,7 +57,23 @@ public sealed class SnapshotHeader : IStoredMessage<SnapshotHeader>
         {
             message.CommitNumber = reader.ReadInt64();
         }
-        reader.SkipTags();
+        for (var left = reader.ReadTagCount(); left > 0; left--)
+        {
+            switch (reader.ReadTag(out var end))
+            {
+                case 0:
+                {
+                    message.Lineage = reader.ReadBytes(true);
+                    reader.EndTag(end);
+                    break;
+                }
+                default:
+                {
+                    reader.SkipTag(end);
+                    break;
+                }
+            }
+        }
         return message;
     }
 
@@ -72,6 +92,18 @@ public sealed class SnapshotHeader : IStoredMessage<SnapshotHeader>
         {
             writer.WriteInt64(CommitNumber);
         }
-        writer.WriteUnsignedVarint(0);
+        var tags = 0u;
+        if (!Lineage.IsEmpty)
+        {
+            tags++;
+        }
+
+        writer.WriteUnsignedVarint(tags);
+        if (!Lineage.IsEmpty)
+        {
+            var value = writer.BeginTag();
+            value.WriteBytes(Lineage, true);
+            writer.EndTag(0, value);
+        }
     }
 }

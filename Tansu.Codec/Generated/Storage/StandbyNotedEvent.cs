@@ -50,6 +50,14 @@ public sealed class StandbyNotedEvent : IStoredMessage<StandbyNotedEvent>, IDesc
     /// <summary>The cut has all that was acknowledged before this time, in milliseconds since 1970.</summary>
     public long CutMs { get; set; }
 
+    /// <summary>The timelines of the copied entries, as LineageCodec encodes them. Version 0.3.0 skips and omits them.</summary>
+    /// <remarks>Tagged field 0.</remarks>
+    public ReadOnlyMemory<byte> Lineage { get; set; }
+
+    /// <summary>The URL of this store, without secrets. Only in the metadata log; version 0.3.0 skips and omits it.</summary>
+    /// <remarks>Tagged field 1.</remarks>
+    public string OwnUrl { get; set; } = "";
+
     /// <inheritdoc/>
     public static StandbyNotedEvent Read(ref KafkaReader reader, short version)
     {
@@ -79,7 +87,29 @@ public sealed class StandbyNotedEvent : IStoredMessage<StandbyNotedEvent>, IDesc
             }
         }
         message.CutMs = reader.ReadInt64();
-        reader.SkipTags();
+        for (var left = reader.ReadTagCount(); left > 0; left--)
+        {
+            switch (reader.ReadTag(out var end))
+            {
+                case 0:
+                {
+                    message.Lineage = reader.ReadBytes(true);
+                    reader.EndTag(end);
+                    break;
+                }
+                case 1:
+                {
+                    message.OwnUrl = reader.ReadString(true);
+                    reader.EndTag(end);
+                    break;
+                }
+                default:
+                {
+                    reader.SkipTag(end);
+                    break;
+                }
+            }
+        }
         return message;
     }
 
@@ -100,7 +130,30 @@ public sealed class StandbyNotedEvent : IStoredMessage<StandbyNotedEvent>, IDesc
             writer.WriteInt64(element);
         }
         writer.WriteInt64(CutMs);
-        writer.WriteUnsignedVarint(0);
+        var tags = 0u;
+        if (!Lineage.IsEmpty)
+        {
+            tags++;
+        }
+
+        if (OwnUrl != "")
+        {
+            tags++;
+        }
+
+        writer.WriteUnsignedVarint(tags);
+        if (!Lineage.IsEmpty)
+        {
+            var value = writer.BeginTag();
+            value.WriteBytes(Lineage, true);
+            writer.EndTag(0, value);
+        }
+        if (OwnUrl != "")
+        {
+            var value = writer.BeginTag();
+            value.WriteString(OwnUrl, true);
+            writer.EndTag(1, value);
+        }
     }
 
     /// <inheritdoc/>
@@ -120,5 +173,7 @@ public sealed class StandbyNotedEvent : IStoredMessage<StandbyNotedEvent>, IDesc
         }
         json.WriteEndArray();
         json.WriteNumber("cutMs", CutMs);
+        json.WriteNumber("lineageLength", Lineage.Length);
+        json.WriteString("ownUrl", OwnUrl);
     }
 }

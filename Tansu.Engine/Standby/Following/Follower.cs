@@ -1,7 +1,6 @@
 using Tansu.Adapters.Stores;
 using Tansu.Domain;
 using Tansu.Engine.Restoring;
-using Tansu.Log;
 
 namespace Tansu.Engine.Standby;
 
@@ -20,11 +19,17 @@ internal sealed class Follower(FollowScope scope, Func<bool, CancellationToken, 
 
     private const long SeenEveryMs = 30_000;
 
+    /// <summary>The interval at which an idle follower checks for a promotion, if requests are billed.</summary>
+    private const long WatchEveryMs = 15_000;
+
     private static readonly TimeSpan LongCopy = TimeSpan.FromSeconds(30);
 
     private readonly CatalogFollower _catalog = new(scope);
+    private readonly FollowGate _gate = new(scope);
     private SchemaFollower? _schemas;
     private bool _isAttached;
+    private bool _wantsBases;
+    private long _watchedAtMs;
     private long _seenAtMs = scope.Options.NowMs;
 
     /// <summary>Whether the source is closed, so that the standby gets its last entries.</summary>
@@ -50,18 +55,16 @@ internal sealed class Follower(FollowScope scope, Func<bool, CancellationToken, 
     private TrackedStore Target => scope.Target;
 
     /// <summary>Gives the standby all that was acknowledged before the call.</summary>
-    /// <exception cref="ClusterMovedException">
-    /// The source is not open any more, or the standby was promoted.
-    /// </exception>
+    /// <returns>False if the cluster has left the source, so that nothing was copied.</returns>
     /// <exception cref="RestoreException">The stores do not belong together, or the source is damaged.</exception>
-    public async Task CatchUpAsync(CancellationToken token)
+    public async Task<bool> CatchUpAsync(CancellationToken token)
     {
         for (var tries = 0; ; tries++)
         {
             try
             {
                 await RunRoundAsync(token);
-                return;
+                return _isAttached;
             }
             catch (Exception gone) when (gone is EntryMissingException or BlobMissingException
                 && IsStuck && tries < All.Length)
@@ -76,7 +79,12 @@ internal sealed class Follower(FollowScope scope, Func<bool, CancellationToken, 
     {
         while (true)
         {
-            await (_isAttached ? Task.CompletedTask : AttachAsync(token));
+            _isAttached = _isAttached || await AttachAsync(token);
+            if (!_isAttached)
+            {
+                return;
+            }
+
             await WriteBasesAsync(token);
             var momentMs = scope.Options.NowMs;
             await TakeCutAsync(momentMs, token);
@@ -92,40 +100,33 @@ internal sealed class Follower(FollowScope scope, Func<bool, CancellationToken, 
         }
     });
 
-    /// <summary>Finishes a switch that has closed the source's catalog. The standby's catalog opens last.</summary>
-    public async Task FinishSwitchAsync(CancellationToken token)
+    /// <summary>Like <see cref="CatchUpAsync"/>, for a source whose logs a switchover has closed.</summary>
+    public Task<bool> CopyRestAsync(CancellationToken token)
     {
         _isFinishing = true;
-        RequireSwitch();
-        await Source.CloseOthersAsync(token);
-        await CatchUpAsync(token);
-        await DetachOnFailureAsync(async () =>
-        {
-            await Task.WhenAll(All[1..].Select(OpenAsync));
-            List<CatalogEvent> leases = [.. StandbyRules.leasesAfterSwitch(Source.Catalog.Latest.State)];
-            var opened = Target.Catalog.After(leases, _catalog.Position.TimeMs) with { Note = NoteOf(_catalog) };
-            await Target.Catalog.AppendAsync(opened, leases, default, token);
-        });
-
-        StandbyNote NoteOf(ILogFollower log) => Source.NoteForOther(StoreRole.Open) with { Followed = log.Position };
-
-        async Task OpenAsync(ILogFollower log)
-        {
-            if (log.Target.Role != StoreRole.Open
-                && !await log.Target.TryNoteAsync(NoteOf(log), log.Position.TimeMs, token))
-            {
-                throw new OvertakenException(log.Target.Log.Name);
-            }
-        }
+        return CatchUpAsync(token);
     }
 
-    /// <summary>Checks that no log of the standby has lost entries, and catches up.</summary>
-    public async Task CheckAsync(CancellationToken token)
+    /// <summary>Makes the next round read and judge both stores again.</summary>
+    public void Detach() => _isAttached = false;
+
+    /// <summary>Makes the next round write a base for every log but the metadata log.</summary>
+    public void WantBases()
     {
-        _isAttached = false;
-        await Target.RequireWholeAsync(token);
-        await CatchUpAsync(token);
+        _wantsBases = true;
+        Detach();
     }
+
+    /// <summary>Detaches if another writer, such as a promotion, has appended to an idle standby.</summary>
+    public Task WatchAsync(CancellationToken token) => DetachOnFailureAsync(async () =>
+    {
+        var nowMs = scope.Options.NowMs;
+        if (_isAttached && (Target.Store.Limits.IsReadingFree || Math.Abs(nowMs - _watchedAtMs) >= WatchEveryMs))
+        {
+            _watchedAtMs = nowMs;
+            _isAttached = await Target.HasSameCatalogAsync(token);
+        }
+    });
 
     /// <inheritdoc cref="ILogUpkeep.SealAsync"/>
     public Task SealAsync(bool isUrgent, CancellationToken token) =>
@@ -167,17 +168,13 @@ internal sealed class Follower(FollowScope scope, Func<bool, CancellationToken, 
     /// Reads the standby, and then the source. If the source is still open then, the standby was not, and any later
     /// change of its role makes this follower's appends fail.
     /// </summary>
-    private async Task AttachAsync(CancellationToken token)
+    private async Task<bool> AttachAsync(CancellationToken token)
     {
         await Target.RefreshAsync(token);
         await LookAsync(token);
-        if (_isFinishing)
+        if (!await _gate.AdmitsAsync(_isFinishing, token))
         {
-            RequireSwitch();
-        }
-        else
-        {
-            await RequireStandbyAsync(token);
+            return false;
         }
 
         // A closed store is a cut as it is. The switch has closed all its logs, but perhaps after they were read.
@@ -187,6 +184,8 @@ internal sealed class Follower(FollowScope scope, Func<bool, CancellationToken, 
         var count = Math.Min(Source.Shards.Count, Target.Shards.Count);
         Shards = [.. Enumerable.Range(0, count).Select(index => Shards.ElementAtOrDefault(index) ?? new(index, scope))];
         _schemas ??= Source.Schemas is null || Target.Schemas is null ? null : new SchemaFollower(scope);
+        Array.ForEach(_wantsBases ? All[1..] : [], static log => log.WantBase());
+        _wantsBases = false;
         await Task.WhenAll(All.Select(log => log.AttachAsync(token)));
         foreach (var shard in Shards)
         {
@@ -194,55 +193,8 @@ internal sealed class Follower(FollowScope scope, Func<bool, CancellationToken, 
             shard.WantSweep();
         }
 
-        _isAttached = true;
-    }
-
-    private void RequireSwitch()
-    {
-        if (!StandbyRules.isSwitching(Source.Facts, Target.Facts))
-        {
-            throw new ClusterMovedException(StoreRole.Closed, Target.Url);
-        }
-    }
-
-    private async Task RequireStandbyAsync(CancellationToken token)
-    {
-        var (own, other) = (Source.Facts, Target.Facts);
-        if (own.CatalogRole != StoreRole.Open || StandbyRules.isSuperseded(own, other))
-        {
-            throw new ClusterMovedException(StoreRole.Fenced, Target.Url);
-        }
-
-        if (Target.Catalog.End.Entry > 0 && other.StoreEpoch < own.StoreEpoch)
-        {
-            await Target.FenceAsync(Source, scope.Options.NowMs, token);
-            throw new RestoreException(
-                $"{Target.Url} is from before a promotion, and may have records that only it has. See "
-                + $"`tansu standby lost {Target.Url} {Source.Url}`. Then empty it, and it becomes the standby.");
-        }
-
-        if (other.CatalogRole is not (StoreRole.Following or StoreRole.Closed))
-        {
-            throw new RestoreException($"{Target.Description}, and so is no standby. Name an empty place.");
-        }
-
-        if (Target.Catalog.Latest.State.DataStore.TryGet(out var attached) && Target.Store.Data is null)
-        {
-            throw new RestoreException(
-                $"{Target.Url} has a data store ({attached.DataStorePlace}). Name the two with --storage-engine and "
-                + "--data-store, and the open store with --standby-store.");
-        }
-
-        // The entries may be trimmed by which a source is known to have gone back.
-        var catalog = Source.Catalog.Latest;
-        if (Source.Shards.Zip(Target.Shards, (source, target) =>
-                    Restoration.offsetsAheadOfSource(catalog.State, source.Latest.State, target.Latest.State)
-                    ?? Rollback.offsetsOnlyInCopy(
-                        catalog.State, Target.Catalog.Latest.State, target.End.TimeMs, target.Latest.State))
-                .FirstOrDefault(static lacking => lacking is not null) is { } lacking)
-        {
-            throw scope.SourceIsOlder(lacking);
-        }
+        _watchedAtMs = scope.Options.NowMs;
+        return true;
     }
 
     private Task LookAsync(CancellationToken token) => LookAsync(atShards: true, token);
@@ -349,6 +301,7 @@ internal sealed class Follower(FollowScope scope, Func<bool, CancellationToken, 
             var cut = Target.EndsAsCut(momentMs, last.Target);
             await last.FlushAsync(cut, token);
             scope.Cut = cut;
+            _watchedAtMs = scope.Options.NowMs;
         }
 
         Array.ForEach(All, static log => log.Upkeep?.OnCut());

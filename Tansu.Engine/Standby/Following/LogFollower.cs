@@ -16,11 +16,8 @@ internal sealed class FollowScope(TrackedStore source, TrackedStore target, Foll
 
     public StandbyCut Cut { get; set; } = StandbyCut.Nothing;
 
-    /// <summary>Makes the refusal to replace a standby that has more than its source.</summary>
-    public RestoreException SourceIsOlder(string lacking) => new(
-        $"{source.Url} is older than its standby: it no longer has {lacking}. It was put back from a copy, or has "
-        + $"lost entries. Promote {target.Url}, or name an empty place with --standby-store. A promotion discards "
-        + "the records that were written since the loss.");
+    /// <summary>The location of a writable source; null if the caller has ruled out that it is a copy.</summary>
+    public StorePlace? SourcePlace { get; init; }
 }
 
 /// <summary>Gives one log of the standby the events of the source, many entries in one.</summary>
@@ -41,6 +38,12 @@ internal interface ILogFollower
 
     /// <summary>Saves snapshots and trims; null if the follower only finishes a switch.</summary>
     ILogUpkeep? Upkeep { get; }
+
+    /// <summary>Makes a note with <see cref="Position"/>, and the timelines taken since the last note.</summary>
+    StandbyNote NoteOf(StoreRole role);
+
+    /// <summary>Makes the next attachment begin with a base.</summary>
+    void WantBase();
 
     /// <summary>Forgets all that waits, and goes on where the standby's log ends.</summary>
     Task AttachAsync(CancellationToken cancellationToken);
@@ -63,12 +66,23 @@ internal abstract class LogFollower<TState, TEvent>(
     TrackedLog<TState, TEvent> source, TrackedLog<TState, TEvent> target, FollowScope scope) : ILogFollower
     where TState : class
 {
+    /// <summary>An idle log records its position after so many timelines, before the source forgets them.</summary>
+    private const int MaxUnnotedTimelines = Lineages.MaxTimelines / 8;
+
     private List<TEvent> _events = [];
     private PayloadPlan _payload = new();
     private long _headBytes;
 
     /// <summary>The id of the source's entry at <see cref="Position"/>, if known.</summary>
     private CommitId _takenId;
+
+    /// <summary>The source's timelines from the last note up to <see cref="Position"/>.</summary>
+    private Lineage _taken = Lineages.empty;
+
+    /// <summary>Whether this follower has written a note, so that two followers never take turns at it.</summary>
+    private bool _hasNoted;
+
+    private bool _wantsBase;
 
     /// <summary>The end of the standby's log after which the source's entries could not be followed.</summary>
     private long _stuckAt = -1;
@@ -87,7 +101,7 @@ internal abstract class LogFollower<TState, TEvent>(
 
     public bool IsStuck => _stuckAt == target.End.Entry;
 
-    public long WaitingBytes => _events.Count == 0 ? 0 : _headBytes + _payload.Length;
+    public long WaitingBytes => _events.Count > 0 ? _headBytes + _payload.Length : IsNoteDue ? 1 : 0;
 
     /// <summary>The state that the standby has once the waiting events are written.</summary>
     public TState Preview => target.After(_events, Position.TimeMs).State;
@@ -98,26 +112,37 @@ internal abstract class LogFollower<TState, TEvent>(
         field ??= scope.Options.Upkeep is null ? null : new(target, OldestEntry, scope);
 
     /// <summary>The note of an entry that only carries bytes for a base.</summary>
-    protected StandbyNote CarrierNote =>
-        scope.Source.NoteForOther(StoreRole.Following) with { IsGap = true, Cut = scope.Cut };
+    protected StandbyNote CarrierNote => scope.Source.NoteForOther(StoreRole.Following) with
+    {
+        IsGap = true,
+        Cut = scope.Cut,
+        Copied = Lineages.ofPosition(target.Position),
+    };
+
+    /// <summary>Whether the last note is outdated: it is from 0.3.0, has a former URL, or lacks timelines.</summary>
+    private bool IsNoteDue => target.Note is { Role: StoreRole.Following } note
+        && (_taken.Timelines.Length > MaxUnnotedTimelines
+            || (!_hasNoted
+                && (note.Copied is null || note.OwnUrl != target.OwnUrl || note.OtherUrl != scope.Source.Url)));
+
+    public StandbyNote NoteOf(StoreRole role) =>
+        scope.Source.NoteForOther(role) with { Followed = Position, Copied = _taken };
+
+    public void WantBase() => _wantsBase = true;
 
     public async Task AttachAsync(CancellationToken cancellationToken)
     {
         (_events, _payload, _headBytes, Position) = ([], new(), 0, (-1, 0));
-        if (target.Note is not { Followed: ( >= 0 and var entry, var timeMs) } note
-            || note.OtherId != scope.Source.Identity.StoreId)
+        if (_wantsBase || IsStuck
+            || target.Note is not { Followed.Entry: >= 0 } note || note.OtherId != scope.Source.Identity.StoreId)
         {
             return;
         }
 
-        var taken = entry > source.End.Entry ? null : await source.Past.FindEntryAsync(entry, cancellationToken);
-        if (entry > source.End.Entry || (taken?.TimeMs ?? timeMs) != timeMs)
-        {
-            throw scope.SourceIsOlder($"entry {entry} of log {source.Log.Name}");
-        }
-
-        Position = IsStuck ? Position : note.Followed;
+        var taken = await source.Past.FindEntryAsync(note.Followed.Entry, cancellationToken);
+        Position = note.Followed;
         _takenId = taken?.CommitId ?? default;
+        _taken = Lineages.ofPosition(taken?.PositionAt(Position.Entry) ?? target.Position);
     }
 
     public virtual Task CopyObjectsAsync(CancellationToken cancellationToken) => Task.CompletedTask;
@@ -129,6 +154,7 @@ internal abstract class LogFollower<TState, TEvent>(
         var note = CarrierNote with
         {
             Followed = (known.EntryNumber, known.TimeMs),
+            Copied = known.Lineage,
 
             // A catalog that has only missed renewed leases keeps its history.
             IsGap = before.EntryNumber == 0 || !codec.EncodeState(before.State).SequenceEqual(codec.EncodeState(state)),
@@ -136,6 +162,8 @@ internal abstract class LogFollower<TState, TEvent>(
         await target.ReplaceAsync(state, note, known.TimeMs, cancellationToken);
         Position = note.Followed;
         _takenId = known.CommitId;
+        _wantsBase = false;
+        OnNoted();
         Upkeep?.OnAppended(headBytes: 0, hasPayload: true);
         Upkeep?.WantSnapshot();
     }
@@ -171,13 +199,14 @@ internal abstract class LogFollower<TState, TEvent>(
                 _headBytes += _events.Count > 0 ? head.Head.Length : 0;
                 Position = (head.Number, entry.TimeMs);
                 _takenId = entry.CommitId;
+                _taken = entry.Extend(_taken, head.Number);
             }
         }
     });
 
     public Task FlushAsync(StandbyCut cut, CancellationToken cancellationToken) => GuardAsync(async () =>
     {
-        var note = scope.Source.NoteForOther(StoreRole.Following) with { Followed = Position, Cut = cut };
+        var note = NoteOf(StoreRole.Following) with { Cut = cut };
         var after = target.After(_events, Position.TimeMs) with { Note = note };
         await PrepareAsync(_events, after, cancellationToken);
         await _payload.CopyAsync(
@@ -187,6 +216,7 @@ internal abstract class LogFollower<TState, TEvent>(
             cancellationToken);
         Upkeep?.OnAppended((int)_headBytes, _payload.Length > 0);
         (_events, _payload, _headBytes) = ([], new(), 0);
+        OnNoted();
     });
 
     /// <summary>Returns the standby's events for an entry of the source, and plans their payload.</summary>
@@ -201,6 +231,12 @@ internal abstract class LogFollower<TState, TEvent>(
     /// <summary>Copies the objects that events refer to, before their entry is written.</summary>
     protected virtual Task PrepareAsync(List<TEvent> events, Published<TState> after, CancellationToken token) =>
         Task.CompletedTask;
+
+    private void OnNoted()
+    {
+        _taken = Lineages.ofPosition(target.Position);
+        _hasNoted = true;
+    }
 
     /// <summary>Notes that a base is needed if the source has trimmed, deleted or damaged what is due.</summary>
     private async Task GuardAsync(Func<Task> work)

@@ -26,6 +26,27 @@ internal abstract class TrackedLog
 
     public StoreRole Role => Note?.Role ?? StoreRole.Open;
 
+    /// <summary>The URL that notes record for their own store; empty in all logs but the metadata log.</summary>
+    public string OwnUrl { get; init; } = "";
+
+    /// <summary>The timelines up to <see cref="End"/>.</summary>
+    public abstract Lineage Lineage { get; }
+
+    /// <summary>The entry that the state stems from: the last one copied, or else the log's own last one.</summary>
+    public LogPosition Position => Note switch
+    {
+        { Copied: { Timelines.IsEmpty: false } copied } => Lineages.tip(copied),
+        { Followed: ( >= 0 and var entry, var timeMs) } => new(Guid.Empty, entry, timeMs),
+        { Role: StoreRole.Following } => default,
+        _ => Lineages.tip(Lineage),
+    };
+
+    /// <summary>Reads the position of an entry; null if the log does not have it.</summary>
+    public abstract Task<LogPosition?> FindAsync(long number, CancellationToken cancellationToken);
+
+    /// <summary>Whether the store still has the entry at <see cref="End"/>, or has trimmed it.</summary>
+    public abstract Task<bool> HasEndAsync(CancellationToken cancellationToken);
+
     /// <summary>Reads the log to its end.</summary>
     public abstract Task RefreshAsync(CancellationToken cancellationToken);
 
@@ -50,6 +71,25 @@ internal sealed class TrackedLog<TState, TEvent>(PastLog<TState, TEvent> past) :
     public override (long Entry, long TimeMs) End => (Latest.EntryNumber, Latest.TimeMs);
 
     public override StandbyNote? Note => Latest.Note;
+
+    public override Lineage Lineage => Latest.Lineage;
+
+    public override async Task<LogPosition?> FindAsync(long number, CancellationToken cancellationToken) =>
+        (await past.FindEntryAsync(number, cancellationToken))?.PositionAt(number);
+
+    public override async Task<bool> HasEndAsync(CancellationToken cancellationToken)
+    {
+        try
+        {
+            return End.Entry == 0
+                || (await past.ReadHeadsAsync(End.Entry - 1, 1, cancellationToken) is { Count: > 0 } heads
+                    && !past.Codec.DecodeEntry(heads[0]).CommitId.Contradicts(Latest.CommitId));
+        }
+        catch (EntryMissingException)
+        {
+            return true;
+        }
+    }
 
     /// <summary>Takes over a state that a replica has read, which saves requests and memory.</summary>
     public void Learn(Published<TState> known) => Latest = known.EntryNumber >= Latest.EntryNumber ? known : Latest;
@@ -100,11 +140,13 @@ internal sealed class TrackedLog<TState, TEvent>(PastLog<TState, TEvent> past) :
         var number = after.EntryNumber;
         Invariant.Require(number == Latest.EntryNumber + 1, "an entry follows the state that it was made from");
         var id = new CommitId(_writer, ++_commits);
-        var head = past.Codec.EncodeNoted(id, Latest.CommitId, after.TimeMs, after.Note!, events, after.State);
+        var note = after.Note! with { OwnUrl = after.Note.OwnUrl is "" || OwnUrl is "" ? OwnUrl : after.Note.OwnUrl };
+        var lineage = StandbyNote.Extend(Lineage, new(_writer, number, after.TimeMs), note);
+        var head = past.Codec.EncodeNoted(id, Latest.CommitId, after.TimeMs, note, events, after.State);
         try
         {
             var isAppended = await SingleAppend.TryAsync(Log, number, head, payload, token);
-            Latest = isAppended ? after with { CommitId = id } : Latest;
+            Latest = isAppended ? after with { CommitId = id, Note = note, Lineage = lineage } : Latest;
             return isAppended;
         }
         catch (EntryMissingException)

@@ -46,13 +46,11 @@ internal sealed class TrackedStore
     /// <summary>The objects that this store's catalog knows of.</summary>
     public IBlobStore Blobs => Catalog.Latest.State.DataStore.IsSome ? Store.Blobs : Store.FirstBlobs;
 
-    /// <summary>The facts as of the catalog's end. A new standby follows before it has an entry.</summary>
-    public StoreFacts Facts => new(
-        ClusterIdentity.NameOf(Identity),
-        Identity.StoreId,
-        Catalog.End.Entry == 0 && Identity.StoreId != Guid.Empty ? StoreRole.Following : Catalog.Role,
-        Catalog.Note?.OtherId ?? Guid.Empty,
-        RememberedIds.storeEpoch(Catalog.Latest.State.EpochStarts));
+    /// <summary>The facts as of the metadata log's end.</summary>
+    public StoreFacts Facts => FactsOf(Identity, Catalog.Latest);
+
+    /// <summary>The leader epoch, which each promotion raises.</summary>
+    public int Epoch => RememberedIds.storeEpoch(Catalog.Latest.State.EpochStarts);
 
     /// <summary>Names the store and its role, for messages.</summary>
     public string Description =>
@@ -62,12 +60,21 @@ internal sealed class TrackedStore
     public StandbyCut NotedCut =>
         All.Aggregate(StandbyCut.Nothing, static (cut, log) => log.Note is { } note ? cut.Join(note.Cut) : cut);
 
+    /// <summary>The facts of a store. A new standby follows before it has an entry.</summary>
+    public static StoreFacts FactsOf(ClusterObject identity, Published<CatalogState> catalog) => new(
+        ClusterIdentity.NameOf(identity),
+        identity.StoreId,
+        catalog.EntryNumber == 0 && identity.StoreId != Guid.Empty ? StoreRole.Following : catalog.Role,
+        catalog.Note?.OtherId ?? Guid.Empty,
+        PairMachine.failovers(catalog.State.EpochStarts),
+        catalog.Lineage);
+
     /// <summary>Opens the catalog, and reads nothing.</summary>
     public static async Task<TrackedStore> OpenAsync(
         IStore store, string url, ClusterObject identity, CancellationToken cancellationToken)
     {
         var opened = new TrackedStore(store, url, identity);
-        opened.Catalog = new(await opened._past.CatalogAsync(cancellationToken)) { Place = 0 };
+        opened.Catalog = new(await opened._past.CatalogAsync(cancellationToken)) { Place = 0, OwnUrl = opened.Url };
         return opened;
     }
 
@@ -123,7 +130,8 @@ internal sealed class TrackedStore
     public async Task LearnShardsAsync(TrackedStore earlier, CancellationToken cancellationToken)
     {
         await OpenLogsAsync(cancellationToken);
-        if (earlier.Facts.Equals(Facts))
+        if (earlier.Catalog.Role == Catalog.Role && earlier.Identity.StoreId == Identity.StoreId
+            && Lineages.ancestry(Lineages.tip(earlier.Catalog.Lineage), Catalog.Lineage) == Ancestry.Ancestor)
         {
             Shards.Zip(earlier.Shards).ToList().ForEach(static both => both.First.Learn(both.Second.Latest));
         }
@@ -170,7 +178,10 @@ internal sealed class TrackedStore
             {
                 // Read the catalog after the log, or a broker that slept here could close a log that is open again.
                 await RefreshAsync(log, cancellationToken);
-                await RequireSameCatalogAsync(cancellationToken);
+                if (!await HasSameCatalogAsync(cancellationToken))
+                {
+                    throw new OvertakenException(Catalog.Log.Name);
+                }
             }
             while (noteFor(log) is { } note && !await log.TryNoteAsync(note, Catalog.End.TimeMs, cancellationToken));
         }));
@@ -188,33 +199,29 @@ internal sealed class TrackedStore
             await RefreshAsync(Catalog, cancellationToken);
         }
         while (Catalog.Role == StoreRole.Open
-            && StandbyRules.isSuperseded(Facts, promoted.Facts)
+            && PairMachine.isSuperseded(Facts, promoted.Facts)
             && await IsPromotionCurrentAsync()
             && !await Catalog.TryNoteAsync(promoted.NoteForOther(StoreRole.Fenced), nowMs, cancellationToken));
         await (Catalog.Role == StoreRole.Fenced ? CloseOthersAsync(cancellationToken) : Task.CompletedTask);
 
         // A promotion under way has no epoch yet, so a caller that has slept must not go by an old one.
-        async Task<bool> IsPromotionCurrentAsync() => promoted.Facts.StoreEpoch > Facts.StoreEpoch
-            || StandbyRules.isSuperseded(
+        async Task<bool> IsPromotionCurrentAsync() => promoted.Catalog.Role != StoreRole.Promoting
+            || PairMachine.isSuperseded(
                 Facts, (await ReadAsync(promoted.Store, promoted.Url, cancellationToken)).Facts);
     }
 
-    /// <exception cref="OvertakenException">The catalog has an entry after its known end.</exception>
-    private async Task RequireSameCatalogAsync(CancellationToken cancellationToken)
+    /// <summary>Whether the metadata log has no entry after its known end.</summary>
+    public async Task<bool> HasSameCatalogAsync(CancellationToken cancellationToken)
     {
         try
         {
-            if ((await Catalog.Log.ReadHeadsAsync(Catalog.End.Entry, 1, cancellationToken)).Count == 0)
-            {
-                return;
-            }
+            return (await Catalog.Log.ReadHeadsAsync(Catalog.End.Entry, 1, cancellationToken)).Count == 0;
         }
         catch (EntryMissingException)
         {
             // Later entries have been written and trimmed.
+            return false;
         }
-
-        throw new OvertakenException(Catalog.Log.Name);
     }
 
     private async Task RefreshAsync(TrackedLog log, CancellationToken cancellationToken)

@@ -16,6 +16,12 @@ internal sealed record Entry<TEvent>(CommitId CommitId, long TimeMs, IReadOnlyLi
 
     /// <summary>The note of a standby, a switch or a promotion; otherwise null.</summary>
     public StandbyNote? Note { get; init; }
+
+    /// <summary>The position of this entry, which has the given number.</summary>
+    public LogPosition PositionAt(long number) => new(CommitId.WriterNonce, number, TimeMs);
+
+    /// <summary>The lineage after this entry, which has the given number.</summary>
+    public Lineage Extend(Lineage before, long number) => StandbyNote.Extend(before, PositionAt(number), Note);
 }
 
 /// <summary>
@@ -141,12 +147,15 @@ internal sealed class EntryCodec<TState, TEvent>(ILogCodec<TState, TEvent> codec
     public KafkaWriter EncodeSnapshot(Published<TState> published)
     {
         var writer = new KafkaWriter();
-        LevelMark.WriteHeader(writer, codec.LevelOf(published.State), new SnapshotHeader
+        var level = codec.LevelOf(published.State);
+        var hasLineage = level >= StandbyRules.Level && !published.Lineage.Timelines.IsEmpty;
+        LevelMark.WriteHeader(writer, level, new SnapshotHeader
         {
             EntryNumber = published.EntryNumber,
             TimeMs = published.TimeMs,
             WriterNonce = published.CommitId.WriterNonce,
             CommitNumber = published.CommitId.CommitNumber,
+            Lineage = hasLineage ? LineageCodec.Encode(published.Lineage) : [],
         });
         codec.WriteState(writer, published.State);
         return writer;
@@ -164,6 +173,7 @@ internal sealed class EntryCodec<TState, TEvent>(ILogCodec<TState, TEvent> codec
             return new Published<TState>(state, header.EntryNumber, header.TimeMs)
             {
                 CommitId = new CommitId(header.WriterNonce, header.CommitNumber),
+                Lineage = LineageCodec.Decode(header.Lineage) ?? Lineages.unknownUntil(header.TimeMs),
             };
         }
         catch (ArgumentException damage)

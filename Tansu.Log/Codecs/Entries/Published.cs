@@ -12,6 +12,9 @@ public sealed record Published<TState>(TState State, long EntryNumber, long Time
     /// <summary>The id of the last entry; unknown after a snapshot below format level 4.</summary>
     public CommitId CommitId { get; init; }
 
+    /// <summary>The timelines that have led to the state.</summary>
+    public Lineage Lineage { get => field ?? Lineages.unknownUntil(TimeMs); init; }
+
     /// <summary>The memory of the state.</summary>
     public StateSize Size { get; init; }
 

@@ -21,12 +21,27 @@ public sealed record StandbyNote(StoreRole Role, Guid OtherId, string OtherUrl)
     /// <summary>The newest consistent cut of this store that the entry's writer knew.</summary>
     public StandbyCut Cut { get; init; } = StandbyCut.Nothing;
 
+    /// <summary>The URL of the store that the note was written to; empty if unknown.</summary>
+    public string OwnUrl { get; init; } = "";
+
+    /// <summary>The timelines copied since the previous note; null in a note of 0.3.0 or without a position.</summary>
+    public Lineage? Copied { get; init; }
+
+    /// <summary>Records an entry, and the timelines that its note has copied from the other store.</summary>
+    internal static Lineage Extend(Lineage before, LogPosition entry, StandbyNote? note)
+    {
+        var copied = note is { Copied: null, Followed.Entry: >= 0 } ? Lineages.unknownUntil(entry.AtMs) : note?.Copied;
+        return Lineages.append(entry, copied is null ? before : Lineages.adopt(copied, before));
+    }
+
     internal static StandbyNote Of(StandbyNotedEvent stored) =>
         new((StoreRole)stored.Role, stored.OtherId, stored.OtherUrl)
         {
             Followed = (stored.FollowedEntry, stored.FollowedTimeMs),
             IsGap = stored.IsGap,
             Cut = new StandbyCut(stored.CutEntries, stored.CutMs),
+            OwnUrl = stored.OwnUrl,
+            Copied = LineageCodec.Decode(stored.Lineage),
         };
 
     internal StandbyNotedEvent ToStored() => new()
@@ -39,5 +54,7 @@ public sealed record StandbyNote(StoreRole Role, Guid OtherId, string OtherUrl)
         IsGap = IsGap,
         CutEntries = Cut.CutEntries,
         CutMs = Cut.CutMs,
+        OwnUrl = OwnUrl,
+        Lineage = Copied is null ? [] : LineageCodec.Encode(Copied),
     };
 }

@@ -132,7 +132,7 @@ type private Scenario(cluster: Cluster, main: Process) =
                     let! plan = patience.RunAsync((fun () -> promotion.PlanAsync none), none)
 
                     // The operator declines a plan that comes only after another command has promoted the store.
-                    if plan.Epoch = epoch then
+                    if plan.Seen.Epoch = epoch then
                         let! report = patience.RunAsync((fun () -> promotion.RunAsync(plan, none)), none)
                         findings.Note $"{report}"
                 with

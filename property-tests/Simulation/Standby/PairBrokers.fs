@@ -190,11 +190,10 @@ type PairBroker(number: int, pair: Pair) =
             this.Epoch <- RememberedIds.leaderEpoch engine.Catalog.EpochStarts
             stack.Serve engine
 
-            try
-                do! engine.Completion
-                return failwith "the cluster has ended without a reason"
-            with :? ClusterMovedException as moved ->
-                note $"starts again: {moved.Message}"
+            match! engine.Ended with
+            | null -> return failwith "the cluster has ended without a reason"
+            | moved ->
+                note $"starts again: its store {moved.Change}"
                 this.Engine <- null
                 let grace = TimeSpan.FromMilliseconds 400.0
 
