@@ -77,7 +77,10 @@ module Lineages =
 
     /// The lineage that lists only this position, if its timeline is known.
     let ofPosition (position: LogPosition) =
-        if position.TimelineId = Guid.Empty then empty else append position empty
+        if position.TimelineId = Guid.Empty then
+            empty
+        else
+            append position empty
 
     /// Records the timelines of another store's log, whose events this log has copied.
     let adopt (source: Lineage) (lineage: Lineage) = {

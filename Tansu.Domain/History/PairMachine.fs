@@ -190,7 +190,11 @@ module PairMachine =
 
     /// Chooses between two open stores, of which neither supersedes the other.
     let private chooseOpen (one: StoreFacts) (other: StoreFacts) =
-        if not (arePartners one other) || isPromotedCopy one other || isPromotedCopy other one then
+        if
+            not (arePartners one other)
+            || isPromotedCopy one other
+            || isPromotedCopy other one
+        then
             StoreStep.UseFirst
         elif descendsFrom other one then
             StoreStep.UseFirst
@@ -251,9 +255,12 @@ module PairMachine =
 
     /// Decides whether the last entries of a closed store may be copied.
     let followClosed (source: StoreFacts) (target: StoreFacts) (ancestry: Ancestry) =
-        if not (isSwitching source target) then FollowStep.Leave
-        elif ancestry = Ancestry.Diverged then FollowStep.RejectDiverged
-        else FollowStep.Copy
+        if not (isSwitching source target) then
+            FollowStep.Leave
+        elif ancestry = Ancestry.Diverged then
+            FollowStep.RejectDiverged
+        else
+            FollowStep.Copy
 
     /// The next step of a switchover.
     let switchover (source: StoreFacts) (target: StoreFacts) (progress: SwitchProgress) =

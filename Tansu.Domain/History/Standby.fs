@@ -133,7 +133,14 @@ module StandbyRules =
 
     /// The catalog after a promotion. `shards` lack the markers that end their open transactions: the old store has
     /// given those offsets to records.
-    let promotedCatalog settings record (random: int) (replacesSource: bool) (cut: CatalogState) (shards: ShardState[]) =
+    let promotedCatalog
+        settings
+        record
+        (random: int)
+        (replacesSource: bool)
+        (cut: CatalogState)
+        (shards: ShardState[])
+        =
         let copy = Restoration.catalogOfCopy settings false record random cut cut shards
 
         {

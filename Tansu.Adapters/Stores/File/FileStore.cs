@@ -174,7 +174,7 @@ public sealed class FileStore : IStore
         {
             return context.Options.MayBeEmpty || File.Exists(Path.Combine(context.Directory, ClusterFile))
                 ? new FileStore(context, context.Options.IsBesideBroker ? null : DirectoryLock.Take(context))
-                : throw new StoreRefusedException($"{context.Directory} holds no cluster.");
+                : throw new StoreRefusedException($"{context.Directory} holds no cluster.") { IsAbsent = true };
         }
 
         DurableFile.CreateDirectory(context.Directory, isOwn: false);

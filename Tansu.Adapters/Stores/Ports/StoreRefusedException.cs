@@ -13,6 +13,9 @@ public class StoreRefusedException(string message, Exception? innerException = n
     /// <summary>Whether stored bytes are not those that were written.</summary>
     public bool IsDamage { get; init; }
 
+    /// <summary>Whether the store could be read, and holds no cluster.</summary>
+    public bool IsAbsent { get; init; }
+
     /// <summary>The last entry of a log that is whole up to there and has lost the rest; otherwise null.</summary>
     public long? LogEnd { get; init; }
 }

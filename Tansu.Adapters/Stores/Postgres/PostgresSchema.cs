@@ -121,7 +121,7 @@ internal static class PostgresSchema
             {
                 if (options.IsReadOnly)
                 {
-                    throw new StoreRefusedException($"{store} holds no cluster.");
+                    throw new StoreRefusedException($"{store} holds no cluster.") { IsAbsent = true };
                 }
 
                 await MigrateAsync(connection, cancellationToken).ConfigureAwait(false);

@@ -71,7 +71,6 @@ internal sealed class FollowGate(FollowScope scope)
         _ => $"{Target.Description}, and so is no standby. Name an empty place.",
     };
 
-    /// <summary>Omits the source's newest entries, since each change of the text is logged.</summary>
     private string ExplainDivergence()
     {
         var isStandby = Target.Catalog.Role != StoreRole.Open && Source.Epoch == Target.Epoch;
@@ -80,12 +79,14 @@ internal sealed class FollowGate(FollowScope scope)
             : $"{Source.Url} and {Target.Url} have both been opened for writing";
         var fork = PairAncestry.FindForkMs(Source, Target) is { } ms ? $" after {HistoryRules.momentText(ms)}" : "";
         var lastWrite = HistoryRules.momentText(Target.All.Max(static log => log.End.TimeMs));
+        var offsets = PairAncestry.FindMissingOffsets(Source, Target) is { } found ? $", such as {found}" : "";
         var takeOver = Target.Catalog.Role == StoreRole.Open
             ? "restart the brokers with it as their only store"
             : $"run `tansu promote {Target.Url}`";
         return $"{cause}. The stores diverged{fork}, so neither is overwritten. {Target.Url} has its own changes up to "
-            + $"{lastWrite}, and new writes reach only {Source.Url}. `tansu standby lost {Target.Url} {Source.Url}` "
-            + "lists the records that only the first has; swap the arguments for the second. To continue with "
-            + $"{Target.Url}, {takeOver}. To keep {Source.Url}, specify an empty --standby-store.";
+            + $"{lastWrite}{offsets}. New writes reach only {Source.Url}. "
+            + $"`tansu standby lost {Target.Url} {Source.Url}` lists the records that only the first has; swap the "
+            + $"arguments for the second. To continue with {Target.Url}, {takeOver}. "
+            + $"To keep {Source.Url}, specify an empty --standby-store.";
     }
 }

@@ -57,8 +57,20 @@ public sealed class ReaderWatch
     /// <summary>Whether the store is the same, and still has the last entry that the broker read in each log.</summary>
     internal async Task<bool> IsIntactAsync(CancellationToken token)
     {
-        // The broker's own connection caches the cluster object and entries.
-        await using var store = await _place.OpenToReadAsync(token);
+        try
+        {
+            // The broker's own connection caches the cluster object and entries.
+            await using var store = await _place.OpenToReadAsync(token);
+            return await HasSeenEntriesAsync(store, token);
+        }
+        catch (StoreRefusedException refusal) when (refusal.IsAbsent)
+        {
+            return false;
+        }
+    }
+
+    private async Task<bool> HasSeenEntriesAsync(IStore store, CancellationToken token)
+    {
         if (await store.FindClusterAsync(token) is not { } stored
             || ClusterIdentity.Decode(stored, store.Description).StoreId != _cluster.Identity.StoreId)
         {

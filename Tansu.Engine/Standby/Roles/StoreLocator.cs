@@ -30,7 +30,9 @@ internal static class StoreLocator
         var looking = LookAsync(place.Beside(recordedUrl), store.Facts, probe, late.Token);
         await looking.WaitAsync(Patience, place.Clock, token).Settled();
         await store.Store.FirstBlobs.DeleteAsync([probe], token);
-        return looking.IsCompletedSuccessfully ? await looking : Whereabouts.Unverified;
+        return looking.IsCompletedSuccessfully ? await looking
+            : looking.Exception?.InnerException is StoreRefusedException { IsAbsent: true } ? Whereabouts.Moved
+            : Whereabouts.Unverified;
     }
 
     /// <summary>Whether the recorded location needs no inspection.</summary>
@@ -40,11 +42,6 @@ internal static class StoreLocator
     private static async Task<Whereabouts> LookAsync(
         StorePlace recorded, StoreFacts own, string probe, CancellationToken token)
     {
-        if (StoreUrl.DirectoryOf(recorded.Url) is { } directory && !Directory.Exists(directory))
-        {
-            return Whereabouts.Moved;
-        }
-
         await using var store = await recorded.OpenToReadAsync(token);
         var stored = await store.FindClusterAsync(token);
         var identity = stored is null ? null : ClusterIdentity.Decode(stored, store.Description);

@@ -443,6 +443,7 @@ let tests =
         Histories.tests
         Returning.tests
         Backups.tests
+        Timelines.tests
         Standbys.tests
         RunningClients.tests
         LostCommits.tests

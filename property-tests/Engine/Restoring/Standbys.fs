@@ -15,11 +15,16 @@ open Tansu.PropertyTests.Restoring.Story
 open Tansu.PropertyTests.Stores.Helpers
 open Tansu.PropertyTests.Restoring.Backups
 
-let private withFollower (world: World) (broker: Broker) (act: Follower -> unit) =
+let internal followed (broker: Broker) =
     let cluster, store = broker.Cluster, broker.Store
 
     let identity =
         ClusterIdentity.Decode(ReadOnlyMemory(wait (store.FindClusterAsync(none).AsTask())), "")
+
+    FollowedCluster(store, identity, cluster.CatalogLog, cluster.ShardSet, cluster.Schemas)
+
+let internal withSession (world: World) source standby (broker: Broker) (act: StandbySession -> unit) =
+    let cluster, store = broker.Cluster, broker.Store
 
     let history =
         struct (store.Blobs, Func<_>(fun () -> Nullable cluster.History.Length))
@@ -28,8 +33,8 @@ let private withFollower (world: World) (broker: Broker) (act: Follower -> unit)
 
     let session =
         StandbySession.OpenAsync(
-            FollowedCluster(store, identity, cluster.CatalogLog, cluster.ShardSet, cluster.Schemas),
-            StorePair(world.Place "source", world.Place "standby"),
+            followed broker,
+            StorePair(world.Place source, world.Place standby),
             FollowOptions(10_000L, PayloadBytes = 1500, TimeProvider = world.Clock, Upkeep = upkeep),
             TimeSpan.FromMinutes 2.0,
             none
@@ -37,9 +42,12 @@ let private withFollower (world: World) (broker: Broker) (act: Follower -> unit)
         |> wait
 
     try
-        act session.Follower
+        act session
     finally
         finish (session.DisposeAsync().AsTask())
+
+let private withFollower world broker (act: Follower -> unit) =
+    withSession world "source" "standby" broker (fun session -> act session.Follower)
 
 /// Does what a broker's jobs do, with a new follower: a round, and then the upkeep.
 let follow world broker =

@@ -1,0 +1,220 @@
+/// A pair of stores whose operator restores, clones and moves directories.
+module Tansu.PropertyTests.Restoring.Timelines
+
+open System
+open System.IO
+open Expecto
+open Tansu.Domain
+open Tansu.Engine
+open Tansu.Engine.Standby
+open Tansu.PropertyTests.Restoring.World
+open Tansu.PropertyTests.Stores.Helpers
+open Tansu.PropertyTests.Restoring.Backups
+
+/// Replaces a directory with a copy of another one, as a volume snapshot does.
+let private copy world from target =
+    if Directory.Exists(pathOf world target) then
+        Directory.Delete(pathOf world target, true)
+
+    for file in filesOf world from do
+        let copied = FileInfo(file.Replace(pathOf world from, pathOf world target))
+        copied.Directory.Create()
+        File.Copy(file, copied.FullName)
+
+let private produce (world: World) (broker: Broker) count =
+    for _ in 1..count do
+        world.Clock.Pass 1000L
+        broker.Produce(broker.Topic "t", 0, 1uy, $"{world.Clock.NowMs}" + String('x', 300))
+
+let private catchUp (follower: Follower) = wait (follower.CatchUpAsync none)
+
+let private follow world from target broker =
+    Standbys.withSession world from target broker (fun session -> Expect.isTrue (catchUp session.Follower) "copied")
+
+/// Starts a broker, produces, and runs a round.
+let private run world from target count =
+    use broker = new Broker(world, from)
+    produce world broker count
+    follow world from target broker
+
+let private switch world from target =
+    use broker = new Broker(world, from)
+
+    Standbys.withSession world from target broker (fun session ->
+        catchUp session.Follower |> ignore
+        finish (session.CloseCatalogAsync none)
+        Expect.isTrue (wait (Switchover(session.Follower).FinishAsync none)) "switched")
+
+let private promote (world: World) name =
+    let promotion =
+        Promotion(world.Place name, { ActingPrincipal = "test"; ActingAddress = "here" })
+
+    (wait (promotion.RunAsync(wait (promotion.PlanAsync none), none))).Step
+
+let private choose (world: World) first second =
+    Path.GetFileName (wait (StorePair.ChooseAsync(world.Place first, world.Place second, none))).Own.Url
+
+let private lost (world: World) old current = [
+    for one in wait (LostRecords.FindAsync(world.Place old, world.Place current, none)) ->
+        int one.FirstOffset, int one.LastOffset
+]
+
+let private look (world: World) name =
+    wait (world.Place(name).LookAsync(true, none))
+
+let private expectUntouched world name words act =
+    let ends () =
+        (look world name).All |> Array.map _.End
+
+    let before = ends ()
+    refused words act
+    Expect.equal (ends ()) before $"the logs of {name}"
+
+/// Produces 40 records without a standby, and optionally trims the log past the fork.
+let private diverge world name isTrimmed =
+    use broker = new Broker(world, name)
+    produce world broker 40
+
+    if isTrimmed then
+        broker.Forget 0L
+        let shard = (look world name).Shards |> Seq.maxBy _.Latest.EntryNumber
+        let log = wait (broker.Store.OpenLogAsync(shard.Log.Name, none).AsTask())
+        Expect.throws (fun () -> wait (log.ReadHeadsAsync(6L, 1, none).AsTask()) |> ignore) "trimmed"
+
+/// Store `a` and its standby `b` have five records. `snapshot` was taken from the running `a` after two.
+let private pairAt level name (act: World -> unit) =
+    testCase name (fun () ->
+        use world = new World(true)
+
+        using (new Broker(world, "a", level = level)) (fun broker ->
+            broker.KeepHistory 0L
+            broker.Create("t", 1, [])
+            produce world broker 2
+            follow world "a" "b" broker
+            copy world "a" "snapshot"
+            produce world broker 3
+            follow world "a" "b" broker)
+
+        act world)
+
+let private pair = pairAt StandbyRules.Level
+
+let private restores = [
+    for level, isTrimmed in [ 3, true; 4, true; 4, false ] do
+        pairAt level $"losses of a restored source count from the fork (level {level}, trimmed {isTrimmed})"
+        <| fun world ->
+            copy world "snapshot" "a"
+            diverge world "a" isTrimmed
+            expectUntouched world "b" "is older than its standby" (fun () -> run world "a" "b" 0)
+            Expect.equal (lost world "b" "a") [ 2, 4 ] "only in the standby"
+            Expect.equal (lost world "a" "b") [ 2, 41 ] "only in the source"
+            promote world "b" |> ignore
+            Expect.equal (lost world "a" "b") [ 2, 41 ] "after the promotion"
+
+    pair "a restored standby catches up, even after the source has trimmed its position" (fun world ->
+        copy world "b" "older"
+        run world "a" "b" 1
+        diverge world "a" true
+        copy world "older" "b"
+        run world "a" "b" 1
+        promote world "b" |> ignore
+        Expect.isEmpty (lost world "a" "b") "losses")
+
+    pair "a snapshot from before a switchover does not take the cluster back" (fun world ->
+        switch world "a" "b"
+        run world "b" "a" 1
+        copy world "snapshot" "a"
+        Expect.equal (choose world "a" "b") "b" "the descendant"
+        using (new Broker(world, "a")) (fun broker -> broker.Create("other", 1, []))
+        refused "have diverged" (fun () -> choose world "a" "b" |> ignore)
+        expectUntouched world "a" "diverged" (fun () -> run world "b" "a" 0))
+
+    pair "a store that a switchover has closed is not overwritten by an older one" (fun world ->
+        switch world "a" "b"
+        run world "b" "a" 1
+        switch world "b" "a"
+        copy world "snapshot" "a"
+        diverge world "a" true
+        expectUntouched world "b" "diverged" (fun () -> run world "a" "b" 0))
+]
+
+let private copies = [
+    pair "a clone does not write to the standby of its original" (fun world ->
+        copy world "a" "clone"
+        expectUntouched world "b" "is a copy" (fun () -> run world "clone" "b" 1)
+        run world "clone" "own" 1
+        run world "a" "b" 1)
+
+    pair "stores that were moved, or have a second path, stay a pair" (fun world ->
+        Directory.Move(pathOf world "a", pathOf world "moved")
+        Directory.CreateDirectory(pathOf world "a") |> ignore
+        run world "moved" "b" 0
+
+        for link, name in [ "first", "moved"; "second", "b" ] do
+            Directory.CreateSymbolicLink(pathOf world link, pathOf world name) |> ignore
+
+        run world "first" "b" 1
+        Expect.equal (promote world "second") PromotionStep.FenceAndOpen "the step"
+        Expect.equal (look world "moved").Catalog.Role StoreRole.Fenced "the old store")
+
+    pair "a promoted copy of the standby never fences the source" (fun world ->
+        copy world "b" "drill"
+        Expect.equal (promote world "drill") PromotionStep.OpenCopy "the step"
+
+        for name in [ "a"; "b" ] do
+            expectUntouched world name "is a copy" (fun () -> run world "drill" name 1)
+
+        Expect.equal (choose world "a" "drill") "a" "production"
+        run world "a" "b" 1)
+]
+
+/// Runs a test on a shared store `a` with one record, and its standby `b`.
+let private shared name (act: World -> Broker -> unit) =
+    testCase name (fun () ->
+        use world = new World(false, isShared = true)
+        use broker = new Broker(world, "a")
+        broker.Create("t", 1, [])
+        produce world broker 1
+        act world broker)
+
+let private watches = [
+    shared "an idle follower notices a promotion that could not fence its store" (fun world broker ->
+        Standbys.withSession world "unreachable" "b" broker (fun session ->
+            let isCurrentLater () =
+                world.Clock.Pass 15_000L
+                finish (session.Follower.WatchAsync none)
+                session.Follower.IsCurrent
+
+            catchUp session.Follower |> ignore
+            Expect.isTrue (isCurrentLater ()) "before"
+            Expect.equal (promote world "b") PromotionStep.Open "the step"
+            Expect.isFalse (isCurrentLater ()) "after"
+            Expect.isFalse (catchUp session.Follower) "the broker leaves"))
+
+    pair "a reader notices that its store was emptied, refilled or restored" (fun world ->
+        use reader = new Broker(world, "a")
+
+        let isIntact name =
+            wait (ReaderWatch(Standbys.followed reader, world.Place name).IsIntactAsync none)
+
+        Expect.isTrue (isIntact "a") "unchanged"
+        Expect.isFalse (isIntact "empty") "emptied"
+        Expect.isFalse (isIntact "b") "refilled under a new id"
+        Expect.isFalse (isIntact "snapshot") "restored"
+        using (new Broker(world, "snapshot")) (fun other -> produce world other 4)
+        Expect.isFalse (isIntact "snapshot") "restored, and longer again")
+]
+
+let private legacy =
+    testCase "a position of 0.3.0 is judged by the times at which timelines begin" (fun () ->
+        let position = { TimelineId = Guid.Empty; AtEntry = 10L; AtMs = 500L }
+
+        let judge firstEntry =
+            Lineages.unknownUntil 400L
+            |> Lineages.append { TimelineId = Guid.NewGuid(); AtEntry = firstEntry; AtMs = 900L }
+            |> Lineages.ancestryInLog position 99L ValueNone
+
+        Expect.equal (judge 11L) Ancestry.Unknown "an upgrade"
+        Expect.equal (judge 10L) Ancestry.Diverged "a restore")
+
+let tests = testList "timelines" (legacy :: restores @ copies @ watches)
