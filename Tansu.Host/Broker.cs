@@ -111,7 +111,8 @@ internal sealed class Broker(BrokerCore core, IStore stores, Task completion) : 
         }
 
         var ofStores = StoreOptionsOf(options, log, clock);
-        StorePlace PlaceOf(string url, string? dataUrl) => new(url, dataUrl, ofStores, StoreUrl.OpenAsync);
+        StorePlace PlaceOf(string url, string? dataUrl) =>
+            new(url, dataUrl, ofStores, StoreUrl.OpenAsync) { MovedFrom = options.Get(BrokerFlags.StoreMovedFrom) };
         var first = PlaceOf(options.Get(BrokerFlags.StorageEngine), options.Get(BrokerFlags.DataStore));
         return await new StorePatience(StorePatience.OfStart, new TroubleNotice(ofStores.OnNotice!, clock).Tell, clock)
             .RunAsync(() => StorePair.ChooseAsync(first, PlaceOf(standbyUrl, null), token), token);

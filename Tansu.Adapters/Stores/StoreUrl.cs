@@ -96,6 +96,17 @@ public static class StoreUrl
         ? PostgresUrl.Without(ToKeep(url), static name => name == "env")
         : StoreEnvironment.Split(ToKeep(url)).Place).TrimEnd('/') + "/";
 
+    /// <summary>Removes the connection settings from a result of <see cref="ToKeep"/>, such as TLS options.</summary>
+    public static string AddressOf(string kept)
+    {
+        var parts = kept.Split('?', 2);
+        var selecting = parts.Skip(1).SelectMany(static query => query.Split('&')).Where(static one =>
+            one.Split('=')[0] is "env" or "host" or "port" or "dbname" or "user" or "schema" or "options");
+        return DirectoryOf(kept) is null
+            ? string.Join('&', selecting.Prepend(parts[0].TrimEnd('/')))
+            : kept.TrimEnd('/');
+    }
+
     /// <inheritdoc cref="LocalPaths.ToStoreUrl"/>
     public static string Of(string directory) => LocalPaths.ToStoreUrl(directory);
 

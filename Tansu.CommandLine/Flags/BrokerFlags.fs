@@ -57,6 +57,15 @@ let StandbyStore =
          there, with the same flags."
     |> explained "See [a standby](standby.md)."
 
+let StoreMovedFrom =
+    flag
+        store
+        "--store-moved-from"
+        (Kind.make "url" (Value.orDirectory Value.storageEngine))
+        (Unset "none")
+        "The former URL of a store of the pair. Confirms that the store has moved, and is not a copy."
+    |> explained "See [a standby](standby.md)."
+
 let DataStoreBacklog =
     flag
         store

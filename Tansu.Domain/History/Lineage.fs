@@ -14,7 +14,7 @@ type LogPosition = {
 }
 
 /// The entries that one writer has appended to a log. A writer never outlives a switchover, a promotion or a restore,
-/// so each of these starts a timeline, even a restore from a volume snapshot that Tansu is not told about.
+/// so each of these starts a timeline. That includes a restore from a volume snapshot.
 type Timeline = {
     /// The timeline's last entry in this history. Any later entry of the timeline is on another branch.
     Tip: LogPosition

@@ -63,6 +63,8 @@ type StoreStep =
     | Refuse = 5
     /// Both stores are open, and neither descends from the other.
     | RefuseDiverged = 6
+    /// The step would join a copy with the partner of its original.
+    | RefuseCopy = 7
 
 /// The next step of a running broker. A rejection leaves both stores untouched.
 type FollowStep =
@@ -120,6 +122,8 @@ type PromotionStep =
     | Open = 4
     /// Open a copy of a standby as a separate branch, which never supersedes another store.
     | OpenCopy = 5
+    /// The store may be a copy, which must not finish the switchover to its original.
+    | RejectUnverified = 6
 
 /// The state machine of a pair of stores (decisions 0054 and 0069). All its state is in the stores. A driver reads
 /// them, asks for the next step and appends by compare-and-swap, so drivers may race or crash at any point.
@@ -229,14 +233,29 @@ module PairMachine =
         | _, StoreSight.Away -> StoreStep.Wait
         | (StoreSight.Absent | StoreSight.Seen _), (StoreSight.Absent | StoreSight.Seen _) -> StoreStep.Refuse
 
+    /// Whether a step relies on the two stores being partners, so that `confine` needs their whereabouts.
+    let joinsStores (step: StoreStep) =
+        List.contains step [ StoreStep.UseSecond; StoreStep.FinishToFirst; StoreStep.FinishToSecond ]
+
+    /// Keeps the broker of a copy away from the original's partner. Copies of both stores are a pair of their own.
+    let confine (step: StoreStep) (first: Whereabouts) (second: Whereabouts) =
+        match first, second with
+        | _ when not (joinsStores step) -> step
+        | (Whereabouts.Here | Whereabouts.Moved), (Whereabouts.Here | Whereabouts.Moved)
+        | Whereabouts.Copied, Whereabouts.Copied -> step
+        | _ -> StoreStep.RefuseCopy
+
     /// Decides whether a broker may write to its standby. The target must be read before the source. `ancestry` places
-    /// the target's logs in the source's history, and `place` is the source's, as the target has recorded it.
+    /// the target's logs in the source's history, and `place` is the source's, as this pair has recorded it.
     let follow (source: StoreFacts) (target: StoreFacts) (ancestry: Ancestry) (place: Whereabouts) =
         let isNew = target.CatalogLineage = Lineages.empty
 
         match target.CatalogRole with
         | _ when source.OfCluster <> target.OfCluster -> FollowStep.RejectStranger
-        | _ when not (isOpen source) || isSuperseded source target -> FollowStep.Leave
+        | _ when not (isOpen source) -> FollowStep.Leave
+        | _ when place = Whereabouts.Copied -> FollowStep.RejectCopy
+        | _ when isSuperseded source target -> FollowStep.Leave
+        | _ when place = Whereabouts.Unverified -> FollowStep.RejectUnverified
         | StoreRole.Following when isNew -> FollowStep.Copy
         | _ when isPromotedCopy source target -> FollowStep.RejectCopy
         | _ when isSuperseded target source -> FollowStep.FenceTarget
@@ -248,9 +267,8 @@ module PairMachine =
         | StoreRole.Open
         | StoreRole.Fenced
         | StoreRole.Promoting -> FollowStep.RejectRole
-        | _ when place = Whereabouts.Copied || not (arePartners source target) -> FollowStep.RejectCopy
+        | _ when not (arePartners source target) -> FollowStep.RejectCopy
         | _ when ancestry = Ancestry.Diverged -> FollowStep.RejectDiverged
-        | _ when place = Whereabouts.Unverified -> FollowStep.RejectUnverified
         | _ -> FollowStep.Copy
 
     /// Decides whether the last entries of a closed store may be copied.
@@ -276,6 +294,8 @@ module PairMachine =
         | StoreRole.Open, _ -> PromotionStep.RejectOpen
         | StoreRole.Following, _ when not hasCut -> PromotionStep.RejectIncomplete
         | _ when place = Whereabouts.Copied || own.OtherStoreId = own.OwnStoreId -> PromotionStep.OpenCopy
+        | _, StoreSight.Seen other when isSwitching other own && place = Whereabouts.Unverified ->
+            PromotionStep.RejectUnverified
         | _, StoreSight.Seen other when isSwitching other own -> PromotionStep.FinishSwitch
         | _, StoreSight.Seen other when isOpen other && arePartners own other && place = Whereabouts.Here ->
             PromotionStep.FenceAndOpen

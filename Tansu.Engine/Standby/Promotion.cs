@@ -49,11 +49,26 @@ public sealed class Promotion(StorePlace place, Actor actor)
         var own = await place.LookAsync(readsAll: true, cancellationToken);
         RequirePromotable(own);
         var (note, cut) = (own.Catalog.Note!, own.NotedCut);
-        var old = await TryOldAsync(
-            token => place.Beside(note.OtherUrl).LookAsync(readsAll: false, token), OldPatience, cancellationToken);
+        PairLocations? ofOld = null;
+        var old = await TryOldAsync(ReadOldAsync, OldPatience, cancellationToken);
         var facts = old?.Facts.OfCluster == own.Facts.OfCluster ? old.Facts : null;
         var sight = facts is null ? StoreSight.Away : StoreSight.NewSeen(facts);
-        var whereabouts = await LocateAsync(note.OwnUrl, cancellationToken);
+        var whereabouts = await StoreLocator.FindAsync(place, note.OwnUrl, cancellationToken);
+        if (whereabouts == Whereabouts.Here && facts?.CatalogRole == StoreRole.Open && ofOld is not null
+            && (ofOld.PartnerId != own.Identity.StoreId || (note.OwnUrl is not "" && ofOld.PartnerUrl != note.OwnUrl)))
+        {
+            // The old store has another standby by now, so this one must not fence it.
+            whereabouts = Whereabouts.Unverified;
+        }
+
+        var step = PairMachine.promote(own.Facts, !cut.IsEmpty, whereabouts, sight);
+        if (step == PromotionStep.RejectUnverified)
+        {
+            throw new RestoreException(
+                $"a switchover to {note.OwnUrl} is in progress. That URL cannot be read, so {own.Url} may be a copy. "
+                + "Promote the store under that URL, or start a broker with both stores and --store-moved-from.");
+        }
+
         return new PromotionReport(
             own.Url,
             note.OtherUrl,
@@ -61,10 +76,19 @@ public sealed class Promotion(StorePlace place, Actor actor)
             own.Catalog.Latest.State.TopicsById.Count,
             own.Shards.SelectMany(static shard => shard.Latest.State.Partitions.Values).Sum(PartitionModule.sizeBytes),
             facts?.CatalogRole,
-            PairMachine.promote(own.Facts, !cut.IsEmpty, whereabouts, sight))
+            step)
         {
             Seen = own,
         };
+
+        async Task<TrackedStore> ReadOldAsync(CancellationToken token)
+        {
+            await using var store = await place.Beside(note.OtherUrl).OpenToReadAsync(token);
+            var locating = PairLocations.ReadAsync(store, token);
+            var read = await TrackedStore.ReadAsync(store, note.OtherUrl, token);
+            ofOld = await locating;
+            return read;
+        }
     }
 
     /// <summary>Carries a plan out. The result has the moment that the standby has reached meanwhile.</summary>
@@ -119,18 +143,6 @@ public sealed class Promotion(StorePlace place, Actor actor)
         {
             throw new RestoreException($"the first copy into {own.Url} has not finished, so it has no whole moment.");
         }
-    }
-
-    private async Task<Whereabouts> LocateAsync(string recordedUrl, CancellationToken token)
-    {
-        if (StoreLocator.IsAt(place, recordedUrl))
-        {
-            return Whereabouts.Here;
-        }
-
-        await using var store = await place.OpenAsync(token);
-        var own = await TrackedStore.ReadAsync(store, place.Url, token);
-        return await StoreLocator.FindAsync(place, own, recordedUrl, token);
     }
 
     /// <summary>Ends each log with a note, so that no follower names a later cut. Returns the last cut.</summary>

@@ -160,8 +160,14 @@ public sealed record StorePair(StorePlace Own, StorePlace Other)
         var step = Choose();
         var chosen = (step == StoreStep.UseFirst ? Of(one, first) : Of(other, second)).Sight as StoreSight.Seen;
         var result = (step, chosen?.facts, $"{Of(one, first).Words}; {Of(other, second).Words}");
+        var (firstLook, secondLook) = (Of(one, first), Of(other, second));
         await ending.CancelAsync();
         cancellationToken.ThrowIfCancellationRequested();
+        if (PairMachine.joinsStores(step) && firstLook.Sight.IsSeen && secondLook.Sight.IsSeen)
+        {
+            await StoreLocator.RequirePartnersAsync(step, first, second, cancellationToken);
+        }
+
         return result;
 
         StoreStep Choose() =>

@@ -19,6 +19,9 @@ public sealed class StorePlace(string url, string? dataUrl, StoreOptions options
     /// <summary>The URL without secrets.</summary>
     public string Name => StoreUrl.ToKeep(url);
 
+    /// <summary>The URL that the operator has confirmed with <c>--store-moved-from</c>; null for none.</summary>
+    public string? MovedFrom { get; init; }
+
     internal TimeProvider Clock => options.TimeProvider;
 
     internal long NowMs => Clock.GetUtcNow().ToUnixTimeMilliseconds();

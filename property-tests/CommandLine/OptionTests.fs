@@ -124,6 +124,7 @@ let private rows = [
     row "--storage-engine" BrokerFlags.StorageEngine "file://./tansu-data" "memory://" "memory://"
     row "--data-store" BrokerFlags.DataStore null "s3://bucket/data" "s3://bucket/data"
     row "--standby-store" BrokerFlags.StandbyStore null "s3://bucket/standby" "s3://bucket/standby"
+    row "--store-moved-from" BrokerFlags.StoreMovedFrom null "s3://bucket/old" "s3://bucket/old"
     row "--data-store-backlog" BrokerFlags.DataStoreBacklog 10737418240L "1GiB" 1073741824L
     row "--shards" BrokerFlags.Shards 1 "16" 16
     row "--commit-interval" BrokerFlags.CommitInterval (Nullable()) "50" (Nullable(ms 50))

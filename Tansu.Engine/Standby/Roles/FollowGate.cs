@@ -1,3 +1,4 @@
+using Tansu.Adapters.Threads;
 using Tansu.Domain;
 using Tansu.Engine.Restoring;
 using Tansu.Log;
@@ -10,13 +11,14 @@ internal sealed class FollowGate(FollowScope scope)
     /// <summary>The recorded URL that is known not to lead to another copy of the source.</summary>
     private string? _verifiedUrl;
 
+    /// <summary>The source's URL as this pair has recorded it; empty if the stores have not been partners.</summary>
+    private string _recordedUrl = "";
+
+    private bool _hasRecorded;
+
     private TrackedStore Source => scope.Source;
 
     private TrackedStore Target => scope.Target;
-
-    /// <summary>The source's URL as the target has recorded it; empty if the target has another partner.</summary>
-    private string RecordedUrl =>
-        Target.Catalog.Note is { } note && note.OtherId == Source.Identity.StoreId ? note.OtherUrl : "";
 
     /// <summary>Judges the stores as they were last read. Returns false if the cluster has left the source.</summary>
     /// <exception cref="RestoreException">The target must not be overwritten.</exception>
@@ -29,6 +31,15 @@ internal sealed class FollowGate(FollowScope scope)
         if (step == FollowStep.FenceTarget)
         {
             await Target.FenceAsync(Source, scope.Options.NowMs, token);
+        }
+
+        if (step == FollowStep.Copy && !isFinishing && !_hasRecorded && scope.SourcePlace is not null)
+        {
+            // A source that is out of space must still be copied, so a failure only postpones the record.
+            var recording = Task.WhenAll(
+                PairLocations.WriteAsync(Source, Target, token), PairLocations.WriteAsync(Target, Source, token));
+            await recording.Settled();
+            _hasRecorded = recording.IsCompletedSuccessfully;
         }
 
         return step switch
@@ -45,14 +56,35 @@ internal sealed class FollowGate(FollowScope scope)
 
     private async Task<Whereabouts> LocateSourceAsync(CancellationToken token)
     {
-        if (scope.SourcePlace is not { } place || RecordedUrl == _verifiedUrl)
+        if (scope.SourcePlace is not { } place)
         {
             return Whereabouts.Here;
         }
 
-        var found = await StoreLocator.FindAsync(place, Source, RecordedUrl, token);
-        _verifiedUrl = found == Whereabouts.Here ? RecordedUrl : _verifiedUrl;
-        return found;
+        _recordedUrl = await FindRecordedUrlAsync(token);
+        var found = _recordedUrl == _verifiedUrl
+            ? Whereabouts.Here
+            : await StoreLocator.FindAsync(place, Source, _recordedUrl, token);
+        _verifiedUrl = found == Whereabouts.Here ? _recordedUrl : _verifiedUrl;
+
+        // Copies of both stores are a pair of their own.
+        var isTargetCopy = found == Whereabouts.Copied && Target.Catalog.Note is { } note
+            && await StoreLocator.FindAsync(place.Beside(Target.Url), Target, note.OwnUrl, token) == Whereabouts.Copied;
+        return isTargetCopy ? Whereabouts.Here : found;
+    }
+
+    private async Task<string> FindRecordedUrlAsync(CancellationToken token)
+    {
+        if (Target.Catalog.Note is { } note && note.OtherId == Source.Identity.StoreId)
+        {
+            return note.OtherUrl;
+        }
+
+        // The target is open, or was emptied.
+        return await PairLocations.ReadAsync(Source.Store, token) is { } known
+            && (known.PartnerUrl == Target.Url || known.PartnerId == Target.Identity.StoreId)
+            ? known.OwnUrl
+            : "";
     }
 
     private string Explain(FollowStep step) => step switch
@@ -62,12 +94,11 @@ internal sealed class FollowGate(FollowScope scope)
             + $"`tansu standby lost {Target.Url} {Source.Url}`. Then empty it, and it becomes the standby.",
         FollowStep.RejectStranger => $"{Target.Url} holds another cluster. Name an empty place.",
         FollowStep.RejectDiverged => ExplainDivergence(),
+        FollowStep.RejectCopy or FollowStep.RejectUnverified when _recordedUrl is not "" && _recordedUrl != Source.Url
+            => StoreLocator.Explain(Source.Url, _recordedUrl, Target.Url, isProven: step == FollowStep.RejectCopy),
         FollowStep.RejectCopy =>
-            $"{Source.Url} is a copy of another store, and {Target.Description}, so nothing is written there. Give "
-            + "the copy an empty --standby-store, or none. If it replaces the original, delete or rename the original.",
-        FollowStep.RejectUnverified =>
-            $"{Target.Description}, which cannot be read. {Source.Url} may be a copy of that store, so nothing is "
-            + "written to the standby. Give a copy an empty --standby-store, or none.",
+            $"{Source.Url} is a copy of {Target.Url} or of its partner, so nothing is written there. Give the copy an "
+            + "empty --standby-store, or none.",
         _ => $"{Target.Description}, and so is no standby. Name an empty place.",
     };
 

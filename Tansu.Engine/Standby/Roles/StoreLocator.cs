@@ -23,6 +23,11 @@ internal static class StoreLocator
             return Whereabouts.Here;
         }
 
+        if (place.MovedFrom is { } confirmed && IsAt(place.Beside(confirmed), recordedUrl))
+        {
+            return Whereabouts.Moved;
+        }
+
         // Two URLs lead to one store only if an object written through one appears under the other.
         var probe = $"standby/probe-{RandomGuid.Next():N}";
         await store.Store.FirstBlobs.PutAsync(probe, ReadOnlySequence<byte>.Empty, token);
@@ -35,9 +40,47 @@ internal static class StoreLocator
             : Whereabouts.Unverified;
     }
 
+    /// <summary>Inspects the recorded location of a store that is not open yet.</summary>
+    public static async Task<Whereabouts> FindAsync(StorePlace place, string recordedUrl, CancellationToken token)
+    {
+        if (IsAt(place, recordedUrl))
+        {
+            return Whereabouts.Here;
+        }
+
+        await using var store = await place.OpenAsync(token);
+        return await FindAsync(place, await TrackedStore.ReadAsync(store, place.Url, token), recordedUrl, token);
+    }
+
+    /// <summary>Checks that a step of a starting broker does not join a copy with its original's partner.</summary>
+    /// <exception cref="StoreRefusedException">A store is a copy, or may be one.</exception>
+    public static async Task RequirePartnersAsync(
+        StoreStep step, StorePlace first, StorePlace second, CancellationToken token)
+    {
+        var both = await Task.WhenAll(LocateAsync(first, second), LocateAsync(second, first));
+        if (PairMachine.confine(step, both[0].Found, both[1].Found) == StoreStep.RefuseCopy)
+        {
+            throw new StoreRefusedException(both.MaxBy(static one => one.Found).Problem);
+        }
+
+        async Task<(Whereabouts Found, string Problem)> LocateAsync(StorePlace place, StorePlace partner)
+        {
+            await using var store = await place.OpenToReadAsync(token);
+            var recordedUrl = (await PairLocations.ReadAsync(store, token))?.OwnUrl ?? "";
+            var found = await FindAsync(place, recordedUrl, token);
+            return (found, Explain(place.Name, recordedUrl, partner.Name, isProven: found == Whereabouts.Copied));
+        }
+    }
+
     /// <summary>Whether the recorded location needs no inspection.</summary>
     public static bool IsAt(StorePlace place, string recordedUrl) =>
-        recordedUrl.Length == 0 || recordedUrl.TrimEnd('/') == place.Name.TrimEnd('/');
+        recordedUrl.Length == 0 || StoreUrl.AddressOf(recordedUrl) == StoreUrl.AddressOf(place.Name);
+
+    /// <summary>Explains why a copy, or a possible copy, is not paired with its original's partner.</summary>
+    public static string Explain(string url, string recordedUrl, string partnerUrl, bool isProven) =>
+        (isProven ? $"{url} is a copy of {recordedUrl}" : $"{url} may be a copy of {recordedUrl}, which cannot be read")
+        + $". {partnerUrl} is paired with that store, and is left untouched. Give a copy an empty --standby-store, or "
+        + $"none. If the store has moved, restart with --store-moved-from {recordedUrl}";
 
     private static async Task<Whereabouts> LookAsync(
         StorePlace recorded, StoreFacts own, string probe, CancellationToken token)

@@ -65,6 +65,22 @@ let rows = [
         use reader = new FlaggedBroker([ "--storage-engine"; standby ])
         Expect.equal (fetch (reader.Connect())).HighWatermark 1L "the records"
 
+    row "--store-moved-from" "keeps the standby of a store whose former location cannot be read"
+    <| fun given ->
+        use scratch = new Scratch()
+
+        let expectLog store (text: string) flags =
+            let stores = [ "--storage-engine"; store; "--standby-store"; $"{scratch.Path}/standby" ]
+            use broker = new FlaggedBroker(flags @ stores)
+            soon text (fun () -> broker.Process.Log.Contains text)
+
+        let former, moved = $"{scratch.Path}/former", $"{scratch.Path}/moved"
+        expectLog former "is current" []
+        IO.Directory.Move(former, moved)
+        IO.File.WriteAllText(former, "not a directory")
+        expectLog moved "may be a copy" []
+        expectLog moved "is current" (given former)
+
     row "--data-store-backlog" "limits the records that wait for the data store"
     <| fun given ->
         use scratch = new Scratch()

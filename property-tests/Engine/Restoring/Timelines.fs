@@ -145,6 +145,29 @@ let private copies = [
         run world "clone" "own" 1
         run world "a" "b" 1)
 
+    pair "a clone takes no emptied standby, and does not follow its original's switchover" (fun world ->
+        copy world "a" "clone"
+        Directory.Delete(pathOf world "b", true)
+        refused "is a copy" (fun () -> run world "clone" "b" 0)
+        run world "a" "b" 1
+        copy world "a" "clone"
+        switch world "a" "b"
+        refused "is a copy" (fun () -> choose world "clone" "b" |> ignore)
+        expectUntouched world "b" "is a copy" (fun () -> run world "clone" "b" 0))
+
+    pair "copies of both stores are a pair of their own" (fun world ->
+        copy world "a" "first"
+        copy world "b" "second"
+        refused "is a copy" (fun () -> choose world "second" "a" |> ignore)
+        run world "first" "second" 1
+        Expect.equal (promote world "second") PromotionStep.FenceAndOpen "the step"
+        run world "a" "b" 1)
+
+    pair "promoting a standby that was replaced does not fence its former source" (fun world ->
+        run world "a" "new" 1
+        Expect.equal (promote world "b") PromotionStep.Open "the step"
+        run world "a" "new" 1)
+
     pair "stores that were moved, or have a second path, stay a pair" (fun world ->
         Directory.Move(pathOf world "a", pathOf world "moved")
         Directory.CreateDirectory(pathOf world "a") |> ignore
