@@ -10,6 +10,8 @@ namespace Tansu.Tool.Admin;
 /// <summary>Runs `tansu group`, except for reset-offsets.</summary>
 internal sealed class GroupCommands(KafkaClient client, CommandOutput output)
 {
+    private const int GroupsAtOnce = 32;
+
     private readonly KafkaAdmin _admin = new(client);
     private readonly GroupLags _lags = new(client);
 
@@ -126,22 +128,35 @@ internal sealed class GroupCommands(KafkaClient client, CommandOutput output)
             names = Array.ConvertAll(await _admin.ListGroupsAsync([], [], cancellationToken), group => group.GroupId);
         }
 
+        // Pipelined requests share the broker's reads of its store. The console's connection takes one at a time.
         var described = new List<DescribedGroup>();
-        foreach (var name in names)
+        foreach (var batch in names.Chunk(client.Options.InProcess is null ? GroupsAtOnce : 1))
         {
-            try
+            var reads = Array.ConvertAll(batch, name => ReadAsync(name, onlyMembers, cancellationToken));
+            foreach (var (name, read) in batch.Zip(reads))
             {
-                var group = await _admin.DescribeGroupAsync(name, cancellationToken);
-                described.Add(new DescribedGroup(group, onlyMembers ? [] : await OffsetsAsync(name, group.Type, group.Members, cancellationToken)));
-            }
-            catch (KafkaClientException failure) when (failure.Error is not null)
-            {
-                var hint = failure.Code == ErrorCode.GroupIdNotFound ? await NameHints.ForGroupAsync(client, name, cancellationToken) : "";
-                output.Fail($"group {name}: {failure.Message}", hint);
+                try
+                {
+                    var (group, offsets) = await read;
+                    described.Add(new(group, await _lags.WithTimesAsync(name, offsets, cancellationToken)));
+                }
+                catch (KafkaClientException failure) when (failure.Error is not null)
+                {
+                    var isUnknown = failure.Code == ErrorCode.GroupIdNotFound;
+                    var hint = isUnknown ? await NameHints.ForGroupAsync(client, name, cancellationToken) : "";
+                    output.Fail($"group {name}: {failure.Message}", hint);
+                }
             }
         }
 
         return described;
+    }
+
+    private async Task<(GroupDescription Group, GroupOffset[] Offsets)> ReadAsync(
+        string name, bool onlyMembers, CancellationToken cancellationToken)
+    {
+        var group = await _admin.DescribeGroupAsync(name, cancellationToken);
+        return (group, onlyMembers ? [] : await OffsetsAsync(name, group.Type, group.Members, cancellationToken));
     }
 
     private void Write(List<DescribedGroup> described)
@@ -179,8 +194,7 @@ internal sealed class GroupCommands(KafkaClient client, CommandOutput output)
 
         var known = readers.Select(
             one => new GroupOffset(one.Key, committed.GetValueOrDefault(one.Key), null, one.Value));
-        var complete = await _lags.CompleteAsync(type == KafkaAdmin.ShareType, [.. known], cancellationToken);
-        return await _lags.WithTimesAsync(groupId, complete, cancellationToken);
+        return await _lags.CompleteAsync(type == KafkaAdmin.ShareType, [.. known], cancellationToken);
     }
 
     private async Task DeleteAsync(string[] names, CancellationToken cancellationToken) =>
