@@ -8,6 +8,7 @@ internal sealed class Committer<TState, TCommand, TEvent, TReply>(
     LogFold<TState, TCommand, TEvent, TReply> fold,
     Appender<TState, TCommand, TEvent, TReply> appender,
     CommandRouter<TState, TCommand, TEvent, TReply>? router,
+    EndReader<TState, TCommand, TEvent, TReply> reader,
     Waiting<TCommand, TReply> waiting,
     DataObjectUploader uploader,
     Turn turn,
@@ -97,11 +98,13 @@ internal sealed class Committer<TState, TCommand, TEvent, TReply>(
             }
 
             var begun = options.TimeProvider.GetTimestamp();
+            var order = ReadOrder.Next();
             var written = round.Written();
             switch (await appender.AppendAsync(known.EntryNumber + 1, commitId, head, round, written))
             {
                 case Attempt.Ours:
                     Publish(round, commitId, nowMs, begun, head.Length);
+                    reader.Prove(order);
                     Release(round, head, written.Find(static payload => payload.DataObject is null));
                     turn.Won();
                     var bytes = head.Length + written.Sum(static payload => (long)payload.Length);
@@ -166,7 +169,6 @@ internal sealed class Committer<TState, TCommand, TEvent, TReply>(
         fold.ProvenEnd.Note(begun, number);
         fold.PublishOwn(published, round.Events, headLength, round.HasForwarded);
         router?.Forwarder.OnEntry(number, fold.Self);
-        waiting.Followers.Polled(foundSomething: true);
     }
 
     /// <summary>Releases the replies of a round. Other brokers come first, since their way is longer.</summary>

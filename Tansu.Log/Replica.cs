@@ -26,6 +26,7 @@ public sealed class Replica<TState, TCommand, TEvent, TReply> : IAsyncDisposable
     private readonly LogFold<TState, TCommand, TEvent, TReply> _fold;
     private readonly Waiting<TCommand, TReply> _waiting;
     private readonly ReplicaLoop<TState, TCommand, TEvent, TReply> _loop;
+    private readonly EndReader<TState, TCommand, TEvent, TReply> _reader;
     private readonly Turn _turn;
     private readonly CancellationTokenSource _stopping;
     private bool _isDisposed;
@@ -48,6 +49,7 @@ public sealed class Replica<TState, TCommand, TEvent, TReply> : IAsyncDisposable
         _fold = new(log, decider, observer, entries, self, options);
         var uploader = new DataObjectUploader(blobs, log.Name, self, EarliestObjectMs, options, stopping);
         _waiting = new(uploader, options);
+        _reader = new(_fold, _waiting, options, stopping);
         _turn = new Turn(options);
         LogLinks<TState, TCommand, TEvent, TReply>? links = null;
         if (options.Peers is { } peers)
@@ -60,8 +62,8 @@ public sealed class Replica<TState, TCommand, TEvent, TReply> : IAsyncDisposable
         var appender = new Appender<TState, TCommand, TEvent, TReply>(
             log, blobs, entries, observer, _fold, _turn, Measures, options, stopping);
         var committer = new Committer<TState, TCommand, TEvent, TReply>(
-            _fold, appender, links?.Router, _waiting, uploader, _turn, Measures, options, stopping);
-        _loop = new(_fold, committer, links, _waiting, _turn, options, stopping);
+            _fold, appender, links?.Router, _reader, _waiting, uploader, _turn, Measures, options, stopping);
+        _loop = new(_fold, committer, links, _reader, _waiting, _turn, options, stopping);
     }
 
     /// <summary>The newest state that this replica knows the store to hold.</summary>
@@ -202,12 +204,26 @@ public sealed class Replica<TState, TCommand, TEvent, TReply> : IAsyncDisposable
         return pending.Task;
     }
 
+    /// <summary>The reply to a command without payload in the known state, which may be old. Changes nothing.</summary>
+    internal TReply Preview(TCommand command) =>
+        _fold.Decider.Decide(Current.State, command, new DecideContext(NowMs, null, default)).Reply;
+
     /// <summary>
     /// Reads other brokers' entries. Afterwards <see cref="Current"/> includes everything that was in the log at the
     /// time of the call. Simultaneous calls share one read.
     /// </summary>
     /// <exception cref="TimeoutException">The store did not answer in time.</exception>
     public Task CatchUpAsync(TimeSpan timeout) => RefreshAsync(TimeSpan.Zero, timeout);
+
+    /// <summary>
+    /// Catches up for the caller's request. A request that only reads (<see cref="RequestTicket.ReadArrival"/>) shares
+    /// any read or commit that began after its arrival, and does not wait for a commit in flight.
+    /// </summary>
+    /// <exception cref="TimeoutException">The store did not answer in time.</exception>
+    public Task CatchUpForRequestAsync(TimeSpan timeout) =>
+        _options.IsShared && RequestTicket.Current?.ReadArrival is { } arrival
+            ? CatchUpSinceAsync(arrival, timeout)
+            : CatchUpAsync(timeout);
 
     /// <summary>
     /// Reads other brokers' entries, unless <see cref="Current"/> has included the whole log within the last
@@ -321,6 +337,26 @@ public sealed class Replica<TState, TCommand, TEvent, TReply> : IAsyncDisposable
         _isDisposed = true;
         await StopAsync(TimeSpan.Zero);
         _stopping.Dispose();
+    }
+
+    private async Task CatchUpSinceAsync(long arrival, TimeSpan timeout)
+    {
+        if (_reader.Covers(arrival))
+        {
+            return;
+        }
+
+        if (_loop.IsSoleWriter)
+        {
+            var reading = _waiting.Reads.Add(new CatchUpRequest(TimeSpan.Zero, arrival), timeout);
+            _reader.Start();
+            await reading;
+            return;
+        }
+
+        var order = ReadOrder.Next();
+        await CatchUpAsync(timeout);
+        _reader.Prove(order);
     }
 
     private long EarliestObjectMs() => Math.Max(Current.TimeMs, _fold.Decider.ObjectsSinceMs(Current.State));

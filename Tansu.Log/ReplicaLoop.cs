@@ -8,6 +8,7 @@ internal sealed class ReplicaLoop<TState, TCommand, TEvent, TReply>(
     LogFold<TState, TCommand, TEvent, TReply> fold,
     Committer<TState, TCommand, TEvent, TReply> committer,
     LogLinks<TState, TCommand, TEvent, TReply>? links,
+    EndReader<TState, TCommand, TEvent, TReply> reader,
     Waiting<TCommand, TReply> waiting,
     Turn turn,
     ReplicaOptions options,
@@ -22,6 +23,12 @@ internal sealed class ReplicaLoop<TState, TCommand, TEvent, TReply>(
 
     /// <summary>Whether a broker that is not linked has appended one of the last entries.</summary>
     public bool HasCompany => _company.IsThere(fold.Current.EntryNumber);
+
+    /// <summary>Whether the log is read, and no other broker is known to write it.</summary>
+    public bool IsSoleWriter => IsRead && !HasCompany && links?.Router.Writer is null;
+
+    /// <summary>Whether a response of the store or of the writer is outstanding.</summary>
+    private bool IsAwaiting => reader.IsBusy || links is { IsBusy: true };
 
     /// <summary>Whether commands wait for the loop, whether they can go on yet or not.</summary>
     private bool HasCommands => waiting.Commands.Count > 0 || links is { Router.HasCommands: true };
@@ -50,6 +57,7 @@ internal sealed class ReplicaLoop<TState, TCommand, TEvent, TReply>(
         var refusal = new TimeoutException("The broker is stopping.");
         waiting.Commands.Close(refusal);
         waiting.CatchUps.Close(refusal);
+        waiting.Reads.Close(refusal);
         links?.Router.Writing.Close();
         waiting.Signal.Wake();
     }
@@ -77,13 +85,14 @@ internal sealed class ReplicaLoop<TState, TCommand, TEvent, TReply>(
             {
                 // Reset before the checks, so that closing and cancelling, which give the signal, are not missed.
                 waiting.Signal.Reset();
+                await reader.ApplyAsync();
                 if (links is not null && !stopping.IsCancellationRequested && await links.HearAsync())
                 {
                     await committer.CommitAsync(new(fold.Decider, []) { IsFence = true });
                     continue;
                 }
 
-                if (waiting.IsDrained && links is not { IsBusy: true })
+                if (waiting.IsDrained && !IsAwaiting)
                 {
                     return;
                 }
@@ -114,6 +123,7 @@ internal sealed class ReplicaLoop<TState, TCommand, TEvent, TReply>(
                     round = new Round<TState, TCommand, TEvent, TReply>(fold.Decider, commands);
                     await committer.CommitAsync(round);
                     round = null;
+                    waiting.Followers.Committed(HasCompany);
                     if (HasCommands)
                     {
                         // A lent thread commits once and then returns to its clients.
@@ -125,12 +135,12 @@ internal sealed class ReplicaLoop<TState, TCommand, TEvent, TReply>(
 
                 // An append finds new entries as a poll does, so do not poll before a commit.
                 var hasCommands = HasCommands;
-                var poll = hasCommands || links is { IsBusy: true }
+                var poll = hasCommands || IsAwaiting
                     ? Timeout.InfiniteTimeSpan
                     : waiting.Followers.UntilPoll(fold.ConfirmedAt, isPushed: writer is not null);
                 if (poll == TimeSpan.Zero)
                 {
-                    await PollAsync(writer);
+                    Poll(writer);
                     continue;
                 }
 
@@ -151,6 +161,7 @@ internal sealed class ReplicaLoop<TState, TCommand, TEvent, TReply>(
             links?.Fail(reason);
             waiting.Commands.Fail(reason);
             waiting.CatchUps.Fail(reason);
+            waiting.Reads.Fail(reason);
             if (!stopped)
             {
                 throw;
@@ -209,7 +220,14 @@ internal sealed class ReplicaLoop<TState, TCommand, TEvent, TReply>(
             return;
         }
 
-        // A commit may have shown the end while the requests waited.
+        if (!HasCompany)
+        {
+            waiting.Reads.Adopt(requests);
+            reader.Start();
+            return;
+        }
+
+        // Other brokers have probably appended, so a commit before this read would only conflict.
         if (fold.IsOlderThan(maxAge))
         {
             await fold.CatchUpAsync(stopping);
@@ -218,7 +236,7 @@ internal sealed class ReplicaLoop<TState, TCommand, TEvent, TReply>(
         requests.ForEach(static request => request.Succeed(true));
     }
 
-    private async Task PollAsync(Peer? writer)
+    private void Poll(Peer? writer)
     {
         if (writer is not null)
         {
@@ -226,15 +244,7 @@ internal sealed class ReplicaLoop<TState, TCommand, TEvent, TReply>(
             return;
         }
 
-        try
-        {
-            waiting.Followers.Polled((await fold.ReadOnceAsync(stopping)).Moved > 0);
-        }
-        catch (StoreUnavailableException unavailable)
-        {
-            fold.TellUnreadable(unavailable);
-            fold.Postpone(options.TimeProvider.GetTimestamp());
-            waiting.Followers.Polled(foundSomething: false);
-        }
+        waiting.Followers.Polled(foundSomething: false);
+        reader.Start(isPoll: true);
     }
 }

@@ -30,7 +30,7 @@ internal abstract class CoordinatorAccess(BrokerAccess common) : BrokerAccess(co
     {
         try
         {
-            await Task.WhenAll(shards.Select(shard => shard.Groups.CatchUpAsync(Settings.CatchUpTimeout)));
+            await Task.WhenAll(shards.Select(shard => shard.Replica.CatchUpForRequestAsync(Settings.CatchUpTimeout)));
             return ErrorCode.None;
         }
         catch (Exception failure) when (Errors.IsStoreAway(failure))

@@ -90,7 +90,7 @@ internal sealed class TopicDirectory(Cluster cluster, TimeSpan catchUpTimeout)
         try
         {
             await Task.WhenAll(shards.Distinct().Select(shard => maxAge == TimeSpan.Zero
-                ? shard.Replica.CatchUpAsync(catchUpTimeout)
+                ? shard.Replica.CatchUpForRequestAsync(catchUpTimeout)
                 : shard.Replica.CatchUpAsync(maxAge, catchUpTimeout)));
             return true;
         }

@@ -374,7 +374,7 @@ public sealed class Cluster : IAsyncDisposable
     /// <summary>
     /// Reads other brokers' entries in the catalog. Call it once before telling a client that a topic does not exist.
     /// </summary>
-    public Task CatchUpCatalogAsync(TimeSpan timeout) => _catalog.CatchUpAsync(timeout);
+    public Task CatchUpCatalogAsync(TimeSpan timeout) => _catalog.CatchUpForRequestAsync(timeout);
 
     /// <summary>Compares this broker's clock with the store's. False if the store did not respond in time.</summary>
     public Task<bool> TryCheckClockAsync(TimeSpan timeout) => _catalog.Replica.TryCheckClockAsync(timeout);

@@ -47,6 +47,19 @@ internal sealed class CatalogLog(CatalogReplica replica, LogGuard? guard, ShardS
     /// <summary>Reads other brokers' entries.</summary>
     public Task CatchUpAsync(TimeSpan timeout) => RefreshAsync(TimeSpan.Zero, timeout);
 
+    /// <summary>Reads other brokers' entries, unless a read since the caller's arrival has done so.</summary>
+    public async Task CatchUpForRequestAsync(TimeSpan timeout)
+    {
+        if (RequestTicket.Current?.ReadArrival is null)
+        {
+            await CatchUpAsync(timeout);
+            return;
+        }
+
+        await replica.CatchUpForRequestAsync(timeout);
+        await shards.KeepUpAsync(timeout);
+    }
+
     /// <summary>Reads other brokers' entries in the catalog, and then in every shard.</summary>
     public async Task CatchUpWithShardsAsync(TimeSpan timeout)
     {

@@ -3,8 +3,7 @@ using Tansu.Adapters.Threads;
 namespace Tansu.Log;
 
 /// <summary>
-/// Requests to read a log to its end, which wait for the replica's loop. Any thread adds requests; the loop takes them
-/// all at once.
+/// Requests to read a log to its end, which wait for the replica's loop or for a read. Safe to use from any thread.
 /// </summary>
 /// <param name="timeProvider">The clock of the deadlines.</param>
 /// <param name="wakeSignal">Wakes the loop.</param>
@@ -49,9 +48,11 @@ internal sealed class CatchUpRequests(TimeProvider timeProvider, WakeSignal wake
     /// <summary>Adds a request and wakes the loop. The task completes once the loop has seen the log's end.</summary>
     /// <param name="timeout">The deadline of the task.</param>
     /// <param name="maxAge">The time before this call at which the end may have been seen.</param>
-    public Task Add(TimeSpan timeout, TimeSpan maxAge)
+    public Task Add(TimeSpan timeout, TimeSpan maxAge) => Add(new CatchUpRequest(maxAge, ReadOrder.Now), timeout);
+
+    /// <summary>Adds a request that may have arrived earlier.</summary>
+    public Task Add(CatchUpRequest request, TimeSpan timeout)
     {
-        var request = new CatchUpRequest(maxAge);
         lock (_lock)
         {
             if (_refusal is not null)
@@ -73,6 +74,26 @@ internal sealed class CatchUpRequests(TimeProvider timeProvider, WakeSignal wake
         request.SetDeadline(timeout, timeProvider);
         wakeSignal.Wake();
         return request.Task;
+    }
+
+    /// <summary>Adds requests that another queue has accepted.</summary>
+    public void Adopt(List<CatchUpRequest> requests)
+    {
+        lock (_lock)
+        {
+            _waiting.AddRange(requests);
+        }
+    }
+
+    /// <summary>Completes the requests that need no further read, and removes those past their deadline.</summary>
+    public void Complete(Predicate<CatchUpRequest> isCovered)
+    {
+        lock (_lock)
+        {
+            // Continuations run asynchronously, so none runs under the lock.
+            _waiting.FindAll(isCovered).ForEach(static request => request.Succeed(true));
+            _waiting.RemoveAll(static request => request.Task.IsCompleted);
+        }
     }
 
     /// <summary>Takes all waiting requests; null if there is none.</summary>
@@ -115,7 +136,10 @@ internal sealed class CatchUpRequests(TimeProvider timeProvider, WakeSignal wake
 
 /// <summary>A request to read a log to its end.</summary>
 /// <param name="maxAge">The time before the request at which the end may have been seen.</param>
-internal sealed class CatchUpRequest(TimeSpan maxAge) : Pending<bool>
+/// <param name="arrival">The <see cref="ReadOrder"/> of the request.</param>
+internal sealed class CatchUpRequest(TimeSpan maxAge, long arrival) : Pending<bool>
 {
     public TimeSpan MaxAge => maxAge;
+
+    public long Arrival => arrival;
 }

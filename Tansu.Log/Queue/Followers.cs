@@ -77,6 +77,9 @@ internal sealed class Followers(ReplicaOptions options, Action wake)
         _interval = foundSomething ? options.FirstPoll : doubled < options.MaxPoll ? doubled : options.MaxPoll;
     }
 
+    /// <summary>Sets the polling interval after a commit. Only brokers without a link need frequent polls.</summary>
+    public void Committed(bool hasCompany) => _interval = hasCompany ? options.FirstPoll : options.MaxPoll;
+
     private void Remove()
     {
         if (options.IsShared)

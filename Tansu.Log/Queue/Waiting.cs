@@ -10,6 +10,7 @@ internal sealed class Waiting<TCommand, TReply>
         Signal = new WakeSignal(options.TimeProvider);
         Commands = new CommandQueue<TCommand, TReply>(options, uploader, Signal);
         CatchUps = new CatchUpRequests(options.TimeProvider, Signal);
+        Reads = new CatchUpRequests(options.TimeProvider, Signal);
         Followers = new Followers(options, Signal.Wake);
     }
 
@@ -17,10 +18,14 @@ internal sealed class Waiting<TCommand, TReply>
 
     public CommandQueue<TCommand, TReply> Commands { get; }
 
+    /// <summary>The requests that the loop takes between two commits.</summary>
     public CatchUpRequests CatchUps { get; }
+
+    /// <summary>The requests that wait for a read beside the loop.</summary>
+    public CatchUpRequests Reads { get; }
 
     public Followers Followers { get; }
 
     /// <summary>Whether no command or request waits, and none is accepted any more.</summary>
-    public bool IsDrained => Commands.IsDrained && CatchUps.IsDrained;
+    public bool IsDrained => Commands.IsDrained && CatchUps.IsDrained && Reads.IsDrained;
 }

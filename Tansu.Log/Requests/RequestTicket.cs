@@ -23,6 +23,9 @@ public sealed class RequestTicket : IDisposable
     /// <summary>Whether the request is stale if another broker has written meanwhile.</summary>
     public bool IsDelayed => _source.IsDelayed(_sentAtMs);
 
+    /// <summary>The <see cref="ReadOrder"/> at the arrival of a request that only reads; null for others.</summary>
+    public long? ReadArrival { get; set; }
+
     /// <summary>
     /// Exempts the rest of the calling method, which must be async. For work that completes a committed change, or that
     /// other requests share.

@@ -155,23 +155,36 @@ internal sealed class LogFold<TState, TCommand, TEvent, TReply>
     /// moment after the call, and whether it did shortly before.
     /// </summary>
     /// <exception cref="StoreUnavailableException">The store does not answer now.</exception>
-    public async Task<(long Moved, bool IsEnd, bool WasEnd)> ReadOnceAsync(CancellationToken cancellationToken)
+    public Task<(long Moved, bool IsEnd, bool WasEnd)> ReadOnceAsync(CancellationToken cancellationToken) =>
+        FinishReadAsync(BeginRead(cancellationToken), cancellationToken);
+
+    /// <summary>Begins to read what follows the current state. Any thread may call this.</summary>
+    public LogRead BeginRead(CancellationToken cancellationToken)
     {
-        var begun = _options.TimeProvider.GetTimestamp();
+        var after = _current.EntryNumber;
+        return new LogRead(after, _options.TimeProvider.GetTimestamp(), ReadAsync());
+
+        async Task<EntryHeads> ReadAsync() =>
+            await _log.ReadHeadsAsync(after, _options.EntriesAtOnce, cancellationToken);
+    }
+
+    /// <summary>Applies the entries of a read that the state still lacks. See <see cref="ReadOnceAsync"/>.</summary>
+    public async Task<(long Moved, bool IsEnd, bool WasEnd)> FinishReadAsync(
+        LogRead read, CancellationToken cancellationToken)
+    {
         var before = _current.EntryNumber;
         long? missing = null;
         var isEnd = false;
         var wasEnd = false;
         try
         {
-            var heads = await _log.ReadHeadsAsync(before, _options.EntriesAtOnce, cancellationToken);
-            Apply(heads);
+            var heads = await read.Heads;
+            Apply(before == read.After ? heads : heads.Where(head => head.Number > before).ToArray());
             isEnd = heads.IsEnd;
             wasEnd = heads.WasEnd;
             if (isEnd)
             {
-                Confirm(begun);
-                ProvenEnd.Note(begun, _current.EntryNumber);
+                NoteEnd(read.BegunAt, _current.EntryNumber);
             }
         }
         catch (EntryMissingException gone)
@@ -179,7 +192,7 @@ internal sealed class LogFold<TState, TCommand, TEvent, TReply>
             missing = gone.Number;
         }
 
-        if (missing is { } number)
+        if (missing is { } number && before == read.After)
         {
             await SkipToSnapshotAsync(number, cancellationToken);
         }
@@ -235,6 +248,13 @@ internal sealed class LogFold<TState, TCommand, TEvent, TReply>
     {
         Interlocked.Exchange(ref _confirmedAt, Math.Max(timestamp, ConfirmedAt));
         Interlocked.Exchange(ref _endSeenAt, Math.Max(timestamp, Interlocked.Read(ref _endSeenAt)));
+    }
+
+    /// <summary>Notes that a read which began at this timestamp found nothing after a published entry.</summary>
+    public void NoteEnd(long begunAt, long entryNumber)
+    {
+        ConfirmAtLeast(begunAt);
+        ProvenEnd.Note(begunAt, entryNumber);
     }
 
     /// <summary>Notes a failed read, so that the next poll comes no sooner than after a successful one.</summary>

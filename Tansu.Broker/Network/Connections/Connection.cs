@@ -20,6 +20,7 @@ internal sealed class Connection
     private readonly ConnectionOptions _options;
     private readonly ReplyQueue _replies;
     private readonly ConnectionTickets? _tickets;
+    private readonly SharedReads _reads = new();
     private volatile IRequestProcessor _processor;
     private bool _isRecognized;
 
@@ -248,6 +249,7 @@ internal sealed class Connection
                 frame.ArrivedAt = _info.LastRequestAt = arrivedAt;
                 frame.Ticket = ticket;
                 await UntilMayStartAsync(frame).ConfigureAwait(false);
+                ticket?.ReadArrival = _reads.ArrivalOf(_newestApi, Wire.Reader.LastArrival);
                 var reply = Start(frame);
 
                 // A client that is held back must not keep a buffer with its next requests meanwhile. Others need the

@@ -3,6 +3,7 @@ using System.Buffers.Binary;
 using System.Runtime.CompilerServices;
 using Tansu.Adapters.Memory;
 using Tansu.Codec;
+using Tansu.Log;
 
 namespace Tansu.Broker.Network;
 
@@ -81,6 +82,9 @@ internal sealed class FrameReader : IDisposable
 
     /// <summary>The number of readers that have a buffer now, large or small.</summary>
     public static int Buffers => Volatile.Read(ref buffers);
+
+    /// <summary>The <see cref="ReadOrder"/> by which all bytes that were read so far had arrived.</summary>
+    public long LastArrival { get; private set; }
 
     /// <summary>Whether a request has begun to arrive and the client has not sent the rest.</summary>
     public bool IsStarved => _isStarved;
@@ -287,6 +291,7 @@ internal sealed class FrameReader : IDisposable
         }
         while (!_receiver.TryReceive(Room(frame, out isStraight), out received));
         _isStarved = false;
+        LastArrival = ReadOrder.Now;
         if (received == 0)
         {
             return isWithin ? throw new EndOfStreamException() : false;
