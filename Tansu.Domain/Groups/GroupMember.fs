@@ -34,7 +34,7 @@ type GroupMember = {
     SeenAtEntry: int64
     /// The entry with the member's last OffsetCommit; 0 for none.
     CommitEntry: int64
-    /// The broker that took that OffsetCommit; see `GroupCommit.Broker`.
+    /// The broker that took that OffsetCommit; see `GroupCommit.Broker`, and `IdleCommits` for negative values.
     CommitBroker: int64
 }
 

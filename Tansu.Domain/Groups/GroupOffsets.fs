@@ -15,9 +15,13 @@ module GroupOffsets =
             Offsets = commit.Offsets
         }
 
+        let isOvertaken (one: GroupMember) =
+            one.CommitEntry <> commit.KnownCommitEntry
+            && one.CommitBroker <> commit.Broker
+            && one.CommitBroker <> IdleCommits.idleAt commit.Broker
+
         match GroupKinds.commitProblem committer group, group.Members.TryFind commit.MemberId with
-        | ValueNone, Some one when one.CommitEntry <> commit.KnownCommitEntry && one.CommitBroker <> commit.Broker ->
-            ValueSome CommitOvertaken
+        | ValueNone, Some one when isOvertaken one -> ValueSome CommitOvertaken
         | problem, _ -> problem
 
     /// Judges the offsets of a commit one by one. `eventOf` makes the event with the accepted ones.
@@ -49,15 +53,29 @@ module GroupOffsets =
             |> GroupChange.add (eventOf accepted)
             |> GroupChange.decided (OffsetsJudged refusals)
 
-    /// Judges an OffsetCommit; `isDeleted` tells deleted topics.
-    let commit (settings: GroupSettings) (isDeleted: TopicId -> bool) (commit: GroupCommit) (group: Group) =
+    let private judge (context: GroupContext) (mayRepeat: bool) (commit: GroupCommit) (group: Group) =
         match commitProblem commit group with
         | ValueSome refusal -> GroupChange.refused (GroupRefused refusal)
         | ValueNone ->
             let committed accepted =
                 OffsetsCommitted(commit.MemberId, commit.Broker, accepted)
 
-            accept settings isDeleted commit.Offsets committed group
+            let decision =
+                accept context.Settings context.IsDeleted commit.Offsets committed group
+
+            match decision.Events with
+            | [| OffsetsCommitted(_, _, offsets) |] when context.Level >= IdleCommits.Level ->
+                if mayRepeat && IdleCommits.isRepetition commit offsets group then
+                    { decision with Decision.Events = IdleCommits.repeat context commit offsets group }
+                elif IdleCommits.isIdleElsewhere commit group then
+                    // Only a client that still waits for this commit retries it.
+                    { Events = [| IdleCommits.moved commit [||] |]; Reply = GroupRefused CommitOvertaken }
+                else
+                    decision
+            | _ -> decision
+
+    /// Judges an OffsetCommit.
+    let commit (context: GroupContext) (request: GroupCommit) (group: Group) = judge context true request group
 
     /// The first format level that stores the retention time of a commit.
     [<Literal>]
@@ -65,13 +83,13 @@ module GroupOffsets =
 
     /// Judges an OffsetCommit with a retention time, which is rounded up to seconds.
     let commitWithRetention (context: GroupContext) (retentionMs: int64) (request: GroupCommit) (group: Group) =
-        let decision = commit context.Settings context.IsDeleted request group
+        let decision = judge context false request group
 
         let seconds =
             int (min ((max retentionMs 1L - 1L) / 1000L + 1L) (int64 System.Int32.MaxValue))
 
         match decision.Events with
-        | [| OffsetsCommitted(_, _, offsets) as committed |] when context.Level >= RetentionLevel ->
+        | [| OffsetsCommitted(_, _, offsets) as committed |] when context.Level >= RetentionLevel && offsets.Length > 0 ->
             let retained = OffsetRetentionSet(seconds, offsets |> Array.map _.Partition)
             { decision with Decision.Events = [| committed; retained |] }
         | _ -> decision
@@ -177,7 +195,7 @@ module GroupOffsets =
         let isExpired (struct (partition, topic)) =
             match group.Offsets.TryGetValue partition with
             | true, offset ->
-                isOver settings nowMs offset.CommitTimeMs offset
+                isOver settings nowMs (offset.CommitTimeMs + IdleCommits.unwrittenMs settings offset) offset
                 && subscribed.Value |> ValueOption.exists (Set.contains topic >> not)
                 && not (Group.isUnstable partition group)
             | _ -> false

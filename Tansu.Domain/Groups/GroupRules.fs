@@ -89,7 +89,7 @@ module GroupRules =
         | CommitInTransaction commit when not isThere && commit.Generation >= 0 ->
             GroupChange.refused (GroupRefused IllegalGeneration)
         | CommitInTransaction commit -> GroupOffsets.commitInTransaction settings context.IsDeleted commit known
-        | CommitOffsets commit -> GroupOffsets.commit settings context.IsDeleted commit known
+        | CommitOffsets commit -> GroupOffsets.commit context commit known
         | CommitWithRetention(commit, retentionMs) -> GroupOffsets.commitWithRetention context retentionMs commit known
         | ExpireOffsets partitions -> GroupOffsets.expireUnread settings context.NowMs partitions known
         | DeleteOffsets _

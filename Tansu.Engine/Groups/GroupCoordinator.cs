@@ -82,7 +82,7 @@ public sealed class GroupCoordinator
     /// <param name="timeout">The longest time to wait for the store.</param>
     /// <returns><c>OffsetsJudged</c> or <c>GroupRefused</c>.</returns>
     /// <exception cref="TimeoutException">The outcome was not known in time.</exception>
-    public Task<GroupReply> CommitAsync(
+    public async Task<GroupReply> CommitAsync(
         string groupId,
         string memberId,
         string? instanceId,
@@ -91,14 +91,22 @@ public sealed class GroupCoordinator
         long retentionMs,
         TimeSpan timeout)
     {
-        var known = Known(groupId).Members.TryGetValue(memberId, out var member) ? member.CommitEntry : 0;
+        long CommitEntry() => Known(groupId).Members.TryGetValue(memberId, out var member) ? member.CommitEntry : 0;
+        var known = CommitEntry();
         var commit = new GroupCommit(memberId, instanceId, generation, _nonce, known, offsets);
 
         // Below that level the writer may be an older broker, which takes only the plain command.
         var command = retentionMs != -1 && _replica.Current.State.Level >= GroupOffsets.RetentionLevel
             ? GroupCommand.NewCommitWithRetention(commit, retentionMs)
             : GroupCommand.NewCommitOffsets(commit);
-        return AskAsync(groupId, command, timeout);
+        var reply = await AskAsync(groupId, command, timeout);
+        if (reply.IsOffsetsJudged && known > 0 && CommitEntry() == known)
+        {
+            // A repeated commit has no event, but still keeps the member's session alive.
+            Hear(groupId, memberId);
+        }
+
+        return reply;
     }
 
     /// <summary>
@@ -113,7 +121,18 @@ public sealed class GroupCoordinator
     /// <exception cref="OperationCanceledException">The member no longer waits, or the broker stops.</exception>
     public async Task<GroupReply> JoinAsync(string groupId, GroupJoin join, TimeSpan timeout, CancellationToken cancellationToken)
     {
-        var reply = await AskAsync(groupId, GroupCommand.NewJoin(join), timeout);
+        var command = GroupCommand.NewJoin(join);
+        if (join is { MemberId: "", InstanceId: null, RequiresKnownMemberId: true }
+            && _replica.Preview(ShardCommand.NewAskGroup(groupId, command)) is ShardReply.GroupAnswered
+            {
+                reply: GroupReply.JoinRefused { refusal.IsMemberIdRequired: true } withId,
+            })
+        {
+            // A new member id promises nothing, so it needs no read. The JoinGroup with that id is judged in full.
+            return withId;
+        }
+
+        var reply = await AskAsync(groupId, command, timeout);
         if (reply is not GroupReply.JoinAwaits awaits)
         {
             if (reply is GroupReply.JoinAccepted joined)
@@ -221,10 +240,6 @@ public sealed class GroupCoordinator
         Hear(groupId, memberId, isInLog: !isMember);
         return _options.IsCopy() ? RememberedIds.heartbeatReplyInCopy(command, reply) : reply;
     }
-
-    /// <summary>Reads the entries of other brokers.</summary>
-    /// <exception cref="TimeoutException">The store did not answer in time.</exception>
-    public async Task CatchUpAsync(TimeSpan timeout) => await _replica.CatchUpAsync(timeout);
 
     /// <summary>Cancels the requests that wait, now and later.</summary>
     public void Stop()

@@ -20,6 +20,8 @@ let tests =
         ApiVersionsTests.tests
         StaleCommands.tests
         StaleRequests.tests
+        RoundTrips.tests
+        IdleMembers.tests
         MetricsTests.tests
         MechanismTests.tests
         GuessingTests.tests

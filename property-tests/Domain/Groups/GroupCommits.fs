@@ -336,5 +336,42 @@ let private retention =
             Expect.equal world.Events [ GroupDeleted ] "at once"
     ]
 
+let private repeated =
+    let again = commits (commitOf "m1" 1 one)
+    let idle () = stable [ "m1" ] |> again |> again
+    let tenMinutes, retentionMs = 600_000L, GroupSettings.Default.OffsetsRetentionMs
+
+    testList "a repeated commit" [
+        testCase "is stored once in ten minutes"
+        <| fun () ->
+            idle () |> later (tenMinutes - 1L) |> again |> expectOnly fine
+            Expect.isNonEmpty (idle () |> later tenMinutes |> again).Events "renewed"
+
+        testCase "is stored if its metadata or epoch differs"
+        <| fun () ->
+            for changed in [ { one.Head with Metadata = "new" }; { one.Head with LeaderEpoch = 77 } ] do
+                Expect.isNonEmpty (idle () |> commits (commitOf "m1" 1 [ changed ])).Events "stored"
+
+        testCase "is stored if it has no member"
+        <| fun () ->
+            let simple = commits (simpleCommit one)
+            Expect.isNonEmpty (idle () |> leaves "m1" |> simple |> simple).Events "stored"
+
+        testCase "is stored while older brokers may run"
+        <| fun () ->
+            let world = stable [ "m1" ]
+            let old = { world with Shard = { world.Shard with Level = 3 } }
+            Expect.isNonEmpty (old |> again |> again |> again).Events "stored"
+
+        testCase "keeps its offset for the whole retention time"
+        <| fun () ->
+            let last = idle () |> later (tenMinutes - 1L) |> again
+            let unread = ask (ExpireOffsets [| struct (key 1 0, "u") |])
+
+            for world, expire in [ last, unread; leaves "m1" last, submit ForgetExpired ] do
+                world |> later (retentionMs - 1L) |> expire |> expectOnly GroupDone
+                Expect.isNonEmpty (world |> later (retentionMs + 1L) |> expire).Events "expired"
+    ]
+
 let tests =
-    testList "group commits" [ byMembers; simple; judged; deletions; groups; retention ]
+    testList "group commits" [ byMembers; simple; judged; deletions; groups; retention; repeated ]
