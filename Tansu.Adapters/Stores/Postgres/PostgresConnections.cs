@@ -15,6 +15,7 @@ internal sealed class PostgresConnections : IAsyncDisposable
     private readonly PostgresSettings _settings;
     private readonly Action<string>? _notice;
     private readonly ReadGate _reads;
+    private readonly PostgresDropWatch _drops = new();
     private readonly Lock _gate = new();
     private readonly TaskCompletionSource _idle = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly CancellationTokenSource _stopping = new();
@@ -89,7 +90,8 @@ internal sealed class PostgresConnections : IAsyncDisposable
             _running++;
         }
 
-        return new PostgresWork(this, RequestTimeout + TimeSpan.FromSeconds(bytes / BytesPerSecond), cancellationToken);
+        var timeout = RequestTimeout + TimeSpan.FromSeconds(bytes / BytesPerSecond);
+        return new PostgresWork(this, timeout, cancellationToken) { Bytes = bytes };
     }
 
     /// <summary>
@@ -158,7 +160,7 @@ internal sealed class PostgresConnections : IAsyncDisposable
             var connection = await OpenAsync(work).ConfigureAwait(false);
             await using (connection.ConfigureAwait(false))
             {
-                return await RunCheckedAsync(connection, run, work.Token).ConfigureAwait(false);
+                return await RunCheckedAsync(connection, run, work).ConfigureAwait(false);
             }
         }
         catch (Exception error) when (PostgresErrors.IsOfDriver(error))
@@ -172,8 +174,10 @@ internal sealed class PostgresConnections : IAsyncDisposable
     /// for a commit that the synchronous standby has not confirmed. PostgreSQL reports such a commit as a success.
     /// </summary>
     public async Task<T> RunCheckedAsync<T>(
-        NpgsqlConnection connection, Func<NpgsqlConnection, CancellationToken, Task<T>> run, CancellationToken token)
+        NpgsqlConnection connection, Func<NpgsqlConnection, CancellationToken, Task<T>> run, PostgresWork work)
     {
+        using var watch = _drops.Start(Server, connection.ProcessID, work);
+        var token = work.Token;
         var isUnconfirmed = false;
         connection.Notice += (_, said) => isUnconfirmed |= said.Notice.Routine == "SyncRepWaitForLSN";
         T result;
@@ -205,15 +209,16 @@ internal sealed class PostgresConnections : IAsyncDisposable
     /// </summary>
     public Exception Translate(string what, Exception error, CancellationToken cancellationToken)
     {
-        var isGone = PostgresErrors.IsOfConnection(error);
+        // Requests time out on connections whose server or NAT mapping has disappeared silently.
+        var isGone = PostgresErrors.IsOfConnection(error)
+            || (error is OperationCanceledException && !cancellationToken.IsCancellationRequested);
         if (isGone)
         {
-            // A restart of the server breaks all connections in the pool, and one failure is enough to know of it.
+            // Such failures break all connections in the pool, and one is enough to know of it.
             Server.Pool.Clear();
         }
 
-        // A server that disappears silently leaves its connections open, and requests on them get no answer.
-        if (_settings.Hosts.Count > 1 && (isGone || (error is OperationCanceledException && !cancellationToken.IsCancellationRequested)))
+        if (_settings.Hosts.Count > 1 && isGone)
         {
             Interlocked.Increment(ref _failures);
             _ = SearchAsync();

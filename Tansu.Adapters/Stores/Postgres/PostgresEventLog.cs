@@ -168,7 +168,7 @@ internal sealed class PostgresEventLog(
                 if (!await connections.RunCheckedAsync(
                     connection,
                     (open, token) => InsertAsync(open, number, headMemory, payloadMemory, token),
-                    work.Token).ConfigureAwait(false))
+                    work).ConfigureAwait(false))
                 {
                     return AppendOutcome.Conflict;
                 }

@@ -16,6 +16,13 @@ internal sealed class PostgresWork : IDisposable
     /// <summary>Cancelled with the caller's token, or when the time limit has passed.</summary>
     public CancellationToken Token => _limit.Token;
 
+    /// <summary>The number of bytes to transfer.</summary>
+    public long Bytes { get; init; }
+
+    /// <summary>Ends the time limit now.</summary>
+    /// <exception cref="ObjectDisposedException">The work has ended.</exception>
+    public void TimeOut() => _limit.Cancel();
+
     public void Dispose()
     {
         _limit.Dispose();
