@@ -6,7 +6,7 @@ namespace Tansu.Codec.Platform;
 public static class TcpSilence
 {
     // The socket option TCP_INFO of Linux, and the positions of tcpi_last_data_sent and tcpi_last_data_recv in it.
-    private const int TcpInfo = 11;
+    internal const int TcpInfo = 11;
     private const int LastSentMsAt = 44;
     private const int LastReceivedMsAt = 52;
 

@@ -67,7 +67,7 @@ internal sealed class JobRunner(CommonOptions options) : IAsyncDisposable
             {
                 if (job is not null)
                 {
-                    _loops.Add((stage, job, RunAsync(job, Stopping(stage))));
+                    _loops.Add((stage, job, RunAsync(job, stage)));
                 }
             }
         }
@@ -104,8 +104,10 @@ internal sealed class JobRunner(CommonOptions options) : IAsyncDisposable
         _completion.TrySetFromTask(vital);
     }
 
-    private async Task RunAsync(Job job, CancellationToken stopping)
+    private async Task RunAsync(Job job, Stage stage)
     {
+        var stopping = Stopping(stage);
+        BackgroundTraffic.IsCurrent = stage == Stage.Housekeeping;
         RequestTicket.Exempt();
         using var waking = stopping.Register(job.Wake);
         var clock = options.TimeProvider;

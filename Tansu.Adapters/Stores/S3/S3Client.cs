@@ -21,14 +21,11 @@ internal readonly record struct S3PutResult(Exception? Error, S3Fault Fault, str
 }
 
 /// <summary>
-/// Sends the store's requests to the server: one attempt each, with a deadline and perhaps a twin. Errors become the
-/// exceptions of <see cref="IStore"/>.
+/// Sends the store's requests to the server through <see cref="StoreTransport"/>, and hedges late ones. Errors become
+/// the exceptions of <see cref="IStore"/>.
 /// </summary>
 internal sealed class S3Client : IAsyncDisposable
 {
-    /// <summary>The slowest connection for which a request's deadline leaves enough time.</summary>
-    private const double SlowestBytesPerSecond = 1024 * 1024;
-
     private const int KeysPerDeletion = 1000;
     private const int KeysPerPage = 1000;
 
@@ -41,6 +38,7 @@ internal sealed class S3Client : IAsyncDisposable
     private readonly IObjectServer _server;
     private readonly S3Http _http;
     private readonly StoreOptions _options;
+    private readonly StoreTransport _transport;
     private readonly S3Ranges _ranges;
     private readonly ReadGate _reads;
     private readonly Hedger? _hedger;
@@ -50,7 +48,9 @@ internal sealed class S3Client : IAsyncDisposable
 
     public S3Client(ObjectPlace place, StoreOptions options, Func<HttpMessageHandler, HttpMessageHandler>? wrap)
     {
-        HttpMessageHandler connections = S3Http.Connections(options.RequestTimeout);
+        _transport = new StoreTransport(options.RequestTimeout, options.TimeProvider);
+        var connections = S3Http.Connections(options.RequestTimeout);
+        connections.ConnectCallback = _transport.ConnectAsync;
         _http = new S3Http(wrap is null ? connections : wrap(connections))
         {
             OnNotice = options.OnNotice,
@@ -123,15 +123,12 @@ internal sealed class S3Client : IAsyncDisposable
     }
 
     private Task<S3Content?> GetOnceAsync(string key, long position, long bytes, CancellationToken cancellationToken) =>
-        RunAsync(Math.Min(bytes, 1 << 30), async token =>
+        RunAsync(new(key), async token =>
         {
-            // Only the response tells how many bytes an unlimited read transfers, and so how long it may take.
-            using var deadline = DeadlineFor(bytes < long.MaxValue ? bytes : 0);
-            using var link = Link(deadline, token);
-            using var reply = await BeginGetAsync(key, position, bytes, deadline.Token).ConfigureAwait(false);
-            deadline.CancelAfter(TimeFor(reply.ContentLength));
+            using var reply = await BeginGetAsync(key, position, bytes, token).ConfigureAwait(false);
+            _transport.ExpectDownload(reply.ContentLength);
             var content = GC.AllocateUninitializedArray<byte>(checked((int)reply.ContentLength));
-            await reply.Content.ReadExactlyAsync(content, deadline.Token).ConfigureAwait(false);
+            await reply.Content.ReadExactlyAsync(content, token).ConfigureAwait(false);
             return (S3Content?)new S3Content(content, reply.Length, reply.ETag, reply.LastModified);
         }, cancellationToken);
 
@@ -172,7 +169,7 @@ internal sealed class S3Client : IAsyncDisposable
         try
         {
             var start = ranges[0].Position;
-            return await RunAsync(length, async token =>
+            return await RunAsync(new(key, length), async token =>
             {
                 using var reply = await BeginGetAsync(key, start, length, token).ConfigureAwait(false);
                 var available = (int)Math.Min(reply.ContentLength, length);
@@ -205,7 +202,8 @@ internal sealed class S3Client : IAsyncDisposable
     {
         try
         {
-            return await RunAsync(0, token => _server.GetLengthAsync(key, token), cancellationToken).ConfigureAwait(false);
+            return await RunAsync(new(key), token => _server.GetLengthAsync(key, token), cancellationToken)
+                .ConfigureAwait(false);
         }
         catch (Exception error) when (!IsCallers(error, cancellationToken))
         {
@@ -360,7 +358,7 @@ internal sealed class S3Client : IAsyncDisposable
         try
         {
             var eTag = await SendAsync(
-                content.Length,
+                new(key, content.Length, IsUpload: true, IsCommit: condition != default),
                 deadline => hedger?.WriteAsync(content.Length, PutOnceAsync, deadline) ?? PutOnceAsync(deadline),
                 token).ConfigureAwait(false);
             return new S3PutResult(null, default, eTag);
@@ -373,13 +371,16 @@ internal sealed class S3Client : IAsyncDisposable
 
     private async Task DeleteBatchAsync(List<string> keys, CancellationToken cancellationToken)
     {
-        if (keys.Count > 1 && await RunAsync(0, token => _server.TryDeleteManyAsync(keys, token), cancellationToken).ConfigureAwait(false))
+        if (keys.Count > 1 && await RunAsync(
+            new(keys[0]), token => _server.TryDeleteManyAsync(keys, token), cancellationToken).ConfigureAwait(false))
         {
             return;
         }
 
         var sideBySide = new ParallelOptions { MaxDegreeOfParallelism = DeletionsAtOnce, CancellationToken = cancellationToken };
-        await Parallel.ForEachAsync(keys, sideBySide, async (key, stop) => await RunAsync(0, token => DeleteOneAsync(key, token), stop).ConfigureAwait(false)).ConfigureAwait(false);
+        await Parallel.ForEachAsync(keys, sideBySide, async (key, stop) =>
+            await RunAsync(new(key), token => DeleteOneAsync(key, token), stop).ConfigureAwait(false))
+            .ConfigureAwait(false);
     }
 
     private async Task<bool> DeleteOneAsync(string key, CancellationToken cancellationToken)
@@ -398,7 +399,7 @@ internal sealed class S3Client : IAsyncDisposable
         try
         {
             return await RunAsync(
-                0,
+                new(prefix),
                 token => _server.ListAsync(prefix, startAfter, pageKeys, continuation, token),
                 cancellationToken).ConfigureAwait(false);
         }
@@ -408,23 +409,24 @@ internal sealed class S3Client : IAsyncDisposable
         }
     }
 
-    private TimeSpan TimeFor(long bytes) => _options.RequestTimeout + TimeSpan.FromSeconds(bytes / SlowestBytesPerSecond);
-
-    /// <summary>Makes the deadline of a request. A linked source would not go by the store's clock.</summary>
-    private CancellationTokenSource DeadlineFor(long bytes) => new(TimeFor(bytes), _options.TimeProvider);
-
-    private static CancellationTokenRegistration Link(CancellationTokenSource deadline, CancellationToken token) =>
-        token.UnsafeRegister(static source => ((CancellationTokenSource)source!).Cancel(), deadline);
-
     /// <summary>
     /// Sends a request whose outcome no longer matters after a cancellation. However it fails then, the caller gets an
     /// <see cref="OperationCanceledException"/>.
     /// </summary>
-    private async Task<T> RunAsync<T>(long bytes, Func<CancellationToken, Task<T>> send, CancellationToken cancellationToken)
+    private async Task<T> RunAsync<T>(
+        TransferRequest request, Func<CancellationToken, Task<T>> send, CancellationToken cancellationToken)
     {
         try
         {
-            return await SendAsync(bytes, send, cancellationToken).ConfigureAwait(false);
+            try
+            {
+                return await SendAsync(request, send, cancellationToken).ConfigureAwait(false);
+            }
+            catch (ConnectionDroppedException)
+            {
+                // Only writes leave the retry to their callers, which must know that the outcome is unknown.
+                return await SendAsync(request, send, cancellationToken).ConfigureAwait(false);
+            }
         }
         catch (Exception error) when (cancellationToken.IsCancellationRequested && error is not OperationCanceledException)
         {
@@ -432,15 +434,14 @@ internal sealed class S3Client : IAsyncDisposable
         }
     }
 
-    private async Task<T> SendAsync<T>(long bytes, Func<CancellationToken, Task<T>> send, CancellationToken cancellationToken)
+    private async Task<T> SendAsync<T>(
+        TransferRequest request, Func<CancellationToken, Task<T>> send, CancellationToken cancellationToken)
     {
         Begin();
         try
         {
             cancellationToken.ThrowIfCancellationRequested();
-            using var deadline = DeadlineFor(bytes);
-            using var link = Link(deadline, cancellationToken);
-            return await send(deadline.Token).ConfigureAwait(false);
+            return await _transport.SendAsync(request, send, cancellationToken).ConfigureAwait(false);
         }
         finally
         {

@@ -106,7 +106,7 @@ internal sealed class Hedger(TimeProvider clock, S3Requests requests)
                 break;
             }
 
-            if (budget.TrySpend(mayTakeReserve: round > 0))
+            if (Transfer.Current?.IsInTransit() != true && budget.TrySpend(mayTakeReserve: round > 0))
             {
                 requests.CountTwin();
                 Send();

@@ -1,0 +1,148 @@
+using System.Collections.Concurrent;
+using System.Net.Sockets;
+
+namespace Tansu.Adapters.Stores;
+
+/// <summary>Describes a request to <see cref="StoreTransport"/>.</summary>
+/// <param name="Key">The object's key, by which a retry is recognized.</param>
+/// <param name="Bytes">The length of the body in either direction; 0 if unknown.</param>
+/// <param name="IsUpload">Whether the request writes an object.</param>
+/// <param name="IsCommit">Whether the write is conditional, as that of a log entry is.</param>
+internal readonly record struct TransferRequest(
+    string Key, long Bytes = 0, bool IsUpload = false, bool IsCommit = false);
+
+/// <summary>A request was cancelled because its connection seemed dead. The request may have taken effect.</summary>
+internal sealed class ConnectionDroppedException(Exception cause)
+    : TimeoutException("The connection to the store went silent.", cause);
+
+/// <summary>
+/// Carries all requests to one object store: adapts the bytes in flight in each direction, times requests out on lack
+/// of progress, and replaces dead connections (decision 0072). Thread-safe.
+/// </summary>
+/// <param name="timeout">The longest time without progress.</param>
+/// <param name="clock">The clock.</param>
+internal sealed class StoreTransport(TimeSpan timeout, TimeProvider clock)
+{
+    /// <summary>Smaller requests bypass the windows.</summary>
+    private const int BulkBytes = 16 * 1024;
+
+    private const int InitialUploadBytes = 32 * 1024 * 1024;
+    private const int InitialDownloadBytes = 8 * 1024 * 1024;
+
+    private static readonly TimeSpan Horizon = TimeSpan.FromSeconds(4);
+
+    /// <summary>A connection with a more recent response has survived whatever dropped another one.</summary>
+    private static readonly TimeSpan RecentResponse = TimeSpan.FromSeconds(1);
+
+    private readonly Direction _up = new(new(Horizon, InitialUploadBytes, clock), new(clock));
+    private readonly Direction _down = new(new(Horizon, InitialDownloadBytes, clock), new(clock));
+    private readonly ConcurrentDictionary<WatchedConnection, bool> _connections = new();
+    private long _respondedAt = long.MinValue;
+
+    /// <summary>Opens a connection for <see cref="SocketsHttpHandler.ConnectCallback"/>.</summary>
+    public async ValueTask<Stream> ConnectAsync(SocketsHttpConnectionContext context, CancellationToken token)
+    {
+        var socket = new Socket(SocketType.Stream, ProtocolType.Tcp) { NoDelay = true };
+        try
+        {
+            await socket.ConnectAsync(context.DnsEndPoint, token).ConfigureAwait(false);
+            var connection = new WatchedConnection(socket, clock, closed => _connections.TryRemove(closed, out _));
+            _connections[connection] = true;
+            return connection;
+        }
+        catch
+        {
+            socket.Dispose();
+            throw;
+        }
+    }
+
+    /// <summary>Waits for room on the link, and makes one attempt.</summary>
+    /// <exception cref="OperationCanceledException">The request timed out, or the caller cancelled it.</exception>
+    /// <exception cref="ConnectionDroppedException">A retry will use a new connection.</exception>
+    public async Task<T> SendAsync<T>(
+        TransferRequest request, Func<CancellationToken, Task<T>> send, CancellationToken token)
+    {
+        var direction = request.IsUpload ? _up : _down;
+        using var slot = Enter(direction.Window, request);
+        if (slot is not null)
+        {
+            await slot.Admitted.WaitAsync(token).ConfigureAwait(false);
+        }
+
+        using var transfer = new Transfer(slot, timeout, direction.Drops.For(request.Key), clock);
+        using var link = token.UnsafeRegister(static own => ((Transfer)own!).Cancel(), transfer);
+        Transfer.Current = transfer;
+        try
+        {
+            var result = await send(transfer.Token).ConfigureAwait(false);
+            transfer.Slot?.Complete();
+            return result;
+        }
+        catch (Exception error) when (transfer.Stall != TransferStall.None && !token.IsCancellationRequested)
+        {
+            OnStalled(direction, request, transfer);
+            if (transfer.Stall == TransferStall.Dropped)
+            {
+                throw new ConnectionDroppedException(error);
+            }
+
+            throw;
+        }
+        finally
+        {
+            if (!transfer.Token.IsCancellationRequested)
+            {
+                Volatile.Write(ref _respondedAt, clock.GetTimestamp());
+                direction.Drops.OnResponse(transfer.ServerTime);
+            }
+        }
+    }
+
+    /// <summary>Counts the body of the current request's response, whose length was unknown until now.</summary>
+    public void ExpectDownload(long bytes)
+    {
+        if (bytes >= BulkBytes)
+        {
+            Transfer.Current!.Slot = _down.Window.Enter(bytes, TransferPriority.Commit);
+        }
+    }
+
+    private static TransferWindow.Slot? Enter(TransferWindow window, TransferRequest request)
+    {
+        var isBackground = BackgroundTraffic.IsCurrent;
+        if (!isBackground && request.Bytes > 0)
+        {
+            window.NoteClient();
+        }
+
+        var priority = request.IsCommit ? TransferPriority.Commit
+            : isBackground ? TransferPriority.Background
+            : TransferPriority.Client;
+        return request.Bytes < BulkBytes ? null : window.Enter(request.Bytes, priority);
+    }
+
+    private void OnStalled(Direction direction, TransferRequest request, Transfer transfer)
+    {
+        // A NAT that has forgotten one connection has usually forgotten the whole pool.
+        foreach (var connection in _connections.Keys)
+        {
+            connection.RetireIfIdle(RecentResponse);
+        }
+
+        if (transfer.Stall == TransferStall.Dropped)
+        {
+            direction.Drops.OnDropped(request.Key);
+            return;
+        }
+
+        if (Volatile.Read(ref _respondedAt) <= transfer.StartedAt)
+        {
+            direction.Window.FailWaiting();
+        }
+
+        transfer.Slot?.TimeOut();
+    }
+
+    private sealed record Direction(TransferWindow Window, DropTimeout Drops);
+}
