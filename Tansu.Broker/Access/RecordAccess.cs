@@ -59,6 +59,11 @@ internal sealed class RecordAccess(
     /// <summary>Whether the log has room for another line about a refused request.</summary>
     public bool MayLogRefusal() => Refusals.MayWrite();
 
+    /// <inheritdoc cref="Cluster.ProduceWindow"/>
+    public TransferWindow? ProduceWindow => Cluster.ProduceWindow;
+
+    public FetchPace FetchPace => field ??= new(Cluster.Cache.Ahead.CapacityBytes, TimeProvider);
+
     /// <inheritdoc cref="Cluster.Disk"/>
     public DiskRoom? Disk => Cluster.Disk;
 

@@ -56,7 +56,8 @@ internal sealed class FetchReader(RecordAccess broker, RequestContext context, F
 
     /// <summary>The most bytes of records in the response.</summary>
     private int MaxBytes => Math.Min(
-        request.MaxBytes, Math.Min(broker.Settings.FetchMaxBytes, context.Quotas?.Fetched?.MostAtOnce ?? int.MaxValue));
+        Math.Min(request.MaxBytes, broker.FetchPace.MaxBytes),
+        Math.Min(broker.Settings.FetchMaxBytes, context.Quotas?.Fetched?.MostAtOnce ?? int.MaxValue));
 
     /// <summary>
     /// Keeps the memory of the records that <see cref="ReadAsync(long, CancellationToken)"/> returns. The caller
@@ -225,6 +226,8 @@ internal sealed class FetchReader(RecordAccess broker, RequestContext context, F
             await ReadAheadPlan.StartAsync(Positions(), Math.Min(memoryBytes, MaxBytes), cancellationToken);
         }
 
+        using var deadline = _isBehind ? broker.FetchPace.StartDeadline() : null;
+        Lease.Deadline = deadline?.Token ?? default;
         var data = await ReadAllAsync(memoryBytes, cancellationToken);
 
         // The reply copies small chunks, so their memory need not stay until it has been sent.

@@ -1,3 +1,4 @@
+using Tansu.Adapters.Stores;
 using Tansu.Broker.Access;
 using Tansu.Broker.Aliases;
 using Tansu.Broker.Producing;
@@ -47,19 +48,45 @@ internal sealed class ProduceHandler(
             return new(Answer(context, request, RefuseAsTooLarge(context, request)));
         }
 
-        if (request.Acks == CopiedBatches.Acks)
+        return recordAccess.ProduceWindow is { } window
+            ? ProduceWithinAsync(window, context, request)
+            : ProduceAsync(context, request, Task.CompletedTask);
+    }
+
+    /// <summary>Applies backpressure, so that a slow link carries only records that can commit in time.</summary>
+    private async ValueTask<ProduceResponse?> ProduceWithinAsync(
+        TransferWindow window, RequestContext context, ProduceRequest request)
+    {
+        using var slot = window.Enter(context.Length, TransferPriority.Client);
+        var response = await ProduceAsync(context, request, slot.Admitted);
+        var error = response is null ? null : FirstError(response);
+        if (error is null)
         {
-            return AppendCopiesAsync(context, request);
+            slot.Complete();
+        }
+        else if (error == ErrorCode.RequestTimedOut)
+        {
+            slot.TimeOut();
         }
 
-        var mustWait = NamesUnknown(context, request) || !TryRenewAtOnce()
+        return response;
+    }
+
+    private ValueTask<ProduceResponse?> ProduceAsync(RequestContext context, ProduceRequest request, Task admitted)
+    {
+        if (request.Acks == CopiedBatches.Acks)
+        {
+            return AppendCopiesAsync(context, request, admitted);
+        }
+
+        var mustWait = !admitted.IsCompleted || NamesUnknown(context, request) || !TryRenewAtOnce()
             || SuspectLeadOf(context, request) > 0
             || recordAccess.StateBudget.MustWait(BatchesOf(request))
             || recordAccess.Disk is { MustWait: true };
         var plan = mustWait ? null : Judge(context, request);
         return plan is { MustEnterTransaction: false, MustRecompress: false, MustCheckSchemas: false }
             ? AppendAsync(context, request, plan, submitted: null)
-            : AskAndAppendAsync(context, request, plan);
+            : AskAndAppendAsync(context, request, plan, admitted);
     }
 
     /// <summary>
@@ -69,12 +96,16 @@ internal sealed class ProduceHandler(
     /// first.
     /// </summary>
     private ValueTask<ProduceResponse?> AskAndAppendAsync(
-        RequestContext context, ProduceRequest request, ProducePlan? plan) =>
+        RequestContext context, ProduceRequest request, ProducePlan? plan, Task admitted) =>
         context.HoldFollowingAsync(async submitted =>
         {
             if (plan is null)
             {
-                await WaitForRoomAsync(context, request);
+                if (!await WaitForRoomAsync(context, request, admitted))
+                {
+                    return RejectAsOverloaded(context, request);
+                }
+
                 await (NamesUnknown(context, request) ? recordAccess.CatchUpCatalogAsync() : recordAccess.RenewConfigsAndAclsAsync());
                 plan = Judge(context, request, isClockInDoubt: !await TryCheckClockAsync(context, request));
             }
@@ -99,20 +130,46 @@ internal sealed class ProduceHandler(
         });
 
     /// <summary>Appends the batches of `tansu mirror`. Later requests wait until this one is submitted.</summary>
-    private ValueTask<ProduceResponse?> AppendCopiesAsync(RequestContext context, ProduceRequest request) =>
+    private ValueTask<ProduceResponse?> AppendCopiesAsync(
+        RequestContext context, ProduceRequest request, Task admitted) =>
         context.HoldFollowingAsync<ProduceResponse?>(async submitted =>
         {
-            await WaitForRoomAsync(context, request);
+            await WaitForRoomAsync(context, request, admitted);
             await (NamesUnknown(context, request) ? recordAccess.CatchUpCatalogAsync() : recordAccess.RenewConfigsAndAclsAsync());
             var appending = new CopyPlan(recordAccess, context, context.Version >= FirstVersionWithTopicIds, TimeoutOf(request)).AppendAsync(request);
             submitted.TrySetResult();
             return Answer(context, request, await appending);
         });
 
-    /// <summary>Waits while the broker makes room in memory or on its disk, at most half the request's time.</summary>
-    private Task WaitForRoomAsync(RequestContext context, ProduceRequest request) => Task.WhenAll(
-        recordAccess.StateBudget.WaitAsync(BatchesOf(request), TimeoutOf(request) / 2, context.Stopping),
-        recordAccess.Disk?.WaitAsync(TimeoutOf(request) / 2, context.Stopping) ?? Task.CompletedTask);
+    /// <summary>
+    /// Waits for room in memory, on the disk and on the link to the store, at most half the request's time. False if
+    /// the link has none. With acks=0 nobody would retry, so such a request keeps waiting for the link.
+    /// </summary>
+    private async Task<bool> WaitForRoomAsync(RequestContext context, ProduceRequest request, Task admitted)
+    {
+        var limit = TimeoutOf(request) / 2;
+        var onLink = admitted.WaitAsync(
+            request.Acks == 0 ? Timeout.InfiniteTimeSpan : limit, recordAccess.TimeProvider, context.Stopping);
+        await Task.WhenAll(
+            recordAccess.StateBudget.WaitAsync(BatchesOf(request), limit, context.Stopping),
+            recordAccess.Disk?.WaitAsync(limit, context.Stopping) ?? Task.CompletedTask,
+            Task.WhenAny(onLink));
+        return onLink.Exception is null;
+    }
+
+    /// <summary>Times a request out unsent. Later batches of its connection must not take its place.</summary>
+    private ProduceResponse? RejectAsOverloaded(RequestContext context, ProduceRequest request)
+    {
+        const string Reason = "Records arrive faster than the link to the object store carries them. "
+            + "Produce less, enable compression, or add bandwidth.";
+        context.Connection.Commands.Break();
+        if (recordAccess.MayLogRefusal())
+        {
+            recordAccess.Log.Warning("A produce request timed out before its upload. {Reason:l}", Reason);
+        }
+
+        return Answer(context, request, RefuseAll(request, ErrorCode.RequestTimedOut, Reason));
+    }
 
     private static int BatchesOf(ProduceRequest request)
     {
@@ -181,10 +238,15 @@ internal sealed class ProduceHandler(
     {
         var message = $"The request has {context.Length} bytes, and this broker takes at most "
             + $"{recordAccess.Settings.MaxRequestBytes}: send less, or raise --memory-limit or --max-request-bytes.";
+        return RefuseAll(request, ErrorCode.MessageTooLarge, message);
+    }
+
+    private static ProduceResponse RefuseAll(ProduceRequest request, ErrorCode error, string message)
+    {
         ProduceResponse.PartitionProduceResponse Refuse(ProduceRequest.PartitionProduceData partition) => new()
         {
             Index = partition.Index,
-            ErrorCode = ErrorCode.MessageTooLarge,
+            ErrorCode = error,
             ErrorMessage = message,
             BaseOffset = -1,
             LogAppendTimeMs = -1,

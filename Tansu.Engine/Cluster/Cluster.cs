@@ -59,6 +59,7 @@ public sealed class Cluster : IAsyncDisposable
         (Waiters, Cache) = (logs.ShardOpener.Waiters, logs.ShardOpener.Cache);
         (StateBudget, Peers) = (logs.ReplicaOptions.StateBudget, logs.ReplicaOptions.Peers);
         (MaxCatalogAge, NodeLeaseTime) = (store.Limits.MaxCatalogAge, options.LeaseIn(store));
+        ProduceWindow = logs.ReplicaOptions.CreateProduceWindow();
         _runner = new JobRunner(options);
         _roomProbe = new RoomProbe(store.FirstBlobs, ClusterShard.LogName(0), logs.ReplicaOptions);
         _nodeListeners = new NodeListeners(Self.Id, options.FurtherListeners);
@@ -173,6 +174,9 @@ public sealed class Cluster : IAsyncDisposable
     /// (<see cref="StoreLimits.MaxCatalogAge"/>).
     /// </summary>
     public TimeSpan MaxCatalogAge { get; }
+
+    /// <summary>Limits the bytes of produce requests in flight to an object store; null for other stores.</summary>
+    public TransferWindow? ProduceWindow { get; }
 
     /// <summary>Wakes fetches that wait for partitions to grow (long polls).</summary>
     public PartitionWaiters Waiters { get; }

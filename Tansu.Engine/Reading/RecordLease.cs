@@ -15,6 +15,9 @@ public sealed class RecordLease : IDisposable
     /// <summary>Chunks that were read for the owner of this lease alone; null if there are none.</summary>
     public SmallChunks? SmallChunks { get; set; }
 
+    /// <summary>Ends the owner's waits for read-ahead. Its reads then return the records that have arrived.</summary>
+    public CancellationToken Deadline { get; set; }
+
     /// <summary>Ends the lease. A second call does nothing.</summary>
     public void Dispose()
     {

@@ -177,6 +177,10 @@ public sealed class RecordsReader(int shard, IEventLog log, IBlobStore blobs, Re
                     {
                         bytes = await loads.Dequeue();
                     }
+                    catch (OperationCanceledException) when (lease.Deadline.IsCancellationRequested)
+                    {
+                        break;
+                    }
                     catch (Exception failure) when (total > 0 && IsFailure(failure))
                     {
                         // The next read begins here, and reports the failure.
@@ -428,7 +432,7 @@ public sealed class RecordsReader(int shard, IEventLog log, IBlobStore blobs, Re
 
         if (Ahead.Find(Key(chunk, chunk.Position), chunk.Length, lease) is { } ahead)
         {
-            return TakeAsync(ahead, chunk);
+            return TakeAsync(ahead.WaitAsync(lease.Deadline), chunk);
         }
 
         // Old records must not push new ones out of the cache. But a chunk that lasts for many fetches goes there.

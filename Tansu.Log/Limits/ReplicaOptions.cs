@@ -208,4 +208,11 @@ public sealed record ReplicaOptions
 
     /// <summary>Makes the waits between the attempts of one request.</summary>
     internal Backoff Backoff(TimeSpan longest) => new(FirstBackoff, longest, TimeProvider, Random);
+
+    /// <summary>
+    /// Creates the window for produce requests, if the log is in an object store. Admitted requests should commit
+    /// within a quarter of the producers' default timeout.
+    /// </summary>
+    internal TransferWindow? CreateProduceWindow() =>
+        DataObjectBytes > 0 ? new(TimeSpan.FromSeconds(7) + (2 * CommitInterval), initialBytes: 0, TimeProvider) : null;
 }

@@ -26,6 +26,9 @@ internal sealed class DataObject(ReadOnlyMemory<byte>[] slices, int length, Func
     /// </summary>
     public Task Upload { get; set; } = Task.CompletedTask;
 
+    /// <summary>Cancels the upload once nobody needs the object, which frees a slow link for other records.</summary>
+    public CancellationTokenSource? Cancellation { get; set; }
+
     /// <summary>Whether the object came with forwarded commands, so that only their broker has its bytes.</summary>
     public bool IsOfAnotherBroker { get; init; }
 

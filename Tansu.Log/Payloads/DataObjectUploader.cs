@@ -30,6 +30,11 @@ internal sealed class DataObjectUploader(
         var nowMs = Math.Max(options.TimeProvider.GetUtcNow().ToUnixTimeMilliseconds(), earliestMs());
         content.NamedAtMs = nowMs;
         content.Name = DataObjectName.Make(logName, nowMs, writerNonce, Interlocked.Increment(ref _number));
+        BackgroundTraffic.IsCurrent = false;
+
+        // The source is never disposed, since the queue may cancel it at any time.
+        var cancellation = content.Cancellation = new CancellationTokenSource();
+        using var link = stopping.Register(cancellation.Cancel);
 
         // Return to the caller first, which may hold a lock.
         await Task.Yield();
@@ -39,7 +44,11 @@ internal sealed class DataObjectUploader(
         {
             try
             {
-                await blobs.PutAsync(content.Name, Sequences.Of(content.Slices), stopping);
+                await blobs.PutAsync(content.Name, Sequences.Of(content.Slices), cancellation.Token);
+                return;
+            }
+            catch (OperationCanceledException) when (!stopping.IsCancellationRequested && !content.IsWanted)
+            {
                 return;
             }
             catch (StoreUnavailableException unavailable)

@@ -35,6 +35,6 @@ public sealed class CommandChain
 
     /// <summary>Abandons all commands of the chain that have not reached the store.</summary>
     /// <param name="refusal">The store's refusal, if the command certainly did not take effect.</param>
-    internal void Break(StoreUnavailableException? refusal = null) =>
+    public void Break(StoreUnavailableException? refusal = null) =>
         Interlocked.CompareExchange(ref _reason, refusal ?? (Exception)GivenUp, null);
 }

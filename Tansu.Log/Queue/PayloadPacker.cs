@@ -146,6 +146,7 @@ internal sealed class PayloadPacker<TCommand, TReply>(
         else if (!dataObject.IsWanted)
         {
             dataObject.Slices = [];
+            _ = dataObject.Cancellation?.CancelAsync();
         }
 
         Invariant.Require(pending.Queue is not null, "a payload changes only while its command is in the queue");

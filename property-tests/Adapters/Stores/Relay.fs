@@ -11,11 +11,27 @@ open Tansu.PropertyTests
 type Relay(target: int, ?host: IPAddress) =
     let port = Machine.freePort ()
     let mutable listener: TcpListener | null = null
+    let mutable bytesPerSecond = infinity
+    let mutable drops = 0
+
+    let forward (source: NetworkStream) (sink: NetworkStream) =
+        task {
+            let buffer, dropsAtStart = Array.zeroCreate<byte> 16_384, drops
+            let mutable isOpen = true
+
+            while isOpen do
+                let! count = source.ReadAsync(Memory buffer)
+                isOpen <- count > 0
+                do! Task.Delay(TimeSpan.FromSeconds(float count / bytesPerSecond))
+
+                if drops = dropsAtStart then
+                    do! sink.WriteAsync(ReadOnlyMemory(buffer, 0, count))
+        }
 
     let copy (source: TcpClient) (sink: TcpClient) =
         task {
             try
-                do! source.GetStream().CopyToAsync(sink.GetStream())
+                do! forward (source.GetStream()) (sink.GetStream())
             with _ ->
                 ()
 
@@ -48,6 +64,13 @@ type Relay(target: int, ?host: IPAddress) =
         }
 
     member _.Port = port
+
+    /// The bandwidth of each connection in each direction.
+    member _.BytesPerSecond
+        with set value = bytesPerSecond <- value
+
+    /// Silently discards all further bytes of the open connections.
+    member _.DropConnections() = drops <- drops + 1
 
     /// Accepts connections from now on, and drops those for which `loses` returns true.
     member _.Open(loses: unit -> bool) =

@@ -55,6 +55,7 @@ let tests =
         AzureTokens.tests
         FrozenClocks.tests
         FrozenBrokers.tests
+        SlowLinks.tests
         testList "s3" [
             S3MockTests.tests
             S3Forms.tests

@@ -1,0 +1,190 @@
+/// Stores behind slow links, buffering proxies and NATs that drop connections.
+module Tansu.PropertyTests.Stores.SlowLinks
+
+open System
+open System.Threading.Tasks
+open Expecto
+open Tansu.Adapters.Stores
+open Tansu.Broker.Settings
+open Tansu.Codec
+open Tansu.Codec.Messages
+open Tansu.Codec.Records
+open Tansu.Engine
+open Tansu.PropertyTests
+open Tansu.PropertyTests.Host
+open Tansu.PropertyTests.Handlers.Desk
+open Tansu.PropertyTests.Stores.Helpers
+open Tansu.PropertyTests.Stores.Relay
+open Tansu.PropertyTests.Stores.S3Server
+
+let private megabyte = 1_000_000L
+
+let private enter (window: TransferWindow) priority count =
+    List.init count (fun _ -> window.Enter(megabyte, priority))
+
+let private admitted (slots: TransferWindow.Slot list) =
+    slots |> List.filter _.Admitted.IsCompletedSuccessfully |> List.length
+
+/// Returns a window of 4 s that has measured a transfer of 2 MB.
+let private measured (seconds: float) =
+    let time = ManualTime()
+    let window = TransferWindow(TimeSpan.FromSeconds 4.0, 0L, time)
+    let slot = window.Enter(2L * megabyte, TransferPriority.Client)
+    time.Advance(TimeSpan.FromSeconds seconds)
+    slot.Complete()
+    window, time
+
+let private windows = [
+    test "the window follows the throughput" {
+        for seconds, expected in [ 8.0, 1; 2.0, 4; 0.125, 64 ] do
+            let slots = enter (fst (measured seconds)) TransferPriority.Client 100
+            Expect.equal (admitted slots) expected $"2 MB in {seconds} s"
+    }
+
+    test "commits never wait, and background work yields to clients without starving" {
+        let window, _ = measured 2.0
+
+        let counts =
+            [ TransferPriority.Client; TransferPriority.Background; TransferPriority.Commit ]
+            |> List.map (fun priority -> admitted (enter window priority 20))
+
+        Expect.equal counts [ 4; 1; 20 ] "beside clients"
+        Expect.equal (admitted (enter (fst (measured 2.0)) TransferPriority.Background 20)) 16 "alone"
+    }
+
+    test "timeouts shrink the window, and a cancelled transfer gives up its place" {
+        let window, time = measured 0.125
+        let running, waiting = List.splitAt 64 (enter window TransferPriority.Client 100)
+        waiting.Head.Dispose()
+        time.Advance(TimeSpan.FromSeconds 30.0)
+        running |> List.iter _.TimeOut()
+        Expect.equal (admitted waiting, admitted [ waiting[1] ]) (1, 1) "only the next in line"
+    }
+]
+
+let private relayed name (options: StoreOptions) (body: S3Mock.S3Mock -> Relay -> IStore -> Task<unit>) =
+    testCaseTask name (fun () ->
+        task {
+            use mock = new S3Mock.S3Mock(S3Mock.ordinary)
+            use relay = new Relay(Uri(mock.Endpoint 0).Port)
+            relay.Open(fun () -> false)
+
+            use! store =
+                patiently (fun () -> openFrom $"http://127.0.0.1:{relay.Port}" { at "test/x" with options = options })
+
+            do! body mock relay store
+        })
+
+let private put (store: IStore) name bytes =
+    store.Blobs.PutAsync(name, sequence bytes, none).AsTask()
+
+let private progressing =
+    relayed
+        "a transfer that outlasts the request timeout is neither cancelled nor hedged"
+        (StoreOptions(RequestTimeout = TimeSpan.FromSeconds 2.0, Hedges = true))
+        (fun _ relay store ->
+            task {
+                let name, bytes = DataObjectName.Make("shard-0", 1L, Guid.Empty, 1L), content 1 520_000
+                let requests = (store :?> S3Store).Requests
+                let before = requests.Snapshot().Put
+                relay.BytesPerSecond <- 200_000.0
+                do! put store name bytes
+                Expect.equal (requests.Snapshot().Put - before) 1L "uploads"
+
+                // Only its progress keeps a download alive that is much slower than expected.
+                relay.BytesPerSecond <- 30_000.0
+                let! read = readBlob store.Blobs name 0L 100_000
+                Expect.equal read bytes[..99_999] "the download"
+            })
+
+/// Without detection, a dropped connection would stall for this timeout.
+let private patient = StoreOptions(RequestTimeout = TimeSpan.FromMinutes 2.0)
+
+let private survivesDrop (relay: Relay) (store: IStore) =
+    task {
+        do! Task.WhenAll [ for number in 1..8 -> put store $"warm{number}" [| 1uy |] ]
+        relay.DropConnections()
+
+        let write () =
+            (put store "a" [| 1uy |]).WaitAsync patience
+
+        do! failsWith<StoreUnavailableException> "the write on a dead connection" write
+        do! write ()
+    }
+
+let private droppedPostgres =
+    testCaseTask "a dropped pool of PostgreSQL costs one failed write" (fun () ->
+        task {
+            let server = PostgresServer.shared.Value
+            let! database = server.NewDatabase()
+            use relay = new Relay(server.Port)
+            relay.Open(fun () -> false)
+            let url = server.Url(database).Replace($":{server.Port}", $":{relay.Port}")
+            use! store = PostgresStore.OpenAsync(url, patient, none)
+            do! survivesDrop relay store
+        })
+
+let private slowServer =
+    test "a retry outwaits a server that only seemed dead, and raises the limit for a while" {
+        let time, seconds = ManualTime(), (fun (count: float) -> TimeSpan.FromSeconds count)
+        let timeout = DropTimeout time
+        timeout.OnDropped "a"
+        Expect.equal (timeout.For "a", timeout.For "b") (TimeSpan.MaxValue, seconds 3.0) "only the retry"
+        timeout.OnResponse(seconds 6.0)
+        Expect.equal (timeout.For "a") (seconds 9.0) "while the server is slow"
+        time.Advance(seconds 30.0)
+        Expect.equal (timeout.For "a") (seconds 3.0) "later"
+    }
+
+let private openDesk (store: IStore) =
+    let options = ClusterOptions(AdvertisedHost = "localhost", AdvertisedPort = 9092)
+    Desk.Open(BrokerSettings(), TimeProvider.System, store, options)
+
+let private large () =
+    batchAt CompressionCodec.None (DateTimeOffset.UtcNow.ToUnixTimeMilliseconds()) 1 1_000_000
+
+let private backpressure =
+    relayed "a produce request beyond the window times out unsent, and the others commit" patient (fun _ relay store ->
+        task {
+            use! desk = openDesk store
+            let! _ = desk.Create("t", 2, [])
+            relay.BytesPerSecond <- 30_000.0
+            let first = desk.Produce("t", [ 0, large (); 1, large () ])
+            let queued = desk.Connect().Produce("t", [ 0, batch 1 ])
+            let hasty = produceRequest null "t" [ 0, batch 1 ]
+            hasty.TimeoutMs <- 200
+            let! response = desk.Connect().Ask<_, ProduceResponse>(hasty, 9)
+            let rejected = response.Responses[0].PartitionResponses[0]
+            Expect.equal rejected.ErrorCode ErrorCode.RequestTimedOut "producers retry this error"
+            Expect.stringContains rejected.ErrorMessage "faster than the link" "the cause"
+            relay.BytesPerSecond <- infinity
+            let! answers = Task.WhenAll(first, queued)
+            Expect.equal [ for answer in answers -> answer.Head.BaseOffset ] [ 0L; 1L ] "offsets"
+        })
+
+let private partialFetch =
+    relayed "a slow fetch responds in time, and the next one gets its download" patient (fun mock relay store ->
+        task {
+            use! direct = openFrom (mock.Endpoint 0) (at "test/x")
+            use! writer = openDesk direct
+            let! _ = writer.Create("t", 1, [])
+            let! _ = writer.Produce("t", [ 0, large () ])
+            use! reader = openDesk store
+
+            for rate, expected in [ 30_000.0, []; infinity, [ 0L ] ] do
+                relay.BytesPerSecond <- rate
+                let! response = reader.Ask<_, FetchResponse>(fetch "t" [ wanted 0 0L 900_000 ], 12)
+                let fetched = response.Responses[0].Partitions[0]
+                Expect.equal (fetched.ErrorCode, List.ofSeq (baseOffsets fetched)) (ErrorCode.None, expected) "batches"
+        })
+
+let tests =
+    testList "slow links" [
+        yield! windows
+        slowServer
+        backpressure
+        relayed "a dropped pool of S3 costs one failed write" patient (fun _ -> survivesDrop)
+        droppedPostgres
+        Layer.slow progressing
+        Layer.slow partialFetch
+    ]
