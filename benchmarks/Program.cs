@@ -26,6 +26,7 @@ var benchmarks = new Dictionary<string, Func<string[], Task<int>>>(StringCompare
     ["share-groups"] = ShareGroupBenchmark.RunAsync,
     ["small-reads"] = SmallReadsBenchmark.RunAsync,
     ["speed"] = SpeedBenchmark.RunAsync,
+    ["slow-links"] = SlowLinksBenchmark.RunAsync,
     ["slow-store"] = SlowStoreBenchmark.RunAsync,
     ["standby"] = StandbyBenchmark.RunAsync,
     ["stores"] = StoresBenchmark.RunAsync,

@@ -44,6 +44,8 @@ internal sealed class FleetBroker : IDisposable
 
     public bool HasEnded => _process.EndsWithin(TimeSpan.Zero);
 
+    public Task CreateTopicAsync(int partitions) => _process.CreateTopicAsync(partitions);
+
     public async Task UntilReadyAsync()
     {
         for (var clock = Stopwatch.StartNew(); !HasEnded;)

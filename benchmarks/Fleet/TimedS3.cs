@@ -46,6 +46,8 @@ internal sealed partial class TimedS3 : IDisposable
         "AWS_ACCESS_KEY_ID=bench", "AWS_SECRET_ACCESS_KEY=bench", "AWS_REGION=auto", "AWS_EC2_METADATA_DISABLED=true",
     ];
 
+    public int Port => ((IPEndPoint)_listener.LocalEndpoint).Port;
+
     /// <summary>Whether a few requests take much longer than the others, as in a cloud.</summary>
     public bool HasTail { get; set; } = true;
 

@@ -6,15 +6,21 @@ namespace Tansu.Benchmarks;
 
 /// <summary>
 /// A TCP proxy that delays the bytes from the client, so that every request takes longer. Bytes keep flowing, so the
-/// proxy adds latency but does not limit the bandwidth.
+/// proxy adds latency but limits the bandwidth only on request.
 /// </summary>
 internal sealed class DelayingProxy : IDisposable
 {
     private const int BufferBytes = 256 * 1024;
+    private const int PiecesPerSecond = 25;
 
     private readonly TcpListener _listener = new(IPAddress.Loopback, 0);
     private readonly int _targetPort;
     private readonly TimeSpan _delay;
+    private readonly SharedLink _up = new();
+    private readonly SharedLink _down = new();
+    private long _bytesUp;
+    private long _bytesDown;
+    private int _drops;
 
     public DelayingProxy(int targetPort, TimeSpan delay)
     {
@@ -26,7 +32,40 @@ internal sealed class DelayingProxy : IDisposable
 
     public int Port => ((IPEndPoint)_listener.LocalEndpoint).Port;
 
+    /// <summary>The bandwidth that all connections share in each direction; 0 for no limit.</summary>
+    public double BytesPerSecond { get; set; }
+
+    public long BytesUp => Interlocked.Read(ref _bytesUp);
+
+    public long BytesDown => Interlocked.Read(ref _bytesDown);
+
+    /// <summary>Silently discards all further bytes of the open connections.</summary>
+    public void DropConnections() => Interlocked.Increment(ref _drops);
+
     public void Dispose() => _listener.Dispose();
+
+    /// <summary>Yields a socket's bytes as they cross the link. A piece is valid until the next one.</summary>
+    private async IAsyncEnumerable<Memory<byte>> CarryAsync(Socket from, SharedLink link)
+    {
+        var buffer = new byte[BufferBytes];
+        var drops = _drops;
+        while (await from.ReceiveAsync(buffer) is var read and > 0)
+        {
+            for (var rest = buffer.AsMemory(0, read); !rest.IsEmpty && drops == _drops;)
+            {
+                var count = rest.Length;
+                if (BytesPerSecond > 0)
+                {
+                    count = (int)Math.Min(BytesPerSecond / PiecesPerSecond, count);
+                    await link.CarryAsync(count, BytesPerSecond);
+                }
+
+                Interlocked.Add(ref link == _up ? ref _bytesUp : ref _bytesDown, count);
+                yield return rest[..count];
+                rest = rest[count..];
+            }
+        }
+    }
 
     private async Task AcceptAsync()
     {
@@ -63,10 +102,9 @@ internal sealed class DelayingProxy : IDisposable
     {
         var line = Channel.CreateUnbounded<(DateTime Due, byte[] Bytes)>();
         var sending = SendAsync(line.Reader, to);
-        var buffer = new byte[BufferBytes];
-        while (await from.ReceiveAsync(buffer) is var read and > 0)
+        await foreach (var piece in CarryAsync(from, _up))
         {
-            line.Writer.TryWrite((DateTime.UtcNow + _delay, buffer[..read]));
+            line.Writer.TryWrite((DateTime.UtcNow + _delay, piece.ToArray()));
         }
 
         line.Writer.Complete();
@@ -87,12 +125,11 @@ internal sealed class DelayingProxy : IDisposable
         }
     }
 
-    private static async Task CopyAsync(Socket from, Socket to)
+    private async Task CopyAsync(Socket from, Socket to)
     {
-        var buffer = new byte[BufferBytes];
-        while (await from.ReceiveAsync(buffer) is var read and > 0)
+        await foreach (var piece in CarryAsync(from, _down))
         {
-            await SendAllAsync(to, buffer.AsMemory(0, read));
+            await SendAllAsync(to, piece);
         }
     }
 
