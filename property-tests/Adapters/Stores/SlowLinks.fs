@@ -45,7 +45,11 @@ let private windows = [
         let window, _ = measured 2.0
 
         let counts =
-            [ TransferPriority.Client; TransferPriority.Background; TransferPriority.Commit ]
+            [
+                TransferPriority.Client
+                TransferPriority.Background
+                TransferPriority.Commit
+            ]
             |> List.map (fun priority -> admitted (enter window priority 20))
 
         Expect.equal counts [ 4; 1; 20 ] "beside clients"
@@ -84,7 +88,9 @@ let private progressing =
         (StoreOptions(RequestTimeout = TimeSpan.FromSeconds 2.0, Hedges = true))
         (fun _ relay store ->
             task {
-                let name, bytes = DataObjectName.Make("shard-0", 1L, Guid.Empty, 1L), content 1 520_000
+                let name, bytes =
+                    DataObjectName.Make("shard-0", 1L, Guid.Empty, 1L), content 1 520_000
+
                 let requests = (store :?> S3Store).Requests
                 let before = requests.Snapshot().Put
                 relay.BytesPerSecond <- 200_000.0

@@ -183,12 +183,13 @@ let tests =
             task {
                 // The reads are too large to be joined into one request.
                 let reading = [| for _ in 1..300 -> read store 0 bytes.Length |]
-                let expected = 32 * 1024 * 1024 / bytes.Length
-                do! gate.Reached expected
+                let initial = 8 * 1024 * 1024 / bytes.Length + 1
+                do! gate.Reached(initial).WaitAsync(TimeSpan.FromMinutes 1.0)
+                Expect.equal gate.Most initial "8 MiB until the link is measured"
                 gate.Open()
                 let! found = Task.WhenAll reading
                 Expect.all found ((=) bytes) "all in the end"
-                Expect.equal gate.Most expected "as many as 32 MiB hold"
+                Expect.isLessThanOrEqual gate.Most (32 * 1024 * 1024 / bytes.Length) "never more than 32 MiB"
             })
         withObject "any ranges hold the object's bytes" 300_000 (fun store bytes openGate ->
             task {
