@@ -57,7 +57,7 @@ internal sealed class DelayingProxy : IDisposable
                 if (BytesPerSecond > 0)
                 {
                     count = (int)Math.Min(BytesPerSecond / PiecesPerSecond, count);
-                    await link.CarryAsync(count, BytesPerSecond);
+                    await link.CarryAsync(count, BytesPerSecond, slackSeconds: 0.1);
                 }
 
                 Interlocked.Add(ref link == _up ? ref _bytesUp : ref _bytesDown, count);

@@ -12,11 +12,11 @@ internal sealed class SharedLink
     private readonly Lock _lock = new();
     private double _freeAt;
 
-    /// <summary>Completes when the bytes would have passed.</summary>
-    public async Task CarryAsync(int bytes, double bytesPerSecond)
+    /// <summary>Completes when the bytes would have passed. Slack lets a late caller catch up.</summary>
+    public async Task CarryAsync(int bytes, double bytesPerSecond, double slackSeconds = 0)
     {
         // Count from the end of the last turn, since timers are late.
-        var at = _clock.Elapsed.TotalSeconds;
+        var at = _clock.Elapsed.TotalSeconds - slackSeconds;
         for (var left = bytes / bytesPerSecond; left > 0; left -= Turn)
         {
             lock (_lock)
