@@ -39,4 +39,5 @@ let tests =
         StreamsHeartbeats.tests
         Transactions.tests
         TransactionLaws.tests
+        Standby.Pairs.tests
     ]
