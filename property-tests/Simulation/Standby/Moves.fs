@@ -2,12 +2,8 @@
 module Tansu.PropertyTests.Simulation.Moves
 
 open System
-open System.Threading
 open System.Threading.Tasks
-open Tansu.Adapters.Stores
 open Tansu.Domain
-open Tansu.Engine.Restoring
-open Tansu.Engine.Standby
 
 /// The seeds from this one on have a standby.
 let firstSeed = 2_000_000_000
@@ -20,22 +16,13 @@ type private Scenario(cluster: Cluster, main: Process) =
         cluster.Scheduler, cluster.Settings, cluster.Scheduler.Random
 
     let pair = Pair cluster
-    let findings, clients = pair.Findings, PairClients pair
-    let brokers = Array.init settings.Brokers (fun index -> PairBroker(index + 1, pair))
-    let tools = ResizeArray<Process>()
-    let mutable isOver = false
-
-    let upTo (seconds: float) =
-        TimeSpan.FromSeconds(seconds * random.NextDouble())
-
-    let rest seconds = Task.Delay(upTo seconds, main.Time)
-    let anyBroker () = Array.randomChoiceWith random brokers
-
-    let ask request () =
-        PairConnection(pair, main, anyBroker ()).Try request
-
+    let operator = PairOperator(pair, main)
+    let findings, clients, brokers = pair.Findings, PairClients pair, operator.Brokers
+    let upTo, rest, anyBroker = operator.UpTo, operator.Rest, operator.AnyBroker
+    let ask, insist, until = operator.Ask, operator.Insist, operator.Until
     let groups, table = PairGroups(cluster, pair, anyBroker), PairTable pair
     let deletions = PairDeletions(pair, clients)
+    let mishaps = Mishaps(pair, operator, groups)
 
     let createTopics =
         ask (fun connection ->
@@ -44,35 +31,9 @@ type private Scenario(cluster: Cluster, main: Process) =
                 do! table.Create connection
             })
 
-    /// Repeats a step until it succeeds. After 30 s the trouble rests, and then it must.
-    let insist (what: string) (step: unit -> Task<bool>) =
-        task {
-            let began = scheduler.Now
-            let mutable isDone = false
-            findings.Note $"the operator waits until {what}"
-
-            while not isDone do
-                let! hasSucceeded = step ()
-                isDone <- hasSucceeded
-                let seconds = (scheduler.Now - began).TotalSeconds
-                cluster.IsHealed <- isOver || (seconds > 30.0 && not isDone)
-                cluster.Wires.Faults <- settings.Links.LinkFaults
-
-                if cluster.IsHealed then
-                    cluster.Wires.Heal()
-                    brokers |> Array.iter (fun broker -> scheduler.Resume broker.Process)
-
-                if seconds > 200.0 && not isDone then
-                    findings.Violation $"it never happens that {what}"
-
-                do! rest 0.5
-        }
-
-    let until what holds = insist what (holds >> Task.FromResult)
-
     let repeat seconds (step: unit -> unit) =
         task {
-            while not isOver do
+            while not operator.IsOver do
                 step ()
                 do! rest seconds
         }
@@ -101,7 +62,7 @@ type private Scenario(cluster: Cluster, main: Process) =
 
             scheduler.Spawn(main, ask requests) |> ignore
 
-            match random.Next(4 + 2 * settings.Shards), Seq.tryLast tools with
+            match random.Next(4 + 2 * settings.Shards), Seq.tryLast operator.Tools with
             | 0, Some tool when pair.Standby.Roles[0] = StoreRole.Promoting ->
                 findings.Count "strikes in a promotion"
 
@@ -113,56 +74,6 @@ type private Scenario(cluster: Cluster, main: Process) =
                 findings.Count $"strikes when a log becomes {role}"
                 brokers |> Array.filter (fun _ -> random.Next 3 > 0) |> Array.iter strike
             | _ -> ()
-
-    /// Runs `tansu promote`, and waits some time for it. A command that sleeps may meet the next one.
-    let promote (site: Site) () =
-        let tool, none = pair.NewProgram "tool", CancellationToken.None
-        let actor = { ActingPrincipal = "operator"; ActingAddress = "simulation" }
-        let promotion = Promotion(pair.PlaceOf(site, tool, (fun _ -> false)), actor)
-
-        let patience =
-            StorePatience(StorePatience.OfCommand, (fun text -> findings.Note $"promote: {text}"), tool.Time)
-
-        let epoch = site.Epoch
-        tools.Add tool
-
-        let run () =
-            task {
-                try
-                    let! plan = patience.RunAsync((fun () -> promotion.PlanAsync none), none)
-
-                    // The operator declines a plan that comes only after another command has promoted the store.
-                    if plan.Seen.Epoch = epoch then
-                        let! report = patience.RunAsync((fun () -> promotion.RunAsync(plan, none)), none)
-                        findings.Note $"{report}"
-                with
-                | :? RestoreException
-                | :? StoreUnavailableException as failure -> findings.Note $"promote: {failure.Message}"
-                | failure -> findings.Violation $"the promotion fails: {failure}"
-            }
-
-        task {
-            let! _ = Task.WhenAny(scheduler.Spawn(tool, run) :> Task, rest 20.0)
-            return site.IsOpen
-        }
-
-    let isAtSource (broker: PairBroker) =
-        not (isNull broker.Engine)
-        && broker.Engine.Standby.Stores.Own.Url = pair.Source.Url
-        && pair.Source.IsOpen
-
-    /// Gives the brokers an empty store in place of one from before a promotion.
-    let replaceOld () =
-        task {
-            if pair.Standby.Epoch < pair.Source.Epoch && pair.Standby.Ends[0] > 0L then
-                do! until "all brokers are on the promoted store" (fun () -> Array.forall isAtSource brokers)
-                do! until "the old store is fenced" (fun () -> pair.Standby.IsAway || not pair.Standby.IsOpen)
-                do! rest 5.0
-                pair.Given[Array.IndexOf(pair.Given, pair.Standby)] <- pair.Judge.NewSite()
-                brokers |> Array.iter _.Restart()
-
-            pair.Given |> Array.iter (fun site -> site.IsAway <- false)
-        }
 
     let act () =
         task {
@@ -215,18 +126,18 @@ type private Scenario(cluster: Cluster, main: Process) =
 
                 lost.IsAway <- random.Next 3 > 0
                 findings.Count $"""promotions while the other store {if lost.IsAway then "is lost" else "answers"}"""
-                do! insist $"{left.Url} is promoted" (promote left)
+                do! insist $"{left.Url} is promoted" (operator.Promote left)
 
                 if random.Next 2 = 0 then
                     scheduler.After(main, upTo 10.0, (fun () -> lost.IsAway <- false))
 
-                do! replaceOld ()
+                do! operator.ReplaceOld()
         }
 
     let isCurrent () =
         let source, standby = pair.Source, pair.Standby
 
-        Array.forall isAtSource brokers
+        Array.forall operator.IsAtSource brokers
         && source.Places
            |> List.forall (fun place ->
                source.Facts(place, source.Ends[place]).SetEquals(standby.Facts(place, standby.Cut.EntryAt place)))
@@ -255,13 +166,19 @@ type private Scenario(cluster: Cluster, main: Process) =
 
             groups.Start()
 
-            for _ in 1..4 do
-                do! act ()
+            let mishapAt = random.Next 4
+
+            for turn in 0..3 do
+                if turn = mishapAt && settings.Control = Sound then
+                    do! mishaps.Around act
+                else
+                    do! act ()
+
                 groups.Start()
                 createTopics () |> ignore
 
-            isOver <- true
-            Seq.iter scheduler.Resume tools
+            operator.IsOver <- true
+            Seq.iter scheduler.Resume operator.Tools
             do! insist "the topics exist" createTopics
             do! insist "a transaction ends" (ask clients.Transact)
             do! until "the groups are stable" groups.TryFinish

@@ -7,82 +7,8 @@ open System.Threading.Tasks
 open Tansu.Adapters.Stores
 open Tansu.Domain
 open Tansu.Engine
-open Tansu.Engine.Restoring
 open Tansu.Engine.Standby
 open Tansu.Log
-
-/// The stores of a run with a standby, and their judge.
-[<Sealed>]
-type Pair(world: World) =
-    let settings, random = world.Settings, world.Scheduler.Random
-    let skewMs = [| 0; 300; 5000 |][random.Next 3]
-    let judge = PairJudge(world, int64 skewMs)
-
-    /// Whether a control drops a write, and reports its success.
-    let isDropped (site: Site) key =
-        match settings.Control, key with
-        | ObjectsNotFollowed, ObjectKey _ -> site.Roles[0] = StoreRole.Following
-        | ShardsLeftOpen, EntryKey(log, _) -> log <> "catalog" && site.Roles[0] = StoreRole.Closed
-        | _ -> false
-
-    member _.World = world
-    member _.Judge = judge
-    member _.Findings = world.Judge.Findings
-    member _.ClientTimeout = TimeSpan.FromSeconds(if world.IsHealed then 60.0 else 8.0)
-
-    /// The stores of `--storage-engine` and `--standby-store`.
-    member val Given = [| judge.NewSite(); judge.NewSite() |]
-
-    /// The store that has the cluster, or has had it last.
-    member this.Source =
-        this.Given
-        |> Array.maxBy (fun site -> site.Epoch, site.IsOpen, site.Roles[0] = StoreRole.Closed)
-
-    member this.Standby =
-        this.Given |> Array.find (fun site -> site.Url <> this.Source.Url)
-
-    member this.Catalog = this.Source.Catalog
-
-    /// Raises `NotThereException` if a failover has lost the topic.
-    member this.PartitionCount(topic: string) =
-        match this.Catalog.TopicsByName.TryGetValue topic with
-        | true, found -> found.PartitionCount
-        | _ -> raise (NotThereException())
-
-    member _.NewProgram name =
-        world.NewProgram(name, TimeSpan.FromMilliseconds(float (random.Next(-skewMs, skewMs))))
-
-    /// Returns a store as a process reaches it.
-    member _.PlaceOf(site: Site, owner: Process, isCutOff: Site -> bool) =
-        let opening url (options: StoreOptions) (token: CancellationToken) =
-            let site = judge.Sites.Find(fun one -> one.Url = url)
-
-            let faults () =
-                if site.IsAway || isCutOff site then
-                    Faults.away
-                else
-                    world.FaultsOf world.First
-
-            let put key send =
-                if isDropped site key then Task.FromResult "0" else send ()
-
-            task {
-                let! store =
-                    world.OpenStore(site.Bucket, { Line.Of(owner, faults) with Put = put }, options, token)
-
-                Determinism.set store.Limits [ "NeedsVerification", false ] |> ignore
-                return store
-            }
-
-        let options =
-            StoreOptions(
-                TimeProvider = owner.Time,
-                RequestTimeout = settings.RequestTimeout,
-                Hedges = settings.Has Feature.Hedging,
-                S3TrimGrace = TimeSpan.FromSeconds 30.0
-            )
-
-        StorePlace(site.Url, null, options, StoreOpener opening)
 
 /// Shrinks the limits of following too.
 type internal PairTuning(world: World) =
@@ -109,6 +35,9 @@ type PairBroker(number: int, pair: Pair) =
     let scheduler, settings, none =
         world.Scheduler, world.Settings, CancellationToken.None
 
+    /// A broker beyond those of the settings runs on a copy, without links or a lake.
+    let hasCopy = number > settings.Brokers
+
     let mutable port: LinkPort = null
     let mutable stack: BrokerStack = null
 
@@ -118,11 +47,16 @@ type PairBroker(number: int, pair: Pair) =
         if text.Contains "begins again" then
             findings.Count "standbys that have missed trimmed entries"
 
-        if
-            text.Contains "is older than its standby"
-            || text.Contains "damaged"
-            || text.Contains "has lost"
-        then
+        let alarms = [
+            "is older than its standby"
+            "diverged"
+            "is a copy"
+            "damaged"
+            "corrupt"
+            "has lost"
+        ]
+
+        if not (hasCopy || pair.IsRewound) && alarms |> List.exists text.Contains then
             findings.Violation $"false alarm of {name}: {text}"
 
     member _.Name = name
@@ -137,6 +71,9 @@ type PairBroker(number: int, pair: Pair) =
     /// The URL of a store that only this broker cannot reach.
     member val CutOffFrom = "" with get, set
 
+    /// The stores of the next start, if they are not those of the pair. Without any, the broker stays down.
+    member val Flags: Site[] option = None with get, set
+
     /// Opens the cluster, as `Broker.StartAsync` of the host does.
     member private this.Open(given: Site[], known: StorePair) =
         task {
@@ -144,20 +81,22 @@ type PairBroker(number: int, pair: Pair) =
             let patience = StorePatience(StorePatience.OfStart, Action<string> note, time)
 
             let place site =
-                pair.PlaceOf(site, this.Process, (fun one -> one.Url = this.CutOffFrom))
+                pair.PlaceOf(site, this.Process, (fun one -> one.Url = this.CutOffFrom), hasCopy)
 
             let! stores =
-                if not (isNull known) then
+                if not (isNull known) || given.Length = 1 then
                     Task.FromResult known
                 else
                     patience.RunAsync((fun () -> StorePair.ChooseAsync(place given[0], place given[1], none)), none)
 
+            let own = if isNull stores then place given[0] else stores.Own
+
             let start (token: CancellationToken) =
                 task {
-                    let! store = patience.RunAsync((fun () -> stores.Own.OpenAsync token), token)
-                    note $"opens {stores.Own.Url}"
+                    let! store = patience.RunAsync((fun () -> own.OpenAsync token), token)
+                    note $"opens {own.Url}"
 
-                    if number > settings.Brokers - settings.Links.Linked then
+                    if not hasCopy && number > settings.Brokers - settings.Links.Linked then
                         port <- world.NewPort(number, this.Process)
 
                     let options =
@@ -170,8 +109,8 @@ type PairBroker(number: int, pair: Pair) =
                         nameof options.Disruptions, stack.Disruptions
                         nameof options.Clients, stack.Listeners
 
-                        if settings.Has Feature.Tables then
-                            let line = Line.Of(this.Process, (fun () -> world.FaultsOf world.Lake))
+                        if not hasCopy && settings.Has Feature.Tables then
+                            let line = Line.Of(this.Process, pair.LakeFaults)
                             nameof options.Lake, box (world.OpenLake(line, time))
                     ]
                     |> ignore
@@ -179,7 +118,11 @@ type PairBroker(number: int, pair: Pair) =
                     return! Engine.OpenAsync(new MeasuredStore(store, measures), options, token)
                 }
 
-            return! stores.StartAsync(Func<_, _> start, none)
+            return!
+                if isNull stores then
+                    start none
+                else
+                    stores.StartAsync(Func<_, _> start, none)
         }
 
     /// Serves clients until the cluster moves. A switchover keeps their connections, and a failover closes them.
@@ -208,7 +151,7 @@ type PairBroker(number: int, pair: Pair) =
         }
 
     member this.Start() =
-        let given = Array.copy pair.Given
+        let given = Array.copy (defaultArg this.Flags pair.Given)
         this.Process <- pair.NewProgram name
         stack <- world.NewStack(name, this.Process)
 
@@ -216,7 +159,7 @@ type PairBroker(number: int, pair: Pair) =
             task {
                 let mutable switched: StorePair = null
 
-                while findings.Violations.Count = 0 do
+                while findings.Violations.Count = 0 && given.Length > 0 do
                     try
                         let opening = this.Open(given, switched)
                         switched <- null
@@ -226,6 +169,9 @@ type PairBroker(number: int, pair: Pair) =
                     with
                     | :? ClusterMovedException
                     | :? StoreUnavailableException as failure -> note $"starts again: {failure.Message}"
+                    | :? StoreRefusedException as failure when hasCopy ->
+                        note $"is refused: {failure.Message}"
+                        do! Task.Delay(TimeSpan.FromSeconds 10.0, this.Process.Time)
                     | failure -> findings.Violation $"{name} ends: {failure}"
             }
 

@@ -22,7 +22,7 @@ type PairJudge(world: World, skewMs: int64) =
     let inherited = Dictionary<int, Dictionary<int64, int64>>()
 
     /// The keys of the state that the last deletion was compared with. Deletions come in batches.
-    let mutable needed = ("", 0, 0L), HashSet<string>()
+    let mutable needed = ("", 0, 0, 0L), HashSet<string>()
 
     let expectOwed (what: string) epoch (momentMs: int64) (found: Dictionary<int64, int64>) =
         let expect id offset =
@@ -176,8 +176,8 @@ type PairJudge(world: World, skewMs: int64) =
 
         findings.Count $"""{kind} deleted in {if isStandby then "a standby" else "a source"}"""
 
-        if fst needed <> (site.Url, place, entry) then
-            needed <- (site.Url, place, entry), site.Needed(place, entry)
+        if fst needed <> (site.Url, site.Restores, place, entry) then
+            needed <- (site.Url, site.Restores, place, entry), site.Needed(place, entry)
 
         if (snd needed).Contains key then
             findings.Violation $"lost data: {key} is deleted in {site.Url}, and entry {entry} needs it"

@@ -99,7 +99,7 @@ type PairClients(pair: Pair) =
         connection.Send(4, request, [], onAccepted)
 
     let expectNewProducerId (response: InitProducerIdResponse) =
-        if not (producerIds.Add response.ProducerId) then
+        if not (pair.IsRewound || producerIds.Add response.ProducerId) then
             findings.Violation $"producer id {response.ProducerId} is given twice"
 
     let registerSchema (engine: Engine) =
@@ -111,7 +111,7 @@ type PairClients(pair: Pair) =
 
             let! struct (version, _) = engine.Schemas.Registrar.RegisterAsync(name, request)
 
-            if not (schemaIds.Add version.Id) then
+            if not (pair.IsRewound || schemaIds.Add version.Id) then
                 findings.Violation $"schema id {version.Id} is given twice"
         }
 

@@ -143,7 +143,8 @@ type PairDeletions(pair: Pair, clients: PairClients) =
     /// Runs `tansu erase`. After a success neither store may have a deleted record, or one that a failover has lost.
     member _.Erase(connection: PairConnection) =
         task {
-            let deleted = HashSet(Seq.except pair.Source.ReadableIds written)
+            let deleted =
+                HashSet(Seq.except [ for _, _, _, id in pair.Source.Readable -> id ] written)
 
             let broker, began, sites =
                 connection.Broker, pair.Source.Bucket.Now, Array.copy pair.Given

@@ -8,6 +8,16 @@ open Tansu.Domain
 open Tansu.Domain.Schemas
 open Tansu.Log
 
+/// The content of a store at one instant, with all entries that have led to it.
+type VolumeSnapshot = {
+    StoredObjects: StoredObject list
+    /// The place, key and content of each entry, the newest first.
+    AllEntries: (int * string * byte[]) list
+    LastCut: StandbyCut
+} with
+
+    static member Empty = { StoredObjects = []; AllEntries = []; LastCut = StandbyCut.Nothing }
+
 /// Bucket that is the open store at some times, and the standby at others.
 [<Sealed>]
 type Site(bucket: Bucket, firstShards: int, findings: Findings) =
@@ -23,6 +33,7 @@ type Site(bucket: Bucket, firstShards: int, findings: Findings) =
 
     let ends = Array.zeroCreate<int64> names.Length
     let roles = Array.create names.Length StoreRole.Open
+    let mutable entries = []
 
     let parsed =
         Dictionary<string * int * int * int64, (int64 * SimulatedRecord) list>()
@@ -138,8 +149,28 @@ type Site(bucket: Bucket, firstShards: int, findings: Findings) =
 
         ends[place] <- ends[place] + 1L
         entryKeys[(place, ends[place])] <- key
+        entries <- (place, key, content) :: entries
         roles[place] <- note |> Option.map _.Role |> Option.defaultValue StoreRole.Open
         note
+
+    /// The number of times that an operator has replaced the content.
+    member val Restores = 0 with get, set
+
+    member this.Snapshot() = { StoredObjects = List.ofSeq (bucket.List ""); AllEntries = entries; LastCut = this.Cut }
+
+    member this.Restore(snapshot: VolumeSnapshot) =
+        let rewind (states: List<'State>) = states.RemoveRange(1, states.Count - 1)
+        rewind catalogs
+        rewind registries
+        Array.iter rewind shards
+        Array.Clear ends
+        Array.Fill(roles, StoreRole.Open)
+        parsed.Clear()
+        entries <- []
+        List.rev snapshot.AllEntries |> List.iter (this.Append >> ignore)
+        bucket.Restore snapshot.StoredObjects
+        this.Cut <- snapshot.LastCut
+        this.Restores <- this.Restores + 1
 
     /// Returns the keys that a log's state refers to, and checks that the bucket has them.
     member this.Needed(place: int, entry: int64) =
@@ -188,14 +219,14 @@ type Site(bucket: Bucket, firstShards: int, findings: Findings) =
             yield! parsed[place]
     ]
 
-    /// Returns the ids of the records that consumers can still read.
-    member this.ReadableIds = [
+    /// Returns the topic, partition, offset and id of each record that consumers can still read.
+    member this.Readable = [
         for shard, state in Array.indexed this.Shards do
             for KeyValue(key, partition) in state.Partitions do
                 if this.Catalog.TopicsById.ContainsKey key.TopicId then
                     for offset, record in this.Records(shard, partition) do
                         if offset >= partition.LogStartOffset && not record.IsControl then
-                            record.Id
+                            this.Catalog.TopicsById[key.TopicId].Name, key.Partition, offset, record.Id
     ]
 
     /// Returns the facts of a log's state that must be equal in both stores. Times and places in entries differ.
