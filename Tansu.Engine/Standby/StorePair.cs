@@ -167,6 +167,10 @@ public sealed record StorePair(StorePlace Own, StorePlace Other)
         {
             await StoreLocator.RequirePartnersAsync(step, first, second, cancellationToken);
         }
+        else if (step == StoreStep.UseSecond && firstLook.Sight.IsAway)
+        {
+            await StoreLocator.RequireRecordedAsync(first, second, cancellationToken);
+        }
 
         return result;
 

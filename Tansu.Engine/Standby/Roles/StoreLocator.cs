@@ -72,6 +72,21 @@ internal static class StoreLocator
         }
     }
 
+    /// <summary>Checks that an unreachable store, which may be a copy, has the URL of the open one's partner.</summary>
+    /// <exception cref="StoreUnavailableException">The open store has recorded another partner.</exception>
+    public static async Task RequireRecordedAsync(StorePlace away, StorePlace open, CancellationToken token)
+    {
+        await using var store = await open.OpenToReadAsync(token);
+        var partnerUrl = (await PairLocations.ReadAsync(store, token))?.PartnerUrl ?? "";
+        var found = IsAt(away, partnerUrl) ? Whereabouts.Here : Whereabouts.Unverified;
+        if (PairMachine.confine(StoreStep.UseSecond, found, Whereabouts.Here) == StoreStep.RefuseCopy)
+        {
+            throw new StoreUnavailableException(
+                $"{away.Name} is unreachable and may be a copy, because {open.Name} is paired with {partnerUrl}. "
+                + $"To run on {open.Name}, specify it as --storage-engine.");
+        }
+    }
+
     /// <summary>Whether the recorded location needs no inspection.</summary>
     public static bool IsAt(StorePlace place, string recordedUrl) =>
         recordedUrl.Length == 0 || StoreUrl.AddressOf(recordedUrl) == StoreUrl.AddressOf(place.Name);
