@@ -1,4 +1,4 @@
-/// Brokers and `tansu promote` in the pair's model. Each step reads the stores, asks the rules, and writes at most once.
+/// Brokers and `tansu promote` in the pair's model. A step reads the stores, asks the rules, and writes at most once.
 module Tansu.PropertyTests.Domain.Standby.Drivers
 
 open Tansu.Domain
@@ -42,7 +42,8 @@ type Flags = {
     Second: Place option
 } with
 
-    member flags.Beside(own: Place) = if own = flags.First then flags.Second else Some flags.First
+    member flags.Beside(own: Place) =
+        if own = flags.First then flags.Second else Some flags.First
 
 type Write =
     | Nothing
@@ -57,7 +58,15 @@ type Step = Write * Phase
 
 let private noted (view: View) (place: Place) name role other =
     let log = (view.At place).Value.Log name
-    { log with Role = role; Other = other; Home = place; NotedAt = log.Last.AtEntry + 1L; Followed = None }
+
+    {
+        log with
+            Role = role
+            Other = other
+            Home = place
+            NotedAt = log.Last.AtEntry + 1L
+            Followed = None
+    }
 
 let private note (view: View) place name role (other: Place) =
     Append(place, name, noted view place name role ((view.At other).Value.Id, other))
@@ -67,9 +76,22 @@ let private copy (view: View) (source: Place) (target: Place) =
     let from = (view.At source).Value
 
     let copyLog name =
-        let log, own = from.Log name, noted view target name StoreRole.Following (from.Id, source)
+        let log, own =
+            from.Log name, noted view target name StoreRole.Following (from.Id, source)
+
         let lineage = Lineages.adopt log.Lineage own.Lineage
-        Append(target, name, { own with Followed = Some log.Last; Lineage = lineage; Failovers = log.Failovers; Facts = log.Facts })
+
+        Append(
+            target,
+            name,
+            {
+                own with
+                    Followed = Some log.Last
+                    Lineage = lineage
+                    Failovers = log.Failovers
+                    Facts = log.Facts
+            }
+        )
 
     logNames
     |> List.tryFind (fun name -> ((view.At target).Value.Log name).Followed <> Some (from.Log name).Last)
@@ -78,7 +100,7 @@ let private copy (view: View) (source: Place) (target: Place) =
 /// Records the pair in both stores, and then copies.
 let private catchUp (view: View) (source: Place) (target: Place) =
     [ source, target; target, source ]
-    |> List.map (fun (own, other) -> { Own = own; Partner = other; PartnerId = (view.At other).Value.Id })
+    |> List.map (fun (own, other) -> { Own = own; Partner = Some other; PartnerId = (view.At other).Value.Id })
     |> List.tryFind (fun wanted -> (view.At wanted.Own).Value.Locations <> Some wanted)
     |> Option.map Record
     |> Option.orElseWith (fun () -> copy view source target)
@@ -102,15 +124,20 @@ let private start (rules: Rules) (view: View) (flags: Flags) : Step option =
     match flags.Second with
     | None -> serve flags.First
     | Some second ->
-        let isPaired = view.Read second |> Option.exists (fun store -> store.Metadata.NotedAt > 0L)
+        let isPaired =
+            view.Read second |> Option.exists (fun store -> store.Metadata.NotedAt > 0L)
 
         let one, other = sight view flags.First, sight view second
 
         let confine step =
-            if one.IsSeen && other.IsSeen then
-                rules.Confine step (locateAtStart view flags.First) (locateAtStart view second)
-            else
-                step
+            match view.Read second with
+            | Some _ when one.IsSeen -> rules.Confine step (locateAtStart view flags.First) (locateAtStart view second)
+            | Some store when
+                one.IsAway
+                && store.Locations |> Option.exists (_.Partner >> Option.exists ((<>) flags.First))
+                ->
+                rules.Confine step Whereabouts.Unverified Whereabouts.Here
+            | _ -> step
 
         match confine (rules.Choose one other isPaired) with
         | StoreStep.UseFirst -> serve flags.First
@@ -137,7 +164,9 @@ let private finish (rules: Rules) (view: View) (closed: Place) (standby: Place) 
     match view.Read closed, view.Read standby with
     | Some source, Some target ->
         let rest, own, other = copy view closed standby, factsOf source, factsOf target
-        let mayCopy = rules.FollowClosed own other (ancestry source target) = FollowStep.Copy
+
+        let mayCopy =
+            rules.FollowClosed own other (ancestry source target) = FollowStep.Copy
 
         let opened name =
             let log = noted view standby name StoreRole.Open (source.Id, closed)
@@ -173,12 +202,18 @@ let private promote (rules: Rules) (view: View) (place: Place) (own: Store) (pha
         let opening = Opening(number, step, LogName.Shard)
 
         Append(place, name, noted view place name StoreRole.Promoting other),
-        (if name = LogName.Metadata then Stopping(number, step, LogName.Shard)
-         elif step = PromotionStep.FenceAndOpen then Fencing(old, place, opening)
-         else opening)
+        (if name = LogName.Metadata then
+             Stopping(number, step, LogName.Shard)
+         elif step = PromotionStep.FenceAndOpen then
+             Fencing(old, place, opening)
+         else
+             opening)
     | Opening(number, step, name) when own.Role = StoreRole.Promoting ->
         let log = noted view place name StoreRole.Open own.Metadata.Other
-        let failovers = log.Failovers @ [ { FailoverEpoch = number; ReplacesSource = step <> PromotionStep.OpenCopy } ]
+
+        let failovers =
+            log.Failovers
+            @ [ { FailoverEpoch = number; ReplacesSource = step <> PromotionStep.OpenCopy } ]
 
         if name = LogName.Shard then
             Append(place, name, log), Opening(number, step, LogName.Metadata)
@@ -188,7 +223,8 @@ let private promote (rules: Rules) (view: View) (place: Place) (own: Store) (pha
 
 /// Whether a broker's last round lets it begin a switchover.
 let mayClose (rules: Rules) (view: View) (own: Place) (other: Place) =
-    follow rules view own other = Some FollowStep.Copy && (catchUp view own other).IsNone
+    follow rules view own other = Some FollowStep.Copy
+    && (catchUp view own other).IsNone
 
 /// Returns the next step of a process; none while it waits for a store to change.
 let step (rules: Rules) (view: View) (flags: Flags) (phase: Phase) : Step option =
@@ -205,7 +241,10 @@ let step (rules: Rules) (view: View) (flags: Flags) (phase: Phase) : Step option
         match view.Read own, flags.Beside own with
         | Some store, _ when store.Metadata.NotedAt <> notedAt.Head -> Some(Nothing, Starting)
         | Some _, Some other -> round rules view own other phase
-        | None, Some other when view.Read other |> Option.exists (factsOf >> PairMachine.hasTakenOver (factsOf atStart.Value)) ->
+        | None, Some other when
+            view.Read other
+            |> Option.exists (factsOf >> PairMachine.hasTakenOver (factsOf atStart.Value))
+            ->
             Some(Nothing, Starting)
         | _ -> None
     | Closing(own, other) when mayClose rules view own other ->

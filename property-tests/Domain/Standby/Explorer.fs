@@ -3,14 +3,20 @@ module Tansu.PropertyTests.Domain.Standby.Explorer
 
 open System.Collections.Generic
 open Tansu.PropertyTests.Domain.Standby.Worlds
+open Tansu.PropertyTests.Domain.Standby.Choices
 
 /// Describes a counterexample, with the roles of the stores after each event.
 let describe rules (bounds: Bounds) (violation: string, trace: Event list) =
     let line (event: Event) (world: World) =
-        let roles = world.View.Stores |> List.map (Option.fold (fun _ one -> $"{one.Role}/{one.Shard.Role}") "-")
+        let roles =
+            world.View.Stores
+            |> List.map (Option.fold (fun _ one -> $"{one.Role}/{one.Shard.Role}") "-")
+
         $"""  {(string event).ReplaceLineEndings ""} -> {String.concat " " roles}"""
 
-    let worlds = List.scan (fun world -> apply rules world >> normalize) (initial rules bounds) trace
+    let worlds =
+        List.scan (fun world -> apply rules world >> normalize) (initial rules bounds) trace
+
     String.concat "\n" (violation :: List.map2 line trace worlds.Tail)
 
 /// Returns each violation with the events that lead to it. `seen` receives the visited states.
@@ -30,7 +36,10 @@ let violations rules (bounds: Bounds) (seen: HashSet<World>) =
                 let next = normalize after
                 let isNew = seen.Add next
 
-                match Promises.ofEvent rules world event after @ (if isNew then Promises.ofState next else []) with
+                match
+                    Promises.ofEvent rules world event after
+                    @ (if isNew then Promises.ofState next else [])
+                with
                 | [] when isNew -> waiting.Enqueue(next, event :: trace)
                 | found -> for violation in found -> violation, List.rev (event :: trace)
     }

@@ -13,7 +13,11 @@ let private within actions faults writes = { Actions = actions; Faults = faults;
 
 /// `PAIR_BOUNDS=3,0,1` replaces the default numbers of actions, faults and writes.
 let private allBounds =
-    match Environment.GetEnvironmentVariable "PAIR_BOUNDS" |> Option.ofObj |> Option.map _.Split(',') with
+    match
+        Environment.GetEnvironmentVariable "PAIR_BOUNDS"
+        |> Option.ofObj
+        |> Option.map _.Split(',')
+    with
     | Some [| actions; faults; writes |] -> [ within (int actions) (int faults) (int writes) ]
     | _ -> [ within 1 1 1; within 1 2 0; within 2 0 1; within 2 1 0; within 3 0 0 ]
 
@@ -43,10 +47,14 @@ let private followsWith (wrong: FollowStep) (right: FollowStep) =
     { realRules with Follow = follow }
 
 let private switchesWith change = {
-    realRules with Switchover = fun source target -> change >> PairMachine.switchover source target
+    realRules with
+        Switchover = fun source target -> change >> PairMachine.switchover source target
 }
 
-let private choosesWith change = { realRules with Choose = fun first second -> PairMachine.choose (change first) (change second) }
+let private choosesWith change = {
+    realRules with
+        Choose = fun first second -> PairMachine.choose (change first) (change second)
+}
 
 let private controls = [
     followsWith FollowStep.Copy FollowStep.RejectDiverged
@@ -80,4 +88,5 @@ let private controls = [
     |> control "unreachable means absent" "an empty cluster replaces an existing one" (within 1 1 0)
 ]
 
-let tests = Layer.slow (testList "standby pair" (List.map holds allBounds @ controls))
+let tests =
+    Layer.slow (testList "standby pair" (List.map holds allBounds @ controls))

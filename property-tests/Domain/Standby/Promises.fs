@@ -9,26 +9,40 @@ open Tansu.PropertyTests.Domain.Standby.Worlds
 let private lacksAny (facts: Fact list) (store: Store) =
     facts |> List.exists (fun fact -> not (List.contains fact store.Facts))
 
-let private promotionsOf (store: Store) = List.filter (fun (fact: Fact) -> fact.IsPromoted) store.Metadata.Facts
+let private promotionsOf (store: Store) =
+    List.filter (fun (fact: Fact) -> fact.IsPromoted) store.Metadata.Facts
 
 /// Whether production consists of A and B, and neither has lost anything that the pair needs.
-let private isIntact (past: GroundTruth) = not (past.IsRewound || past.IsOriginalLost)
+let private isIntact (past: GroundTruth) =
+    not (past.IsRewound || past.IsOriginalLost)
 
 let private ofChange (world: World) (author: Process) (place: Place) (before: Store) (after: Store) = [
-    let becomes role = before.Role <> role && after.Role = role
+    let becomes role =
+        before.Role <> role && after.Role = role
 
     if lacksAny before.Facts after then
         "a store is overwritten"
 
-    if author.Flags.First = Place.C && place <> Place.C && not world.Past.IsOriginalLost then
+    if
+        author.Flags.First = Place.C
+        && place <> Place.C
+        && world.Past.Detached <> Some place
+        && not world.Past.IsOriginalLost
+    then
         "a process of the copy writes to production"
 
-    if becomes StoreRole.Fenced && not (lacksAny world.Past.Promotions before || world.Past.IsOriginalLost) then
+    if
+        becomes StoreRole.Fenced
+        && not (lacksAny world.Past.Promotions before || world.Past.IsOriginalLost)
+    then
         "a store is fenced without a later promotion"
 
     if becomes StoreRole.Open && before.Role = StoreRole.Following then
         match world.View.At(snd after.Metadata.Other) with
-        | Some old when old.Role = StoreRole.Closed && (old.Shard.Role = StoreRole.Open || lacksAny old.Facts after) ->
+        | Some old when
+            old.Role = StoreRole.Closed
+            && (old.Shard.Role = StoreRole.Open || lacksAny old.Facts after)
+            ->
             "a switchover loses records"
         | _ -> ()
 ]
@@ -42,7 +56,8 @@ let ofEvent rules (before: World) (event: Event) (after: World) = [
 
         for place in Place.C :: production do
             match before.View.At place, after.View.At place with
-            | Some one, Some other when not (obj.ReferenceEquals(one, other)) -> yield! ofChange before author place one other
+            | Some one, Some other when not (obj.ReferenceEquals(one, other)) ->
+                yield! ofChange before author place one other
             | _ -> ()
 
         if author.Phase.IsStarting && author.Stale.IsEmpty then
@@ -56,7 +71,9 @@ let ofEvent rules (before: World) (event: Event) (after: World) = [
 
 /// Whether the records after the common ancestor are exactly those that the other store lacks.
 let private countsLosses (own: Log) (other: Log) =
-    let forkMs = Lineages.commonAncestor own.Lineage other.Lineage |> ValueOption.fold (fun _ -> _.AtMs) 0L
+    let forkMs =
+        Lineages.commonAncestor own.Lineage other.Lineage
+        |> ValueOption.fold (fun _ -> _.AtMs) 0L
 
     own.Facts
     |> List.forall (function
@@ -76,16 +93,27 @@ let ofState (world: World) = [
         if opened.Length = 2 && promotionsOf opened[0] = promotionsOf opened[1] then
             "two stores are open without a promotion"
 
-        if world.Past.Promotions.IsEmpty && List.exists (lacksAny world.Past.Acknowledgements) opened then
+        if
+            world.Past.Promotions.IsEmpty
+            && world.Past.Detached.IsNone
+            && List.exists (lacksAny world.Past.Acknowledgements) opened
+        then
             "an acknowledged record is lost without a promotion"
 ]
 
 /// Checks a state in which all stores are reachable and no process has anything to do.
 let atRest (world: World) = [
     let stores = List.choose world.View.At production
-    let awaitsOperator = stores |> List.exists (fun store -> store.Role = StoreRole.Promoting)
 
-    if isIntact world.Past && world.Past.Promotions.Length <= 1 && not awaitsOperator then
+    let awaitsOperator =
+        stores |> List.exists (fun store -> store.Role = StoreRole.Promoting)
+
+    if
+        isIntact world.Past
+        && world.Past.Detached.IsNone
+        && world.Past.Promotions.Length <= 1
+        && not awaitsOperator
+    then
         match world.Processes.Head.Phase with
         | Serving(place, _, _) ->
             let own = (world.View.At place).Value

@@ -37,7 +37,7 @@ type Log = {
 }
 
 /// A store's record of its pair, as in `PairLocations`.
-type Locations = { Own: Place; Partner: Place; PartnerId: Guid }
+type Locations = { Own: Place; Partner: Place option; PartnerId: Guid }
 
 /// A store, which caches its hash code because many states share it.
 [<Sealed>]
@@ -48,25 +48,42 @@ type Store(id: Guid, metadata: Log, shard: Log, locations: Locations option) =
     member _.Metadata = metadata
     member _.Shard = shard
     member _.Locations = locations
-    member _.EndsWithNote = metadata.NotedAt > 0L && metadata.NotedAt = metadata.Last.AtEntry
+
+    member _.EndsWithNote =
+        metadata.NotedAt > 0L && metadata.NotedAt = metadata.Last.AtEntry
+
     member _.Role = metadata.Role
     member _.IsOpen = metadata.Role = StoreRole.Open
     member _.HasCut = metadata.Last.AtEntry > 0L && shard.Last.AtEntry > 0L
     member _.Facts = metadata.Facts @ shard.Facts
-    member _.Log(name: LogName) = if name = LogName.Metadata then metadata else shard
+
+    member _.Log(name: LogName) =
+        if name = LogName.Metadata then metadata else shard
 
     member _.With(name: LogName, log: Log) =
-        if name = LogName.Metadata then Store(id, log, shard, locations) else Store(id, metadata, log, locations)
+        if name = LogName.Metadata then
+            Store(id, log, shard, locations)
+        else
+            Store(id, metadata, log, locations)
 
     override _.GetHashCode() = code
 
     override this.Equals other =
         let that = other :?> Store
-        obj.ReferenceEquals(this, that) || (id = that.Id && locations = that.Locations && metadata.Equals that.Metadata && shard.Equals that.Shard)
+
+        obj.ReferenceEquals(this, that)
+        || (id = that.Id
+            && locations = that.Locations
+            && metadata.Equals that.Metadata
+            && shard.Equals that.Shard)
 
 let logNames = [ LogName.Metadata; LogName.Shard ]
-let guid (number: int) (place: Place) = Guid(number, int16 place, 0s, Array.zeroCreate<byte> 8)
-let opposite (place: Place) = if place = Place.A then Place.B else Place.A
+
+let guid (number: int) (place: Place) =
+    Guid(number, int16 place, 0s, Array.zeroCreate<byte> 8)
+
+let opposite (place: Place) =
+    if place = Place.A then Place.B else Place.A
 
 let create (id: Guid) (role: StoreRole) (place: Place) =
     let log = {
@@ -113,8 +130,13 @@ type View = {
 } with
 
     member view.At(place: Place) = view.Stores[int place]
-    member view.Reaches(place: Place) = view.Unreachable |> Option.forall (fun away -> away <> place)
-    member view.Read(place: Place) = if view.Reaches place then view.At place else None
+
+    member view.Reaches(place: Place) =
+        view.Unreachable |> Option.forall (fun away -> away <> place)
+
+    member view.Read(place: Place) =
+        if view.Reaches place then view.At place else None
+
     member view.With(place: Place, store) = { view with Stores = List.updateAt (int place) store view.Stores }
 
 /// Inspects the location that is recorded for the store at `place`, as `StoreLocator` does.
@@ -135,13 +157,15 @@ let locateSource (view: View) (own: Place) (other: Place) =
 
     match source.Locations with
     | _ when target.EndsWithNote && fst target.Metadata.Other = source.Id -> locate view own (snd target.Metadata.Other)
-    | Some known when known.Partner = other || known.PartnerId = target.Id -> locate view own known.Own
+    | Some known when known.Partner = Some other || known.PartnerId = target.Id -> locate view own known.Own
     | _ -> Whereabouts.Here
 
 /// Locates a standby, as `Promotion` does.
 let locateStandby (view: View) (place: Place) =
     let own = (view.At place).Value
-    let isReplaced (known: Locations) = known.PartnerId <> own.Id || known.Partner <> own.Metadata.Home
+
+    let isReplaced (known: Locations) =
+        known.PartnerId <> own.Id || known.Partner <> Some own.Metadata.Home
 
     match locate view place own.Metadata.Home, view.Read(snd own.Metadata.Other) with
     | Whereabouts.Here, Some old when old.IsOpen && Option.exists isReplaced old.Locations -> Whereabouts.Unverified
@@ -151,7 +175,11 @@ let factsOf (store: Store) : StoreFacts = {
     OfCluster = "cluster"
     OwnStoreId = store.Id
     CatalogRole = store.Role
-    OtherStoreId = if store.EndsWithNote then fst store.Metadata.Other else Guid.Empty
+    OtherStoreId =
+        if store.EndsWithNote then
+            fst store.Metadata.Other
+        else
+            Guid.Empty
     Failovers = store.Metadata.Failovers
     CatalogLineage = store.Metadata.Lineage
 }
