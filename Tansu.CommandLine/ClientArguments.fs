@@ -7,6 +7,7 @@ open Argu
 [<NoComparison; NoEquality>]
 type internal ClientArgument =
     | [<MainCommand>] Name of name: string
+    | Accept_Loss
     | Acks of replicas: string
     | Acls
     | All
@@ -122,6 +123,7 @@ type internal ClientArgument =
     static member FlagAndValue argument =
         match argument with
         | Name value -> "", value
+        | Accept_Loss -> "--accept-loss", ""
         | Acks value -> "--acks", value
         | Acls -> "--acls", ""
         | All -> "--all", ""

@@ -502,7 +502,10 @@ module internal ClientCommands =
         command
             "standby switch"
             "Move a running cluster into its standby. Clients pause, and lose nothing. The old store becomes the standby."
-            [ execute ]
+            [
+                execute
+                flag "--no-check" "" "Only list the standby's objects first, instead of reading all its records."
+            ]
     ]
 
     /// The commands that copy a cluster from store to store.
@@ -541,6 +544,10 @@ module internal ClientCommands =
             ]
             command "promote" "Open a standby at the moment that it has reached, after the cluster's store is lost." [
                 flag "" "standby" "The standby: a URL as for --standby-store, or a directory."
+            ]
+            command "standby drill" "Verify that a standby would open and serve all its records. Changes nothing." [
+                flag "" "standby" "The standby: a URL or a directory. [environment: STANDBY_STORE]"
+                flag "--data-store" "url" "The standby's data store, if it has one. [environment: DATA_STORE]"
             ]
             command "standby lost" "List the records that only the store from before a promotion has." [
                 flag "" "old" "The store that had the cluster."

@@ -547,7 +547,7 @@ module internal ClientReading =
         | "lake status" -> ShowTables(Array.ofList (List.distinct (all "" typed)))
         | "erase" -> EraseDeleted
         | "standby status" -> OnHistory(ShowStandby(has "--check" typed))
-        | "standby switch" -> OnHistory(SwitchToStandby(has "--execute" typed))
+        | "standby switch" -> OnHistory(SwitchToStandby(has "--execute" typed, has "--no-check" typed))
         | "lake preview" ->
             ShowPreview(theOnly "topic" typed, Array.ofList (sets typed), number "--count" 0 1000 10 typed)
         | "audit" -> ShowAudit(Array.ofList (all "" typed), number "--count" 1 Int32.MaxValue 100 typed)

@@ -326,21 +326,26 @@ type CommandLine private () =
                 withStore engine (fun options -> DumpStore(options.Get BrokerFlags.StorageEngine, task, missing))
             | Error line -> refuse "tansu dump" line
         | Client("check", typed) ->
-            let has flag = ClientReading.has flag typed
+            // The checked store may be the standby itself, which a broker's configuration would reject.
+            let variable name =
+                if name = BrokerFlags.StandbyStore.Variable then
+                    None
+                else
+                    merged name
 
-            if has "--execute" && not (has "--repair") then
-                refuse "tansu check" "--execute needs --repair"
-            else
-                withStore (Map typed).TryFind (fun options ->
-                    let task = {
-                        Repair = has "--repair"
-                        IsConfirmed = has "--execute"
-                        OnlyPlansRepair = has "--dry-run"
-                        Json = has "--json"
-                        DataStoreUrl = options.Get BrokerFlags.DataStore
-                    }
-
-                    CheckStore(options.Get BrokerFlags.StorageEngine, task, missing))
+            match
+                StoreReading.check merged typed,
+                Configuration.broker { Flag = (Map typed).TryFind; Variable = variable }
+            with
+            | Error line, _ -> refuse "tansu check" line
+            | _, Error line -> Refuse($"tansu: {line}", 2)
+            | Ok task, Ok options ->
+                let task = { task with DataStoreUrl = options.Get BrokerFlags.DataStore }
+                CheckStore(options.Get BrokerFlags.StorageEngine, task, missing)
+        | Client("standby drill", typed) ->
+            match StoreReading.drill merged typed with
+            | Ok task -> UseStores(task, ClientReading.has "--json" typed, missing)
+            | Error line -> refuse "tansu standby drill" line
         | Client("restore" | "fork" | "fork list" | "fork release" | "promote" | "standby lost" as command, typed) ->
             match StoreReading.read command typed with
             | Ok task -> UseStores(task, ClientReading.has "--json" typed, missing)

@@ -27,7 +27,7 @@ type HistoryTask =
     | RestoreTopic of topic: string * newName: string * time: PastTime * execute: bool
     /// Show the standby. With `check`, fail unless it is current.
     | ShowStandby of check: bool
-    | SwitchToStandby of execute: bool
+    | SwitchToStandby of execute: bool * skipsCheck: bool
 
 /// The way from a plan to its change.
 [<RequireQualifiedAccess>]
@@ -73,3 +73,4 @@ type StoreTask =
     | PromoteStandby of url: string * consent: Consent
     | ListLostRecords of oldUrl: string * url: string
     | TryCluster of trial: TrialTask
+    | DrillStandby of url: string * dataUrl: (string | null)

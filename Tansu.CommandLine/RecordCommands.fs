@@ -254,7 +254,9 @@ module internal RecordCommands =
                 flag
                     "--repair"
                     ""
-                    "Show a plan, ask, and give up the lost offsets, so that consumers go on. Stop the broker of a file:// store first."
+                    "Show a plan, ask, restore data from the other store of a pair, and discard what no copy has. Stop the broker of a file:// store first."
+                flag "--from" "url" "Also repair from this backup or standby."
+                flag "--accept-loss" "" "Discard data even if another copy is unreachable or may still have it."
                 flag "--execute" "" "Repair without asking."
                 flag "--json" "" "Print one JSON document."
             ]

@@ -146,12 +146,16 @@ type DumpTask = {
 
 /// The task of `tansu check`.
 type CheckTask = {
-    /// Whether to give up the records and entries that are lost.
+    /// Whether to restore what other copies have, and discard the rest.
     Repair: bool
     /// Whether to repair without asking.
     IsConfirmed: bool
     /// Whether to show the plan of the repair, and change nothing.
     OnlyPlansRepair: bool
+    /// Whether to discard data although another copy may still have it.
+    AcceptsLoss: bool
+    /// The stores to repair from, besides the one that the cluster records.
+    CopyUrls: string array
     /// The URL of the cluster's data store, if one is given.
     DataStoreUrl: string | null
     /// Whether to print a JSON document instead of text.

@@ -43,6 +43,47 @@ module internal StoreReading =
         | true, id -> Ok id
         | _ -> Error "an id that `tansu fork list` shows"
 
+    let private urlIn (variable: string -> string option) (name: string) =
+        variable name |> Option.filter ((<>) "") |> Option.map (url name)
+
+    /// Reads the arguments of `tansu check`, except for the checked stores.
+    let check (variable: string -> string option) (typed: TypedFlags) : Result<CheckTask, string> =
+        typed
+        |> readBy (fun typed ->
+            for flag in [ "--execute"; "--from"; "--accept-loss" ] do
+                if has flag typed && not (has "--repair" typed) then
+                    refuse $"{flag} needs --repair"
+
+            {
+                Repair = has "--repair" typed
+                IsConfirmed = has "--execute" typed
+                OnlyPlansRepair = has "--dry-run" typed
+                AcceptsLoss = has "--accept-loss" typed
+                CopyUrls = [|
+                    yield! List.map (url "--from") (all "--from" typed)
+
+                    for standby in Option.toList (urlIn variable BrokerFlags.StandbyStore.Variable) do
+                        yield standby
+                        yield! Option.toList (urlIn variable BrokerFlags.StorageEngine.Variable)
+                |]
+                DataStoreUrl = null
+                Json = has "--json" typed
+            })
+
+    /// Reads the arguments of `tansu standby drill`.
+    let drill (variable: string -> string option) (typed: TypedFlags) : Result<StoreTask, string> =
+        typed
+        |> readBy (fun typed ->
+            let dataUrl =
+                one "--data-store" typed
+                |> Option.map (url "--data-store")
+                |> Option.orElseWith (fun () -> urlIn variable BrokerFlags.DataStore.Variable)
+
+            match all "" typed, urlIn variable BrokerFlags.StandbyStore.Variable with
+            | [ store ], _ -> DrillStandby(url "the standby" store, Option.toObj dataUrl)
+            | [], Some store -> DrillStandby(store, Option.toObj dataUrl)
+            | _ -> refuse "one store is needed: the standby")
+
     /// Reads the arguments, or returns one line with the error.
     let read (command: string) (typed: TypedFlags) : Result<StoreTask, string> =
         typed

@@ -91,7 +91,7 @@ internal static class ClusterCommand
             ClientTask.OnHistory { Item: HistoryTask.ShowStandby show } =>
             new StandbyCommands(new(client), output).ShowAsync(show.check, cancellationToken),
             ClientTask.OnHistory { Item: HistoryTask.SwitchToStandby order } =>
-                new StandbyCommands(new(client), output).SwitchAsync(order.execute, cancellationToken),
+                new StandbyCommands(new(client), output).SwitchAsync(order, cancellationToken),
             ClientTask.OnHistory history =>
                     new HistoryCommands(client, output).RunAsync(history.Item, cancellationToken),
             ClientTask.OnGroups groups => new GroupCommands(client, output).RunAsync(groups.Item, cancellationToken),

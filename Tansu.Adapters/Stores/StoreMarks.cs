@@ -20,6 +20,10 @@ internal sealed class StoreMarks(IBlobStore objects, Action<string>? onDamage)
     private const string Source = Prefix + "source.";
     private const int MaxClusterBytes = 1024 * 1024;
 
+    /// <summary>The names of the marks of these logs and of the cluster object.</summary>
+    public static string[] NamesOf(IEnumerable<string> logNames) =>
+        [.. logNames.Select(static name => Prefix + name), Cluster];
+
     /// <summary>Decodes the mark of a log; null if it is damaged.</summary>
     public static long? DecodeEnd(byte[] stored) =>
         Open(stored) is { Length: sizeof(long) } content ? BinaryPrimitives.ReadInt64LittleEndian(content) : null;

@@ -168,7 +168,7 @@ internal sealed class OperationService(
             : await FollowAsync(call, JobOf(call, admin, StandbyWork.Kind, Start, out _));
 
         Task<object> Start(OperationJob job) => Task.Run(() => StandbyWork.SwitchAsync(
-            admin.Cluster, access.Log, job, place => access.AuditAsync(context, "switch store", [(place, "")])));
+            admin.Cluster, order, access.Log, job, to => access.AuditAsync(context, "switch store", [(to, "")])));
     }
 
     private Task<OperationAnswer> OnHistoryAsync<TReport>(OperationCall call, Func<HistoryWork, Task<TReport>> run)

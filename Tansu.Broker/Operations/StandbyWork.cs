@@ -3,6 +3,7 @@ using Tansu.Adapters.Stores;
 using Tansu.Broker.Access;
 using Tansu.Broker.Core;
 using Tansu.Client.Operations;
+using Tansu.Domain;
 using Tansu.Engine;
 using Tansu.Engine.Restoring;
 using Tansu.Engine.Standby;
@@ -50,7 +51,7 @@ internal static class StandbyWork
                 Known(note.Cut.CutMs), null, 0, null);
         }
 
-        var (stores, status) = (KeeperOf(cluster).Stores, KeeperOf(cluster).Status);
+        var (stores, status) = (KeeperOf(cluster).Stores, await KeeperOf(cluster).ObserveAsync());
         var problem = ProblemOf(status);
         var state = status is { Problem: "" } and ({ IsCopying: true } or { MomentMs: 0 }) ? "copying"
             : problem is null ? "current"
@@ -63,7 +64,10 @@ internal static class StandbyWork
             Known(status.MomentMs),
             status.LagMs,
             status.CopiedBytes,
-            problem);
+            problem)
+        {
+            AgeMs = status.AgeMs,
+        };
 
         static long? Known(long momentMs) => momentMs > 0 ? momentMs : null;
     }
@@ -72,7 +76,7 @@ internal static class StandbyWork
     /// Closes the store. The task never succeeds: the client's next call meets a broker on the new one.
     /// </summary>
     public static async Task<object> SwitchAsync(
-        Cluster cluster, ILogger log, OperationJob job, Func<string, Task> auditAsync)
+        Cluster cluster, SwitchStore order, ILogger log, OperationJob job, Func<string, Task> auditAsync)
     {
         var standby = KeeperOf(cluster);
         if (StoreUrl.DirectoryOf(standby.Stores.Other.Url) is not null
@@ -84,6 +88,10 @@ internal static class StandbyWork
         try
         {
             job.Tell("comparing the objects of both stores");
+            var (read, total) = (0L, cluster.Shards.Sum(
+                static shard => shard.Replica.Current.State.Partitions.Values.Sum(PartitionModule.sizeBytes)));
+            await standby.VerifyAsync(readsRecords: !order.SkipsCheck, bytes => job.Tell(
+                $"verifying the standby, {Interlocked.Add(ref read, bytes) >> 20} of {total >> 20} MiB"));
             await standby.SwitchAsync(() => auditAsync(standby.Stores.Other.Name));
         }
         catch (Exception failure) when (failure is not RestoreException && !cluster.Completion.IsCompleted)

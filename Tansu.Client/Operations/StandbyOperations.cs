@@ -7,6 +7,9 @@ internal sealed record DescribeStandby : ClusterOperation<StandbyReport>;
 /// <param name="StoreId">The store to leave. A broker on another store has nothing to do, so a retry is safe.</param>
 internal sealed record SwitchStore(Guid StoreId) : ClusterOperation<StandbyReport>
 {
+    /// <summary>Whether the standby's objects are only listed before the switch, and not read.</summary>
+    public bool SkipsCheck { get; init; }
+
     internal override bool Changes => true;
 }
 
@@ -23,4 +26,8 @@ internal sealed record SwitchStore(Guid StoreId) : ClusterOperation<StandbyRepor
 /// <param name="Problem">The reason why the standby is not current; null if it is.</param>
 internal sealed record StandbyReport(
     string Store, Guid StoreId, string Standby, string State,
-    long? MomentMs, long? LagMs, long CopiedBytes, string? Problem);
+    long? MomentMs, long? LagMs, long CopiedBytes, string? Problem)
+{
+    /// <summary>The time since the standby was last read and found intact; null if unknown.</summary>
+    public long? AgeMs { get; init; }
+}

@@ -15,13 +15,17 @@ namespace Tansu.Engine.Checking;
 public sealed class DataStoreCheck(
     Func<StoreOptions, Task<IStore>> openFirstAsync, Func<StoreOptions, Task<IStore>>? openDataAsync, StorePatience patience)
 {
-    private static readonly StoreOptions Reading = new() { IsReadOnly = true, IsBesideBroker = true, OnDamage = static _ => { } };
+    internal static readonly StoreOptions Reading =
+        new() { IsReadOnly = true, IsBesideBroker = true, OnDamage = static _ => { } };
 
     private ClusterObject _identity = new();
     private DataStore? _attached;
 
     /// <summary>Whether the catalog could be read. If not, no records may be given up.</summary>
     public bool IsKnown { get; private set; }
+
+    /// <summary>Whether the catalog names a data store.</summary>
+    public bool IsAttached => _attached is not null;
 
     /// <summary>Compares the given data store with the catalog. Call this before <see cref="OpenAsync"/>.</summary>
     /// <returns>The finding if the data store has no label, so that nothing else can be checked; else null.</returns>

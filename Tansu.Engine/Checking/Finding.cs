@@ -7,6 +7,19 @@ namespace Tansu.Engine.Checking;
 /// <param name="Last">The last offset, inclusive.</param>
 public readonly record struct OffsetSpan(long First, long Last);
 
+/// <summary>The way in which a finding is repaired.</summary>
+internal enum RepairMethod
+{
+    /// <summary>Replace the chunk or page through the log, or accept the log's end.</summary>
+    Rewrite,
+
+    /// <summary>Put the original bytes back into the object.</summary>
+    RestoreObject,
+
+    /// <summary>Give a standby's logs the state of its source again.</summary>
+    Refill,
+}
+
 /// <summary>A part of a store that is damaged or missing.</summary>
 /// <param name="Log">The log that needs the part; null for the cluster object.</param>
 /// <param name="Problem">The part, and what is wrong with it.</param>
@@ -31,6 +44,20 @@ public sealed record Finding(string? Log, string Problem)
 
     /// <summary>Whether the finding is about records or lists of them, and not about a log as a whole.</summary>
     public bool IsOfObject => Log is not null && !IsRefusal;
+
+    /// <summary>The reason why the repair is withheld, with the remedy; otherwise null.</summary>
+    public string? Obstacle { get; init; }
+
+    /// <summary>Whether the repair restores everything from another copy.</summary>
+    public bool IsRestored => Method != RepairMethod.Rewrite || Recovery is { Lost: [] };
+
+    internal RepairMethod Method { get; init; }
+
+    /// <summary>The batches that other copies contribute to a rewrite; null for none.</summary>
+    internal RecordRecovery? Recovery { get; init; }
+
+    /// <summary>The damaged object; null if the damage is in a log.</summary>
+    internal string? ObjectName => Chunk is { } chunk ? chunk.Source.ObjectName : Page?.ObjectName ?? Part?.ObjectName;
 
     /// <summary>The last entry of a log that has lost the entries after it.</summary>
     internal long? LogEnd { get; init; }

@@ -28,7 +28,23 @@ internal sealed record Salvage(byte[] Before, OffsetSpan? Lost, byte[] After)
             return None(chunk.BaseOffset, chunk.LastOffset);
         }
 
-        return Of(chunk, bytes);
+        // The check sets offsets in the bytes.
+        byte[] prepared = [.. bytes];
+        return ChunkCheck.Prepare(chunk, prepared) is null ? new(prepared, null, []) : Of(chunk, bytes);
+    }
+
+    /// <summary>Runs a read, and returns false if it meets damaged or missing bytes.</summary>
+    public static async Task<bool> SucceedsAsync(Func<Task> read)
+    {
+        try
+        {
+            await read();
+            return true;
+        }
+        catch (Exception failure) when (IsLoss(failure))
+        {
+            return false;
+        }
     }
 
     /// <summary>Whether a read has failed because the bytes are damaged or missing.</summary>

@@ -94,12 +94,7 @@ public sealed class StoreRepairer(Func<StoreOptions, Task<IStore>> openAsync, St
         var namedAtMs = Math.Max(shard.Replica.NowMs, known.State.ObjectsCollectedBeforeMs);
         string NextName() => DataObjectName.Make(shard.Name, namedAtMs, _writer, ++_objects);
 
-        async Task<Chunk> WriteAsync(Salvage salvage, long baseOffset, long lastOffset, long maxTimestampMs)
-        {
-            var (name, bytes) = (NextName(), salvage.Fill(partition.AbortedTransactions));
-            await shard.Blobs.PutAsync(name, new ReadOnlySequence<byte>(bytes), cancellationToken);
-            return new Chunk(baseOffset, lastOffset, ChunkSource.NewSegment(name), 0, bytes.Length, maxTimestampMs);
-        }
+        Task<Chunk[]> RewriteAsync() => WriteChunksAsync(shard, finding, partition, NextName, cancellationToken);
 
         async Task<bool> IsMadeAsync(ShardCommand command) =>
             await shard.SubmitAsync(command) is ShardReply.ReplacementsJudged { areMade: [true] };
@@ -142,29 +137,20 @@ public sealed class StoreRepairer(Func<StoreOptions, Task<IStore>> openAsync, St
 
             return finding.Topic is null
                 ? await shard.SubmitAsync(ShardCommand.NewFreePages([new PageToFree(page, [], [])])) is { IsDone: true }
-                : await ReplacePageAsync(page, [], [await WriteAsync(Salvage.None(page.BaseOffset, page.LastOffset),
-                    page.BaseOffset, page.LastOffset, page.MaxTimestampMs)]);
+                : await RewriteAsync() is [_, ..] chunks && await ReplacePageAsync(page, [], chunks);
         }
 
         // The operator may have put the object back since the check.
-        if (await IsReadableAsync(shard, chunk, cancellationToken))
+        if (await IsReadableAsync(shard, chunk, cancellationToken) || await RewriteAsync() is not [_, ..] made)
         {
             return false;
         }
-
-        var salvage = await Salvage.ReadAsync(shard.Reader, chunk);
-        if (salvage.Lost != finding.Lost)
-        {
-            return false;
-        }
-
-        var made = await WriteAsync(salvage, chunk.BaseOffset, chunk.LastOffset, chunk.MaxTimestampMs);
 
         // Look for the page anew: the repair of another chunk may have replaced it.
         var index = PartitionModule.pagesBefore(chunk.BaseOffset, partition);
         if (index == partition.Pages.Count)
         {
-            var replaced = new ChunksReplaced(finding.Key, chunk.BaseOffset, chunk.LastOffset, [], [made], [], 0, 0);
+            var replaced = new ChunksReplaced(finding.Key, chunk.BaseOffset, chunk.LastOffset, [], made, [], 0, 0);
             return await IsMadeAsync(
                 ShardCommand.NewReplaceChunks([new ChunksToReplace(replaced, [], [chunk])], namedAtMs));
         }
@@ -173,37 +159,50 @@ public sealed class StoreRepairer(Func<StoreOptions, Task<IStore>> openAsync, St
             partition.Pages[index], chunk.BaseOffset, cancellationToken);
         var listed = await shard.Reader.Index.ListAsync(listing, cancellationToken);
         return listed.Contains(chunk)
-            && await ReplacePageAsync(listing, listed, [.. listed.Select(other => other.Equals(chunk) ? made : other)]);
+            && await ReplacePageAsync(listing, listed, [.. listed.SelectMany(one => one.Equals(chunk) ? made : [one])]);
     }
 
-    private static async Task<bool> IsReadableAsync(OpenShard shard, Chunk chunk, CancellationToken cancellationToken)
+    /// <summary>Stores the replacement of a chunk or page. Returns none if it would differ from the plan.</summary>
+    private static async Task<Chunk[]> WriteChunksAsync(
+        OpenShard shard, Finding finding, Partition partition, Func<string> nextName, CancellationToken token)
     {
-        try
+        if (finding.Recovery is { } recovery)
         {
-            using var lease = new RecordLease();
-            await shard.Reader.ReadChunkAsync(chunk, lease, cancellationToken);
-            return true;
+            var (chunks, bytes) = (new List<Chunk>(), 0L);
+            await foreach (var run in recovery.ReadAsync(token))
+            {
+                var content = new Salvage(run.Bytes, run.Bytes.Length > 0 ? null : run.Offsets, []);
+                chunks.Add(await WriteAsync(content, run.Offsets, run.MaxTimestampMs));
+                bytes += run.Bytes.Length;
+            }
+
+            return bytes == recovery.Found.TotalBytes ? [.. chunks] : [];
         }
-        catch (Exception failure) when (Salvage.IsLoss(failure))
+
+        var all = finding.Unreadable!.Value;
+        var (salvage, timestampMs) = finding.Chunk is { } chunk
+            ? (await Salvage.ReadAsync(shard.Reader, chunk), chunk.MaxTimestampMs)
+            : (Salvage.None(all.First, all.Last), finding.Page!.MaxTimestampMs);
+        return salvage.Lost == finding.Lost ? [await WriteAsync(salvage, all, timestampMs)] : [];
+
+        async Task<Chunk> WriteAsync(Salvage content, OffsetSpan offsets, long maxTimestampMs)
         {
-            return false;
+            var (name, bytes) = (nextName(), content.Fill(partition.AbortedTransactions));
+            await shard.Blobs.PutAsync(name, new ReadOnlySequence<byte>(bytes), token);
+            return new(offsets.First, offsets.Last, ChunkSource.NewSegment(name), 0, bytes.Length, maxTimestampMs);
         }
     }
 
-    private static async Task<bool> IsReadableAsync(OpenShard shard, IndexPage page, CancellationToken cancellationToken)
+    private static async Task<bool> IsReadableAsync(OpenShard shard, Chunk chunk, CancellationToken token)
     {
-        try
-        {
-            await (page.Depth > 0
-                ? (Task)shard.Reader.Index.OpenAsync(page, cancellationToken).AsTask()
-                : shard.Reader.Index.ListAsync(page, cancellationToken).AsTask());
-            return true;
-        }
-        catch (Exception failure) when (Salvage.IsLoss(failure))
-        {
-            return false;
-        }
+        using var lease = new RecordLease();
+        return await Salvage.SucceedsAsync(() => shard.Reader.ReadChunkAsync(chunk, lease, token).AsTask());
     }
+
+    private static Task<bool> IsReadableAsync(OpenShard shard, IndexPage page, CancellationToken token) =>
+        Salvage.SucceedsAsync(() => page.Depth > 0
+            ? shard.Reader.Index.OpenAsync(page, token).AsTask()
+            : shard.Reader.Index.ListAsync(page, token).AsTask());
 
     private sealed record OpenShard(string Name, IBlobStore Blobs, ShardReplica Replica, RecordsReader Reader)
     {

@@ -23,13 +23,16 @@ internal sealed class ObjectCopier(
     RecordsReader reader, ShardState state, IBlobStore source, IBlobStore? target, CopyOptions request)
 {
     /// <summary>The pieces of this many objects are in memory at a time.</summary>
-    private const int PortionObjects = 1024;
+    public const int PortionObjects = 1024;
 
     /// <summary>The length of an object that a store lacks.</summary>
     private const long Missing = -1;
 
     /// <summary>The target's objects that the state does not need. Complete after <see cref="CopyAsync"/>.</summary>
     public List<string> Surplus { get; } = [];
+
+    /// <summary>Receives the name of each object that is corrupt or missing in the source.</summary>
+    public Action<string>? OnSourceDamage { get; init; }
 
     /// <summary>The bytes that the target lacks.</summary>
     public Task<long> MeasureAsync(CancellationToken cancellationToken) => request.Patience.RunAsync(
@@ -116,6 +119,11 @@ internal sealed class ObjectCopier(
                     ? CopyOneAsync(one, pieces[one.Name], block.Memory, token)
                     : MendAsync(one, pieces[one.Name], block.Memory, token));
             }
+            catch (Exception failure) when (failure is RestoreException or BlobMissingException)
+            {
+                OnSourceDamage?.Invoke(one.Name);
+                throw;
+            }
             finally
             {
                 request.Memory.Release(length);
@@ -187,7 +195,7 @@ internal sealed class ObjectCopier(
             () => target!.PutAsync(name, new ReadOnlySequence<byte>(content), token).AsTask(), token);
 
     /// <summary>Enumerates the needed objects with their lengths in both stores, and notes the surplus.</summary>
-    private async IAsyncEnumerable<Lengths> CompareAsync([EnumeratorCancellation] CancellationToken cancellationToken)
+    public async IAsyncEnumerable<Lengths> CompareAsync([EnumeratorCancellation] CancellationToken cancellationToken)
     {
         var prefix = DataObjectName.Prefix(reader.LogName);
         Surplus.Clear();
@@ -243,5 +251,10 @@ internal sealed class ObjectCopier(
         }
     }
 
-    private readonly record struct Lengths(string Name, long InSource, long InTarget);
+    /// <summary>The lengths of an object in both stores; -1 where it is missing.</summary>
+    public readonly record struct Lengths(string Name, long InSource, long InTarget)
+    {
+        /// <summary>Whether either store lacks the object, or a part of it.</summary>
+        public bool Differ => InSource != InTarget || InTarget == Missing;
+    }
 }

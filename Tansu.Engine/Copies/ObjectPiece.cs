@@ -3,6 +3,7 @@ using Tansu.Adapters.Stores;
 using Tansu.Adapters.Threads;
 using Tansu.Codec;
 using Tansu.Domain;
+using Tansu.Engine.Checking;
 using Tansu.Engine.Reading;
 using Tansu.Log;
 
@@ -20,6 +21,15 @@ internal readonly record struct ObjectPiece(int Position, int Length, object Ref
     /// <summary>The position after the piece.</summary>
     public int End => Position + Length;
 
+    /// <summary>The partition of a chunk.</summary>
+    public TopicPartition Key { get; init; }
+
+    /// <summary>The damaged piece of a finding about an object.</summary>
+    public static ObjectPiece Of(Finding finding) =>
+        finding.Chunk is { } chunk ? new(chunk.Position, chunk.Length, chunk) { Key = finding.Key }
+        : finding.Page is { } page ? new(page.Position, page.Length, page)
+        : new(0, finding.Part!.Length, finding.Part);
+
     /// <summary>Finds the pieces of some objects. Reads only the index pages that may list them.</summary>
     /// <exception cref="StoreRefusedException">An index page is damaged.</exception>
     /// <exception cref="BlobMissingException">An index page is missing.</exception>
@@ -31,8 +41,9 @@ internal readonly record struct ObjectPiece(int Position, int Length, object Ref
         var (fromMs, toMs) = (found.Keys.Min(DataObjectName.TimeOf), found.Keys.Max(DataObjectName.TimeOf));
         Array.ForEach(state.Ledger.Parts, part => Add(part.ObjectName, new(0, part.Length, part)));
         state.DeadPages.ForEach(page => Meet(page));
-        await Lanes.ForEachAsync(state.Partitions.Values, lanes, async partition =>
+        await Lanes.ForEachAsync(state.Partitions, lanes, async item =>
         {
+            var (key, partition) = item;
             AddChunks(partition.Chunks);
             await foreach (var page in reader.Index.WalkAsync(partition.Pages, Meet, token))
             {
@@ -43,7 +54,7 @@ internal readonly record struct ObjectPiece(int Position, int Length, object Ref
             {
                 foreach (var chunk in chunks.Where(chunk => chunk.LastOffset >= partition.LogStartOffset))
                 {
-                    Add(chunk.Source.ObjectName ?? "", new(chunk.Position, chunk.Length, chunk));
+                    Add(chunk.Source.ObjectName ?? "", new(chunk.Position, chunk.Length, chunk) { Key = key });
                 }
             }
         });

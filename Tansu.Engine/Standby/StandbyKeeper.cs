@@ -13,7 +13,7 @@ namespace Tansu.Engine.Standby;
 /// The jobs that keep a standby current and tidy, and the planned switch. No request of a client waits for them. Safe
 /// to use from any thread.
 /// </summary>
-public sealed class StandbyKeeper : IErasedStandby
+public sealed partial class StandbyKeeper : IErasedStandby
 {
     /// <summary>The time between two rounds. With snapshots, a busy log then costs under two writes a second.</summary>
     private static readonly TimeSpan Period = TimeSpan.FromMilliseconds(600);
@@ -84,19 +84,13 @@ public sealed class StandbyKeeper : IErasedStandby
     /// <summary>Completes when the broker has to leave its store.</summary>
     internal Task<StoreMove> Moved => _moved.Task;
 
-    /// <summary>Closes the store for a planned switch. The broker then ends, and opens the standby.</summary>
+    /// <summary>Closes the store after <see cref="VerifyAsync"/>. The broker then opens the standby.</summary>
     /// <param name="beforeClosing">Runs once nothing speaks against the switch.</param>
     /// <exception cref="RestoreException">The standby cannot take the cluster.</exception>
     public Task SwitchAsync(Func<Task> beforeClosing) => TakeOverAsync(async () =>
     {
-        // Find objects that the standby has lost, while the source can still replace them.
         var token = _turn.Stopping;
         var ready = await WhenCurrentAsync(static _ => Task.CompletedTask);
-        await RetryAsync(async () =>
-        {
-            await Task.WhenAll(ready.Follower.Shards.Select(shard => shard.CopyObjectsAsync(token)));
-            return ready;
-        });
         Array.ForEach(ready.Follower.All, static log => log.Upkeep!.WantSnapshot());
         await beforeClosing();
         await WhenCurrentAsync(async session =>
@@ -143,6 +137,7 @@ public sealed class StandbyKeeper : IErasedStandby
     /// <summary>Starts the jobs.</summary>
     internal void Start(JobRunner runner)
     {
+        StartAudit(runner);
         _links?.Serve(
             () => _isFollowing ? Status : null,
             HoldClientsAsync,
@@ -200,6 +195,7 @@ public sealed class StandbyKeeper : IErasedStandby
             var nowMs = _following.NowMs;
             if (_ofOther is { } other)
             {
+                Audit.Followed = null;
                 _progress.OnStatusOfOther(other, nowMs);
                 await (_users == 0 && !Moved.IsCompleted ? EndSessionAsync() : Task.CompletedTask);
             }
@@ -255,6 +251,7 @@ public sealed class StandbyKeeper : IErasedStandby
                 return null;
             }
 
+            Audit.Followed = session;
             _progress.OnRoundDone(nowMs);
             return session;
         }
@@ -273,6 +270,7 @@ public sealed class StandbyKeeper : IErasedStandby
 
     private Pause OnFailure(Exception failure, bool isRepeated)
     {
+        Audit.OnRoundFailed(failure);
         if (failure is OvertakenException)
         {
             return Pause.Of(FailurePause);

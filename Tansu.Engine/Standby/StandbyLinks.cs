@@ -8,7 +8,7 @@ namespace Tansu.Engine.Standby;
 internal sealed class StandbyLinks(Peers peers)
 {
     private const string StatusService = "standby", ClaimService = "standby-claim", ClosedService = "store-closed";
-    private const string HoldService = "store-closes";
+    private const string HoldService = "store-closes", ObserveService = "standby-observe";
 
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(2);
 
@@ -31,6 +31,24 @@ internal sealed class StandbyLinks(Peers peers)
         peers.Serve(StatusService, (_, _) => Task.FromResult(status() is { } own ? Encode(own) : default));
         peers.Listen(ClaimService, (peer, _) => _claimant = peer);
         peers.Listen(ClosedService, (_, _) => onClosed());
+    }
+
+    /// <summary>Answers the brokers that need a fresh status.</summary>
+    /// <param name="observeAsync">Reads the standby; returns null if this broker does not follow.</param>
+    public void ServeObservations(Func<Task<StandbyStatus?>> observeAsync) =>
+        peers.Serve(ObserveService, async (_, _) => await observeAsync() is { } own ? Encode(own) : default);
+
+    /// <summary>Has the follower read the standby; null if it fails to respond, or is of version 0.3.0.</summary>
+    public async Task<StandbyStatus?> ObserveAsync()
+    {
+        if (peers.Linked.FirstOrDefault(peer => peer.Card.Id == _follower) is not { } follower)
+        {
+            return null;
+        }
+
+        var asking = peers.CallAsync(follower, ObserveService, default, Freshness.Now.Wait + Patience);
+        await asking.Settled();
+        return asking.IsCompletedSuccessfully && await asking is { IsEmpty: false } answer ? Decode(answer) : null;
     }
 
     /// <summary>Has the other brokers let their clients wait. Never fails.</summary>
@@ -74,6 +92,7 @@ internal sealed class StandbyLinks(Peers peers)
         writer.WriteInt64(status.CopiedBytes);
         writer.WriteInt8((sbyte)(status.IsCopying ? 1 : 0));
         writer.WriteString(status.Problem, compact: true);
+        writer.WriteInt64(status.AgeMs ?? -1);
         return writer.ToArray();
     }
 
@@ -81,6 +100,10 @@ internal sealed class StandbyLinks(Peers peers)
     {
         var reader = new KafkaReader(message);
         return new(reader.ReadInt64(), reader.ReadInt64(), reader.ReadInt64(), reader.ReadInt8() == 1,
-            reader.ReadString(compact: true));
+            reader.ReadString(compact: true))
+        {
+            // Version 0.3.0 sends no age.
+            AgeMs = reader.Remaining > 0 && reader.ReadInt64() is >= 0 and var ageMs ? ageMs : null,
+        };
     }
 }

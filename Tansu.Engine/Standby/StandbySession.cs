@@ -132,7 +132,7 @@ internal sealed class StandbySession : IAsyncDisposable
     }
 
     /// <summary>Gives an empty store the cluster's identity, with an id of its own.</summary>
-    private static async Task CreateAsync(
+    public static async Task CreateAsync(
         IStore store, ClusterObject of, FollowOptions options, CancellationToken token)
     {
         await ClusterGuard.RestoreAsync(store, options.OnNotice, token);

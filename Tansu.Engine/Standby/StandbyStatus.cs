@@ -7,5 +7,9 @@ namespace Tansu.Engine.Standby;
 /// <param name="LagMs">The time for which the standby has lacked something, in milliseconds.</param>
 /// <param name="CopiedBytes">The bytes of records and objects that this broker has copied since its start.</param>
 /// <param name="IsCopying">Whether whole states and their objects are being copied.</param>
-/// <param name="Problem">The reason why the last round has failed, without secrets; empty if it has not.</param>
-public sealed record StandbyStatus(long MomentMs, long LagMs, long CopiedBytes, bool IsCopying, string Problem);
+/// <param name="Problem">The failure of the last round or audit, without secrets; empty for none.</param>
+public sealed record StandbyStatus(long MomentMs, long LagMs, long CopiedBytes, bool IsCopying, string Problem)
+{
+    /// <summary>The time since the standby was last read and found intact, in milliseconds; null if unknown.</summary>
+    public long? AgeMs { get; init; }
+}

@@ -30,12 +30,18 @@ public sealed class StorePlace(string url, string? dataUrl, StoreOptions options
     internal StorePlace Beside(string other) => new(other, null, options, open);
 
     /// <summary>Opens the stores for writing.</summary>
-    internal async Task<IStore> OpenAsync(CancellationToken cancellationToken)
+    internal Task<IStore> OpenAsync(CancellationToken cancellationToken) => OpenAsync(options, cancellationToken);
+
+    /// <summary>Opens both stores read-only, beside their brokers.</summary>
+    internal Task<IStore> OpenBothToReadAsync(CancellationToken cancellationToken) =>
+        OpenAsync(options with { IsReadOnly = true, IsBesideBroker = true }, cancellationToken);
+
+    private async Task<IStore> OpenAsync(StoreOptions how, CancellationToken cancellationToken)
     {
-        var first = await open(url, options, cancellationToken);
+        var first = await open(url, how, cancellationToken);
         return dataUrl is null
             ? first
-            : new TwoStores(first, new(token => open(dataUrl, options with { MayBeEmpty = true }, token), Clock));
+            : new TwoStores(first, new(token => open(dataUrl, how with { MayBeEmpty = true }, token), Clock));
     }
 
     /// <summary>Opens the store of the logs beside its brokers.</summary>

@@ -86,6 +86,7 @@ internal sealed class MetricsListener : IHttpSite, IAsyncDisposable
 
         if (request.Path == "/metrics")
         {
+            await _metrics.RefreshAsync();
             return new HttpAnswer("200 OK", _metrics.Write()) { ContentType = PrometheusText.ContentType };
         }
 

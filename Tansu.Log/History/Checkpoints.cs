@@ -16,7 +16,10 @@ internal readonly record struct Checkpoint(long TimeMs, long Number, long FirstN
 /// <summary>The checkpoints of a log: <c>history/LOG/TIME-NUMBER-NEEDED-CRC</c>.</summary>
 internal sealed class Checkpoints(IBlobStore blobs, string logName)
 {
-    private readonly string _prefix = $"history/{logName}/";
+    /// <summary>The beginning of the names of all checkpoints.</summary>
+    public const string Prefix = "history/";
+
+    private readonly string _prefix = $"{Prefix}{logName}/";
 
     /// <summary>Lists the checkpoints, the oldest first.</summary>
     public async Task<Checkpoint[]> ListAsync(CancellationToken cancellationToken)

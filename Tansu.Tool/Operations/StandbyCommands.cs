@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using Tansu.Client.Operations;
+using Tansu.CommandLine;
 using Tansu.Tool.Terminal;
 
 namespace Tansu.Tool.Operations;
@@ -22,14 +23,15 @@ internal sealed class StandbyCommands(OperationClient operations, CommandOutput 
     }
 
     /// <summary>Shows the plan of a switch, and carries it out on request.</summary>
-    public async Task SwitchAsync(bool executes, CancellationToken cancellationToken)
+    public async Task SwitchAsync(HistoryTask.SwitchToStandby task, CancellationToken cancellationToken)
     {
         var report = await operations.RunAsync(new DescribeStandby(), cancellationToken);
         Show(report);
         output.Line($"The plan: close {report.Store}, and go on in {report.Standby}. Clients pause, and lose nothing.");
-        if (executes)
+        if (task.execute)
         {
-            var (order, id, tell) = (new SwitchStore(report.StoreId), Guid.NewGuid(), HistoryText.Progress(output));
+            var order = new SwitchStore(report.StoreId) { SkipsCheck = task.skipsCheck };
+            var (id, tell) = (Guid.NewGuid(), HistoryText.Progress(output));
             var watch = Stopwatch.StartNew();
             while (await operations.AskAsync(order, id, cancellationToken) is var (done, step))
             {
@@ -50,7 +52,7 @@ internal sealed class StandbyCommands(OperationClient operations, CommandOutput 
             output.Line("Nothing was changed: do it with --execute.");
         }
 
-        output.Document(json => json.WriteChange(executes, report));
+        output.Document(json => json.WriteChange(task.execute, report));
     }
 
     private void Show(StandbyReport report)
@@ -61,6 +63,11 @@ internal sealed class StandbyCommands(OperationClient operations, CommandOutput 
             ? $", lag {lagMs / 1000.0:F1} s, {ValueText.SizeOf(report.CopiedBytes)} copied"
             : ""));
         output.Line($"moment   {(report.MomentMs is { } momentMs ? HistoryText.Moment(momentMs) : "none yet")}");
+        if (report.AgeMs is { } ageMs)
+        {
+            output.Line($"checked  {ageMs / 1000.0:F1} s ago");
+        }
+
         if (report.Problem is { } problem)
         {
             output.Line($"problem  {problem}");

@@ -1,17 +1,13 @@
 using System.Diagnostics;
 using System.Globalization;
 using System.Text.Json;
-using Tansu.Adapters.Stores;
 using Tansu.CommandLine;
 using Tansu.Engine.Checking;
 using Tansu.Tool.Terminal;
 
 namespace Tansu.Tool.Stores;
 
-/// <summary>
-/// Runs `tansu check`, which reads a whole store and lists what is damaged or missing. With `--repair` it then gives up
-/// the lost offsets, so that consumers go on.
-/// </summary>
+/// <summary>Runs `tansu check`, which reads a whole store, and lists or repairs what is damaged or missing.</summary>
 internal static class CheckCommand
 {
     /// <summary>Checks a store, and repairs it if the task says so.</summary>
@@ -25,78 +21,29 @@ internal static class CheckCommand
         string storageEngine, CheckTask task, TextReader? answers, TextWriter output, TextWriter errors)
     {
         var answer = new CommandOutput(output, errors, task.Json);
-        var trouble = new TroubleNotice(answer.Notice, TimeProvider.System);
-        var patience = StoreUrl.PatienceWith(
-            storageEngine, task.DataStoreUrl, StorePatience.OfCommand, trouble.Tell, TimeProvider.System);
-        var stores = new DataStoreCheck(
-            options => StoreUrl.OpenAsync(storageEngine, options, CancellationToken.None),
-            task.DataStoreUrl is { } url ? options => DataStoreConnection.OpenAsync(url, options, CancellationToken.None) : null,
-            patience);
-        var checker = new StoreChecker(stores.OpenAsync, patience) { OnProgress = Progress(answer) };
-        IReadOnlyList<Finding> findings = [];
-        var repaired = new HashSet<Finding>();
+        var consent = task.OnlyPlansRepair ? Consent.Withheld : task.IsConfirmed ? Consent.Given : Consent.Asked;
+        var run = new CheckRun(
+            new(storageEngine, task.DataStoreUrl, answer), task, new(consent, answers, answer, errors), answer);
         string? problem = null;
         try
         {
-            var unlabelled = await stores.FindAsync(CancellationToken.None).ConfigureAwait(false);
-            findings = unlabelled is null ? await checker.CheckAsync(CancellationToken.None).ConfigureAwait(false) : [unlabelled];
-            if (!stores.IsKnown)
-            {
-                // The records may be in a data store, which only the catalog could tell.
-                findings = [.. findings.Select(static finding => finding.IsOfObject ? finding with { Repair = null } : finding)];
-            }
-
-            Show(checker, findings, answer);
-            if (findings.Any(static finding => finding.Repair is not null)
-                && await IsConfirmedAsync(findings, task, answers, answer, errors).ConfigureAwait(false))
-            {
-                if (unlabelled is null)
-                {
-                    await new StoreRepairer(stores.OpenAsync, patience).RepairAsync(
-                        findings, NoteDone, CancellationToken.None).ConfigureAwait(false);
-                }
-                else
-                {
-                    await stores.RepairAsync(CancellationToken.None).ConfigureAwait(false);
-                    NoteDone(unlabelled, isRepaired: true);
-                }
-
-                if (repaired.Any(static finding => finding.Topic is null))
-                {
-                    answer.Line("Run tansu check again: it reads no records of a log that it cannot open.");
-                }
-            }
+            await run.RunAsync(CancellationToken.None);
         }
-        catch (Exception failure) when (
-            failure is StoreRefusedException or StoreUnavailableException or TimeoutException)
+        catch (Exception failure) when (StoreCommand.ProblemOf(failure, CancellationToken.None) is { } reason)
         {
-            problem = failure.Message;
+            problem = reason;
             answer.Fail(problem);
         }
 
         answer.Document(document =>
         {
-            document.WriteString("store", checker.Description);
-            document.WriteNumber("checkedBytes", checker.CheckedBytes);
-            document.WriteObjects(
-                "findings", findings, finding => Write(document, finding, repaired.Contains(finding)));
-            document.WriteString("problem", problem);
+            Finding[] all = [.. run.Repaired.Except(run.Findings), .. run.Findings];
+            document.WriteString("store", run.Checker.Description);
+            document.WriteNumber("checkedBytes", run.Checker.CheckedBytes);
+            document.WriteObjects("findings", all, finding => Write(document, finding, run.Repaired.Contains(finding)));
+            document.WriteString("problem", problem ?? Array.Find(all, static one => one.Obstacle != null)?.Obstacle);
         });
-        return answer.HasFailed || findings.Count > repaired.Count ? 1 : 0;
-
-        void NoteDone(Finding finding, bool isRepaired)
-        {
-            if (isRepaired)
-            {
-                repaired.Add(finding);
-                answer.Line($"Done: {Subject(finding)}: {finding.Repair}");
-            }
-            else
-            {
-                answer.Fail(
-                    $"{Subject(finding)} has changed since the check, and was left as it is; run tansu check again");
-            }
-        }
+        return answer.HasFailed || !run.Findings.All(run.Repaired.Contains) ? 1 : 0;
     }
 
     /// <summary>Prints the findings and the verdict.</summary>
@@ -120,33 +67,8 @@ internal static class CheckCommand
                 + (findings.Count == 0 ? "nothing is damaged or missing." : $"{findings.Count} damaged or missing."));
     }
 
-    private static async Task<bool> IsConfirmedAsync(
-        IReadOnlyList<Finding> findings, CheckTask task, TextReader? answers, CommandOutput answer, TextWriter errors)
-    {
-        if (!task.Repair)
-        {
-            answer.Line("Put the named objects back from a backup if you can. Otherwise tansu check --repair gives up "
-                + "what is lost.");
-            return false;
-        }
-
-        answer.Line("The plan, which cannot be undone:");
-        foreach (var finding in findings.Where(static finding => finding.Repair is not null))
-        {
-            answer.Line($"  {Subject(finding)}: {finding.Repair}");
-        }
-
-        var consent = task.OnlyPlansRepair ? Consent.Withheld : task.IsConfirmed ? Consent.Given : Consent.Asked;
-        return await new Confirmation(consent, answers, answer, errors).AgreesAsync(CancellationToken.None)
-            .ConfigureAwait(false);
-    }
-
-    private static string Subject(Finding finding) =>
-        finding.Log is null ? "the data store"
-        : finding.Topic is null ? $"log {finding.Log}"
-        : $"topic {finding.Topic}, partition {finding.Partition}";
-
-    private static void Write(Utf8JsonWriter document, Finding finding, bool isRepaired)
+    /// <summary>Writes the fields of a finding.</summary>
+    internal static void Write(Utf8JsonWriter document, Finding finding, bool isRepaired)
     {
         document.WriteString("log", finding.Log);
         document.WriteString("topic", finding.Topic);

@@ -30,6 +30,7 @@ internal static class StoreCommand
                 StoreTask.PromoteStandby promote =>
                     new PromoteCommand(answer).PromoteAsync(promote.url, () => AgreesAsync(promote.consent), stop),
                 StoreTask.ListLostRecords lost => new PromoteCommand(answer).ListLostAsync(lost.oldUrl, lost.url, stop),
+                StoreTask.DrillStandby drill => DrillCommand.RunAsync(drill.url, drill.dataUrl, answer, stop),
                 StoreTask.ListForks list => ListAsync(list.url, answer, stop),
                 StoreTask.ReleaseFork release =>
                     ReleaseAsync(release, answer, () => AgreesAsync(release.consent), stop),

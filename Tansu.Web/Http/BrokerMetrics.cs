@@ -86,6 +86,10 @@ internal sealed class BrokerMetrics(string version, DateTimeOffset startedAt, IR
         }
     }
 
+    /// <summary>Renews the observations that are too old for a scrape. Never fails.</summary>
+    public Task RefreshAsync() =>
+        Broker?.Cluster.Standby?.RefreshAsync(Engine.Standby.Freshness.Scrape) ?? Task.CompletedTask;
+
     /// <summary>Notes that the store is open and requests are served.</summary>
     public void Open(BrokerCore broker, ApiTable apis) => _opened = new Opened(broker, apis);
 

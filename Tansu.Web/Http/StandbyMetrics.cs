@@ -11,6 +11,12 @@ internal static class StandbyMetrics
         StandbyStatus[] own = standby is { IsFollowing: true } ? [standby.Status] : [];
         text.Gauge("tansu_standby_lag_seconds", "Time for which the standby has lacked acknowledged changes.");
         Array.ForEach(own, status => text.Sample(status.LagMs / 1000.0));
+        text.Gauge("tansu_standby_status_age_seconds", "Time since the standby was last read and found intact.");
+        if (own is [{ AgeMs: { } ageMs }])
+        {
+            text.Sample(ageMs / 1000.0);
+        }
+
         text.Counter(
             "tansu_standby_copied_bytes_total", "Bytes of records and objects that were copied to the standby.");
         Array.ForEach(own, status => text.Sample(status.CopiedBytes));

@@ -5,6 +5,7 @@ using Tansu.Broker.Operations;
 using Tansu.Broker.Requests;
 using Tansu.Client.Operations;
 using Tansu.Engine;
+using Tansu.Engine.Standby;
 
 namespace Tansu.Web.Surveys;
 
@@ -32,7 +33,7 @@ internal sealed class Surveyor(Cluster cluster, LocalReports local, LoadMeter lo
             // The caller reads the link, on which commits wait.
             await Task.Yield();
             return Read<ClusterOperation>(request) is Survey survey && SurveyQuestion.FromWire(survey) is { } question
-                ? BytesOf(await local.AnswerAsync(question, OwnName))
+                ? BytesOf(await AnswerAsync(question))
                 : throw new FormatException("the question is not known");
         });
     }
@@ -47,7 +48,7 @@ internal sealed class Surveyor(Cluster cluster, LocalReports local, LoadMeter lo
         var ofCluster = question is SurveyQuestion.Cost ? await storage.ReportAsync() : new();
         ofCluster.Missing = [.. KnownProblems.UnlinkedNodes(cluster).Select(static id => $"{id}")];
         var asking = AskPeersAsync<SurveyReport>(Surveys, BytesOf(question.ToWire()));
-        var own = await local.AnswerAsync(question, OwnName);
+        var own = await AnswerAsync(question);
         var others = (await asking).Select(one => one.Report ?? new() { Missing = [NameOf(one.Broker)] });
         return SurveySums.Of(question, [.. others, own, ofCluster], showsTopic);
     }
@@ -67,6 +68,16 @@ internal sealed class Surveyor(Cluster cluster, LocalReports local, LoadMeter lo
     private static ReadOnlyMemory<byte> BytesOf(object value) => Encoding.UTF8.GetBytes(OperationJson.Write(value));
 
     private static T Read<T>(ReadOnlyMemory<byte> bytes) => OperationJson.Read<T>(Encoding.UTF8.GetString(bytes.Span));
+
+    private async Task<SurveyReport> AnswerAsync(SurveyQuestion question)
+    {
+        if (question is SurveyQuestion.Problems or SurveyQuestion.Support && cluster.Standby is { } standby)
+        {
+            await standby.RefreshAsync(Freshness.Survey);
+        }
+
+        return await local.AnswerAsync(question, OwnName);
+    }
 
     private Task<Response<T>[]> AskPeersAsync<T>(Service service, ReadOnlyMemory<byte> request)
         where T : class

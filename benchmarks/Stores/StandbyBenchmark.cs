@@ -124,7 +124,7 @@ internal static class StandbyBenchmark
                 await clients.WarmUpAsync();
                 var (waits, _) = await clients.WatchAsync(
                     TimeSpan.FromSeconds(3),
-                    () => ToolAsync("standby", "switch", "--bootstrap-server", fleet.Bootstrap));
+                    () => ToolAsync("standby", "switch", "--no-check", "--bootstrap-server", fleet.Bootstrap));
                 Row(
                     $"a switch {way}: the longest wait of a record",
                     waits[^1] / 1000, 0, "s", "3 s", waits[^1] <= 3000);

@@ -8,7 +8,7 @@ namespace Tansu.Adapters.Stores;
 /// one broker process.
 /// </summary>
 /// <remarks><c>docs/internals/store-file.md</c> describes the format.</remarks>
-public sealed class FileStore : IStore
+public sealed class FileStore : IStore, IResettableStore
 {
     private const string ClusterFile = "cluster";
 
@@ -161,6 +161,34 @@ public sealed class FileStore : IStore
 
         _context.OpenFiles.DropSealed();
         _lock?.Dispose();
+    }
+
+    async Task IResettableStore.ResetAsync(
+        IReadOnlyList<string> logNames, Func<Task> confirmAsync, CancellationToken cancellationToken)
+    {
+        await confirmAsync();
+        Task<FileEventLog>[] logs;
+        lock (_logsGate)
+        {
+            logs = [.. _logs.Values.Where(static opening => opening.IsCompletedSuccessfully)];
+        }
+
+        foreach (var log in await Task.WhenAll(logs))
+        {
+            await log.DisposeAsync();
+        }
+
+        await _context.SharedIo.RunAsync($"Deleting the logs in {_context.Directory}", Delete, cancellationToken);
+
+        bool Delete()
+        {
+            var files = logNames.Select(PathOf).Where(Directory.Exists).SelectMany(Directory.GetFiles)
+                .Concat(StoreMarks.NamesOf(logNames).Append(ClusterFile).Select(PathOf).Where(File.Exists));
+            files.ToList().ForEach(SharedFiles.Delete);
+            return true;
+        }
+
+        string PathOf(string name) => Path.Combine(_context.Directory, name);
     }
 
     private static FileStore Open(FileStoreContext context)

@@ -44,6 +44,9 @@ public interface IStore : IAsyncDisposable
     /// </summary>
     ValueTask<byte[]?> FindClusterAsync(CancellationToken cancellationToken) => default;
 
+    /// <summary>Lists the numbers of a log's entries from one on; null if reading them is as cheap.</summary>
+    IAsyncEnumerable<long>? ListEntriesAsync(string logName, long first, CancellationToken cancellationToken) => null;
+
     /// <summary>
     /// Opens a log, and creates it if necessary. Calls with the same name return the same instance until it is
     /// disposed.

@@ -6,7 +6,7 @@ namespace Tansu.Adapters.Stores;
 /// Stores a cluster in a PostgreSQL database (<c>postgres://user@host/database</c>), for any number of brokers.
 /// </summary>
 /// <remarks><c>docs/internals/store-postgres.md</c> describes tables, statements and rights.</remarks>
-public sealed class PostgresStore : IStore, ILogSignal
+public sealed class PostgresStore : IStore, ILogSignal, IResettableStore
 {
     private readonly PostgresConnections _connections;
     private readonly StoreOptions _options;
@@ -176,6 +176,19 @@ public sealed class PostgresStore : IStore, ILogSignal
 
         await _announcer.DisposeAsync().ConfigureAwait(false);
         await _connections.DisposeAsync().ConfigureAwait(false);
+    }
+
+    async Task IResettableStore.ResetAsync(
+        IReadOnlyList<string> logNames, Func<Task> confirmAsync, CancellationToken cancellationToken)
+    {
+        const string Delete = """
+            WITH entries AS (DELETE FROM tansu_entry), snapshots AS (DELETE FROM tansu_snapshot),
+                logs AS (DELETE FROM tansu_log), marks AS (DELETE FROM tansu_blob WHERE name LIKE 'marks/%')
+            DELETE FROM tansu_cluster
+            """;
+        await confirmAsync();
+        await _connections.RunAsync(
+            "Deleting the logs", 0, (connection, token) => connection.ScalarAsync(Delete, token), cancellationToken);
     }
 
     /// <summary>Whether a log must be opened again, because it failed to open or has been disposed.</summary>

@@ -10,10 +10,11 @@ namespace Tansu.Adapters.Stores;
 /// The bucket may be at AWS or at any server that supports conditional writes. <c>docs/internals/store-s3.md</c>
 /// describes keys and formats.
 /// </remarks>
-public sealed class S3Store : IStore, IScratchLogs
+public sealed class S3Store : IStore, IScratchLogs, IResettableStore
 {
     private const int MaxClusterBytes = 1024 * 1024;
     private const int MaxClusterAttempts = 8;
+    private const int KeysPerPage = 1000;
 
     /// <summary>
     /// Names of the objects with which <see cref="IScratchLogs.ReplacesOnlyWhatWasReadAsync"/> tests conditional
@@ -190,6 +191,41 @@ public sealed class S3Store : IStore, IScratchLogs
 
         await Task.WhenAll(logs.Select(static log => log.DisposeAsync().AsTask())).ConfigureAwait(false);
         await _client.DisposeAsync().ConfigureAwait(false);
+    }
+
+    /// <inheritdoc/>
+    public IAsyncEnumerable<long> ListEntriesAsync(string logName, long first, CancellationToken cancellationToken)
+    {
+        var keys = new S3Keys(_client.Settings.Prefix, logName);
+        return _client.ListAsync(keys.Entries, keys.Entry(first - 1), KeysPerPage, cancellationToken)
+            .Select(static found => S3Keys.NumberOf(found.Key));
+    }
+
+    async Task IResettableStore.ResetAsync(
+        IReadOnlyList<string> logNames, Func<Task> confirmAsync, CancellationToken cancellationToken)
+    {
+        var prefix = _client.Settings.Prefix;
+        foreach (var keys in logNames.Select(name => new S3Keys(prefix, name)))
+        {
+            foreach (var folder in (string[])[keys.Snapshots, keys.Entries])
+            {
+                await foreach (var page in _client.ListAsync(folder, null, KeysPerPage, cancellationToken)
+                    .Select(static found => found.Key).Where(static key => S3Keys.NumberOf(key) > 0).Chunk(KeysPerPage))
+                {
+                    await DeleteAsync(page);
+                }
+            }
+
+            await DeleteAsync([keys.Hint]);
+        }
+
+        await DeleteAsync([.. StoreMarks.NamesOf(logNames).Select(name => prefix + name), _clusterKey]);
+
+        async Task DeleteAsync(string[] doomed)
+        {
+            await confirmAsync();
+            await _client.DeleteAsync(doomed, cancellationToken);
+        }
     }
 
     bool IScratchLogs.LimitsWritesOfAnObject => LimitsWritesOfAnObject;

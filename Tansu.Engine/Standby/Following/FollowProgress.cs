@@ -9,7 +9,15 @@ namespace Tansu.Engine.Standby;
 /// </summary>
 internal sealed class FollowProgress(string standby, long startedAtMs, CommonOptions options)
 {
+    /// <summary>A standby counts as unreachable while a read takes longer than this.</summary>
+    private const long ProbeTimeoutMs = 5000;
+
+    private const string Unreadable = "The standby cannot be verified: a store is unreachable or rejects requests.";
+
     private volatile string _problem = "";
+    private volatile string _auditProblem = "";
+    private volatile bool _isProbing;
+    private long _intactAtMs;
     private volatile bool _isCurrent;
     private long _currentAtMs = startedAtMs;
     private long _momentMs;
@@ -18,18 +26,79 @@ internal sealed class FollowProgress(string standby, long startedAtMs, CommonOpt
     /// <summary>Whether the last round has failed.</summary>
     public bool HasProblem => _problem.Length > 0;
 
-    public StandbyStatus StatusAt(long nowMs, bool isCopying) => new(
-        Volatile.Read(ref _momentMs),
-        _isCurrent ? 0 : Math.Max(0, nowMs - Volatile.Read(ref _currentAtMs)),
-        Volatile.Read(ref _copiedBytes),
-        isCopying,
-        _problem);
+    /// <summary>The start of the last read of the logs' ends, whatever its result.</summary>
+    public long ProbedAtMs { get; private set; }
+
+    public StandbyStatus StatusAt(long nowMs, bool isCopying)
+    {
+        var observed = _isProbing && nowMs - ProbedAtMs >= ProbeTimeoutMs ? Unreadable : _auditProblem;
+        var (intactAtMs, momentMs) = (Volatile.Read(ref _intactAtMs), Volatile.Read(ref _momentMs));
+        var currentAtMs = _isCurrent ? nowMs : Volatile.Read(ref _currentAtMs);
+        if (observed.Length > 0)
+        {
+            currentAtMs = Math.Min(currentAtMs, intactAtMs);
+            momentMs = Math.Min(momentMs, intactAtMs);
+        }
+
+        var problem = _problem.Length > 0 ? _problem : observed;
+        return new(momentMs, Math.Max(0, nowMs - currentAtMs), Volatile.Read(ref _copiedBytes), isCopying, problem)
+        {
+            AgeMs = intactAtMs > 0 ? Math.Max(0, nowMs - intactAtMs) : null,
+        };
+    }
+
+    public void OnProbeBegun(long nowMs) => (ProbedAtMs, _isProbing) = (nowMs, true);
+
+    public void OnProbeEnded(bool isIntact)
+    {
+        _intactAtMs = isIntact && _auditProblem.Length == 0 ? ProbedAtMs : _intactAtMs;
+        _isProbing = false;
+    }
+
+    public void OnAuditPassed(long begunAtMs)
+    {
+        if (_auditProblem.Length > 0)
+        {
+            options.OnCompacted?.Invoke($"the standby {standby} is intact again");
+        }
+
+        _intactAtMs = begunAtMs;
+        _auditProblem = "";
+    }
+
+    /// <summary>Notes a failed audit; without an exception, damage whose repair is about to begin.</summary>
+    public void OnAuditFailed(Exception? failure)
+    {
+        if (failure is null && _auditProblem is not ("" or Unreadable))
+        {
+            return;
+        }
+
+        var problem = failure is null ? "The standby no longer has all that was copied to it; trying to refill it."
+            : failure is RestoreException ? failure.Message
+            : Unreadable;
+        if (problem != _auditProblem && problem != _problem)
+        {
+            var cause = problem == Unreadable ? Failures.Describe(failure!) : problem;
+            options.OnNotice?.Invoke($"the standby {standby} failed its check: {cause}");
+        }
+
+        _auditProblem = problem;
+    }
+
+    /// <summary>Notes that the standby's logs were deleted, and its recovery point with them.</summary>
+    public void OnReset()
+    {
+        _momentMs = 0;
+        options.OnNotice?.Invoke(
+            $"Rebuilding the logs of the standby {standby}. It cannot be promoted until that has finished.");
+    }
 
     public void OnCopied(long bytes) => Interlocked.Add(ref _copiedBytes, bytes);
 
     /// <summary>Takes over the status of the broker that follows, in case this one has to go on.</summary>
     public void OnStatusOfOther(StandbyStatus other, long nowMs) =>
-        (_currentAtMs, _momentMs, _problem) = (nowMs - other.LagMs, other.MomentMs, "");
+        (_currentAtMs, _momentMs, _problem, _auditProblem) = (nowMs - other.LagMs, other.MomentMs, "", "");
 
     /// <summary>Notes that no round is needed.</summary>
     public void OnNoNews(long nowMs) => (_currentAtMs, _momentMs, _isCurrent) = (nowMs, nowMs, true);
@@ -42,6 +111,8 @@ internal sealed class FollowProgress(string standby, long startedAtMs, CommonOpt
 
     public void OnRoundDone(long begunAtMs)
     {
+        // The first round reads all logs of the standby.
+        _intactAtMs = _intactAtMs > 0 ? _intactAtMs : begunAtMs;
         if (_momentMs == 0 || HasProblem)
         {
             options.OnCompacted?.Invoke($"the standby {standby} is current");
@@ -56,6 +127,9 @@ internal sealed class FollowProgress(string standby, long startedAtMs, CommonOpt
         var isGone = failure is EntryMissingException or BlobMissingException;
         var problem = failure is RestoreException ? failure.Message
             : isGone ? "The standby has missed entries that are gone. It begins again, and keeps its objects."
+            : failure is StoreRefusedException refused
+                && (refused.IsDamage || refused.LogEnd is not null || refused.InnerException is EntryMissingException)
+                ? "A store is corrupt or incomplete. Run `tansu check` on both, and repair the damaged one."
             : "A store fails. The log of the broker that follows says why.";
         if (problem != _problem)
         {

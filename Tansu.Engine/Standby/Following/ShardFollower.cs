@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using Tansu.Adapters.Stores;
 using Tansu.Domain;
 using Tansu.Engine.Compaction;
@@ -31,6 +32,9 @@ internal sealed class ShardFollower(int index, FollowScope scope)
     /// such uploads in the old store.
     /// </summary>
     public long? KeptStrayMs { get; private set; }
+
+    /// <summary>The objects that a round has found corrupt or missing in the source. The audit takes them.</summary>
+    public ConcurrentDictionary<string, bool> Suspects { get; } = [];
 
     public override Task CopyObjectsAsync(CancellationToken cancellationToken) =>
         CopierOf(Source.Latest.State).CopyAsync(provenUntilMs: long.MaxValue, cancellationToken);
@@ -157,5 +161,8 @@ internal sealed class ShardFollower(int index, FollowScope scope)
         state,
         Scope.Source.Blobs,
         Scope.Target.Blobs,
-        Scope.Options);
+        Scope.Options)
+    {
+        OnSourceDamage = name => Suspects[name] = true,
+    };
 }

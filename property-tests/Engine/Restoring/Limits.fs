@@ -445,6 +445,7 @@ let tests =
         Backups.tests
         Timelines.tests
         Standbys.tests
+        Repairs.tests
         RunningClients.tests
         LostCommits.tests
         yield! erasing @ keeping @ copying
