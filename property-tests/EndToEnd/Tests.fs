@@ -40,7 +40,7 @@ let tests =
             OnAzure.tests
             Backup.tests
             SharedHistory.tests
-            testList "standby" [ Switches.tests; Promotions.tests; StandbyReaders.tests ]
+            testList "standby" [ Switches.tests; Promotions.tests; StandbyReaders.tests; Refills.tests ]
             DatabaseFailover.tests
             Mirroring.tests
             Operating.tests
