@@ -31,12 +31,14 @@ let private ownKey = "AKIAOWN"
 /// metadata. They issue a new key each time.
 type private Issuer() =
     let given = ConcurrentQueue<string>()
+    let asked = TaskCompletionSource()
     let mutable lasts = TimeSpan.FromHours 1.0
     let mutable held: Task = Task.CompletedTask
 
     let give (render: string -> DateTime -> string) =
         task {
             if not given.IsEmpty then
+                asked.TrySetResult() |> ignore
                 do! held
 
             let key = $"ASIAGIVEN{given.Count + 1}"
@@ -106,6 +108,9 @@ type private Issuer() =
 
     member _.Address = $"http://127.0.0.1:{server.Port}"
     member _.Given = List.ofSeq given
+
+    /// Whether credentials were requested a second time.
+    member _.IsAskedAgain = asked.Task.IsCompleted
 
     /// Sets how long the credentials issued from now on are valid.
     member _.Lasts
@@ -242,8 +247,8 @@ let private renewal =
             use issuer = new Issuer()
             use store = storeOf issuer
             let renewed = TaskCompletionSource()
-            // Make the credentials expire so soon that the second request already starts their renewal.
-            issuer.Lasts <- TimeSpan.FromMinutes 10.0
+            // The renewal starts after half of this time.
+            issuer.Lasts <- TimeSpan.FromSeconds 30.0
             issuer.Held <- renewed.Task
 
             use broker =
@@ -259,6 +264,10 @@ let private renewal =
             let produce () =
                 producer.ProduceAsync("renewed", Message<byte array, byte array>(Value = [| 1uy |]))
 
+            while not issuer.IsAskedAgain do
+                let! _ = produce ()
+                do! Task.Delay 250
+
             for _ in 1..10 do
                 let! _ = produce ()
                 ()
@@ -273,6 +282,48 @@ let private renewal =
                 ()
         })
 
+let private container scratch (issuer: Issuer) = [
+    "AWS_CONTAINER_CREDENTIALS_FULL_URI", issuer.Address + "/container"
+    "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE", write scratch "token" "of the task"
+]
+
+let private reloads name settings =
+    testCase $"the keys of {name} are cached, and reloaded when the store rejects them" (fun () ->
+        use scratch = new Scratch()
+        use issuer = new Issuer(Lasts = TimeSpan.FromMinutes 15.0)
+        use store = storeOf issuer
+        write scratch ".aws/config" profiles |> ignore
+
+        use broker =
+            RealBroker.Start(
+                scratch.Path,
+                [ "--listener-url"; "tcp://127.0.0.1:0"; "--storage-engine"; "s3://test/x" ],
+                surroundings scratch issuer store @ settings scratch issuer
+            )
+
+        use producer =
+            Clients.producer (Clients.configure (ProducerConfig()) broker.Bootstrap)
+
+        let produce () =
+            let sent =
+                producer.ProduceAsync("t", Message<byte array, byte array>(Value = [| 1uy |]))
+
+            Expect.isTrue (sent.Wait patience) broker.Log
+
+        produce ()
+        let revoked = List.exactlyOne (keysOf store)
+        write scratch ".aws/config" (profiles.Replace(ownKey, "AKIAROTATED")) |> ignore
+
+        store.Rule <-
+            fun request ->
+                if keyOf request.headers = revoked then
+                    Refuse(400, "ExpiredToken")
+                else
+                    Serve
+
+        produce ()
+        Expect.hasLength (keysOf store) 2 "one reload")
+
 let tests =
     testList "credentials" [
         works "a web identity" "ASIAGIVEN" (webIdentity "of the pod")
@@ -281,10 +332,7 @@ let tests =
         works "a profile with single sign-on" "ASIAGIVEN" (fun scratch _ ->
             signOn scratch
             [ "AWS_PROFILE", "office" ])
-        works "a container's role" "ASIAGIVEN" (fun scratch issuer -> [
-            "AWS_CONTAINER_CREDENTIALS_FULL_URI", issuer.Address + "/container"
-            "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE", write scratch "token" "of the task"
-        ])
+        works "a container's role" "ASIAGIVEN" container
         works "an instance's role" "ASIAGIVEN" (fun _ _ -> [])
         isRefused
             "a role that does not trust the web identity"
@@ -302,4 +350,8 @@ let tests =
         ])
         isRefused "no credentials at all" [ "AWS_ACCESS_KEY_ID" ] (fun _ _ -> [ "AWS_EC2_METADATA_DISABLED", "true" ])
         renewal
+        reloads "a profile" (profile "keys")
+        reloads "a web identity" (webIdentity "of the pod")
+        reloads "a container's role" container
+        reloads "an instance's role" (fun _ _ -> [])
     ]

@@ -220,7 +220,9 @@ internal sealed class AzureContainer(S3Http http, AzureSettings settings) : IObj
 
         using (response)
         {
-            if (response.StatusCode == HttpStatusCode.Unauthorized)
+            if (response.StatusCode == HttpStatusCode.Unauthorized
+                || (response.Headers.TryGetValues("x-ms-error-code", out var codes)
+                    && codes.Contains("AuthenticationFailed")))
             {
                 settings.Credential.OnRejected(request);
             }

@@ -35,7 +35,7 @@ internal abstract class AzureCredential
     /// <param name="cancellationToken">Abandons the request for a token.</param>
     public abstract ValueTask AuthorizeAsync(HttpRequestMessage request, HttpMessageInvoker http, CancellationToken cancellationToken);
 
-    /// <summary>Learns that the storage account has answered a request with 401.</summary>
+    /// <summary>Learns that the storage account has rejected the credentials of a request.</summary>
     public virtual void OnRejected(HttpRequestMessage request)
     {
     }

@@ -19,9 +19,6 @@ namespace Tansu.Adapters.Stores;
 /// </remarks>
 internal static class S3Credentials
 {
-    /// <summary>How long before their expiry the driver renews credentials, in the background.</summary>
-    private static readonly TimeSpan RenewBefore = TimeSpan.FromMinutes(15);
-
     /// <summary>The time after which the driver repeats a request to AWS's token services.</summary>
     private static readonly TimeSpan AnswerTimeout = TimeSpan.FromSeconds(5);
 
@@ -44,7 +41,7 @@ internal static class S3Credentials
     /// <exception cref="StoreRefusedException">
     /// No credentials are configured, or they cannot be used. The message says what to do.
     /// </exception>
-    public static AWSCredentials Find(StoreEnvironment environment, bool asksInstance = true)
+    public static S3NamedCredentials Find(StoreEnvironment environment, bool asksInstance = true)
     {
         try
         {
@@ -60,12 +57,13 @@ internal static class S3Credentials
         }
     }
 
-    private static AWSCredentials FirstOf(StoreEnvironment environment, bool asksInstance)
+    private static S3NamedCredentials FirstOf(StoreEnvironment environment, bool asksInstance)
     {
         if (environment.Get("AWS_WEB_IDENTITY_TOKEN_FILE") is { Length: > 0 } file && environment.Get("AWS_ROLE_ARN") is { Length: > 0 } role)
         {
-            return new S3NamedCredentials(
-                new AssumeRoleWithWebIdentityCredentials(file, role, environment.Get("AWS_ROLE_SESSION_NAME")),
+            return Validated(
+                () => new AssumeRoleWithWebIdentityCredentials(
+                    file, role, environment.Get("AWS_ROLE_SESSION_NAME")),
                 $"The web identity in {file} gives no credentials of role {role}",
                 "check AWS_ROLE_ARN, AWS_WEB_IDENTITY_TOKEN_FILE and whom the role trusts");
         }
@@ -86,8 +84,8 @@ internal static class S3Credentials
         var container = environment.Get("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI") ?? environment.Get("AWS_CONTAINER_CREDENTIALS_FULL_URI");
         if (!string.IsNullOrEmpty(container))
         {
-            return new S3NamedCredentials(
-                new GenericContainerCredentials(),
+            return Validated(
+                static () => new GenericContainerCredentials(),
                 $"The container's role, asked for at {container}, gives no credentials",
                 "check that the task or the pod has a role");
         }
@@ -95,7 +93,7 @@ internal static class S3Credentials
         try
         {
             return asksInstance
-                ? DefaultAWSCredentialsIdentityResolver.GetCredentials()
+                ? OfInstance()
                 : throw new StoreRefusedException(
                     "No AWS credentials were found; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE. "
                     + "For the role of an EC2 instance, set AWS_EC2_METADATA_DISABLED=false.");
@@ -107,6 +105,36 @@ internal static class S3Credentials
                 + "container's or an instance's role provides them.",
                 missing);
         }
+    }
+
+    /// <summary>Creates the source once, so that malformed settings fail at startup.</summary>
+    private static S3NamedCredentials Validated(Func<AWSCredentials> open, string failure, string advice)
+    {
+        open();
+        return new S3NamedCredentials(open, failure, advice);
+    }
+
+    /// <summary>The driver's default source is a singleton whose cache cannot be cleared, so it is used once.</summary>
+    private static S3NamedCredentials OfInstance()
+    {
+        AWSCredentials? first = DefaultAWSCredentialsIdentityResolver.GetCredentials();
+        return new S3NamedCredentials(
+            () => Interlocked.Exchange(ref first, null) ?? ReadInstanceRole(),
+            "The instance's role gives no credentials",
+            "check that the instance has a role");
+    }
+
+    private static SessionAWSCredentials ReadInstanceRole() =>
+        Amazon.Util.EC2InstanceMetadata.IAMSecurityCredentials?.Values.FirstOrDefault() is { } role
+            ? new SessionAWSCredentials(role.AccessKeyId, role.SecretAccessKey, role.Token)
+            : throw new IOException("the metadata service lists no role");
+
+    private static AWSCredentials ReadProfile(string name)
+    {
+        var profiles = new CredentialProfileStoreChain();
+        return profiles.TryGetProfile(name, out var profile)
+            ? Usable(AWSCredentialsFactory.GetAWSCredentials(profile, profiles, nonCallbackOnly: false))
+            : throw new InvalidDataException("it no longer exists");
     }
 
     private static S3NamedCredentials? OfProfile(string? chosen)
@@ -124,8 +152,8 @@ internal static class S3Credentials
 
         try
         {
-            return new S3NamedCredentials(
-                Usable(AWSCredentialsFactory.GetAWSCredentials(profile, profiles, nonCallbackOnly: false)),
+            return Validated(
+                () => ReadProfile(name),
                 $"Profile {name} gives no credentials",
                 string.IsNullOrEmpty(profile.Options.SsoAccountId) ? "correct it" : $"run aws sso login --profile {name}");
         }
@@ -148,11 +176,6 @@ internal static class S3Credentials
             return string.IsNullOrEmpty(role.Options.MfaSerialNumber)
                 ? new AssumedRole(role, Usable(role.SourceCredentials))
                 : throw new InvalidOperationException("it asks for a code of an MFA device");
-        }
-
-        if (found is RefreshingAWSCredentials refreshing && refreshing.PreemptExpiryTime == TimeSpan.Zero)
-        {
-            refreshing.PreemptExpiryTime = RenewBefore;
         }
 
         return found;

@@ -19,6 +19,9 @@ internal sealed class S3Form(S3Provider provider, Func<S3Provider, S3Driver> con
 
     private volatile S3Driver _driver = connect(provider);
 
+    /// <summary>The credentials, if their source can be reloaded.</summary>
+    public S3NamedCredentials? Reloadable { get; init; }
+
     /// <summary>
     /// Sends a request, and repeats it in another form if the server refused its form. A refused request has had no
     /// effect.
@@ -32,7 +35,7 @@ internal sealed class S3Form(S3Provider provider, Func<S3Provider, S3Driver> con
         {
             try
             {
-                return await send(driver).ConfigureAwait(false);
+                return await (Reloadable?.SendAsync(() => send(driver)) ?? send(driver)).ConfigureAwait(false);
             }
             catch (AmazonServiceException refusal) when (IsChangedAfter(refusal, driver, isPut))
             {

@@ -112,7 +112,10 @@ internal sealed record S3Settings(string Bucket, string Prefix, Uri? Endpoint, s
         var credentials = Credentials ?? S3Credentials.Find(Variables.Credentials);
         var sender = new S3OpaqueTags(
             Provider.HasGenerations ? new S3Google(http, credentials, GoogleTokens, http.Clock) : http);
-        var form = new S3Form(Provider, provider => new S3Driver(credentials, settings.ConfigFor(provider, sender), provider), http.OnNotice);
+        var form = new S3Form(Provider, provider => new S3Driver(credentials, settings.ConfigFor(provider, sender), provider), http.OnNotice)
+        {
+            Reloadable = credentials as S3NamedCredentials,
+        };
         return new S3Bucket(form, settings);
     }
 
