@@ -78,6 +78,10 @@ internal static class ClusterGuard
         }
     }
 
+    /// <summary>Whether a store has held a cluster, even if its cluster object is lost.</summary>
+    public static async Task<bool> HasMarksAsync(IStore store, CancellationToken cancellationToken) =>
+        store.Marks is { } marks && await new StoreMarks(marks, null).FindClusterAsync(cancellationToken) is (true, _);
+
     private static async Task<bool> HasEntriesAsync(IEventLog log, CancellationToken cancellationToken)
     {
         try

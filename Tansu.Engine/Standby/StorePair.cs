@@ -1,6 +1,7 @@
 using Tansu.Adapters.Stores;
 using Tansu.Adapters.Threads;
 using Tansu.Domain;
+using Tansu.Engine.Guards;
 using Tansu.Engine.Restoring;
 using Tansu.Log;
 
@@ -13,6 +14,8 @@ public sealed record StorePair(StorePlace Own, StorePlace Other)
 {
     /// <summary>The memory with which a start or a command finishes a switch.</summary>
     private const long FinishingBytes = 16 * 1024 * 1024;
+
+    private const string Unreadable = ". The standby may hold the cluster, so no new one is created";
 
     /// <summary>Once one store can be used, a start waits this long for the other one.</summary>
     private static readonly TimeSpan OtherPatience = TimeSpan.FromSeconds(1);
@@ -157,7 +160,9 @@ public sealed record StorePair(StorePlace Own, StorePlace Other)
         var isUsable = Choose() is StoreStep.UseFirst or StoreStep.UseSecond;
         var patience = isUsable ? OtherPatience : Timeout.InfiniteTimeSpan;
         await Task.WhenAll(one, other).WaitAsync(patience, first.Clock, cancellationToken).Settled();
+        var needsOperator = Of(other, second).IsUnreadable && !Of(one, first).Sight.IsAway;
         var step = Choose();
+        step = step == StoreStep.Wait && needsOperator ? StoreStep.Refuse : step;
         var chosen = (step == StoreStep.UseFirst ? Of(one, first) : Of(other, second)).Sight as StoreSight.Seen;
         var result = (step, chosen?.facts, $"{Of(one, first).Words}; {Of(other, second).Words}");
         var (firstLook, secondLook) = (Of(one, first), Of(other, second));
@@ -186,6 +191,11 @@ public sealed record StorePair(StorePlace Own, StorePlace Other)
         try
         {
             await using var store = await place.OpenToReadAsync(token);
+            if (await store.FindClusterAsync(token) is null && !await ClusterGuard.HasMarksAsync(store, token))
+            {
+                return new(StoreSight.Absent, $"{store.Description} holds no cluster");
+            }
+
             var read = await TrackedStore.ReadAsync(store, place.Url, token);
             var isMarked = isSecond && read.Identity.StoreId == Guid.Empty && read.Catalog.Role == StoreRole.Open
                 && await PairMark.ExistsAsync(store, token);
@@ -194,10 +204,14 @@ public sealed record StorePair(StorePlace Own, StorePlace Other)
         catch (Exception failure) when (failure is StoreRefusedException or StoreUnavailableException)
         {
             var isAway = failure is StoreUnavailableException { IsDenial: false };
-            return new(isAway ? StoreSight.Away : StoreSight.Absent, failure.Message.TrimEnd('.'));
+
+            // An unreadable standby may hold the cluster. The first store reports its failure again if it is chosen.
+            var isUnreadable = isSecond && !isAway && failure is not StoreRefusedException { IsAbsent: true };
+            var words = failure.Message.TrimEnd('.') + (isUnreadable ? Unreadable : "");
+            return new(isAway || isUnreadable ? StoreSight.Away : StoreSight.Absent, words, IsUnreadable: isUnreadable);
         }
     }
 
     /// <summary>The result of a look. Only an open second store is asked for its <see cref="PairMark"/>.</summary>
-    private sealed record Look(StoreSight Sight, string Words, bool IsMarked = false);
+    private sealed record Look(StoreSight Sight, string Words, bool IsMarked = false, bool IsUnreadable = false);
 }

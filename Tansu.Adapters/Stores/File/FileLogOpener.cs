@@ -41,11 +41,11 @@ internal sealed class FileLogOpener(FileStoreContext context, string name)
     }
 
     private static long? ReadMark(string path) =>
-        File.Exists(path) ? StoreMarks.DecodeEnd(SharedFiles.ReadAll(path)) : null;
+        FileErrors.Exists(path) ? StoreMarks.DecodeEnd(SharedFiles.ReadAll(path)) : null;
 
     private List<LogFile> List()
     {
-        var isMissing = !Directory.Exists(_directory) || LogFile.List(_directory).Count == 0;
+        var isMissing = !FileErrors.Exists(_directory) || LogFile.List(_directory).Count == 0;
         if (isMissing && _mark is not null)
         {
             RequireSnapshotsWithin(0);

@@ -131,7 +131,7 @@ public sealed class FileStore : IStore, IResettableStore
     {
         var path = Path.Combine(_context.Directory, ClusterFile);
         return new(_context.SharedIo.RunAsync(
-            $"Reading {path}", () => File.Exists(path) ? ReadCluster(path) : null, cancellationToken));
+            $"Reading {path}", () => FileErrors.Exists(path) ? ReadCluster(path) : null, cancellationToken));
     }
 
     /// <inheritdoc/>
@@ -200,9 +200,12 @@ public sealed class FileStore : IStore, IResettableStore
 
         if (context.Options.IsReadOnly)
         {
-            return context.Options.MayBeEmpty || File.Exists(Path.Combine(context.Directory, ClusterFile))
+            return context.Options.MayBeEmpty || FileErrors.Exists(Path.Combine(context.Directory, ClusterFile))
                 ? new FileStore(context, context.Options.IsBesideBroker ? null : DirectoryLock.Take(context))
-                : throw new StoreRefusedException($"{context.Directory} holds no cluster.") { IsAbsent = true };
+                : throw new StoreRefusedException($"{context.Directory} holds no cluster.")
+                {
+                    IsAbsent = !FileErrors.Exists(Path.Combine(context.Directory, StoreMarks.Prefix, ClusterFile)),
+                };
         }
 
         DurableFile.CreateDirectory(context.Directory, isOwn: false);
@@ -253,7 +256,7 @@ public sealed class FileStore : IStore, IResettableStore
         // others.
         lock (_clusterGate)
         {
-            if (!File.Exists(path))
+            if (!FileErrors.Exists(path))
             {
                 _context.Owner?.Check();
                 ChecksummedFile.Write(

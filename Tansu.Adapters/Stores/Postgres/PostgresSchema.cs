@@ -25,6 +25,16 @@ internal static class PostgresSchema
             current_setting('search_path')
         """;
 
+    /// <summary>Finds tables in a schema of the search path that PostgreSQL skips for lack of USAGE.</summary>
+    private const string FindDeniedSchema =
+        """
+        SELECT nspname::text
+        FROM pg_class JOIN pg_namespace ON pg_namespace.oid = relnamespace,
+            unnest(string_to_array(current_setting('search_path'), ',')) AS listed
+        WHERE relname = 'tansu_schema' AND NOT has_schema_privilege(relnamespace, 'USAGE')
+            AND nspname::text IN (replace(btrim(listed, ' "'), '$user', current_user), lower(btrim(listed)))
+        """;
+
     /// <summary>Creates the tables of version 1.</summary>
     /// <remarks>
     /// <para>A log's row changes with every commit. That is cheap as long as the row's page has room and no index
@@ -119,6 +129,12 @@ internal static class PostgresSchema
             var (hasTables, sharesSessions) = await CheckServerAsync(connection, settings, host, options.OnNotice, cancellationToken).ConfigureAwait(false);
             if (!hasTables)
             {
+                if (await connection.ScalarAsync(FindDeniedSchema, cancellationToken) is string denied)
+                {
+                    throw new StoreRefusedException(
+                        $"{store}: role {settings.User} lacks USAGE on schema {denied}: let its owner GRANT it.");
+                }
+
                 if (options.IsReadOnly)
                 {
                     throw new StoreRefusedException($"{store} holds no cluster.") { IsAbsent = true };

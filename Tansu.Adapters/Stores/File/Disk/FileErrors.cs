@@ -26,6 +26,9 @@ internal static class FileErrors
         _ => error,
     };
 
+    /// <summary>Whether a path exists. Unlike <see cref="File.Exists"/>, throws if that cannot be known.</summary>
+    public static bool Exists(string path) => (int)new FileInfo(path).Attributes != -1;
+
     /// <summary>Creates the exception for acknowledged data that can no longer be read.</summary>
     public static StoreRefusedException Damaged(string path, long position, string finding) =>
         new($"{path} is damaged at byte {position}: {finding}. Restore the log's directory from a copy.")

@@ -717,6 +717,8 @@ let private refusals = [
                 use! store = openUrl url
                 let! log = store.OpenLogAsync("shard-0", none)
                 do! appendNext log 1L
+                do! server.Execute(database, "REVOKE USAGE ON SCHEMA public FROM PUBLIC")
+                do! refuses<StoreRefusedException> url [ role; "lacks USAGE on schema public" ]
                 do! owner.DisposeAsync()
             })
     withDatabase "a database that is read-only by default is refused" (fun server database ->
