@@ -40,6 +40,9 @@ internal sealed class ClusterMoment
     /// <summary>The moment, in milliseconds since 1970.</summary>
     public long TimeMs { get; private set; }
 
+    /// <summary>Whether a switchover or failover has moved the cluster to another store.</summary>
+    public bool IsSuperseded { get; private set; }
+
     public CatalogState LatestCatalog { get; private set; } = null!;
 
     public ShardState[] LatestShards { get; private set; } = [];
@@ -109,6 +112,13 @@ internal sealed class ClusterMoment
         if (catalog.EntryNumber == 0)
         {
             throw new RestoreException($"{_source.First.Description} has no catalog yet, so there is nothing to copy.");
+        }
+
+        IsSuperseded = catalog.Role is StoreRole.Closed or StoreRole.Fenced;
+        if (catalog.Note is { Role: not StoreRole.Open } role)
+        {
+            request.OnNotice?.Invoke(
+                $"the source {ClusterMovedException.Describe(role.Role, role.OtherUrl)}, and may lack newer records");
         }
 
         var attached = LatestCatalog.DataStore.TryGet(out var named) ? named : null;

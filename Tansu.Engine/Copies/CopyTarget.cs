@@ -59,14 +59,15 @@ internal sealed class CopyTarget : IAsyncDisposable
     public static async Task<CopyTarget?> FindAsync(
         CopyRequest request, ClusterObject wanted, ClusterMoment moment, CancellationToken cancellationToken)
     {
+        IStore? store = null;
         try
         {
             var options = new StoreOptions { IsReadOnly = true, IsBesideBroker = true };
-            var store = await OpenAsync(request, options, cancellationToken);
+            store = await OpenAsync(request, options, cancellationToken);
             Task<byte[]?> ReadAsync() => store.FindClusterAsync(cancellationToken).AsTask();
             return await CheckAsync(store, request, wanted, moment, ReadAsync, cancellationToken);
         }
-        catch (StoreRefusedException)
+        catch (StoreRefusedException refusal) when (refusal.InnerException is null || store is not null)
         {
             // The directory, the tables or the catalog do not exist yet. Any other cause comes again with the copy.
             return null;
@@ -236,6 +237,11 @@ internal sealed class CopyTarget : IAsyncDisposable
                 throw new RestoreException($"{store.Description} holds a cluster already. Name an empty place.");
             }
 
+            if (found.StoreId != Guid.Empty)
+            {
+                throw new RestoreException($"{store.Description} is or was a standby. Specify an empty location.");
+            }
+
             var target = new CopyTarget(store, found, request, moment);
             await target.ReadEarlierAsync(cancellationToken);
             return result = target;
@@ -257,6 +263,13 @@ internal sealed class CopyTarget : IAsyncDisposable
         if (catalog.EntryNumber == 0)
         {
             return;
+        }
+
+        if (_moment.IsSuperseded)
+        {
+            throw new RestoreException(
+                $"the cluster has left the source, so the backup in {Store.Description} is not updated from it. "
+                + "Back up the open store instead, or specify an empty location.");
         }
 
         MomentMs = catalog.TimeMs;
@@ -307,7 +320,7 @@ internal sealed class CopyTarget : IAsyncDisposable
         }
 
         _ends[log.Log.Name] = (latest.EntryNumber, latest.CommitId);
-        return latest.State is CatalogState { Nodes.IsEmpty: false } ? throw Changed()
+        return latest.Role != StoreRole.Open || latest.State is CatalogState { Nodes.IsEmpty: false } ? throw Changed()
             : latest.TimeMs <= _moment.TimeMs ? latest
             : throw new RestoreException(
                 $"{Store.Description} has a restore of a later moment, {HistoryRules.momentText(latest.TimeMs)}. "

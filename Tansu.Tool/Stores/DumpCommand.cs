@@ -2,6 +2,7 @@ using Tansu.Adapters.Stores;
 using Tansu.Client;
 using Tansu.Client.Operations;
 using Tansu.CommandLine;
+using Tansu.Engine.Standby;
 using Tansu.Log;
 using Tansu.Tool.Terminal;
 
@@ -32,6 +33,7 @@ internal static class DumpCommand
             var options = new StoreOptions { IsReadOnly = true, OnNotice = Notice };
             var store = await patience.RunAsync(() => StoreUrl.OpenAsync(storageEngine, options, cancellationToken), cancellationToken).ConfigureAwait(false);
             await using var scope = store.ConfigureAwait(false);
+            await RoleNotice.ReportAsync(storageEngine, Notice, cancellationToken).ConfigureAwait(false);
             var opened = await patience.RunAsync(() => store.OpenLogAsync(task.Log, cancellationToken).AsTask(), cancellationToken).ConfigureAwait(false);
             problems = await ShowAsync(new StoredLog(opened, patience), task, output, cancellationToken).ConfigureAwait(false);
         }

@@ -1,6 +1,7 @@
 using Tansu.Adapters.Stores;
 using Tansu.CommandLine;
 using Tansu.Engine.Restoring;
+using Tansu.Engine.Standby;
 using Tansu.Tool.Connecting;
 using Tansu.Tool.Terminal;
 
@@ -57,6 +58,7 @@ internal static class StoreCommand
 
     private static async Task ListAsync(string url, CommandOutput answer, CancellationToken stop)
     {
+        await RoleNotice.ReportAsync(url, answer.Notice, stop);
         var holds = Array.ConvertAll(await Forks.ListAsync(url, stop), ClientValues.ToReport);
         answer.Table(HistoryText.TableOf(holds));
         answer.Document(json => json.WriteReport("holds", holds));
@@ -65,6 +67,7 @@ internal static class StoreCommand
     private static async Task ReleaseAsync(
         StoreTask.ReleaseFork task, CommandOutput answer, Func<Task<bool>> agreesAsync, CancellationToken stop)
     {
+        await RoleNotice.ReportAsync(task.url, answer.Notice, stop);
         var hold = ClientValues.ToReport(
             Array.Find(await Forks.ListAsync(task.url, stop), one => one.HoldId == task.id)
                 ?? throw new RestoreException(
