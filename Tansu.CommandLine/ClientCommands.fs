@@ -499,6 +499,9 @@ module internal ClientCommands =
         command "standby status" "Show how far the standby of a Tansu cluster (--standby-store) is behind." [
             flag "--check" "" "Exit with code 1 unless the standby is current."
         ]
+        command "standby detach" "Remove the standby from a cluster whose brokers run without --standby-store." [
+            execute
+        ]
         command
             "standby switch"
             "Move a running cluster into its standby. Clients pause, and lose nothing. The old store becomes the standby."

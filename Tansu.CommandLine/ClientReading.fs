@@ -546,6 +546,7 @@ module internal ClientReading =
         | "lake status" when has "--check" typed -> CheckTables(Array.ofList (List.distinct (all "" typed)))
         | "lake status" -> ShowTables(Array.ofList (List.distinct (all "" typed)))
         | "erase" -> EraseDeleted
+        | "standby detach" -> OnHistory(DetachFromStandby(has "--execute" typed))
         | "standby status" -> OnHistory(ShowStandby(has "--check" typed))
         | "standby switch" -> OnHistory(SwitchToStandby(has "--execute" typed, has "--no-check" typed))
         | "lake preview" ->

@@ -30,7 +30,7 @@ module internal Help =
         "quota set|list|delete", "limit the rates of users and clients"
         "audit|erase", "see who changed what; erase deleted records"
         "restore|fork [list|release]", "back up, restore or fork a whole cluster"
-        "standby status|drill|switch|lost", "see the standby, move the cluster there"
+        "standby status|drill|switch|lost|detach", "see, test and manage the standby"
         "promote|mirror", "open a standby; move from or to Kafka"
         "perf produce|consume|latency", "measure speed: throughput and latency"
         "profile create|list|use|delete", "save connections to clusters by name"

@@ -26,6 +26,7 @@ type HistoryTask =
     | UndeleteTopic of topic: string * newName: string * execute: bool
     | RestoreTopic of topic: string * newName: string * time: PastTime * execute: bool
     /// Show the standby. With `check`, fail unless it is current.
+    | DetachFromStandby of execute: bool
     | ShowStandby of check: bool
     | SwitchToStandby of execute: bool * skipsCheck: bool
 

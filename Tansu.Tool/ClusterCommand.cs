@@ -88,6 +88,8 @@ internal static class ClusterCommand
         task switch
         {
             ClientTask.OnTopics topics => new TopicCommands(client, output).RunAsync(topics.Item, cancellationToken),
+            ClientTask.OnHistory { Item: HistoryTask.DetachFromStandby detach } =>
+                new StandbyCommands(new(client), output).DetachAsync(detach.execute, cancellationToken),
             ClientTask.OnHistory { Item: HistoryTask.ShowStandby show } =>
             new StandbyCommands(new(client), output).ShowAsync(show.check, cancellationToken),
             ClientTask.OnHistory { Item: HistoryTask.SwitchToStandby order } =>

@@ -69,6 +69,7 @@ internal sealed class OperationService(
             PreviewTable preview => new(await PreviewWork.RunAsync(topics, context, preview)),
             DescribeStandby => new(await StandbyWork.DescribeAsync(Enter(Operation.DescribeConfigs, "the standby"))),
             SwitchStore order => await SwitchAsync(call, order, Enter(Operation.Alter, "a switch")),
+            DetachStandby order => await DetachAsync(call, order, Enter(Operation.Alter, "detaching the standby")),
             PlanErasure => new(await EraseWork.PlanAsync(Enter(Operation.Alter, "an erasure").Cluster)),
             Erase => await EraseAsync(call, Enter(Operation.Alter, "an erasure")),
 
@@ -147,6 +148,13 @@ internal sealed class OperationService(
     {
         Task<object> Start(OperationJob job) => new SurveyWork(surveyor, topics, context).CloseAsync(close);
         return FollowAsync(call, JobOf(call, admin, SurveyWork.Closing, Start, out _));
+    }
+
+    private Task<OperationAnswer> DetachAsync(OperationCall call, DetachStandby order, AdminScope admin)
+    {
+        Task<object> Start(OperationJob job) =>
+            DetachWork.RunAsync(admin.Cluster, order, url => access.AuditAsync(context, "detach standby", [(url, "")]));
+        return FollowAsync(call, JobOf(call, admin, DetachWork.Kind, Start, out _));
     }
 
     private async Task<OperationAnswer> EraseAsync(OperationCall call, AdminScope admin)

@@ -30,6 +30,8 @@ internal static class StandbyWork
                 ClusterMovedException.Describe(note.Role, note.OtherUrl));
         }
 
+        cluster.RecordedStandby.Watch();
+        problems.Add("standby", RecordedStandby.Remedy, () => cluster.RecordedStandby.Problem);
         if (cluster.Standby is { } standby)
         {
             problems.Add(
@@ -49,6 +51,12 @@ internal static class StandbyWork
             return new(
                 note.OtherUrl, cluster.StoreId, admin.StoreDescription, "reading",
                 Known(note.Cut.CutMs), null, 0, null);
+        }
+
+        if (cluster.Standby is null && await DetachWork.FindNeglectedAsync(cluster) is { } neglected)
+        {
+            var reason = $"{cluster.RecordedStandby.Problem} {RecordedStandby.Remedy}";
+            return new(admin.StoreDescription, cluster.StoreId, neglected, "behind", null, null, 0, reason);
         }
 
         var (stores, status) = (KeeperOf(cluster).Stores, await KeeperOf(cluster).ObserveAsync());

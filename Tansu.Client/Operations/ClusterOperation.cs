@@ -19,6 +19,7 @@ namespace Tansu.Client.Operations;
 [JsonDerivedType(typeof(Erase), "erase")]
 [JsonDerivedType(typeof(DescribeStandby), "standby")]
 [JsonDerivedType(typeof(SwitchStore), "switch-store")]
+[JsonDerivedType(typeof(DetachStandby), "detach-standby")]
 [JsonDerivedType(typeof(DescribeHistory), "history")]
 [JsonDerivedType(typeof(ReadHistoryLength), "history-length")]
 [JsonDerivedType(typeof(SetHistoryLength), "set-history-length")]

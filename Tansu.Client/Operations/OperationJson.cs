@@ -55,6 +55,7 @@ internal static class OperationJson
 [JsonSerializable(typeof(ErasurePlanReport))]
 [JsonSerializable(typeof(ErasureReport))]
 [JsonSerializable(typeof(StandbyReport))]
+[JsonSerializable(typeof(DetachReport))]
 [JsonSerializable(typeof(HistoryLengthReport))]
 [JsonSerializable(typeof(HistoryChangeReport))]
 [JsonSerializable(typeof(DeletedTopicReport[]))]

@@ -13,6 +13,16 @@ internal sealed record SwitchStore(Guid StoreId) : ClusterOperation<StandbyRepor
     internal override bool Changes => true;
 }
 
+/// <summary>Removes the standby from the cluster's record of its pair.</summary>
+/// <param name="Executes">False only checks that this is possible.</param>
+internal sealed record DetachStandby(bool Executes) : ClusterOperation<DetachReport>
+{
+    internal override bool Changes => Executes;
+}
+
+/// <summary>The standby that is detached, without secrets.</summary>
+internal sealed record DetachReport(string Standby);
+
 /// <summary>The standby of a cluster.</summary>
 /// <param name="Store">The open store, without secrets.</param>
 /// <param name="StoreId">The id of the store on which the answering broker runs.</param>

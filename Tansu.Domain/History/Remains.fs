@@ -4,7 +4,7 @@ open System
 
 /// A place that may have deleted records, and that an erasure does not reach.
 type Remain = {
-    /// `table`, `topic`, `backup`, `fork` or `source`.
+    /// `table`, `topic`, `backup`, `fork`, `source`, `standby`, `former standby` or `bucket`.
     RemainKind: string
     /// The name of the topic, or the place of the table or the store.
     RemainPlace: string
@@ -32,6 +32,27 @@ module Remains =
         RemainKind = "table"
         RemainPlace = place
         RemainAdvice = "delete the rows, or the table's folder and that of its dead letters"
+    }
+
+    /// A standby that the broker was started without.
+    let standby (url: string) = {
+        RemainKind = "standby"
+        RemainPlace = url
+        RemainAdvice = "restart the broker with --standby-store and erase again, or run `tansu standby detach`"
+    }
+
+    /// A standby that was detached or replaced.
+    let formerStandby (url: string) = {
+        RemainKind = "former standby"
+        RemainPlace = url
+        RemainAdvice = "delete that store, unless another cluster uses it"
+    }
+
+    /// A bucket with versioning or soft delete.
+    let versions (place: string) = {
+        RemainKind = "bucket"
+        RemainPlace = place
+        RemainAdvice = "it keeps versions of deleted objects; delete the noncurrent versions, or let them expire"
     }
 
     /// A lake in which the broker could not look for tables.

@@ -40,6 +40,7 @@ public sealed class Cluster : IAsyncDisposable
     private readonly ClusterNodes _nodes;
     private readonly JobRunner _runner;
     private readonly ReaderWatch? _readerWatch;
+    private readonly Func<IEnumerable<BucketPolicies>> _buckets;
     private readonly Housekeeper _housekeeper;
     private readonly UrgentCompaction _urgent;
     private readonly NodeListeners _nodeListeners;
@@ -134,7 +135,10 @@ public sealed class Cluster : IAsyncDisposable
         {
             Ended = _runner.Completion,
         };
-        var remains = new RemainSearch(catalog, shards, holds, Lake, options);
+        _buckets = () => store.Buckets.Concat(Standby?.Store?.Buckets ?? []);
+        RecordedStandby = new(store, _runner, mayNeglect: options is { Stores: null, IsReadOnly: false }, options);
+        var remains = new RemainSearch(
+            catalog, shards, holds, Lake, RecordedStandby.FindRemainsAsync, _buckets, options);
         (StoreId, Standby) = (identity.StoreId, options.Stores is { } stores ? KeeperOf(logs, stores) : null);
         _readerWatch = options.ReadPlace is { } place ? new(FollowedOf(logs), place) : null;
         Erasures = new Erasures(catalog, shards, History, remains, turn, options) { Standby = Standby };
@@ -219,6 +223,12 @@ public sealed class Cluster : IAsyncDisposable
 
     /// <summary>Keeps the standby current; null for a broker without one.</summary>
     public StandbyKeeper? Standby { get; }
+
+    /// <summary>The standby that the store records, even if this broker was started without it.</summary>
+    public RecordedStandby RecordedStandby { get; }
+
+    /// <summary>The settings of the buckets of all stores, including the standby.</summary>
+    public IEnumerable<BucketPolicies> Buckets => _buckets();
 
     /// <summary>The id of the store; zero unless it was created as a standby.</summary>
     public Guid StoreId { get; }

@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using Tansu.Adapters.Stores;
 using Tansu.Adapters.Threads;
 using Tansu.Domain;
 using Tansu.Engine.Restoring;
@@ -10,7 +11,13 @@ namespace Tansu.Engine.Housekeeping;
 
 /// <summary>Finds the places that may have deleted records, and that an erasure does not reach.</summary>
 internal sealed class RemainSearch(
-    CatalogLog catalogLog, ShardSet shards, HoldKeeper holds, LakeConnection? lake, CommonOptions options)
+    CatalogLog catalogLog,
+    ShardSet shards,
+    HoldKeeper holds,
+    LakeConnection? lake,
+    Func<Task<IEnumerable<Remain>>> findStandbysAsync,
+    Func<IEnumerable<BucketPolicies>> buckets,
+    CommonOptions options)
 {
     private const int ParallelListings = 16;
 
@@ -42,6 +49,8 @@ internal sealed class RemainSearch(
                 .Concat(unseen.Order(StringComparer.Ordinal).Select(Remains.lake))
                 .Union(Remains.known(catalog, nowMs, shards.PartitionOf)
                     .Where(remain => !tables.ContainsKey(remain.RemainPlace))),
+            .. await findStandbysAsync(),
+            .. buckets().Where(static one => one.KeepsVersions).Select(static one => Remains.versions(one.Name)),
         ];
     }
 

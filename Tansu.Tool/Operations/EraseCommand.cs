@@ -82,5 +82,9 @@ internal static class EraseCommand
         }
 
         output.Document(json => json.WriteFields(report));
+        if (Array.Find(report.Remains, static one => one.Kind == "standby") is { } standby)
+        {
+            output.Fail($"the standby {standby.Place} was not erased");
+        }
     }
 }

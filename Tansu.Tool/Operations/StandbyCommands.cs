@@ -5,7 +5,7 @@ using Tansu.Tool.Terminal;
 
 namespace Tansu.Tool.Operations;
 
-/// <summary>Runs `tansu standby status` and `tansu standby switch`.</summary>
+/// <summary>Runs `tansu standby status`, `switch` and `detach`.</summary>
 internal sealed class StandbyCommands(OperationClient operations, CommandOutput output)
 {
     private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(100);
@@ -53,6 +53,20 @@ internal sealed class StandbyCommands(OperationClient operations, CommandOutput 
         }
 
         output.Document(json => json.WriteChange(task.execute, report));
+    }
+
+    /// <summary>Shows which standby would be detached, and detaches it on request.</summary>
+    public async Task DetachAsync(bool executes, CancellationToken cancellationToken)
+    {
+        var report = await operations.RunAsync(new DetachStandby(executes), cancellationToken);
+        output.Line($"{(executes ? "Detached" : "The plan: detach")} {report.Standby}.");
+        output.Line("That store keeps its records until you delete it.");
+        if (!executes)
+        {
+            output.Line("Nothing was changed: do it with --execute.");
+        }
+
+        output.Document(json => json.WriteChange(executes, report));
     }
 
     private void Show(StandbyReport report)

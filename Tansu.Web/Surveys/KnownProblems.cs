@@ -69,6 +69,11 @@ internal sealed class KnownProblems
                 : cluster.Disk is { IsShort: true } ? "The store's disk is nearly full."
                 : null);
 
+        problems.Add(
+            "lifecycle",
+            BucketPolicies.ExpiryRemedy,
+            () => cluster.Buckets.Select(static bucket => bucket.Expiry).OfType<string>().FirstOrDefault());
+
         var (data, limitBytes) = (cluster.DataStore, settings.Get(BrokerFlags.DataStoreBacklog));
         problems.Add(
             "data-store",

@@ -21,6 +21,9 @@ public sealed class MeasuredStore(IStore inner, StoreMeasures measures) : IStore
     public IBlobStore Blobs { get; } = new MeasuredBlobs(inner.Blobs, measures);
 
     /// <inheritdoc/>
+    public IEnumerable<BucketPolicies> Buckets => inner.Buckets;
+
+    /// <inheritdoc/>
     public IBlobStore? Marks => inner.Marks;
 
     /// <inheritdoc/>

@@ -26,6 +26,9 @@ public interface IStore : IAsyncDisposable
     /// <summary>The objects that lie beside the logs. Brokers can use them while a data store is away.</summary>
     IBlobStore FirstBlobs => Blobs;
 
+    /// <summary>The settings of the buckets that hold this store.</summary>
+    IEnumerable<BucketPolicies> Buckets => [];
+
     /// <summary>The data store, with the objects that are not in <see cref="FirstBlobs"/>; null if none.</summary>
     DataStoreConnection? Data => null;
 

@@ -54,6 +54,7 @@ internal sealed class S3Client : IAsyncDisposable
         _http = new S3Http(wrap is null ? connections : wrap(connections))
         {
             OnNotice = options.OnNotice,
+            Policies = new BucketPolicies(place.Name, options),
             Clock = options.Clock ?? new StoreClock(options.TimeProvider),
         };
         _options = options;
@@ -64,6 +65,8 @@ internal sealed class S3Client : IAsyncDisposable
     }
 
     public ObjectPlace Settings => _server.Place;
+
+    public BucketPolicies Policies => _http.Policies!;
 
     public S3Requests Requests => _http.Requests;
 

@@ -60,6 +60,9 @@ public sealed class S3Store : IStore, IScratchLogs, IResettableStore
     public IBlobStore Blobs { get; }
 
     /// <inheritdoc/>
+    public IEnumerable<BucketPolicies> Buckets => [_client.Policies];
+
+    /// <inheritdoc/>
     public IBlobStore? Marks { get; }
 
     /// <summary>Counts the requests that this store has sent.</summary>

@@ -29,6 +29,9 @@ public sealed class DataStoreConnection(Func<CancellationToken, Task<IStore>> op
     /// <summary>The requests that an object store charges for; null for another store, and before it is open.</summary>
     public S3Requests? Requests => (_store as S3Store)?.Requests;
 
+    /// <inheritdoc cref="IStore.Buckets"/>
+    public IEnumerable<BucketPolicies> Buckets => _store?.Buckets ?? [];
+
     /// <summary>Faults if the store is not the cluster's, or another broker has taken its directory.</summary>
     public Task Failure => _failure.Task;
 

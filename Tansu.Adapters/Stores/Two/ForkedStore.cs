@@ -22,6 +22,8 @@ internal sealed class ForkedStore(
 
     public IBlobStore Blobs => this;
 
+    public IEnumerable<BucketPolicies> Buckets => own.Buckets;
+
     public IBlobStore? Marks => own.Marks;
 
     public StoreMeasures? Measures => own.Measures;

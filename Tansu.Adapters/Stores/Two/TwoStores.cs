@@ -49,6 +49,9 @@ public sealed class TwoStores : IStore, ILogSignal
     public IBlobStore PayloadBlobs { get; }
 
     /// <inheritdoc/>
+    public IEnumerable<BucketPolicies> Buckets => First.Buckets.Concat(Data.Buckets);
+
+    /// <inheritdoc/>
     public IBlobStore? Marks => First.Marks;
 
     /// <inheritdoc/>

@@ -36,8 +36,7 @@ internal sealed class FollowGate(FollowScope scope)
         if (step == FollowStep.Copy && !isFinishing && !_hasRecorded && scope.SourcePlace is not null)
         {
             // A source that is out of space must still be copied, so a failure only postpones the record.
-            var recording = Task.WhenAll(
-                PairLocations.WriteAsync(Source, Target, token), PairLocations.WriteAsync(Target, Source, token));
+            var recording = PairLocations.WriteAsync(Source, Target, token);
             await recording.Settled();
             _hasRecorded = recording.IsCompletedSuccessfully;
         }

@@ -12,14 +12,24 @@ internal sealed record PairLocations(string OwnUrl, string PartnerUrl, Guid Part
 {
     private const string Name = "standby/locations";
     private const int MaxBytes = 64 * 1024;
+    private const int MaxFormer = 32;
+
+    /// <summary>The partners that were detached or replaced. They keep their records until they are deleted.</summary>
+    public string[] FormerUrls { get; init; } = [];
+
+    private string Text => string.Join('\n', [OwnUrl, PartnerUrl, $"{PartnerId}", .. FormerUrls]);
 
     /// <summary>Reads a store's locations; null if they are missing or malformed.</summary>
-    public static async Task<PairLocations?> ReadAsync(IStore store, CancellationToken token)
+    public static Task<PairLocations?> ReadAsync(IStore store, CancellationToken token) =>
+        ReadAsync(store, ifCorrupt: null, token);
+
+    /// <summary>Reads a store's locations; null if they are missing.</summary>
+    public static async Task<PairLocations?> ReadAsync(IStore store, PairLocations? ifCorrupt, CancellationToken token)
     {
         var found = await store.FirstBlobs.ListAsync(Name, token).FirstOrDefaultAsync(token);
         if (found.Length is 0 or > MaxBytes)
         {
-            return null;
+            return found == default ? null : ifCorrupt;
         }
 
         var content = new byte[found.Length];
@@ -29,23 +39,36 @@ internal sealed record PairLocations(string OwnUrl, string PartnerUrl, Guid Part
         }
         catch (Exception failure) when (failure is BlobMissingException or StoreRefusedException { IsDamage: true })
         {
-            return null;
+            return ifCorrupt;
         }
 
-        return Encoding.UTF8.GetString(content).Split('\n') is [var own, var partner, var id]
+        return Encoding.UTF8.GetString(content).Split('\n') is [var own, var partner, var id, .. var former]
             && Guid.TryParse(id, out var partnerId)
-            ? new PairLocations(own, partner, partnerId)
-            : null;
+            ? new PairLocations(own, partner, partnerId) { FormerUrls = former }
+            : ifCorrupt;
     }
 
-    /// <summary>Records the current locations in a store, unless it has them.</summary>
-    public static async Task WriteAsync(TrackedStore store, TrackedStore partner, CancellationToken token)
+    /// <summary>Records the current locations in both stores, unless they have them.</summary>
+    public static async Task WriteAsync(TrackedStore source, TrackedStore target, CancellationToken token)
     {
-        var partnerId = partner.Identity.StoreId;
-        if (await ReadAsync(store.Store, token) != new PairLocations(store.Url, partner.Url, partnerId))
+        var known = await Task.WhenAll(ReadAsync(source.Store, token), ReadAsync(target.Store, token));
+        var replaced = known[0]?.PartnerId == target.Identity.StoreId ? known[0] : known[0]?.Detached();
+        string[] former = [.. (replaced?.FormerUrls ?? []).Except([source.Url, target.Url])];
+        await Task.WhenAll(UpdateAsync(source, target, known[0]), UpdateAsync(target, source, known[1]));
+
+        Task UpdateAsync(TrackedStore store, TrackedStore partner, PairLocations? stored)
         {
-            var content = Encoding.UTF8.GetBytes($"{store.Url}\n{partner.Url}\n{partnerId}");
-            await store.Store.FirstBlobs.PutAsync(Name, new ReadOnlySequence<byte>(content), token);
+            var current = new PairLocations(store.Url, partner.Url, partner.Identity.StoreId) { FormerUrls = former };
+            return current.Text == stored?.Text ? Task.CompletedTask : current.SaveAsync(store.Store, token);
         }
     }
+
+    /// <summary>Makes the partner a former one. The new id matches no store, since a first store's is zero.</summary>
+    public PairLocations Detached() => new(OwnUrl, "", Guid.AllBitsSet)
+    {
+        FormerUrls = [.. FormerUrls.Append(PartnerUrl).Except([""]).TakeLast(MaxFormer)],
+    };
+
+    public Task SaveAsync(IStore store, CancellationToken token) =>
+        store.FirstBlobs.PutAsync(Name, new ReadOnlySequence<byte>(Encoding.UTF8.GetBytes(Text)), token).AsTask();
 }

@@ -21,6 +21,9 @@ internal sealed class S3Http : DelegatingHandler
 
     public S3Requests Requests { get; } = new();
 
+    /// <summary>Receives the headers of each response.</summary>
+    public BucketPolicies? Policies { get; init; }
+
     /// <summary>Receives the time of each response.</summary>
     public required StoreClock Clock { get; init; }
 
@@ -62,6 +65,7 @@ internal sealed class S3Http : DelegatingHandler
         Requests.Count(request);
         var sentAt = Clock.GetTimestamp();
         var response = await base.SendAsync(request, cancellationToken).ConfigureAwait(false);
+        Policies?.Observe(request, response);
         if (response.Headers.Date is { } date)
         {
             Report(sentAt, date);

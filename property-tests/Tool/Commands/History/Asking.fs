@@ -21,7 +21,7 @@ let private harmless =
      group list,group describe,schema list,schema show,schema check,schema register,lake status,transaction list,\
      schema config,config get,user create,user list,acl create,acl list,quota set,quota list,quota delete,fork list,\
      mirror,perf produce,perf consume,perf latency,profile create,profile list,profile use,dump,verify-store,broker,\
-     lake preview,top,cost,connections,support-bundle"
+     standby detach,lake preview,top,cost,connections,support-bundle"
         .Split
         ','
 

@@ -1,0 +1,69 @@
+namespace Tansu.Adapters.Stores;
+
+/// <summary>
+/// The lifecycle and versioning settings that a bucket reveals in its response headers. Reading them there takes no
+/// request and no permission. Safe to use from any thread.
+/// </summary>
+/// <param name="name">The display name of the store.</param>
+/// <param name="options">The store's options.</param>
+public sealed class BucketPolicies(string name, StoreOptions options)
+{
+    /// <summary>The remedy for <see cref="Expiry"/>.</summary>
+    public const string ExpiryRemedy = "Remove the rule, or exclude the store's prefix: the cluster will lose data.";
+
+    private const int MaxHeaderLength = 200;
+
+    /// <summary>A rule may match only some objects, so other writes disprove it only after this time.</summary>
+    private static readonly TimeSpan RememberFor = TimeSpan.FromHours(1);
+
+    private Announcement? _expiry;
+    private bool _hasWarned;
+
+    /// <summary>The display name of the store.</summary>
+    public string Name => name;
+
+    /// <summary>Whether deleted objects survive as versions or soft-deleted blobs.</summary>
+    public bool KeepsVersions { get; private set; }
+
+    /// <summary>Describes a lifecycle rule that will delete objects; null if none is announced.</summary>
+    public string? Expiry =>
+        _expiry is { } known ? $"A lifecycle rule will delete objects of {name} ({known.Rule})." : null;
+
+    internal void Observe(HttpRequestMessage request, HttpResponseMessage response)
+    {
+        if (Header("x-amz-version-id") is not (null or "" or "null") || Header("x-amz-delete-marker") == "true"
+            || Header("x-ms-version-id") is not null || Header("x-ms-delete-type-permanent") == "false")
+        {
+            KeepsVersions = true;
+        }
+
+        // Directory buckets send "NotImplemented" in this header.
+        var rule = Header("x-amz-expiration") ?? Header("x-goog-expiration");
+        if (rule is not (null or "" or "NotImplemented"))
+        {
+            var text = rule[..Math.Min(rule.Length, MaxHeaderLength)];
+            _expiry = new Announcement(text, Folder(), Length(), options.TimeProvider.GetTimestamp());
+            if (!Interlocked.Exchange(ref _hasWarned, true))
+            {
+                options.OnNotice?.Invoke($"{Expiry} {ExpiryRemedy}");
+            }
+        }
+        else if (_expiry is { } known && request.Method == HttpMethod.Put && response.IsSuccessStatusCode
+            && ((known.Folder == Folder() && known.Length <= Length())
+                || options.TimeProvider.GetElapsedTime(known.SeenAt) > RememberFor))
+        {
+            Interlocked.CompareExchange(ref _expiry, null, known);
+        }
+
+        string? Header(string header) =>
+            response.Headers.NonValidated.TryGetValues(header, out var values) ? values.ToString() : null;
+
+        string Folder() => new Uri(request.RequestUri!, ".").AbsolutePath;
+
+        long Length() => response.Content.Headers.ContentRange?.Length
+            ?? (request.Content ?? response.Content).Headers.ContentLength ?? 0;
+    }
+
+    /// <summary>The last object that a rule has matched. Rules filter by prefix and size.</summary>
+    private sealed record Announcement(string Rule, string Folder, long Length, long SeenAt);
+}
