@@ -40,7 +40,14 @@ let tests =
             OnAzure.tests
             Backup.tests
             SharedHistory.tests
-            testList "standby" [ Switches.tests; Promotions.tests; StandbyReaders.tests; Refills.tests ]
+            testList "standby" [
+                Switches.tests
+                Promotions.tests
+                StandbyReaders.tests
+                Refills.tests
+                RecordedPair.tests
+                Runbook.tests
+            ]
             DatabaseFailover.tests
             Mirroring.tests
             Operating.tests

@@ -344,9 +344,63 @@ let private sharing =
             home.Clear()
         })
 
+let private pairing =
+    testCaseTask "a pair of 0.3.0 runs under both versions, and upgrades without a full copy" (fun () ->
+        task {
+            let released = releasedProgram (Map.find StandbyRules.Level (Map releases))
+            use scratch = new Scratch()
+            use mock = new Stores.S3Mock.S3Mock(Stores.S3Mock.ordinary)
+            let variables = Map.toList (Stores.S3Server.environment (mock.Endpoint 0))
+
+            let flags =
+                "--listener-url tcp://127.0.0.1:0 --link-url tcp://127.0.0.1:0 --shards 1 --compaction-interval 3600000 "
+                + "--storage-engine s3://test/a --standby-store s3://test/b"
+
+            let start command =
+                RealBroker.Start(scratch.Path, List.ofArray (flags.Split ' '), variables, command)
+
+            let produce (broker: RealBroker) (value: string) =
+                use producer =
+                    EndToEnd.Clients.producer (
+                        EndToEnd.Clients.configure (Confluent.Kafka.ProducerConfig()) broker.Bootstrap
+                    )
+
+                let record =
+                    Confluent.Kafka.Message<byte[], byte[]>(Value = Text.Encoding.UTF8.GetBytes value)
+
+                Expect.isTrue (producer.ProduceAsync("t", record).Wait patience) broker.Log
+                Pairs.awaitStandby TimeProvider.System broker.Bootstrap
+
+            let isCopied (value: string) =
+                mock.Requests
+                |> List.exists (fun put ->
+                    put.key.StartsWith "b/"
+                    && Text.Encoding.Latin1.GetString(put.body).Contains value)
+
+            use older = start released
+            do! produce older "before the upgrade"
+            Expect.isTrue (isCopied "before the upgrade") "the first copy"
+            mock.Forget()
+            use newer = start tansu
+            do! produce newer "beside the release"
+            do! produce older "beside its successor"
+            older.Terminate() |> ignore
+            do! produce newer "alone"
+            do! admin newer "cluster upgrade"
+            do! produce newer "after the upgrade"
+            Expect.isFalse (isCopied "before the upgrade") "no second copy"
+
+            newer.Terminate() |> ignore
+            let! promoted = run scratch.Path variables [ "promote"; "s3://test/b"; "--yes" ]
+            Expect.equal promoted.exitCode 0 promoted.error
+            use last = start tansu
+            Expect.hasLength (EndToEnd.Clients.readAll last.Bootstrap "t" 0) 5 "the standby has every record"
+        })
+
 let tests =
     testList "upgrading" [
         Lane.postgres sharing
+        Lane.file pairing
 
         for release in releases do
             Lane.file (on release "file")
