@@ -5,7 +5,7 @@ open Tansu.Domain
 
 /// Actions of an operator that Tansu is not told about: copies, restored snapshots, emptied stores and missing flags.
 [<Sealed>]
-type Mishaps(pair: Pair, operator: PairOperator, groups: PairGroups) =
+type Mishaps(pair: Pair, operator: PairOperator, groups: PairGroups, deletions: PairDeletions) =
     let findings, settings, random =
         pair.Findings, pair.World.Settings, pair.World.Scheduler.Random
 
@@ -81,11 +81,28 @@ type Mishaps(pair: Pair, operator: PairOperator, groups: PairGroups) =
             pair.IsRewound <- false
         }
 
-    /// The standby must catch up after all brokers have run without `--standby-store`.
+    /// Promoting a detached standby must leave production alone.
+    let detach (standby: Site) =
+        let request (connection: PairConnection) =
+            connection.Broker.Run(connection.Client, (fun engine -> task { do! engine.RecordedStandby.DetachAsync() }))
+
+        task {
+            do! operator.Insist "the standby is detached" (operator.Ask request)
+            announce "standbys detached"
+            pair.Replace standby
+            do! operator.Promote standby () :> Task
+        }
+
+    /// An erasure by brokers without `--standby-store` must report the standby.
     let forgetFlag () =
         task {
             operator.Brokers |> Array.iter (restart (Some [| pair.Source |]))
             do! operator.Rest 40.0
+            do! Task.WhenAny(operator.Ask deletions.Erase (), operator.Rest 120.0) :> Task
+
+            if random.Next 2 = 0 then
+                do! detach pair.Standby
+
             operator.Brokers |> Array.iter (restart None)
         }
 

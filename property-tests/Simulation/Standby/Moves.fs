@@ -22,7 +22,7 @@ type private Scenario(cluster: Cluster, main: Process) =
     let ask, insist, until = operator.Ask, operator.Insist, operator.Until
     let groups, table = PairGroups(cluster, pair, anyBroker), PairTable pair
     let deletions = PairDeletions(pair, clients)
-    let mishaps = Mishaps(pair, operator, groups)
+    let mishaps = Mishaps(pair, operator, groups, deletions)
 
     let createTopics =
         ask (fun connection ->

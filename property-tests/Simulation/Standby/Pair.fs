@@ -54,6 +54,13 @@ type Pair(world: World) =
         copies.Add copy
         copy
 
+    /// Gives the pair an empty store in place of a detached one, which counts as a copy from now on.
+    member this.Replace(detached: Site) =
+        detached.Bucket.OnStored <- fun _ _ -> ()
+        detached.Bucket.OnDeleted <- ignore
+        copies.Add detached
+        this.Given[Array.IndexOf(this.Given, detached)] <- judge.NewSite()
+
     member _.IsCopy(site: Site) = copies.Contains site
 
     /// The store that has the cluster, or has had it last.

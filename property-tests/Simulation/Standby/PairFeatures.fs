@@ -140,7 +140,7 @@ type PairDeletions(pair: Pair, clients: PairClients) =
                 written.Add id |> ignore
         }
 
-    /// Runs `tansu erase`. After a success neither store may have a deleted record, or one that a failover has lost.
+    /// Runs `tansu erase`. After a success only a store that it reports may have a deleted or lost record.
     member _.Erase(connection: PairConnection) =
         task {
             let deleted =
@@ -149,23 +149,29 @@ type PairDeletions(pair: Pair, clients: PairClients) =
             let broker, began, sites =
                 connection.Broker, pair.Source.Bucket.Now, Array.copy pair.Given
 
-            let engine, erasure = broker.Engine, ref (Task.FromResult false)
+            let engine, erasure = broker.Engine, ref (Tansu.Engine.Housekeeping.Erasure())
 
-            do!
-                broker.Run(
-                    connection.Client,
-                    (fun running -> task { erasure.Value <- running.Erasures.Start().Completion })
-                )
+            do! broker.Run(connection.Client, (fun running -> task { erasure.Value <- running.Erasures.Start() }))
 
-            while not erasure.Value.IsCompleted && obj.ReferenceEquals(engine, broker.Engine) do
+            while not erasure.Value.Completion.IsCompleted
+                  && obj.ReferenceEquals(engine, broker.Engine) do
                 do! Task.Delay(TimeSpan.FromSeconds 2.0, connection.Client.Time)
 
-            if not (erasure.Value.IsCompletedSuccessfully && erasure.Value.Result) then
+            if
+                not (
+                    erasure.Value.Completion.IsCompletedSuccessfully
+                    && erasure.Value.Completion.Result
+                )
+            then
                 raise (NotThereException())
 
-            if deleted.Count > 0 then
+            if deleted.Count > 0 && not (isNull engine.Standby) then
                 findings.Count "erasures of both stores"
 
             for site in sites do
-                History.expectErased findings began deleted.Contains site.Bucket
+                if
+                    erasure.Value.Remains
+                    |> Seq.forall (fun remain -> remain.RemainPlace <> site.Url)
+                then
+                    History.expectErased findings began deleted.Contains site.Bucket
         }
