@@ -31,7 +31,7 @@ type private Queue() =
     let catchUps = CatchUpRequests(options.TimeProvider, signal)
     member _.Add command = commands.Add command
     member _.Take() = commands.Take()
-    member _.CatchUp timeout = catchUps.Add(timeout, TimeSpan.Zero)
+    member _.CatchUp(timeout: TimeSpan) = catchUps.Add(timeout, TimeSpan.Zero)
     member _.Count = commands.Count + catchUps.Count
     member _.IsOnLentThread = signal.IsOnLentThread
 
