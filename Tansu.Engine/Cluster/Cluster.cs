@@ -120,7 +120,10 @@ public sealed class Cluster : IAsyncDisposable
 
         Schemas = new SchemaRegistry(catalog, OpenSchemasAsync, Work, schemaBytes, MaxCatalogAge, options);
         _tables = Lake is null ? null : new TableKeeper(
-            catalog, shards, nodes, Peers, Schemas, new TableOptions(options, Lake, Self.Id, options.LakeMemoryBytes));
+            catalog, shards, nodes, Peers, Schemas, new TableOptions(options, Lake, Self.Id, options.LakeMemoryBytes))
+        {
+            IsPaused = () => Standby?.Status.PausesTables == true,
+        };
 
         var history = new HistoryOptions(options, options.HistoryIn(store), StateBudget, Lake);
         var holds = new HoldKeeper(new HoldStore(store.FirstBlobs), catalog, Self, history.Limits.Most, options);

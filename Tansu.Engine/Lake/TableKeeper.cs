@@ -68,6 +68,9 @@ internal sealed class TableKeeper : IAsyncDisposable
     /// <summary>Begins turns. Stopping it abandons those under way, and the next writer repeats their work.</summary>
     public Job Job { get; }
 
+    /// <summary>Returns whether no turn may begin, because this store's newest records may be abandoned.</summary>
+    public required Func<bool> IsPaused { get; init; }
+
     /// <summary>The command that tells the cluster of a node's lake, or that it has none.</summary>
     public static LakeCommand Announcement(int nodeId, LakeConnection? lake) => LakeCommand.NewSetNodeLake(
         nodeId, lake is null ? default : Microsoft.FSharp.Core.FSharpValueOption<string>.Some(lake.Files.Url));
@@ -96,6 +99,11 @@ internal sealed class TableKeeper : IAsyncDisposable
     /// <summary>Begins the turns that are due. Returns the time until the next look, in milliseconds.</summary>
     private long Look(CancellationToken stopping)
     {
+        if (IsPaused())
+        {
+            return TickMs;
+        }
+
         var own = OwnTables();
         var ids = own.Select(static table => table.Topic.Id).ToHashSet();
         foreach (var (id, job) in _jobs)

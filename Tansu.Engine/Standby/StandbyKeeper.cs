@@ -64,7 +64,7 @@ public sealed partial class StandbyKeeper : IErasedStandby
         (_cluster, Stores, _peers, _clients, _turn, _options) = (cluster, stores, peers, clients, turn, options);
         _progress = new(stores.Other.Name, following.NowMs, options);
         _watch = new(cluster, stores, following.Upkeep?.Room);
-        _following = following with { OnCopied = _progress.OnCopied };
+        _following = following with { OnCopied = _progress.OnCopied, OnCompared = _progress.OnCompared };
         _links = peers is null ? null : new StandbyLinks(peers);
     }
 

@@ -93,6 +93,7 @@ internal sealed class StandbyLinks(Peers peers)
         writer.WriteInt8((sbyte)(status.IsCopying ? 1 : 0));
         writer.WriteString(status.Problem, compact: true);
         writer.WriteInt64(status.AgeMs ?? -1);
+        writer.WriteInt8((sbyte)(status.PausesTables ? 1 : 0));
         return writer.ToArray();
     }
 
@@ -102,8 +103,9 @@ internal sealed class StandbyLinks(Peers peers)
         return new(reader.ReadInt64(), reader.ReadInt64(), reader.ReadInt64(), reader.ReadInt8() == 1,
             reader.ReadString(compact: true))
         {
-            // Version 0.3.0 sends no age.
+            // Version 0.3.0 sends neither field.
             AgeMs = reader.Remaining > 0 && reader.ReadInt64() is >= 0 and var ageMs ? ageMs : null,
+            PausesTables = reader.Remaining > 0 && reader.ReadInt8() == 1,
         };
     }
 }

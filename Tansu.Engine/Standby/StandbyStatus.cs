@@ -12,4 +12,10 @@ public sealed record StandbyStatus(long MomentMs, long LagMs, long CopiedBytes, 
 {
     /// <summary>The time since the standby was last read and found intact, in milliseconds; null if unknown.</summary>
     public long? AgeMs { get; init; }
+
+    /// <summary>
+    /// Whether the stores have diverged, or await their first comparison. Rows of the open store's branch would stay in
+    /// a table after a promotion of the standby.
+    /// </summary>
+    internal bool PausesTables { get; init; }
 }

@@ -24,4 +24,7 @@ internal sealed record FollowOptions : CopyOptions
     public TimeProvider TimeProvider { get; init; } = TimeProvider.System;
 
     public long NowMs => TimeProvider.GetUtcNow().ToUnixTimeMilliseconds();
+
+    /// <summary>Receives whether the stores have diverged, after each comparison of their timelines.</summary>
+    public Action<bool>? OnCompared { get; init; }
 }

@@ -22,6 +22,10 @@ internal sealed class FollowProgress(string standby, long startedAtMs, CommonOpt
     private long _currentAtMs = startedAtMs;
     private long _momentMs;
     private long _copiedBytes;
+    private volatile bool _hasDiverged;
+
+    /// <summary>The rounds that may still fail before tables are written without a comparison of the stores.</summary>
+    private volatile int _roundsToCompare = 3;
 
     /// <summary>Whether the last round has failed.</summary>
     public bool HasProblem => _problem.Length > 0;
@@ -44,6 +48,7 @@ internal sealed class FollowProgress(string standby, long startedAtMs, CommonOpt
         return new(momentMs, Math.Max(0, nowMs - currentAtMs), Volatile.Read(ref _copiedBytes), isCopying, problem)
         {
             AgeMs = intactAtMs > 0 ? Math.Max(0, nowMs - intactAtMs) : null,
+            PausesTables = _hasDiverged || _roundsToCompare > 0,
         };
     }
 
@@ -94,6 +99,8 @@ internal sealed class FollowProgress(string standby, long startedAtMs, CommonOpt
             $"Rebuilding the logs of the standby {standby}. It cannot be promoted until that has finished.");
     }
 
+    public void OnCompared(bool hasDiverged) => (_hasDiverged, _roundsToCompare) = (hasDiverged, 0);
+
     public void OnCopied(long bytes) => Interlocked.Add(ref _copiedBytes, bytes);
 
     /// <summary>Takes over the status of the broker that follows, in case this one has to go on.</summary>
@@ -123,6 +130,8 @@ internal sealed class FollowProgress(string standby, long startedAtMs, CommonOpt
 
     public void OnFailure(Exception failure)
     {
+        _roundsToCompare = failure is StoreUnavailableException or TimeoutException ? _roundsToCompare - 1 : 0;
+
         // A store's own words may name its user or access key, so only the log gets them.
         var isGone = failure is EntryMissingException or BlobMissingException;
         var problem = failure is RestoreException ? failure.Message

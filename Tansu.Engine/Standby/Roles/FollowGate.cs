@@ -28,6 +28,7 @@ internal sealed class FollowGate(FollowScope scope)
         var step = isFinishing
             ? PairMachine.followClosed(Source.Facts, Target.Facts, ancestry)
             : PairMachine.follow(Source.Facts, Target.Facts, ancestry, await LocateSourceAsync(token));
+        scope.Options.OnCompared?.Invoke(step == FollowStep.RejectDiverged);
         if (step == FollowStep.FenceTarget)
         {
             await Target.FenceAsync(Source, scope.Options.NowMs, token);
@@ -114,7 +115,7 @@ internal sealed class FollowGate(FollowScope scope)
             ? "restart the brokers with it as their only store"
             : $"run `tansu promote {Target.Url}`";
         return $"{cause}. The stores diverged{fork}, so neither is overwritten. {Target.Url} has its own changes up to "
-            + $"{lastWrite}{offsets}. New writes reach only {Source.Url}. "
+            + $"{lastWrite}{offsets}. New writes reach only {Source.Url}, and tables are paused. "
             + $"`tansu standby lost {Target.Url} {Source.Url}` lists the records that only the first has; swap the "
             + $"arguments for the second. To continue with {Target.Url}, {takeOver}. "
             + $"To keep {Source.Url}, specify an empty --standby-store.";

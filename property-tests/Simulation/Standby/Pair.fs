@@ -36,13 +36,6 @@ type Pair(world: World) =
     /// Whether brokers may run on a source that was restored from an older snapshot.
     member val IsRewound = false with get, set
 
-    /// Known gap: a restored source writes rows of its own branch, which a later promotion does not remove.
-    member this.LakeFaults() =
-        if this.IsRewound then
-            Faults.away
-        else
-            world.FaultsOf world.Lake
-
     /// Copies a store to a new location.
     member _.Copy(original: Site) =
         let findings = world.Judge.Findings

@@ -110,7 +110,7 @@ type PairBroker(number: int, pair: Pair) =
                         nameof options.Clients, stack.Listeners
 
                         if not hasCopy && settings.Has Feature.Tables then
-                            let line = Line.Of(this.Process, pair.LakeFaults)
+                            let line = Line.Of(this.Process, fun () -> world.FaultsOf world.Lake)
                             nameof options.Lake, box (world.OpenLake(line, time))
                     ]
                     |> ignore
