@@ -23,7 +23,7 @@ public sealed record PromotionReport(
     public bool FinishesSwitch => Step == PromotionStep.FinishSwitch;
 
     /// <summary>The location at which the brokers have written the standby; empty if unknown.</summary>
-    public string RecordedUrl => Seen.Catalog.Note!.OwnUrl;
+    public string RecordedUrl { get; init; } = "";
 
     /// <summary>The store as the plan has read it, which saves reading its shards again.</summary>
     internal TrackedStore Seen { get; init; } = null!;
@@ -53,12 +53,15 @@ public sealed class Promotion(StorePlace place, Actor actor)
         var old = await TryOldAsync(ReadOldAsync, OldPatience, cancellationToken);
         var facts = old?.Facts.OfCluster == own.Facts.OfCluster ? old.Facts : null;
         var sight = facts is null ? StoreSight.Away : StoreSight.NewSeen(facts);
-        var whereabouts = await StoreLocator.FindAsync(place, note.OwnUrl, cancellationToken);
-        if (whereabouts == Whereabouts.Here && facts?.CatalogRole == StoreRole.Open && ofOld is not null
-            && (ofOld.PartnerId != own.Identity.StoreId || (note.OwnUrl is not "" && ofOld.PartnerUrl != note.OwnUrl)))
+
+        // Version 0.3.0 does not record a standby's own URL.
+        var recordedUrl = note.OwnUrl is "" && ofOld?.PartnerId == own.Identity.StoreId
+            ? ofOld.PartnerUrl
+            : note.OwnUrl;
+        var whereabouts = await StoreLocator.FindAsync(place, recordedUrl, cancellationToken);
+        if (whereabouts == Whereabouts.Here && facts?.CatalogRole == StoreRole.Open && ofOld is not null)
         {
-            // The old store has another standby by now, so this one must not fence it.
-            whereabouts = Whereabouts.Unverified;
+            whereabouts = Confirm(own, recordedUrl, ofOld);
         }
 
         var step = PairMachine.promote(own.Facts, !cut.IsEmpty, whereabouts, sight);
@@ -78,6 +81,7 @@ public sealed class Promotion(StorePlace place, Actor actor)
             facts?.CatalogRole,
             step)
         {
+            RecordedUrl = recordedUrl,
             Seen = own,
         };
 
@@ -143,6 +147,23 @@ public sealed class Promotion(StorePlace place, Actor actor)
         {
             throw new RestoreException($"the first copy into {own.Url} has not finished, so it has no whole moment.");
         }
+    }
+
+    /// <summary>Checks a standby against the record of its open source, before that source is fenced.</summary>
+    private Whereabouts Confirm(TrackedStore own, string recordedUrl, PairLocations ofSource)
+    {
+        // A detached or replaced standby is as independent as a copy.
+        if (ofSource.FormerUrls.Contains(recordedUrl))
+        {
+            return Whereabouts.Copied;
+        }
+
+        var isAtOtherEndpoint = own.Store.Limits.NeedsVerification
+            && StoreLocator.IsAt(place, recordedUrl)
+            && !ofSource.PartnerPlace.StartsWith(own.Store.Description, StringComparison.Ordinal);
+        return ofSource.PartnerId != own.Identity.StoreId || ofSource.PartnerUrl != recordedUrl || isAtOtherEndpoint
+            ? Whereabouts.Unverified
+            : Whereabouts.Here;
     }
 
     /// <summary>Ends each log with a note, so that no follower names a later cut. Returns the last cut.</summary>

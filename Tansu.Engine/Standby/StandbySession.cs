@@ -71,7 +71,7 @@ internal sealed class StandbySession : IAsyncDisposable
             var target = await TrackedStore.ReadAsync(store, stores.Other.Url, token);
             if (target.Facts.OfCluster != source.Facts.OfCluster)
             {
-                throw new RestoreException($"{target.Url} holds another cluster. Name an empty place.");
+                throw new RestoreException(FollowGate.ExplainStranger(target.Url));
             }
 
             await ClusterGuard.CompareAsync(store, options.OnNotice, isReadOnly: false, token);

@@ -176,6 +176,10 @@ public sealed record StorePair(StorePlace Own, StorePlace Other)
         {
             await StoreLocator.RequireRecordedAsync(first, second, cancellationToken);
         }
+        else if (step == StoreStep.UseSecond)
+        {
+            await StoreLocator.RequireVacancyAsync(first, second, cancellationToken);
+        }
 
         return result;
 

@@ -76,11 +76,14 @@ internal sealed class PromoteCommand(CommandOutput output)
         output.Line("  later records are lost, open transactions are aborted, and members of groups join again");
         output.Line(plan.OldRole switch
         {
+            _ when plan.Step == PromotionStep.OpenCopy && plan.RecordedUrl == plan.Store =>
+                "  this standby was detached or replaced: it becomes independent, and no other store is changed",
             _ when plan.Step == PromotionStep.OpenCopy =>
                 $"  this store is a copy of {plan.RecordedUrl}: it becomes independent, and no other store is changed",
             null => $"  the old store {plan.OldStore} cannot be read",
             StoreRole.Open =>
-                $"  the old store {plan.OldStore} still answers: `tansu standby switch` would lose nothing",
+                $"  the old store {plan.OldStore} still answers: if the standby is current, "
+                + "`tansu standby switch` would lose nothing",
             _ => $"  the old store {plan.OldStore} takes no writes",
         });
     }

@@ -54,11 +54,25 @@ internal sealed class FollowGate(FollowScope scope)
         };
     }
 
+    /// <summary>Explains a standby of another cluster, which may be the one that the operator wants.</summary>
+    public static string ExplainStranger(string url) =>
+        $"{url} holds another cluster, and is left untouched. If that is the right cluster and this one was created on "
+        + "an empty disk by mistake, restart with an empty --storage-engine. Otherwise use another --standby-store.";
+
     private async Task<Whereabouts> LocateSourceAsync(CancellationToken token)
     {
         if (scope.SourcePlace is not { } place)
         {
             return Whereabouts.Here;
+        }
+
+        // A descendant of a clone has a new id, but the standby still belongs to the open store that it follows.
+        if (Target.Catalog.Note is { Role: StoreRole.Following } last
+            && last.OtherId != Source.Identity.StoreId
+            && await StoreLocator.HasRoleAsync(place.Beside(last.OtherUrl), last.OtherId, StoreRole.Open, token))
+        {
+            _recordedUrl = "";
+            return Whereabouts.Copied;
         }
 
         _recordedUrl = await FindRecordedUrlAsync(token);
@@ -92,7 +106,7 @@ internal sealed class FollowGate(FollowScope scope)
         FollowStep.FenceTarget =>
             $"{Target.Url} is from before a promotion, and may have records that only it has. See "
             + $"`tansu standby lost {Target.Url} {Source.Url}`. Then empty it, and it becomes the standby.",
-        FollowStep.RejectStranger => $"{Target.Url} holds another cluster. Name an empty place.",
+        FollowStep.RejectStranger => ExplainStranger(Target.Url),
         FollowStep.RejectDiverged => ExplainDivergence(),
         FollowStep.RejectCopy or FollowStep.RejectUnverified when _recordedUrl is not "" && _recordedUrl != Source.Url
             => StoreLocator.Explain(Source.Url, _recordedUrl, Target.Url, isProven: step == FollowStep.RejectCopy),

@@ -17,7 +17,10 @@ internal sealed record PairLocations(string OwnUrl, string PartnerUrl, Guid Part
     /// <summary>The partners that were detached or replaced. They keep their records until they are deleted.</summary>
     public string[] FormerUrls { get; init; } = [];
 
-    private string Text => string.Join('\n', [OwnUrl, PartnerUrl, $"{PartnerId}", .. FormerUrls]);
+    /// <summary>The partner's description, which tells buckets of one name at different endpoints apart.</summary>
+    public string PartnerPlace { get; init; } = "";
+
+    private string Text => string.Join('\n', [OwnUrl, PartnerUrl, $"{PartnerId}", PartnerPlace, .. FormerUrls]);
 
     /// <summary>Reads a store's locations; null if they are missing or malformed.</summary>
     public static Task<PairLocations?> ReadAsync(IStore store, CancellationToken token) =>
@@ -42,9 +45,10 @@ internal sealed record PairLocations(string OwnUrl, string PartnerUrl, Guid Part
             return ifCorrupt;
         }
 
-        return Encoding.UTF8.GetString(content).Split('\n') is [var own, var partner, var id, .. var former]
+        var lines = Encoding.UTF8.GetString(content).Split('\n');
+        return lines is [var own, var partner, var id, var at, .. var former]
             && Guid.TryParse(id, out var partnerId)
-            ? new PairLocations(own, partner, partnerId) { FormerUrls = former }
+            ? new PairLocations(own, partner, partnerId) { PartnerPlace = at, FormerUrls = former }
             : ifCorrupt;
     }
 
@@ -58,7 +62,11 @@ internal sealed record PairLocations(string OwnUrl, string PartnerUrl, Guid Part
 
         Task UpdateAsync(TrackedStore store, TrackedStore partner, PairLocations? stored)
         {
-            var current = new PairLocations(store.Url, partner.Url, partner.Identity.StoreId) { FormerUrls = former };
+            var current = new PairLocations(store.Url, partner.Url, partner.Identity.StoreId)
+            {
+                PartnerPlace = partner.Store.Description,
+                FormerUrls = former,
+            };
             return current.Text == stored?.Text ? Task.CompletedTask : current.SaveAsync(store.Store, token);
         }
     }

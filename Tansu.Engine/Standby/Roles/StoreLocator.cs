@@ -87,6 +87,31 @@ internal static class StoreLocator
         }
     }
 
+    /// <summary>Checks that an empty store does not displace the working standby of an open store.</summary>
+    /// <exception cref="StoreRefusedException">The open store has another standby.</exception>
+    public static async Task RequireVacancyAsync(StorePlace empty, StorePlace open, CancellationToken token)
+    {
+        await using var store = await open.OpenToReadAsync(token);
+        if (await PairLocations.ReadAsync(store, token) is { } known
+            && !IsAt(empty, known.PartnerUrl)
+            && await HasRoleAsync(open.Beside(known.PartnerUrl), known.PartnerId, StoreRole.Following, token))
+        {
+            throw new StoreRefusedException(
+                $"{empty.Name} holds no cluster, and {open.Name} holds one whose standby is {known.PartnerUrl}. For a "
+                + $"new cluster, use another --standby-store. To run on {open.Name}, make it the --storage-engine.");
+        }
+    }
+
+    /// <summary>Whether a location has a certain store in a certain role; false if it cannot be read.</summary>
+    public static async Task<bool> HasRoleAsync(StorePlace place, Guid id, StoreRole role, CancellationToken token)
+    {
+        using var late = new CancellationTokenSource(Patience, place.Clock);
+        var looking = place.LookAsync(readsAll: false, late.Token);
+        await looking.WaitAsync(Patience, place.Clock, token).Settled();
+        return looking.IsCompletedSuccessfully
+            && (await looking).Facts is var facts && facts.OwnStoreId == id && facts.CatalogRole == role;
+    }
+
     /// <summary>Whether the recorded location needs no inspection.</summary>
     public static bool IsAt(StorePlace place, string recordedUrl) =>
         recordedUrl.Length == 0 || StoreUrl.AddressOf(recordedUrl) == StoreUrl.AddressOf(place.Name);

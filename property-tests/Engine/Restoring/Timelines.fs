@@ -165,8 +165,21 @@ let private copies = [
 
     pair "promoting a standby that was replaced does not fence its former source" (fun world ->
         run world "a" "new" 1
-        Expect.equal (promote world "b") PromotionStep.Open "the step"
+        Expect.equal (promote world "b") PromotionStep.OpenCopy "the step"
+        Expect.equal (choose world "a" "b") "a" "with the old flags"
         run world "a" "new" 1)
+
+    pair "a store to which a clone has switched does not take the original's standby" (fun world ->
+        copy world "a" "clone"
+        switch world "clone" "own"
+        expectUntouched world "b" "is a copy" (fun () -> run world "own" "b" 1))
+
+    pair "an empty store displaces no working standby, but replaces a lost one" (fun world ->
+        switch world "a" "b"
+        run world "b" "a" 1
+        refused "whose standby is" (fun () -> choose world "empty" "b" |> ignore)
+        Directory.Delete(pathOf world "a", true)
+        Expect.equal (choose world "empty" "b") "b" "after the loss")
 
     pair "stores that were moved, or have a second path, stay a pair" (fun world ->
         Directory.Move(pathOf world "a", pathOf world "moved")
