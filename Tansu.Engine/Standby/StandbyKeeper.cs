@@ -13,7 +13,7 @@ namespace Tansu.Engine.Standby;
 /// The jobs that keep a standby current and tidy, and the planned switch. No request of a client waits for them. Safe
 /// to use from any thread.
 /// </summary>
-public sealed partial class StandbyKeeper : IErasedStandby
+public sealed partial class StandbyKeeper
 {
     /// <summary>The time between two rounds. With snapshots, a busy log then costs under two writes a second.</summary>
     private static readonly TimeSpan Period = TimeSpan.FromMilliseconds(600);
@@ -65,7 +65,7 @@ public sealed partial class StandbyKeeper : IErasedStandby
         _progress = new(stores.Other.Name, following.NowMs, options);
         _watch = new(cluster, stores, following.Upkeep?.Room);
         _following = following with { OnCopied = _progress.OnCopied, OnCompared = _progress.OnCompared };
-        _links = peers is null ? null : new StandbyLinks(peers);
+        _links = peers is null ? null : new StandbyLinks(peers, StoreUrl.AddressOf(stores.Other.Name));
     }
 
     /// <summary>The open store and the standby.</summary>
@@ -90,6 +90,12 @@ public sealed partial class StandbyKeeper : IErasedStandby
     public Task SwitchAsync(Func<Task> beforeClosing) => TakeOverAsync(async () =>
     {
         var token = _turn.Stopping;
+        if (_links is not null && await _links.FindOtherStandbyAsync() is { } other)
+        {
+            throw new RestoreException(
+                $"another broker has the standby {other}. Give all brokers the same --standby-store, and try again.");
+        }
+
         var ready = await WhenCurrentAsync(static _ => Task.CompletedTask);
         Array.ForEach(ready.Follower.All, static log => log.Upkeep!.WantSnapshot());
         await beforeClosing();
@@ -104,25 +110,6 @@ public sealed partial class StandbyKeeper : IErasedStandby
             var switchover = new Switchover(session.Follower);
             Leave(StoreRole.Closed, late => Retrying.RunAsync(() => switchover.FinishAsync(late), late));
         });
-    });
-
-    Task IErasedStandby.EraseAsync(Func<Task> eraseSourceAsync, Func<Task> pauseAsync) => TakeOverAsync(async () =>
-    {
-        // The source then moves the live records of the sealed entries into segments.
-        var token = _turn.Stopping;
-        var sealing = WhenCurrentAsync(session => session.Follower.SealAsync(isUrgent: true, token));
-        await sealing.Settled();
-        await eraseSourceAsync();
-        await Task.WhenAll(_cluster.Shards.All.Select(shard => shard.Compactor.ForbidStraysAsync(null, token)));
-        var (begun, holds) = (await sealing, new HoldStore((await sealing).Target.Store.FirstBlobs));
-        await Task.WhenAll((await holds.ListAsync(null, token)).Select(one => holds.EndAsync(one.Hold.HoldId, token)));
-        var current = await WhenCurrentAsync(static _ => Task.CompletedTask);
-        await Task.WhenAll(current.Follower.Shards.Select(shard => shard.SweepAsync(isForced: true, token)));
-        while (await WhenCurrentAsync(session => session.Follower.ReleaseEntriesAsync(token)) != begun
-            || !await begun.Follower.TidyAsync(isUrgent: true, token))
-        {
-            await pauseAsync();
-        }
     });
 
     /// <summary>Waits a little for the end of the switch that has closed this store. Never fails.</summary>

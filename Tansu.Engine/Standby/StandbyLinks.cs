@@ -5,7 +5,9 @@ using Tansu.Codec;
 namespace Tansu.Engine.Standby;
 
 /// <summary>Lets one of the linked brokers follow, which only saves work. Tells the others of a closed store.</summary>
-internal sealed class StandbyLinks(Peers peers)
+/// <param name="peers">The other brokers.</param>
+/// <param name="standby">The address of this broker's standby. Brokers differ while it is being replaced.</param>
+internal sealed class StandbyLinks(Peers peers, string standby)
 {
     private const string StatusService = "standby", ClaimService = "standby-claim", ClosedService = "store-closed";
     private const string HoldService = "store-closes", ObserveService = "standby-observe";
@@ -72,19 +74,28 @@ internal sealed class StandbyLinks(Peers peers)
             .OrderBy(peer => peer.Card.Id != _follower);
         foreach (var peer in rivals)
         {
-            var asking = peers.CallAsync(peer, StatusService, default, Patience);
-            await asking.Settled();
-            if (asking.IsCompletedSuccessfully && await asking is { IsEmpty: false } answer)
+            if (await AskAsync(peer) is { } status && status.Address == standby)
             {
                 _follower = peer.Card.Id;
-                return Decode(answer);
+                return status;
             }
         }
 
         return null;
     }
 
-    private static ReadOnlyMemory<byte> Encode(StandbyStatus status)
+    /// <summary>Returns the address of a different standby that a linked broker updates; null for none.</summary>
+    public async Task<string?> FindOtherStandbyAsync() => (await Task.WhenAll(peers.Linked.Select(AskAsync)))
+        .FirstOrDefault(status => status is not null && status.Address != standby)?.Address;
+
+    private async Task<StandbyStatus?> AskAsync(Peer peer)
+    {
+        var asking = peers.CallAsync(peer, StatusService, default, Patience);
+        await asking.Settled();
+        return asking.IsCompletedSuccessfully && await asking is { IsEmpty: false } answer ? Decode(answer) : null;
+    }
+
+    private ReadOnlyMemory<byte> Encode(StandbyStatus status)
     {
         using var writer = new KafkaWriter();
         writer.WriteInt64(status.MomentMs);
@@ -94,18 +105,20 @@ internal sealed class StandbyLinks(Peers peers)
         writer.WriteString(status.Problem, compact: true);
         writer.WriteInt64(status.AgeMs ?? -1);
         writer.WriteInt8((sbyte)(status.PausesTables ? 1 : 0));
+        writer.WriteString(standby, compact: true);
         return writer.ToArray();
     }
 
-    private static StandbyStatus Decode(ReadOnlyMemory<byte> message)
+    private StandbyStatus Decode(ReadOnlyMemory<byte> message)
     {
         var reader = new KafkaReader(message);
         return new(reader.ReadInt64(), reader.ReadInt64(), reader.ReadInt64(), reader.ReadInt8() == 1,
             reader.ReadString(compact: true))
         {
-            // Version 0.3.0 sends neither field.
+            // Version 0.3.0 sends none of these fields.
             AgeMs = reader.Remaining > 0 && reader.ReadInt64() is >= 0 and var ageMs ? ageMs : null,
             PausesTables = reader.Remaining > 0 && reader.ReadInt8() == 1,
+            Address = reader.Remaining > 0 ? reader.ReadString(compact: true) : standby,
         };
     }
 }

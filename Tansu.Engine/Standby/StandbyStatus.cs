@@ -18,4 +18,7 @@ public sealed record StandbyStatus(long MomentMs, long LagMs, long CopiedBytes, 
     /// a table after a promotion of the standby.
     /// </summary>
     internal bool PausesTables { get; init; }
+
+    /// <summary>The address of the standby, in a status from another broker.</summary>
+    internal string? Address { get; init; }
 }

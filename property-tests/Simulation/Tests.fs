@@ -193,6 +193,11 @@ let tests =
         )
 
         Layer.slow (
+            testCase "an erasure ends while unlinked brokers audit the standby" (fun () ->
+                expectSound [ Workers.run Sound (Moves.firstSeed + 20) ])
+        )
+
+        Layer.slow (
             testCase "leases and grace periods are safe when a suspension freezes both clocks" (fun () ->
                 for first, count in List.zip Run.frozenSeeds [ 48; 4 ] do
                     expectSound (Workers.runWhile _.Violations.IsEmpty Sound first count))

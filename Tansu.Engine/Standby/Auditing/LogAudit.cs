@@ -111,7 +111,18 @@ internal sealed class LogAudit(IStore store, TrackedStore known, AuditDepth dept
 
         // A promotion begins with the next entry of the catalog.
         var log = await store.OpenLogAsync(tracked.Log.Name, token);
-        var heads = await log.ReadHeadsAsync(end - 1, log.Name == StoredLog.CatalogName ? 2 : 1, token);
+        EntryHeads heads;
+        try
+        {
+            heads = await log.ReadHeadsAsync(end - 1, log.Name == StoredLog.CatalogName ? 2 : 1, token);
+        }
+        catch (EntryMissingException)
+        {
+            // Without links every broker follows, and another one may have trimmed this broker's last entry.
+            var isTrimmed = (await log.LoadSnapshotAsync(long.MaxValue - 1, token))?.Number >= end;
+            return isTrimmed ? LogCondition.Intact : LogCondition.Changed;
+        }
+
         var entries = heads.Select(tracked.Past.Codec.DecodeEntry).ToList();
         if (entries.Count == 0 || entries[0].CommitId.Contradicts(latest.CommitId)
             || entries.Exists(static entry => entry.Note?.Role != StoreRole.Following))

@@ -47,6 +47,18 @@ let private neglected =
         scene.Run "promote s3://test/b --yes" |> ignore
         send (scene.Start own) [ "not fenced" ])
 
+let private replaced =
+    inScene "during a rolling replacement both standbys are updated, and no switchover starts" (fun scene ->
+        let first = scene.Start bothStores
+        send first [ "one" ]
+        awaitStandby first
+        let second = scene.Start "--storage-engine s3://test/a --standby-store s3://test/c"
+        until "the link" (fun () -> second.Metric "tansu_link_peers" = 1.0)
+        send second [ "two" ]
+        List.iter awaitStandby [ first; second ]
+        scene.Run "standby drill s3://test/c" |> ignore
+        Expect.stringContains (attempt second "standby switch --execute").Error "the same --standby-store" "rejected")
+
 let private unreadable =
     inScene "no cluster is created while the standby cannot be read" (fun scene ->
         let expectRejected standby =
@@ -95,4 +107,5 @@ let private policies =
         Expect.stringContains (attempt broker "cluster").Output "tidy" "the rule"
         Expect.stringContains (attempt broker "erase --dry-run").Output "keeps versions" "the plan")
 
-let tests = testList "the recorded pair" [ neglected; unreadable; roles; policies ]
+let tests =
+    testList "the recorded pair" [ neglected; replaced; unreadable; roles; policies ]
