@@ -61,7 +61,7 @@ public sealed class Promotion(StorePlace place, Actor actor)
         var whereabouts = await StoreLocator.FindAsync(place, recordedUrl, cancellationToken);
         if (whereabouts == Whereabouts.Here && facts?.CatalogRole == StoreRole.Open && ofOld is not null)
         {
-            whereabouts = Confirm(own, recordedUrl, ofOld);
+            whereabouts = await ConfirmAsync(own, old!, recordedUrl, ofOld, cancellationToken);
         }
 
         var step = PairMachine.promote(own.Facts, !cut.IsEmpty, whereabouts, sight);
@@ -150,7 +150,8 @@ public sealed class Promotion(StorePlace place, Actor actor)
     }
 
     /// <summary>Checks a standby against the record of its open source, before that source is fenced.</summary>
-    private Whereabouts Confirm(TrackedStore own, string recordedUrl, PairLocations ofSource)
+    private async Task<Whereabouts> ConfirmAsync(
+        TrackedStore own, TrackedStore source, string recordedUrl, PairLocations ofSource, CancellationToken token)
     {
         // A detached or replaced standby is as independent as a copy.
         if (ofSource.FormerUrls.Contains(recordedUrl))
@@ -158,12 +159,20 @@ public sealed class Promotion(StorePlace place, Actor actor)
             return Whereabouts.Copied;
         }
 
-        var isAtOtherEndpoint = own.Store.Limits.NeedsVerification
-            && StoreLocator.IsAt(place, recordedUrl)
-            && !ofSource.PartnerPlace.StartsWith(own.Store.Description, StringComparison.Ordinal);
-        return ofSource.PartnerId != own.Identity.StoreId || ofSource.PartnerUrl != recordedUrl || isAtOtherEndpoint
-            ? Whereabouts.Unverified
-            : Whereabouts.Here;
+        if (ofSource.PartnerId != own.Identity.StoreId || ofSource.PartnerUrl != recordedUrl)
+        {
+            return Whereabouts.Unverified;
+        }
+
+        if (!own.Store.Limits.NeedsVerification || !StoreLocator.IsAt(place, recordedUrl) || ofSource.Describes(own))
+        {
+            return Whereabouts.Here;
+        }
+
+        // The bucket has the recorded name at another endpoint. If the source has too, they still form a pair.
+        await using var store = await place.OpenToReadAsync(token);
+        var ofOwn = await PairLocations.ReadAsync(store, token);
+        return ofOwn?.Describes(source) == false ? Whereabouts.Here : Whereabouts.Unverified;
     }
 
     /// <summary>Ends each log with a note, so that no follower names a later cut. Returns the last cut.</summary>

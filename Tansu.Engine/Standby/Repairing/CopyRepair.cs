@@ -141,7 +141,7 @@ public sealed class CopyRepair(StorePlace place, DataStoreCheck stores, StorePat
     {
         var url = _own?.Catalog.Note is { Role: not StoreRole.Open } note
             ? note.OtherUrl
-            : (await PairLocations.ReadAsync(_store!, token))?.PartnerUrl;
+            : (await PairLocations.SalvageAsync(_store!, token))?.PartnerUrl;
         return string.IsNullOrEmpty(url) ? [] : [place.Beside(url)];
     }
 

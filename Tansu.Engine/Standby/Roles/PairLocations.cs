@@ -11,6 +11,10 @@ namespace Tansu.Engine.Standby;
 internal sealed record PairLocations(string OwnUrl, string PartnerUrl, Guid PartnerId)
 {
     private const string Name = "standby/locations";
+
+    /// <summary>A second copy beside the marks, which survives the loss of all data objects.</summary>
+    private const string SpareName = "pair/locations";
+
     private const int MaxBytes = 64 * 1024;
     private const int MaxFormer = 32;
 
@@ -27,9 +31,18 @@ internal sealed record PairLocations(string OwnUrl, string PartnerUrl, Guid Part
         ReadAsync(store, ifCorrupt: null, token);
 
     /// <summary>Reads a store's locations; null if they are missing.</summary>
-    public static async Task<PairLocations?> ReadAsync(IStore store, PairLocations? ifCorrupt, CancellationToken token)
+    public static Task<PairLocations?> ReadAsync(IStore store, PairLocations? ifCorrupt, CancellationToken token) =>
+        ReadAsync(store.FirstBlobs, Name, ifCorrupt, token);
+
+    /// <summary>Reads the locations of a damaged store, from either copy.</summary>
+    public static async Task<PairLocations?> SalvageAsync(IStore store, CancellationToken token) =>
+        await ReadAsync(store, token)
+        ?? (store.Marks is { } marks ? await ReadAsync(marks, SpareName, ifCorrupt: null, token) : null);
+
+    private static async Task<PairLocations?> ReadAsync(
+        IBlobStore blobs, string name, PairLocations? ifCorrupt, CancellationToken token)
     {
-        var found = await store.FirstBlobs.ListAsync(Name, token).FirstOrDefaultAsync(token);
+        var found = await blobs.ListAsync(name, token).FirstOrDefaultAsync(token);
         if (found.Length is 0 or > MaxBytes)
         {
             return found == default ? null : ifCorrupt;
@@ -38,7 +51,7 @@ internal sealed record PairLocations(string OwnUrl, string PartnerUrl, Guid Part
         var content = new byte[found.Length];
         try
         {
-            await store.FirstBlobs.ReadAsync(Name, 0, content, token);
+            await blobs.ReadAsync(name, 0, content, token);
         }
         catch (Exception failure) when (failure is BlobMissingException or StoreRefusedException { IsDamage: true })
         {
@@ -71,12 +84,24 @@ internal sealed record PairLocations(string OwnUrl, string PartnerUrl, Guid Part
         }
     }
 
+    /// <summary>Whether a store has the partner's endpoint. A command may open it without its data store.</summary>
+    public bool Describes(TrackedStore partner) =>
+        PartnerPlace.StartsWith(partner.Store.Description, StringComparison.Ordinal);
+
     /// <summary>Makes the partner a former one. The new id matches no store, since a first store's is zero.</summary>
     public PairLocations Detached() => new(OwnUrl, "", Guid.AllBitsSet)
     {
         FormerUrls = [.. FormerUrls.Append(PartnerUrl).Except([""]).TakeLast(MaxFormer)],
     };
 
-    public Task SaveAsync(IStore store, CancellationToken token) =>
-        store.FirstBlobs.PutAsync(Name, new ReadOnlySequence<byte>(Encoding.UTF8.GetBytes(Text)), token).AsTask();
+    public async Task SaveAsync(IStore store, CancellationToken token)
+    {
+        var content = new ReadOnlySequence<byte>(Encoding.UTF8.GetBytes(Text));
+        if (store.Marks is { } marks)
+        {
+            await marks.PutAsync(SpareName, content, token);
+        }
+
+        await store.FirstBlobs.PutAsync(Name, content, token);
+    }
 }

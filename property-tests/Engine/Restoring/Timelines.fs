@@ -174,6 +174,13 @@ let private copies = [
         switch world "clone" "own"
         expectUntouched world "b" "is a copy" (fun () -> run world "own" "b" 1))
 
+    pair "a store that has lost all its objects still knows its standby" (fun world ->
+        Directory.Delete(Path.Combine(pathOf world "a", "objects"), true)
+        let store = wait (world.Place("a").OpenToReadAsync none)
+        let found = wait (PairLocations.SalvageAsync(store, none))
+        finish (store.DisposeAsync().AsTask())
+        Expect.equal found.PartnerUrl (world.Place "b").Name "the partner")
+
     pair "an empty store displaces no working standby, but replaces a lost one" (fun world ->
         switch world "a" "b"
         run world "b" "a" 1
