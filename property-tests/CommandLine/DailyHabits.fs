@@ -110,7 +110,7 @@ let private reading =
                     "-b h:1 topi", [ "topic" ]
                     "cluster up", [ "upgrade" ]
                     "--vers", [ "--version" ]
-                    "--shards 2 --stor", [ "--storage-engine" ]
+                    "--shards 2 --stora", [ "--storage-engine" ]
                     "broker --auto-create-topics ", [ "true"; "false" ]
                     "broker --auto-create-topics=f", [ "false" ]
                     "topic list --command-config ", []

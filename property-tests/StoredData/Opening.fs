@@ -286,7 +286,12 @@ let private exceptions: (string * string) list = [
     for field in [ "Epoch"; "IsPromotion"; "Topics"; "Topics.EndOffsets"; "Topics.TopicId" ] do
         $"EpochStartedEvent.{field}", "only nested in a catalog's state; the tests of pairs compare the epochs"
 
-    for field in [ "SnapshotHeader.Lineage"; "StandbyNotedEvent.Lineage"; "StandbyNotedEvent.OwnUrl" ] do
+    for field in
+        [
+            "SnapshotHeader.Lineage"
+            "StandbyNotedEvent.Lineage"
+            "StandbyNotedEvent.OwnUrl"
+        ] do
         field, "a tagged field that no released version writes; the tests of timelines read it back"
 
     "ShardSnapshot.Groups.Transactions.Offsets.RetentionSeconds", "TxnOffsetCommit has no retention time"
