@@ -90,7 +90,11 @@ internal sealed class FileBlobs(FileStoreContext context, string root) : IBlobSt
                 () =>
                 {
                     var list = new List<BlobInfo>();
-                    Collect(root, string.Empty, prefix, list);
+                    if (!HasLostFolder())
+                    {
+                        Collect(root, string.Empty, prefix, list);
+                    }
+
                     list.Sort(static (left, right) => string.CompareOrdinal(left.Name, right.Name));
                     return list;
                 },
@@ -102,6 +106,10 @@ internal sealed class FileBlobs(FileStoreContext context, string root) : IBlobSt
             yield return info;
         }
     }
+
+    /// <summary>Whether only the objects' folder is missing. A writer creates it again, but a reader cannot.</summary>
+    private bool HasLostFolder() =>
+        context.Options.IsReadOnly && !FileErrors.Exists(root) && FileErrors.Exists(context.Directory);
 
     private void CreateDirectory(string path)
     {
