@@ -91,13 +91,13 @@ let private administration = [
 
 let private words (line: string) = line.Split ' ' |> List.ofArray
 
-/// Removes the times of verify-store's races, and the commit: a commit without new sources publishes nothing.
+/// Removes measured times, and the commit: a commit without new sources publishes nothing.
 let private timeless finished = {
     finished with
         output =
             Regex.Replace(
                 finished.output,
-                @"(?<=one winner each, )\d+\.\d s$|(?<=^commit )[0-9a-f]{40}.*",
+                @"(?<=one winner each, )\d+\.\d s$|(?<=^commit )[0-9a-f]{40}.*|(?<=""elapsedMs"": )\d+",
                 "",
                 RegexOptions.Multiline
             )
@@ -138,7 +138,7 @@ let tests =
                     for arguments in [ everything command; words command @ [ "--help" ] ] do
                         let! built = runBuilt scratch.Path [] arguments
                         let! native = runBy [ Native.program.Value ] scratch.Path [] arguments
-                        Expect.equal native built "output and exit code"
+                        Expect.equal (timeless native) (timeless built) "output and exit code"
                 })
 
         testCaseTask "every command works against a broker" (fun () ->
