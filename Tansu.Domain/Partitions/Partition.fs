@@ -418,11 +418,13 @@ module Partition =
             max offset partition.LogStartOffset
 
     /// Whether the partition already knows the end of a transaction, or the producer has a later transaction open,
-    /// which a late marker must not end.
-    let hasEnded (producerId: int64) (number: int64) (partition: Partition) =
+    /// which a late marker must not end. A rollback of the store reuses numbers, so a higher epoch is later too.
+    let hasEnded (producerId: int64) (epoch: int16) (number: int64) (partition: Partition) =
         let isKnown =
             match partition.Producers.TryGetValue producerId with
-            | true, producer -> producer.EndedTransaction >= number
+            | true, producer ->
+                producer.EndedTransaction >= number
+                || (producer.Epoch > epoch && partition.OpenTransactions.ContainsKey producerId)
             | _ -> false
 
         let isPast =

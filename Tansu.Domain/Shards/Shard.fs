@@ -372,7 +372,7 @@ module Shard =
 
             if
                 not (state.RemovedTopics.ContainsKey key.TopicId)
-                && not (Partition.hasEnded markers.ProducerId markers.Number current)
+                && not (Partition.hasEnded markers.ProducerId markers.Marker.ProducerEpoch markers.Number current)
             then
                 MarkerAppended {
                     Partition = key
@@ -394,7 +394,9 @@ module Shard =
 
             if
                 transaction.Ended < markers.Number
-                && (transaction.Offsets.IsEmpty || transaction.Number <= markers.Number)
+                && (transaction.Offsets.IsEmpty
+                    || (transaction.Number <= markers.Number
+                        && transaction.Epoch <= markers.Marker.ProducerEpoch))
             then
                 GroupChanged(
                     groupId,

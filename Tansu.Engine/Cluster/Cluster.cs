@@ -486,6 +486,14 @@ public sealed class Cluster : IAsyncDisposable
     {
         _signals?.Dispose();
         LocalShard?.Groups.Stop();
+        if (Completion.Exception?.InnerException is StoreRolledBackException)
+        {
+            // A command that waits for an intact log may depend on a lost commit, such as the marker of a decision.
+            foreach (var shard in Shards)
+            {
+                _ = shard.Replica.StopAsync(TimeSpan.Zero);
+            }
+        }
 
         // A pass may be waiting for added shards to open.
         var housekeeping = _runner.StopAsync(Stage.Housekeeping);

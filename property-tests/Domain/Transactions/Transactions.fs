@@ -402,6 +402,23 @@ let private partitions =
             Expect.isEmpty (shards.Submit(1, late)).Events "nothing"
             Expect.equal (Partition.lastStableOffset (shards.Partition 1)) 2L "still undecided"
 
+        testCase "a marker whose decision the store has lost does not end the transaction that reuses its number"
+        <| fun () ->
+            let lost = opened 2 [ 1 ]
+            lost.Add(7L, 0s, [], [ "group" ]) |> ignore
+            lost.End(7L, 0s, true, false) |> ignore
+            let stale = WriteMarkers(Transaction.markers 1 (marker 0s) lost.Transaction)
+
+            let shards = Shards 2
+            shards.Initialize(7L, -1L, -1s) |> ignore
+            shards.Initialize(-1L, 7L, 0s) |> ignore
+            shards.Add(7L, 1s, [ 1 ], [ "group" ]) |> ignore
+            Expect.equal shards.Transaction.Number lost.Transaction.Number "the number"
+            shards.Append(shards.Batch(7L, 1s, 0, 1L, 1)) |> expectAppended "first" 0L
+            shards.Commit(7L, 1s, 1L, 5L) |> ignore
+            Expect.isEmpty (shards.Submit(1, stale)).Events "nothing"
+            Expect.equal (Partition.lastStableOffset (shards.Partition 1)) 0L "still undecided"
+
         testCase "of a deleted topic is no longer part of the transaction, which ends all the same"
         <| fun () ->
             let shards = opened 2 [ 0; 1 ]
