@@ -177,6 +177,22 @@ module PairMachine =
         && ((other.CatalogRole = StoreRole.Promoting && other.OtherStoreId = own.OwnStoreId)
             || (ofOwn.IsEmpty && not ofOther.IsEmpty))
 
+    /// Makes the promotions of `other` count as those of a copy, because `own` has recorded another partner. A standby
+    /// that was detached, replaced or refilled may be promoted by a command that cannot read that record.
+    let disown (own: StoreFacts) (other: StoreFacts) =
+        let later = snd (sinceCommon own other)
+        let shared = List.take (other.Failovers.Length - later.Length) other.Failovers
+
+        {
+            other with
+                Failovers = shared @ [ for failover in later -> { failover with ReplacesSource = false } ]
+                OtherStoreId =
+                    if other.CatalogRole = StoreRole.Promoting then
+                        other.OwnStoreId
+                    else
+                        other.OtherStoreId
+        }
+
     /// Whether the other store has the cluster now. `own` has the last known facts of a store that is unreachable.
     let hasTakenOver (own: StoreFacts) (other: StoreFacts) =
         let position = Lineages.tip own.CatalogLineage

@@ -141,7 +141,7 @@ public sealed class Cluster : IAsyncDisposable
         _buckets = () => store.Buckets.Concat(Standby?.Store?.Buckets ?? []);
         RecordedStandby = new(store, _runner, mayNeglect: options is { Stores: null, IsReadOnly: false }, options);
         var remains = new RemainSearch(
-            catalog, shards, holds, Lake, RecordedStandby.FindRemainsAsync, _buckets, options);
+            catalog, shards, holds, Lake, () => RecordedStandby.FindRemainsAsync(options.Stores?.Other), _buckets, options);
         (StoreId, Standby) = (identity.StoreId, options.Stores is { } stores ? KeeperOf(logs, stores) : null);
         _readerWatch = options.ReadPlace is { } place ? new(FollowedOf(logs), place) : null;
         Erasures = new Erasures(catalog, shards, History, remains, turn, options) { Standby = Standby };

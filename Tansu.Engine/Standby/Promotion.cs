@@ -37,7 +37,7 @@ public sealed record PromotionReport(
 /// <param name="actor">The author, for the audit trail.</param>
 public sealed class Promotion(StorePlace place, Actor actor)
 {
-    /// <summary>The old store is probably lost, so it gets little time to answer.</summary>
+    /// <summary>The old store is probably lost, so it gets little time for its first response.</summary>
     private static readonly TimeSpan OldPatience = TimeSpan.FromSeconds(1);
 
     /// <summary>Brokers of the old store go on writing to shards until they read its catalog.</summary>
@@ -50,7 +50,18 @@ public sealed class Promotion(StorePlace place, Actor actor)
         RequirePromotable(own);
         var (note, cut) = (own.Catalog.Note!, own.NotedCut);
         PairLocations? ofOld = null;
-        var old = await TryOldAsync(ReadOldAsync, OldPatience, cancellationToken);
+        var responded = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        using var silent = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
+        var reading = TryOldAsync(ReadOldAsync, FencePatience, silent.Token);
+        await Task.WhenAny(reading, responded.Task).WaitAsync(OldPatience, place.Clock, cancellationToken).Settled();
+        if (!reading.IsCompleted && !responded.Task.IsCompleted)
+        {
+            await silent.CancelAsync();
+        }
+
+        await reading.Settled();
+        cancellationToken.ThrowIfCancellationRequested();
+        var old = reading.IsCompletedSuccessfully ? await reading : null;
         var facts = old?.Facts.OfCluster == own.Facts.OfCluster ? old.Facts : null;
         var sight = facts is null ? StoreSight.Away : StoreSight.NewSeen(facts);
 
@@ -88,6 +99,8 @@ public sealed class Promotion(StorePlace place, Actor actor)
         async Task<TrackedStore> ReadOldAsync(CancellationToken token)
         {
             await using var store = await place.Beside(note.OtherUrl).OpenToReadAsync(token);
+            await store.FindClusterAsync(token);
+            responded.SetResult();
             var locating = PairLocations.ReadAsync(store, token);
             var read = await TrackedStore.ReadAsync(store, note.OtherUrl, token);
             ofOld = await locating;
@@ -119,6 +132,12 @@ public sealed class Promotion(StorePlace place, Actor actor)
         var known = own.Shards.ConvertAll(static shard => shard.Latest);
         var isCopy = plan.Step == PromotionStep.OpenCopy;
         var cut = await StopFollowingAsync(own, isCopy, cancellationToken);
+        if (isCopy && await PairLocations.ReadAsync(store, cancellationToken) is { } copied)
+        {
+            // Otherwise the copy's brokers would report the original's partner as their neglected standby.
+            await (copied.Detached() with { FormerUrls = [] }).SaveAsync(store, cancellationToken);
+        }
+
         var fenced = plan.Step == PromotionStep.FenceAndOpen
             ? await TryOldAsync(FenceAsync, FencePatience, cancellationToken)
             : null;
@@ -244,6 +263,7 @@ public sealed class Promotion(StorePlace place, Actor actor)
         Func<CancellationToken, Task<TrackedStore>> work, TimeSpan patience, CancellationToken cancellationToken)
     {
         using var late = new CancellationTokenSource(patience, place.Clock);
+        using var link = cancellationToken.Register(late.Cancel);
         var working = work(late.Token);
         await working.WaitAsync(late.Token).Settled();
         cancellationToken.ThrowIfCancellationRequested();

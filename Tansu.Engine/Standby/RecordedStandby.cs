@@ -58,10 +58,16 @@ public sealed class RecordedStandby
     }
 
     /// <summary>Lists the standbys that an erasure by this broker does not reach.</summary>
-    internal async Task<IEnumerable<Remain>> FindRemainsAsync()
+    /// <param name="standby">This broker's standby; null if it has none.</param>
+    internal async Task<IEnumerable<Remain>> FindRemainsAsync(StorePlace? standby)
     {
         var record = await ReadAsync();
-        var former = (record?.FormerUrls ?? []).Select(Remains.formerStandby);
+
+        // The record names another broker's standby until this broker's next audit.
+        var isOthers = standby is not null && record is not null && !ReferenceEquals(record, Corrupt);
+        var former = ((isOthers ? record!.Detached() : record)?.FormerUrls ?? [])
+            .Where(url => standby is null || !StoreLocator.IsAt(standby, url))
+            .Select(Remains.formerStandby);
         return NeglectedIn(record) is { } url ? former.Prepend(Remains.standby(url)) : former;
     }
 

@@ -30,6 +30,9 @@ public sealed record StorePair(StorePlace Own, StorePlace Other)
     /// </summary>
     internal StoreFacts? Facts { get; init; }
 
+    /// <summary>Whether the other store was promoted after it had stopped being the standby.</summary>
+    private bool IsOtherDisowned { get; init; }
+
     /// <summary>Finds the open one of a broker's two stores. Finishes a switch that a crash has interrupted.</summary>
     /// <param name="first">The store of <c>--storage-engine</c>.</param>
     /// <param name="second">The store of <c>--standby-store</c>.</param>
@@ -42,13 +45,15 @@ public sealed record StorePair(StorePlace Own, StorePlace Other)
         var (begun, wasRefused) = (first.Clock.GetTimestamp(), false);
         while (true)
         {
-            var (step, facts, words) = await LookAtBothAsync(first, second, cancellationToken);
+            var (step, facts, words, disowning) = await LookAtBothAsync(first, second, cancellationToken);
             var pair = step is StoreStep.UseFirst or StoreStep.FinishToFirst ? new(first, second)
                 : new StorePair(second, first);
             var problem =
                 $"neither store is open: {words}. If the open store is lost, run `tansu promote` on the other.";
             switch (step)
             {
+                case StoreStep.UseSecond when disowning is not null:
+                    return new(first, second) { Facts = disowning, IsOtherDisowned = true };
                 case StoreStep.UseFirst or StoreStep.UseSecond:
                     return pair with { Facts = facts };
                 case StoreStep.Refuse or StoreStep.RefuseDiverged when !wasRefused:
@@ -62,7 +67,7 @@ public sealed record StorePair(StorePlace Own, StorePlace Other)
                         $"{first.Name} and {second.Name} have diverged: both are open, and each may have records that "
                         + $"the other lacks. Neither was changed. `tansu standby lost {first.Name} {second.Name}` "
                         + "lists those of the first; swap the arguments for the second. Start with the store to keep "
-                        + "as --storage-engine, and an empty --standby-store.");
+                        + "as --storage-engine, and a new, empty store as --standby-store.");
                 case var _ when first.Clock.GetElapsedTime(begun) < SwitchPatience:
                     await Task.Delay(LookPause, first.Clock, cancellationToken);
                     break;
@@ -102,6 +107,11 @@ public sealed record StorePair(StorePlace Own, StorePlace Other)
     /// <summary>Looks whether the other store has the cluster now. Without own facts, any open store has.</summary>
     internal async Task<bool> HasOtherTakenOverAsync(StoreFacts? own, CancellationToken cancellationToken)
     {
+        if (IsOtherDisowned)
+        {
+            return false;
+        }
+
         var other = (await Other.LookAsync(readsAll: false, cancellationToken)).Facts;
         return own is null ? other.CatalogRole == StoreRole.Open : PairMachine.hasTakenOver(own, other);
     }
@@ -151,7 +161,8 @@ public sealed record StorePair(StorePlace Own, StorePlace Other)
         }
     }
 
-    private static async Task<(StoreStep Step, StoreFacts? OfChosen, string Words)> LookAtBothAsync(
+    /// <summary>The last result has the first store's facts if it disowns the second one's promotion.</summary>
+    private static async Task<(StoreStep, StoreFacts? OfChosen, string Words, StoreFacts? Disowning)> LookAtBothAsync(
         StorePlace first, StorePlace second, CancellationToken cancellationToken)
     {
         using var ending = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
@@ -164,10 +175,15 @@ public sealed record StorePair(StorePlace Own, StorePlace Other)
         var step = Choose();
         step = step == StoreStep.Wait && needsOperator ? StoreStep.Refuse : step;
         var chosen = (step == StoreStep.UseFirst ? Of(one, first) : Of(other, second)).Sight as StoreSight.Seen;
-        var result = (step, chosen?.facts, $"{Of(one, first).Words}; {Of(other, second).Words}");
+        var words = $"{Of(one, first).Words}; {Of(other, second).Words}";
         var (firstLook, secondLook) = (Of(one, first), Of(other, second));
         await ending.CancelAsync();
         cancellationToken.ThrowIfCancellationRequested();
+        if (step == StoreStep.UseSecond && await IsDisownedAsync(first, firstLook, secondLook, cancellationToken))
+        {
+            return (step, null, words, ((StoreSight.Seen)firstLook.Sight).facts);
+        }
+
         if (PairMachine.joinsStores(step) && firstLook.Sight.IsSeen && secondLook.Sight.IsSeen)
         {
             await StoreLocator.RequirePartnersAsync(step, first, second, cancellationToken);
@@ -181,13 +197,27 @@ public sealed record StorePair(StorePlace Own, StorePlace Other)
             await StoreLocator.RequireVacancyAsync(first, second, cancellationToken);
         }
 
-        return result;
+        return (step, chosen?.facts, words, null);
 
         StoreStep Choose() =>
             PairMachine.choose(Of(one, first).Sight, Of(other, second).Sight, Of(other, second).IsMarked);
 
         static Look Of(Task<Look> look, StorePlace place) =>
             look.IsCompletedSuccessfully ? look.Result : new(StoreSight.Away, $"{place.Name} does not answer");
+    }
+
+    /// <summary>Whether the second store was promoted although it no longer was the first one's standby.</summary>
+    private static async Task<bool> IsDisownedAsync(StorePlace place, Look first, Look second, CancellationToken token)
+    {
+        if (first.Sight is not StoreSight.Seen { facts: var own }
+            || second.Sight is not StoreSight.Seen { facts: var other }
+            || !PairMachine.isSuperseded(own, other))
+        {
+            return false;
+        }
+
+        await using var store = await place.OpenToReadAsync(token);
+        return !PairMachine.isSuperseded(own, await PairLocations.JudgeAsync(store, own, other, token));
     }
 
     private static async Task<Look> LookAsync(StorePlace place, bool isSecond, CancellationToken token)

@@ -176,6 +176,8 @@ internal sealed class StandbyAudit(
             var damaged = await AuditLogsAsync(followed, depth) ?? await AuditObjectsAsync(depth, onRead);
             if (damaged is null)
             {
+                // A broker with another standby may have replaced the record, and stopped since.
+                await followed.Follower.RecordPairAsync(stopping);
                 _corrupt.Clear();
                 progress.OnAuditPassed(begunAtMs);
                 return;

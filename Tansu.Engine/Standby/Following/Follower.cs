@@ -164,6 +164,9 @@ internal sealed class Follower(FollowScope scope, Func<bool, CancellationToken, 
         }
     }
 
+    /// <inheritdoc cref="FollowGate.RecordAsync"/>
+    public Task RecordPairAsync(CancellationToken token) => _gate.RecordAsync(token);
+
     /// <summary>
     /// Reads the standby, and then the source. If the source is still open then, the standby was not, and any later
     /// change of its role makes this follower's appends fail.

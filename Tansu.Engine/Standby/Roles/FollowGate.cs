@@ -27,19 +27,16 @@ internal sealed class FollowGate(FollowScope scope)
         var ancestry = await PairAncestry.OfAsync(Source, Target, token);
         var step = isFinishing
             ? PairMachine.followClosed(Source.Facts, Target.Facts, ancestry)
-            : PairMachine.follow(Source.Facts, Target.Facts, ancestry, await LocateSourceAsync(token));
+            : await DecideAsync(ancestry, token);
         scope.Options.OnCompared?.Invoke(step == FollowStep.RejectDiverged);
         if (step == FollowStep.FenceTarget)
         {
             await Target.FenceAsync(Source, scope.Options.NowMs, token);
         }
 
-        if (step == FollowStep.Copy && !isFinishing && !_hasRecorded && scope.SourcePlace is not null)
+        if (step == FollowStep.Copy && !isFinishing && !_hasRecorded)
         {
-            // A source that is out of space must still be copied, so a failure only postpones the record.
-            var recording = PairLocations.WriteAsync(Source, Target, token);
-            await recording.Settled();
-            _hasRecorded = recording.IsCompletedSuccessfully;
+            await RecordAsync(token);
         }
 
         return step switch
@@ -54,10 +51,35 @@ internal sealed class FollowGate(FollowScope scope)
         };
     }
 
+    /// <summary>Records the pair in both stores, unless they have it. Never fails.</summary>
+    public async Task RecordAsync(CancellationToken token)
+    {
+        // A source that is out of space must still be copied, so a failure only postpones the record.
+        var recording = scope.SourcePlace is null
+            ? Task.CompletedTask
+            : PairLocations.WriteAsync(Source, Target, token);
+        await recording.Settled();
+        _hasRecorded = recording.IsCompletedSuccessfully;
+    }
+
     /// <summary>Explains a standby of another cluster, which may be the one that the operator wants.</summary>
     public static string ExplainStranger(string url) =>
         $"{url} holds another cluster, and is left untouched. If that is the right cluster and this one was created on "
         + "an empty disk by mistake, restart with an empty --storage-engine. Otherwise use another --standby-store.";
+
+    private async Task<FollowStep> DecideAsync(Ancestry ancestry, CancellationToken token)
+    {
+        var place = await LocateSourceAsync(token);
+        var source = await PairLocations.JudgeAsync(Target.Store, Target.Facts, Source.Facts, token);
+        var target = await PairLocations.JudgeAsync(Source.Store, Source.Facts, Target.Facts, token);
+        var step = PairMachine.follow(source, target, ancestry, place);
+
+        // A copy on another machine looks like a moved store, so only the operator's word lets that fence.
+        var isUnconfirmed = place == Whereabouts.Moved && scope.SourcePlace?.MovedFrom is null;
+        return step == FollowStep.FenceTarget && target.CatalogRole == StoreRole.Open && isUnconfirmed
+            ? FollowStep.RejectUnverified
+            : step;
+    }
 
     private async Task<Whereabouts> LocateSourceAsync(CancellationToken token)
     {
@@ -111,8 +133,8 @@ internal sealed class FollowGate(FollowScope scope)
         FollowStep.RejectCopy or FollowStep.RejectUnverified when _recordedUrl is not "" && _recordedUrl != Source.Url
             => StoreLocator.Explain(Source.Url, _recordedUrl, Target.Url, isProven: step == FollowStep.RejectCopy),
         FollowStep.RejectCopy =>
-            $"{Source.Url} is a copy of {Target.Url} or of its partner, so nothing is written there. Give the copy an "
-            + "empty --standby-store, or none.",
+            $"{Source.Url} is a copy of {Target.Url} or of its partner, so nothing is written there. Give the copy a "
+            + "new, empty store as --standby-store, or none.",
         _ => $"{Target.Description}, and so is no standby. Name an empty place.",
     };
 
@@ -132,6 +154,6 @@ internal sealed class FollowGate(FollowScope scope)
             + $"{lastWrite}{offsets}. New writes reach only {Source.Url}, and tables are paused. "
             + $"`tansu standby lost {Target.Url} {Source.Url}` lists the records that only the first has; swap the "
             + $"arguments for the second. To continue with {Target.Url}, {takeOver}. "
-            + $"To keep {Source.Url}, specify an empty --standby-store.";
+            + $"To keep {Source.Url}, specify a new, empty store as --standby-store.";
     }
 }

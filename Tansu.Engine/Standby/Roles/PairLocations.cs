@@ -1,6 +1,7 @@
 using System.Buffers;
 using System.Text;
 using Tansu.Adapters.Stores;
+using Tansu.Domain;
 
 namespace Tansu.Engine.Standby;
 
@@ -83,6 +84,20 @@ internal sealed record PairLocations(string OwnUrl, string PartnerUrl, Guid Part
             return current.Text == stored?.Text ? Task.CompletedTask : current.SaveAsync(store.Store, token);
         }
     }
+
+    /// <summary>Returns another store's facts. Its promotion counts only if it is the recorded partner.</summary>
+    /// <param name="store">The store that the promotion would fence. It is read only if there is a promotion.</param>
+    /// <param name="own">That store's facts.</param>
+    /// <param name="other">The other store's facts.</param>
+    /// <param name="token">Cancels the read.</param>
+    public static async Task<StoreFacts> JudgeAsync(
+        IStore store, StoreFacts own, StoreFacts other, CancellationToken token) =>
+        own.CatalogRole == StoreRole.Open
+        && PairMachine.isSuperseded(own, other)
+        && await ReadAsync(store, token) is { } known
+        && known.PartnerId != other.OwnStoreId
+            ? PairMachine.disown(own, other)
+            : other;
 
     /// <summary>Whether a store has the partner's endpoint. A command may open it without its data store.</summary>
     public bool Describes(TrackedStore partner) =>

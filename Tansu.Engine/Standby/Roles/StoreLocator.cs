@@ -119,8 +119,8 @@ internal static class StoreLocator
     /// <summary>Explains why a copy, or a possible copy, is not paired with its original's partner.</summary>
     public static string Explain(string url, string recordedUrl, string partnerUrl, bool isProven) =>
         (isProven ? $"{url} is a copy of {recordedUrl}" : $"{url} may be a copy of {recordedUrl}, which cannot be read")
-        + $". {partnerUrl} is paired with that store, and is left untouched. Give a copy an empty --standby-store, or "
-        + $"none. If the store has moved, restart with --store-moved-from {recordedUrl}";
+        + $". {partnerUrl} is paired with that store, and is left untouched. Give a copy a new, empty store as "
+        + $"--standby-store, or none. If the store has moved, restart with --store-moved-from {recordedUrl}";
 
     private static async Task<Whereabouts> LookAsync(
         StorePlace recorded, StoreFacts own, string probe, CancellationToken token)

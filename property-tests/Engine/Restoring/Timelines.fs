@@ -169,6 +169,27 @@ let private copies = [
         Expect.equal (choose world "a" "b") "a" "with the old flags"
         run world "a" "new" 1)
 
+    pair "a replaced standby that is promoted out of its source's reach does not fence it later" (fun world ->
+        run world "a" "new" 1
+        Directory.Move(pathOf world "a", pathOf world "away")
+        Expect.equal (promote world "b") PromotionStep.Open "the step"
+        Directory.Move(pathOf world "away", pathOf world "a")
+        Expect.equal (choose world "a" "b") "a" "with the old flags"
+        expectUntouched world "b" "diverged" (fun () -> run world "a" "b" 1)
+        expectUntouched world "a" "is a copy" (fun () -> run world "b" "a" 1)
+        run world "a" "new" 1)
+
+    for case in [ "refilled"; "out of reach" ] do
+        pair $"a promoted copy of a standby that is {case} does not fence the source" (fun world ->
+            copy world "b" "drill"
+            Directory.Delete(pathOf world "b", true)
+
+            if case = "refilled" then
+                run world "a" "b" 1
+
+            Expect.equal (promote world "drill") PromotionStep.Open "the step"
+            expectUntouched world "a" "a copy" (fun () -> run world "drill" "a" 1))
+
     pair "a store to which a clone has switched does not take the original's standby" (fun world ->
         copy world "a" "clone"
         switch world "clone" "own"
@@ -207,6 +228,10 @@ let private copies = [
         for name in [ "a"; "b" ] do
             expectUntouched world name "is a copy" (fun () -> run world "drill" name 1)
 
+        let store = wait (world.Place("drill").OpenToReadAsync none)
+        let record = wait (PairLocations.ReadAsync(store, none))
+        finish (store.DisposeAsync().AsTask())
+        Expect.equal (record.PartnerUrl, record.FormerUrls) ("", [||]) "the copy has no standby"
         Expect.equal (choose world "a" "drill") "a" "production"
         run world "a" "b" 1)
 ]
