@@ -617,8 +617,20 @@ internal sealed class FetchReader(RecordAccess broker, RequestContext context, F
     /// <summary>A partition's shard with its state. A request uses the same state throughout.</summary>
     private readonly record struct Found(ClusterShard Shard, Partition State)
     {
-        public ValueTask<RecordBytes> ReadAsync(long offset, long endOffset, ReadLimits limits, RecordLease lease, CancellationToken cancellationToken) =>
-            Shard.Reader.ReadAsync(State, offset, endOffset, limits, lease, cancellationToken);
+        /// <summary>Reads batches without fillers, and reads on if there were only fillers.</summary>
+        public async ValueTask<RecordBytes> ReadAsync(
+            long offset, long endOffset, ReadLimits limits, RecordLease lease, CancellationToken cancellationToken)
+        {
+            while (true)
+            {
+                var read = await Shard.Reader.ReadAsync(State, offset, endOffset, limits, lease, cancellationToken);
+                var records = Fillers.Remove(read, endOffset, out offset);
+                if (records.Length > 0 || read.Length == 0)
+                {
+                    return records;
+                }
+            }
+        }
     }
 
     /// <summary>

@@ -47,10 +47,27 @@ let tests =
                 Expect.equal (desk.Partition("t", 0).Chunks.Count) 2 "a filler joins its neighbours"
                 Expect.isEmpty (desk.Partition("t", 0).Producers) "no producer is remembered"
                 let! fetched = desk.Ask<_, FetchResponse>(fetch "t" [ wanted 0 11L 100_000 ], 12)
-                Expect.equal (baseOffsets fetched.Responses[0].Partitions[0]) [ 10L; 13L; 20L; far ] "offsets"
+                Expect.equal (baseOffsets fetched.Responses[0].Partitions[0]) [ 10L; 20L; far ] "offsets"
 
                 let! _ = send desk [ request (far + 3L) Int64.MaxValue []; request (far + 3L) 0L [] ]
                 Expect.equal (endsOf desk) (far + 3L, far + 3L) "the start neither passes the end nor goes back"
+            })
+
+        deskTest "are served without their fillers, except for one at the end" (fun desk ->
+            task {
+                let! _ = desk.Create("t", 1, [])
+                let filler first last = CopiedBatches.Filler(first, last)
+
+                let! _ =
+                    send desk [
+                        request 0L 0L [ copyAt 0L; filler 3L 5L; filler 6L 9L ]
+                        request 10L 0L [ copyAt 10L; filler 13L 19L; copyAt 20L; filler 23L 24L ]
+                    ]
+
+                for offset, maxBytes, expected in
+                    [ 0L, 100_000, [ 0L; 10L; 20L; 23L ]; 4L, 1, [ 10L ]; 13L, 1, [ 20L ]; 23L, 1, [ 23L ] ] do
+                    let! fetched = desk.Ask<_, FetchResponse>(fetch "t" [ wanted 0 offset maxBytes ], 12)
+                    Expect.equal (baseOffsets fetched.Responses[0].Partitions[0]) expected $"from offset {offset}"
             })
 
         deskTest "are refused as a whole if a batch is wrong" (fun desk ->
