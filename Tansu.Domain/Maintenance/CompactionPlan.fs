@@ -60,7 +60,7 @@ type Cleaning = {
     DirtyFromOffset: int64
     /// The end (exclusive) of the part that may be compacted.
     EndOffset: int64
-    /// The offset of the partition's last record. Compaction always keeps it, so that consumers reach the end.
+    /// The offset before the last stable offset. Compaction keeps it, so that read_committed consumers reach their end.
     LastOffset: int64
     /// Transactions that were aborted before the end. Compaction removes their records.
     Aborted: AbortedTransaction[]
@@ -715,7 +715,7 @@ module CompactionPlan =
                 Chunks = chunks
                 DirtyFromOffset = dirtyFrom
                 EndOffset = endOffset
-                LastOffset = partition.HighWatermark - 1L
+                LastOffset = Partition.lastStableOffset partition - 1L
                 Aborted =
                     partition.AbortedTransactions
                     |> Seq.filter (fun aborted -> aborted.FirstOffset < endOffset)

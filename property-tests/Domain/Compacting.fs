@@ -309,6 +309,15 @@ let private plans =
             Expect.equal (toPage 4) 0 "few enough"
             Expect.equal (toPage 5) 3 "all but two"
 
+        testCase "compaction keeps the offset before an open transaction, so that readers reach the last stable offset"
+        <| fun () ->
+            let written = aged [ 1L; 2L; 3L; 4L ]
+            let opened = written.OpenTransactions.Add(7L, { FirstOffset = 6L; Number = 1L })
+
+            match CompactionPlan.cleaning compacted 1000L (partition 0) { written with OpenTransactions = opened } with
+            | ValueSome found -> Expect.equal (found.EndOffset, found.LastOffset) (6L, 5L) "end and kept offset"
+            | ValueNone -> failtest "it is due"
+
         testCase "compaction begins with what is not clean, and ends before what may not be touched"
         <| fun () ->
             let chunks = { aged [ 1L; 2L; 900L; 3L ] with CleanedToOffset = 2L }
