@@ -56,6 +56,7 @@ internal static class BrokerWiring
             CacheBytes = memory.CacheBytes,
             ReadAheadBytes = memory.ReadAheadBytes,
             MaxEntryBytes = memory.EntryBytes,
+            MaxPutBytes = memory.PutBytes,
             MaxBatchesPerEntry = memory.EntryBatches,
             StateBytes = memory.StateBytes,
             CompactionInterval = options.Get(BrokerFlags.CompactionInterval),

@@ -100,12 +100,15 @@ internal sealed class Committer<TState, TCommand, TEvent, TReply>(
             var begun = options.TimeProvider.GetTimestamp();
             var order = ReadOrder.Next();
             var written = round.Written();
-            switch (await appender.AppendAsync(known.EntryNumber + 1, commitId, head, round, written))
+            var inline = written.Find(static payload => payload.DataObject is null);
+            var appending = appender.AppendAsync(known.EntryNumber + 1, commitId, head, round, written);
+            router?.Writing.Preview(head, inline);
+            switch (await appending)
             {
                 case Attempt.Ours:
                     Publish(round, commitId, nowMs, begun, head.Length);
                     reader.Prove(order);
-                    Release(round, head, written.Find(static payload => payload.DataObject is null));
+                    Release(round, head, inline);
                     turn.Won();
                     var bytes = head.Length + written.Sum(static payload => (long)payload.Length);
                     Measure(round, options.TimeProvider.GetElapsedTime(begun), bytes);

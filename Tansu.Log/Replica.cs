@@ -47,7 +47,7 @@ public sealed class Replica<TState, TCommand, TEvent, TReply> : IAsyncDisposable
         var self = options.Peers?.Self.Id ?? new Guid(nonce);
         var entries = new EntryCodec<TState, TEvent>(codec, log.Name);
         _fold = new(log, decider, observer, entries, self, options);
-        var uploader = new DataObjectUploader(blobs, log.Name, self, EarliestObjectMs, options, stopping);
+        var uploader = new DataObjectUploader(blobs, log.Name, self, EarliestObjectMs, Measures, options, stopping);
         _waiting = new(uploader, options);
         _reader = new(_fold, _waiting, options, stopping);
         _turn = new Turn(options);

@@ -1,3 +1,4 @@
+using System.Buffers;
 using System.Buffers.Binary;
 using Tansu.Adapters.Threads;
 using Tansu.Codec;
@@ -44,6 +45,14 @@ public sealed class Peer
     /// <summary>Sends a message to a service (<see cref="Peers.Listen"/>). A closed link drops it.</summary>
     public void Send(string service, ReadOnlySpan<byte> body) => Send(MessageKind.Message, 0, service, body);
 
+    /// <summary>Sends the content of a writer, which may borrow megabytes of records, with a single copy.</summary>
+    public void Send(string service, KafkaWriter body)
+    {
+        var message = NewMessage(MessageKind.Message, 0, service, body.Length);
+        body.Payload().CopyTo(message.AsSpan(message.Length - body.Length));
+        Transmit(message);
+    }
+
     /// <summary>Closes the link at once.</summary>
     public void Close()
     {
@@ -65,13 +74,25 @@ public sealed class Peer
     /// <summary>Sends a message with a number and a service's name, where its kind needs them.</summary>
     internal void Send(MessageKind kind, int number = 0, string service = "", ReadOnlySpan<byte> body = default)
     {
+        var message = NewMessage(kind, number, service, body.Length);
+        body.CopyTo(message.AsSpan(message.Length - body.Length));
+        Transmit(message);
+    }
+
+    /// <summary>Allocates a message and writes its header, except for the sequence number.</summary>
+    private static byte[] NewMessage(MessageKind kind, int number, string service, int bodyBytes)
+    {
         var start = HeaderBytes + sizeof(int) + 1;
-        var message = GC.AllocateUninitializedArray<byte>(start + service.Length + body.Length);
+        var message = GC.AllocateUninitializedArray<byte>(start + service.Length + bodyBytes);
         message[sizeof(uint)] = (byte)kind;
         BinaryPrimitives.WriteInt32BigEndian(message.AsSpan(HeaderBytes), number);
         message[start - 1] = checked((byte)service.Length);
         System.Text.Encoding.ASCII.GetBytes(service, message.AsSpan(start));
-        body.CopyTo(message.AsSpan(start + service.Length));
+        return message;
+    }
+
+    private void Transmit(byte[] message)
+    {
         Traffic?.Add(message.Length);
         lock (_lock)
         {

@@ -83,6 +83,9 @@ internal sealed record MemoryPlan
     /// <summary>The size of one entry or data object, which is written, cached and read as a whole.</summary>
     public required int EntryBytes { get; init; }
 
+    /// <summary>The same in an object store, where fewer and larger writes cost less.</summary>
+    public required int PutBytes { get; init; }
+
     /// <summary>The most open connections (<c>--max-connections</c>).</summary>
     public required int MaxConnections { get; init; }
 
@@ -94,11 +97,17 @@ internal sealed record MemoryPlan
 
         // The broker that follows has each state twice: as its store has it, and as the standby has it.
         var copies = options.Has(BrokerFlags.StandbyStore) ? 2 : 1;
+
+        // Consumers must find the last two commits in the cache.
+        var store = options.Get(BrokerFlags.StorageEngine);
+        var isObjectStore = store.StartsWith("s3:", StringComparison.Ordinal)
+            || store.StartsWith("azure:", StringComparison.Ordinal);
+        var cacheBytes = Math.Min(64 * MiB, heapBytes / (isObjectStore ? 8 : 20));
         return new MemoryPlan
         {
             StateBytes = heapBytes / 8 * 3 / copies,
             EntryBatches = (int)Math.Min(65_536, heapBytes / 32 / 1024),
-            CacheBytes = options.Get(BrokerFlags.CacheBytes) ?? Math.Min(64 * MiB, heapBytes / 20),
+            CacheBytes = options.Get(BrokerFlags.CacheBytes) ?? cacheBytes,
             ReadAheadBytes = Math.Min(256 * MiB, heapBytes / 8 / copies),
             StandbyBytes = Math.Min(128 * MiB, heapBytes / 16) * (copies - 1),
             CompactionBytes = options.Get(BrokerFlags.CompactionMemory)
@@ -115,6 +124,7 @@ internal sealed record MemoryPlan
             VerdictBytes = Math.Min(16 * MiB, heapBytes / 32),
             FetchSessionPartitions = Math.Min(1_000_000, heapBytes / 64 / SessionPartitionBytes),
             EntryBytes = (int)Math.Min(8 * MiB, heapBytes / 64),
+            PutBytes = (int)Math.Min(8 * MiB, cacheBytes / 2),
             MaxConnections = options.Get(BrokerFlags.MaxConnections)
                 ?? (int)Math.Min(UsualConnections, heapBytes / 4 / connectionBytes),
         };

@@ -21,7 +21,7 @@ type Session = {
     Unanswered: int
     /// The number of commands that the writer has returned.
     Returned: int
-    /// The bytes that both kinds of commands took in their messages.
+    /// The bytes that both kinds of commands took in their messages, without their record batches.
     MessageBytes: int64
 }
 

@@ -52,11 +52,12 @@ internal static class ClusterOpener
         var settings = new CatalogSettings(identity.ShardCount, options.MaxPartitionsPerTopic);
         CatalogReplica? known = null;
         var history = options.HistoryIn(store);
+        var maxBytes = (store.Limits.DataObjectBytes > 0 ? options.MaxPutBytes : null) ?? options.MaxEntryBytes;
         var replicaOptions = options.Tuning.Replicas(new ReplicaOptions
         {
             CommitInterval = options.CommitInterval ?? store.Limits.DefaultCommitInterval,
-            InlinePayloadBytes = Math.Min(store.Limits.InlinePayloadBytes, options.MaxEntryBytes),
-            DataObjectBytes = Math.Min(store.Limits.DataObjectBytes, options.MaxEntryBytes),
+            InlinePayloadBytes = Math.Min(store.Limits.InlinePayloadBytes, maxBytes),
+            DataObjectBytes = Math.Min(store.Limits.DataObjectBytes, maxBytes),
             MaxHeadBytes = options.MaxHeadBytes,
             MaxBatchesPerEntry = options.MaxBatchesPerEntry,
             StateBudget = new StateBudget(options.StateBytes, options.TimeProvider, options.OnNotice),
@@ -81,7 +82,13 @@ internal static class ClusterOpener
             // All shards may decode a snapshot at the same time.
             OnSnapshot = bytes => options.OnSnapshot?.Invoke(bytes * identity.ShardCount),
         });
-        var cache = new RecordCache(options.CacheBytes) { Ahead = new(options.ReadAheadBytes, options.TimeProvider) };
+
+        // The entries of an object store are large, and should still fit into reused memory.
+        var regions = store.Limits.DataObjectBytes > 0 ? RecordCache.Regions / 2 : RecordCache.Regions;
+        var cache = new RecordCache(options.CacheBytes, regions)
+        {
+            Ahead = new(options.ReadAheadBytes, options.TimeProvider),
+        };
         var isReadingDear = store.Data is not null || !store.Limits.IsReadingFree;
         var shardOpener = new ShardOpener(store, identity, options, replicaOptions, () => known?.Current.State)
         {

@@ -72,6 +72,9 @@ public sealed record ClusterOptions : CommonOptions
     /// </summary>
     public int MaxEntryBytes { get; init; } = int.MaxValue;
 
+    /// <summary>Replaces <see cref="MaxEntryBytes"/> for writes to an object store, which charges per request.</summary>
+    public int? MaxPutBytes { get; init; }
+
     /// <summary>The most memory for the states of all logs (<see cref="StateBudget"/>), in bytes.</summary>
     public long StateBytes { get; init; } = long.MaxValue;
 

@@ -10,10 +10,11 @@ namespace Tansu.Engine.Reading;
 /// any thread.
 /// </summary>
 /// <param name="capacityBytes">The most bytes of all regions (<c>--cache-bytes</c>); 0 keeps nothing.</param>
-public sealed class RecordCache(long capacityBytes)
+/// <param name="regions">The number of regions, unless they would exceed 8 MiB. A larger block is allocated.</param>
+public sealed class RecordCache(long capacityBytes, int regions = RecordCache.Regions)
 {
-    /// <summary>The cache has at least this many regions, so that evicting one removes only a small part.</summary>
-    private const int Regions = 8;
+    /// <summary>The usual number of regions, so that evicting one removes only a small part.</summary>
+    public const int Regions = 8;
 
     /// <summary>The largest region, with room for the largest usual commit.</summary>
     private const int MaxRegionBytes = 8 * 1024 * 1024;
@@ -30,7 +31,7 @@ public sealed class RecordCache(long capacityBytes)
     /// <summary>All regions, the oldest first. New blocks go into the newest.</summary>
     private readonly Queue<Region> _regions = new();
 
-    private readonly int _regionBytes = (int)Math.Clamp(capacityBytes / Regions, 0, MaxRegionBytes);
+    private readonly int _regionBytes = (int)Math.Clamp(capacityBytes / regions, 0, MaxRegionBytes);
 
     /// <summary>Memory of evicted regions that nobody reads any more, for new regions.</summary>
     private readonly Stack<byte[]> _spares = new();

@@ -59,7 +59,10 @@ internal sealed class CommandRouter<TState, TCommand, TEvent, TReply>(
 
         if (writer is not null)
         {
-            return commands.TakeForWriter(Forwarder.PayloadBytes);
+            var distance = RecordShares.distance(peers.Self.Rack, writer.Card.Rack);
+            var maxBytes = RecordShares.forwardedBytes(
+                distance, peers.Linked.Count, options.FreeBytesTo(writer), options.ForwardedBytes);
+            return commands.TakeForWriter(Forwarder.PayloadBytes, maxBytes);
         }
 
         // The two kinds of commands take turns at the room in the entry, so that neither starves.

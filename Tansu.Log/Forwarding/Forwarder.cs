@@ -124,15 +124,16 @@ internal sealed class Forwarder<TCommand, TReply>(string service, ReplicaOptions
             Invariant.Require(!pending.IsForwarded, "a command is never passed on a second time");
             var (before, encoded) = (message.Length, writer.Card.IsOlder ? OlderFormOf(pending) : null);
             ForwardedCommand<TCommand, TReply>.Write(message, _codec, pending, encoded, ++_lastCommand, timeLeft);
-            _sent[_lastCommand] = new Sent(pending, known, message.Length - before, pending.Payload.Length);
-            _session = Sessions.onSent(message.Length - before, _session);
+            var commandBytes = message.Length - before - (pending.DataObject is null ? pending.Payload.Length : 0);
+            _sent[_lastCommand] = new Sent(pending, known, commandBytes, pending.Payload.Length);
+            _session = Sessions.onSent(commandBytes, _session);
             PayloadBytes += pending.Payload.Length;
             measures.AddForwarded();
         }
 
         if (message.Length > empty)
         {
-            _link!.Send(service, message.ToArray());
+            _link!.Send(service, message);
         }
     }
 
@@ -268,7 +269,7 @@ internal sealed class Forwarder<TCommand, TReply>(string service, ReplicaOptions
 
     /// <param name="Command">The command.</param>
     /// <param name="Known">The newest entry that this broker knew when it sent the command.</param>
-    /// <param name="MessageBytes">The command's share of its message.</param>
+    /// <param name="MessageBytes">The command's share of its message, without record batches.</param>
     /// <param name="PayloadBytes">The command's record batches, wherever they are.</param>
     /// <param name="IsReturned">Whether the writer has returned the command.</param>
     private readonly record struct Sent(

@@ -21,7 +21,7 @@ internal sealed class LinkInbox
             if (_bytes < MaxBytes || message is not { Kind: LogMessageKind.Committed, Number: 0 })
             {
                 _waiting.Enqueue(message);
-                _bytes += message.Rest.Length + OverheadBytes;
+                _bytes += message.Rest.Length + (message.Preview?.Length ?? 0) + OverheadBytes;
             }
         }
     }

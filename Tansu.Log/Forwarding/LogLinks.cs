@@ -26,6 +26,7 @@ internal sealed class LogLinks<TState, TCommand, TEvent, TReply>(
     private readonly string _service = LogMessage.ServiceOf(fold.LogName);
     private readonly EndQuestions _questions = new(LogMessage.ServiceOf(fold.LogName), options);
     private readonly LinkInbox _inbox = new();
+    private readonly RecordPreviews _previews = new();
     private long? _wishedAt;
     private volatile bool _isEnded;
 
@@ -40,6 +41,7 @@ internal sealed class LogLinks<TState, TCommand, TEvent, TReply>(
         peers.Listen(_service, OnMessage);
         peers.Closed += peer =>
         {
+            _previews.Take(peer);
             if (router.Writing.Forget(peer))
             {
                 company.NoteLostLink(peer.Card.Id, fold.Current.EntryNumber);
@@ -149,8 +151,12 @@ internal sealed class LogLinks<TState, TCommand, TEvent, TReply>(
             case LogMessageKind.WantRecords:
                 router.Writing.NoteWish(from);
                 break;
+            case LogMessageKind.Preview:
+                _previews.Add(message);
+                break;
             case var _ when !_isEnded:
-                _inbox.Add(message);
+                var isCommit = message.Kind == LogMessageKind.Committed;
+                _inbox.Add(isCommit ? message with { Preview = _previews.Take(from) } : message);
                 waiting.Signal.RunLoopHere();
                 break;
         }
@@ -210,8 +216,11 @@ internal sealed class LogLinks<TState, TCommand, TEvent, TReply>(
             if (fold.Current.EntryNumber < message.EntryNumber)
             {
                 var written = round.Written();
-                written.Add(new WrittenPayload(null, [payload], payload.Length));
-                var entry = new EntryHead(message.EntryNumber, head, payload.Length);
+                var records = message.Preview is { } preview && preview.Head.Span.SequenceEqual(head.Span)
+                    ? new WrittenPayload(null, [.. preview.Pieces], preview.Length)
+                    : new WrittenPayload(null, [payload], payload.Length);
+                written.Add(records);
+                var entry = new EntryHead(message.EntryNumber, head, records.Length);
                 fold.ApplyPushed(entry, written, isAskedFor: answered.Count > 0);
                 fold.ConfirmAtLeast(options.TimeProvider.GetTimestamp());
             }

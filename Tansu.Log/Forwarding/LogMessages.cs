@@ -33,6 +33,9 @@ internal enum LogMessageKind : sbyte
 
     /// <summary>From the writer: the number of the question, the log's last entry, and the age of that fact.</summary>
     End,
+
+    /// <summary>From the writer, during an append: the payload's length and the head, or 0 and a piece of it.</summary>
+    Preview,
 }
 
 /// <summary>The reasons for which a forwarded command has no reply.</summary>
@@ -68,6 +71,9 @@ internal enum ForwardFailure : sbyte
 internal readonly record struct LogMessage(
     Peer From, LogMessageKind Kind, long Number, long EntryNumber, ReadOnlyMemory<byte> Rest)
 {
+    /// <summary>The records that have arrived ahead of the report of a commit; otherwise null.</summary>
+    public RecordPreview? Preview { get; init; }
+
     /// <summary>The service of a log's messages.</summary>
     public static string ServiceOf(string logName) => $"log/{logName}";
 

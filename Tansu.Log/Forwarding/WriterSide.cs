@@ -16,16 +16,11 @@ namespace Tansu.Log;
 internal sealed class WriterSide<TCommand, TReply>(
     Peers peers, string service, ReplicaOptions options, Func<(long Newest, long LastOfOthers)> known)
 {
-    /// <summary>Records go with an entry up to this size. Each receiver costs the writer's link that much.</summary>
-    private const int PushedRecordBytes = 256 * 1024;
-
-    /// <summary>
-    /// The same towards another zone: at $0.02 a GB, more bytes cost more than a GET at $0.0004 for 1,000.
-    /// </summary>
-    private const int PushedRecordBytesBetweenZones = 20_000;
-
     /// <summary>A larger head is read from the store. So is any head while a link is this far behind.</summary>
     private const int MaxPushBytes = 2 * 1024 * 1024;
+
+    /// <summary>A connection with fewer queued bytes keeps up with the writer.</summary>
+    private const int IdleBytes = 256 * 1024;
 
     /// <summary>A broker gets records for this long after it has asked for them.</summary>
     private static readonly TimeSpan WishLasts = TimeSpan.FromSeconds(10);
@@ -39,6 +34,9 @@ internal sealed class WriterSide<TCommand, TReply>(
     /// The commands of each message stay together, since those of a data object must be in one entry.
     /// </summary>
     private readonly Queue<List<PendingCommand<TCommand, TReply>>> _waiting = new();
+
+    /// <summary>The connections that have got the payload of the entry which is being appended.</summary>
+    private readonly HashSet<Peer> _previewed = [];
     private int _cleanUpAt = 64;
     private long _passedOnAt = options.TimeProvider.GetTimestamp();
     private volatile int _count;
@@ -171,6 +169,29 @@ internal sealed class WriterSide<TCommand, TReply>(
         waiting.ForEach(static pending => pending.Drop());
     }
 
+    /// <summary>Sends a large payload to the zone's brokers with consumers, while its entry is appended.</summary>
+    public void Preview(ReadOnlyMemory<byte> head, WrittenPayload payload)
+    {
+        _previewed.Clear();
+        if (payload.Length <= options.ForwardedBytes || head.Length > MaxPushBytes)
+        {
+            return;
+        }
+
+        foreach (var peer in peers.Linked)
+        {
+            var distance = RecordShares.distance(peers.Self.Rack, peer.Card.Rack);
+            var maxBytes = RecordShares.previewedBytes(distance, peers.Linked.Count, options.FreeBytesTo(peer));
+
+            // A connection that is still sending the previous entry has no bandwidth to spare.
+            if (payload.Length <= maxBytes && HasWish(peer) && LinkTo(peer) is { QueuedBytes: < IdleBytes } link)
+            {
+                RecordPreviews.Send(link, service, head, payload);
+                _previewed.Add(link);
+            }
+        }
+    }
+
     /// <summary>Sends the replies of a round, and its entry to every linked broker.</summary>
     /// <param name="entryNumber">The newest entry, which is durable.</param>
     /// <param name="commands">The commands that were decided.</param>
@@ -255,12 +276,16 @@ internal sealed class WriterSide<TCommand, TReply>(
         }
     }
 
-    private bool GetsRecords(Peer peer, int bytes)
+    private bool GetsRecords(Peer peer, int bytes) =>
+        bytes <= RecordShares.pushedBytes(RecordShares.distance(peers.Self.Rack, peer.Card.Rack))
+        && !_previewed.Contains(peer)
+        && HasWish(peer);
+
+    private bool HasWish(Peer peer)
     {
         lock (_lock)
         {
-            return bytes <= (peer.Card.Rack == peers.Self.Rack ? PushedRecordBytes : PushedRecordBytesBetweenZones)
-                && _wishedAt.TryGetValue(peer.Card.Id, out var at)
+            return _wishedAt.TryGetValue(peer.Card.Id, out var at)
                 && options.TimeProvider.GetElapsedTime(at) < WishLasts;
         }
     }
@@ -292,6 +317,6 @@ internal sealed class WriterSide<TCommand, TReply>(
             }
         }
 
-        peer.Send(service, message.ToArray());
+        peer.Send(service, message);
     }
 }

@@ -50,7 +50,14 @@ public sealed record ReplicaOptions
     /// Record batches go to the writer while at most this many bytes are under way. More go through the store. Between
     /// zones, at $0.02 a GB, these bytes cost as much as a PUT at $0.005 for 1,000.
     /// </summary>
+    /// <remarks>Within a zone, <see cref="RecordShares"/> allows more.</remarks>
     public int ForwardedBytes { get; init; } = 250_000;
+
+    /// <summary>
+    /// The size of an entry, if sending records to this peer saves requests to an object store; otherwise 0. The last
+    /// release has memory only for smaller entries.
+    /// </summary>
+    internal int FreeBytesTo(Peer peer) => DataObjectBytes > 0 && !peer.Card.IsOlder ? InlinePayloadBytes : 0;
 
     /// <summary>
     /// A linked writer that reports nothing for this long is passed over. It may have lost its way to the store.

@@ -10,6 +10,7 @@ namespace Tansu.Log;
 /// <param name="earliestMs">
 /// Returns the earliest time that a name may have: the log's time, which may be ahead of this machine's clock.
 /// </param>
+/// <param name="measures">Counts the uploads.</param>
 /// <param name="options">Clock and backoff.</param>
 /// <param name="stopping">Abandons the uploads.</param>
 internal sealed class DataObjectUploader(
@@ -17,6 +18,7 @@ internal sealed class DataObjectUploader(
     string logName,
     Guid writerNonce,
     Func<long> earliestMs,
+    CommitMeasures measures,
     ReplicaOptions options,
     CancellationToken stopping)
 {
@@ -45,6 +47,7 @@ internal sealed class DataObjectUploader(
             try
             {
                 await blobs.PutAsync(content.Name, Sequences.Of(content.Slices), cancellation.Token);
+                measures.Uploads.Record(content.Length);
                 return;
             }
             catch (OperationCanceledException) when (!stopping.IsCancellationRequested && !content.IsWanted)

@@ -107,7 +107,7 @@ internal sealed class CommandQueue<TCommand, TReply>
                 TakeInto(taken, _options.InlinePayloadBytes, ref abandoned);
             }
 
-            _packer.IsCommitting = taken.Count > 0;
+            _packer.CommittingSince = taken.Count > 0 ? _options.TimeProvider.GetTimestamp() : null;
         }
 
         // Outside of the lock, since code that awaits a command may run here.
@@ -119,13 +119,14 @@ internal sealed class CommandQueue<TCommand, TReply>
     /// under way. Otherwise the batches are uploaded first, and the loop is woken after that.
     /// </summary>
     /// <param name="bytesAtWriter">The bytes of record batches whose commands are with the writer.</param>
-    public List<PendingCommand<TCommand, TReply>> TakeForWriter(long bytesAtWriter)
+    /// <param name="maxBytes">The limit of those bytes, above which batches are uploaded.</param>
+    public List<PendingCommand<TCommand, TReply>> TakeForWriter(long bytesAtWriter, int maxBytes)
     {
         var taken = new List<PendingCommand<TCommand, TReply>>();
         List<PendingCommand<TCommand, TReply>>? abandoned = null;
         lock (_lock)
         {
-            var room = Math.Max(0, Math.Min(_options.ForwardedBytes, _options.InlinePayloadBytes) - bytesAtWriter);
+            var room = Math.Max(0, Math.Min(maxBytes, _options.InlinePayloadBytes) - bytesAtWriter);
             TakeInto(taken, _packer.PackForWriter(room), ref abandoned);
         }
 

@@ -20,6 +20,9 @@ public sealed class CommitMeasures
     /// <summary>The bytes of each entry, with its data objects.</summary>
     public Histogram Bytes { get; } = Histogram.OfBytes();
 
+    /// <summary>The bytes of each data object that this broker has uploaded, even for another writer.</summary>
+    public Histogram Uploads { get; } = Histogram.OfBytes();
+
     /// <summary>The number of commands in the entries.</summary>
     public long Commands => Interlocked.Read(ref _commands);
 

@@ -29,18 +29,23 @@ internal sealed class PayloadPacker<TCommand, TReply>(
     /// <summary>How many data objects, from the first, the next entry waits for. 0 if it waits for none.</summary>
     private int _awaited;
 
-    /// <summary>Whether the loop is busy with the commands that it took last.</summary>
-    public bool IsCommitting { get; set; }
+    /// <summary>Ends one commit interval after the last upload for the writer has started.</summary>
+    private Task _uploadPause = Task.CompletedTask;
+
+    /// <summary>The timestamp at which the loop took the commands that it is busy with; otherwise null.</summary>
+    public long? CommittingSince { get; set; }
 
     private bool PacksTogether => options.DataObjectBytes > 0;
 
     /// <summary>
-    /// Whether the loose payloads fill a data object. While the loop appends an entry half of one is enough: the upload
-    /// then runs beside the append, and not after it.
+    /// Whether the loose payloads fill a data object. Half of one is enough if the next commit is due and waits for an
+    /// append: the upload then runs beside that append, and not after it.
     /// </summary>
     private bool FillsDataObject =>
         _looseBytes >= options.DataObjectBytes
-        || (IsCommitting && _looseBytes >= options.DataObjectBytes / 2 && _looseBytes > options.InlinePayloadBytes);
+        || (_looseBytes >= options.DataObjectBytes / 2
+            && CommittingSince is { } since
+            && options.TimeProvider.GetElapsedTime(since) >= options.CommitInterval);
 
     /// <summary>Notes a command at the end of the queue, and starts an upload if there is enough for one.</summary>
     public void OnAdded(PendingCommand<TCommand, TReply> pending)
@@ -54,7 +59,7 @@ internal sealed class PayloadPacker<TCommand, TReply>(
         _looseBytes += pending.Payload.Length;
         if (PacksTogether && FillsDataObject)
         {
-            PackLoose();
+            PackLoose(mayLeaveRest: true);
         }
     }
 
@@ -84,7 +89,7 @@ internal sealed class PayloadPacker<TCommand, TReply>(
             _awaited = started > 0 ? started : _packed.Count;
         }
 
-        IsCommitting = false;
+        CommittingSince = null;
         for (var index = 0; index < _awaited; index++)
         {
             if (!_packed[index].Upload.IsCompleted)
@@ -99,21 +104,23 @@ internal sealed class PayloadPacker<TCommand, TReply>(
 
     /// <summary>
     /// Packs the loose payloads if they are too many to send to the writer. Only a full data object starts beside
-    /// another upload, so that objects grow with the load.
+    /// another upload, or within its commit interval, so that objects grow with the load.
     /// </summary>
     /// <param name="room">The bytes that may be sent.</param>
     /// <returns>The bytes of loose payloads that go to the writer now.</returns>
     public long PackForWriter(long room)
     {
-        (_awaited, IsCommitting) = (0, false);
+        (_awaited, CommittingSince) = (0, null);
         if (_looseBytes + _packed.Sum(static packed => (long)packed.Length) <= room)
         {
             return room;
         }
 
-        if (_looseBytes > 0 && _packed.TrueForAll(static packed => packed.Upload.IsCompleted))
+        if (_looseBytes > 0 && _uploadPause.IsCompleted && _packed.TrueForAll(static one => one.Upload.IsCompleted))
         {
             PackLoose();
+            _uploadPause = Task.Delay(options.CommitInterval, options.TimeProvider);
+            _ = WakeLoopAfterAsync(_uploadPause);
         }
 
         return 0;
@@ -157,7 +164,8 @@ internal sealed class PayloadPacker<TCommand, TReply>(
     /// <summary>
     /// Packs all loose payloads into data objects of about <see cref="ReplicaOptions.DataObjectBytes"/>.
     /// </summary>
-    private void PackLoose()
+    /// <param name="mayLeaveRest">Whether the small rest after a full object waits for further payloads.</param>
+    private void PackLoose(bool mayLeaveRest = false)
     {
         var commands = new List<PendingCommand<TCommand, TReply>>();
         var mostBytes = PacksTogether ? options.DataObjectBytes : options.InlinePayloadBytes;
@@ -179,8 +187,9 @@ internal sealed class PayloadPacker<TCommand, TReply>(
             }
         }
 
-        UploadIfAny(commands, length);
-        _looseBytes = 0;
+        var leavesRest = mayLeaveRest && length < _looseBytes && length < mostBytes / 2;
+        UploadIfAny(commands, leavesRest ? 0 : length);
+        _looseBytes = leavesRest ? length : 0;
     }
 
     private void UploadIfAny(List<PendingCommand<TCommand, TReply>> commands, long length)
@@ -205,12 +214,12 @@ internal sealed class PayloadPacker<TCommand, TReply>(
 
         _packed.Add(dataObject);
         uploader.Start(dataObject);
-        _ = WakeLoopAfterAsync(dataObject);
+        _ = WakeLoopAfterAsync(dataObject.Upload);
     }
 
-    private async Task WakeLoopAfterAsync(DataObject dataObject)
+    private async Task WakeLoopAfterAsync(Task task)
     {
-        await dataObject.Upload.Settled();
+        await task.Settled();
         wakeLoop();
     }
 }

@@ -15,6 +15,7 @@ let tests =
         Linking.tests
         ZoneReading.tests
         Forwarding.tests
+        RecordTraffic.tests
         LinkedShares.tests
         Trimmed.tests
         WithoutRoom.tests

@@ -216,11 +216,12 @@ internal sealed class S3Client : IAsyncDisposable
 
     /// <summary>Writes an object if its key has none yet.</summary>
     public Task<S3PutResult> CreateAsync(string key, byte[] content, CancellationToken cancellationToken) =>
-        CreateAsync(key, content, mayHaveTwin: false, cancellationToken);
+        CreateAsync(key, new(content), mayHaveTwin: false, cancellationToken);
 
     /// <summary>Writes an object if its key has none yet. A twin may arrive after the call has ended.</summary>
-    public Task<S3PutResult> CreateAsync(string key, byte[] content, bool mayHaveTwin, CancellationToken token) =>
-        PutAsync(key, new ObjectCondition(IsNew: true, null), new(content), mayHaveTwin, token);
+    public Task<S3PutResult> CreateAsync(
+        string key, ReadOnlySequence<byte> content, bool mayHaveTwin, CancellationToken token) =>
+        PutAsync(key, new ObjectCondition(IsNew: true, null), content, mayHaveTwin, token);
 
     /// <summary>
     /// Replaces an object if it still is the version <paramref name="eTag"/>. With null, creates the object if there is

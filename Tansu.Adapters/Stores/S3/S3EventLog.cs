@@ -72,7 +72,7 @@ internal sealed class S3EventLog : IEventLog
 
         // The hint's response may have revealed that the machine's clocks were frozen.
         await _continuity.VerifyAsync(cancellationToken).ConfigureAwait(false);
-        var content = S3Frame.Make(S3Kind.Entry, number, head, payload);
+        var content = S3Frame.MakeEntry(number, head, payload);
         _continuity.Sent.Note(number, head);
         for (var attempt = 0; attempt < MaxConditionalTries; attempt++)
         {
@@ -81,7 +81,7 @@ internal sealed class S3EventLog : IEventLog
                 .ConfigureAwait(false);
             if (put.IsDone)
             {
-                return await ConfirmAsync(number, content, asked, cancellationToken).ConfigureAwait(false);
+                return await ConfirmAsync(number, content.First, asked, cancellationToken).ConfigureAwait(false);
             }
 
             switch (put.Fault)
@@ -259,11 +259,12 @@ internal sealed class S3EventLog : IEventLog
     /// and other brokers have read and trimmed it. Or it was created in vain, under the number of a deleted entry.
     /// Nobody can tell which, so the outcome is unknown.
     /// </remarks>
-    private async Task<AppendOutcome> ConfirmAsync(long number, byte[] content, S3Moment asked, CancellationToken cancellationToken)
+    private async Task<AppendOutcome> ConfirmAsync(
+        long number, ReadOnlyMemory<byte> content, S3Moment asked, CancellationToken cancellationToken)
     {
-        var isFramed = S3Frame.TryRead(content, out var frame);
+        var isFramed = S3Frame.TryRead(content.Span, out var frame);
         Invariant.Require(isFramed, "an own entry has a frame");
-        var head = content.AsMemory(S3Frame.Size, frame.HeadLength);
+        var head = content.Slice(S3Frame.Size, frame.HeadLength);
         if (!_protection.Proves(number) || !_entries.IsRecent(asked.Timestamp))
         {
             try

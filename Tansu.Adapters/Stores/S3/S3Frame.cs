@@ -1,5 +1,6 @@
 using System.Buffers;
 using System.Buffers.Binary;
+using Tansu.Codec;
 using Tansu.Codec.Records;
 
 namespace Tansu.Adapters.Stores;
@@ -42,6 +43,9 @@ internal readonly record struct S3Frame(ushort Version, S3Kind Kind, long Number
     /// <summary>The largest size of an object in bytes.</summary>
     public const int MaxObjectBytes = 1024 * 1024 * 1024;
 
+    /// <summary>A larger copy would go to the large object heap, and cause full garbage collections.</summary>
+    private const int CopiedPayloadBytes = 64 * 1024;
+
     private const int CheckedBytes = Size - sizeof(uint);
 
     private static ReadOnlySpan<byte> Magic => [0xF1, (byte)'T', (byte)'n', (byte)'S'];
@@ -51,11 +55,23 @@ internal readonly record struct S3Frame(ushort Version, S3Kind Kind, long Number
 
     /// <summary>Makes a whole object.</summary>
     /// <exception cref="ArgumentException">The object would be larger than <see cref="MaxObjectBytes"/>.</exception>
-    public static byte[] Make(S3Kind kind, long number, ReadOnlySequence<byte> head, ReadOnlySequence<byte> payload)
+    public static byte[] Make(S3Kind kind, long number, ReadOnlySequence<byte> head, ReadOnlySequence<byte> payload) =>
+        Make(kind, number, head, payload, payload.Length);
+
+    /// <summary>Makes an entry that borrows a large payload. The first segment has the frame and the head.</summary>
+    /// <exception cref="ArgumentException">The object would be larger than <see cref="MaxObjectBytes"/>.</exception>
+    public static ReadOnlySequence<byte> MakeEntry(
+        long number, ReadOnlySequence<byte> head, ReadOnlySequence<byte> payload) =>
+        payload.Length <= CopiedPayloadBytes
+            ? new(Make(S3Kind.Entry, number, head, payload))
+            : Sequences.Of([Make(S3Kind.Entry, number, head, default, payload.Length), .. payload]);
+
+    private static byte[] Make(
+        S3Kind kind, long number, ReadOnlySequence<byte> head, ReadOnlySequence<byte> payload, long payloadLength)
     {
-        if (head.Length + payload.Length > MaxObjectBytes - Size)
+        if (head.Length + payloadLength > MaxObjectBytes - Size)
         {
-            throw new ArgumentException($"{head.Length + payload.Length} bytes are more than one object may have.", nameof(payload));
+            throw new ArgumentException($"{head.Length + payloadLength} bytes are more than one object may have.", nameof(payload));
         }
 
         var bytes = GC.AllocateUninitializedArray<byte>(Size + (int)(head.Length + payload.Length));
@@ -64,7 +80,7 @@ internal readonly record struct S3Frame(ushort Version, S3Kind Kind, long Number
         BinaryPrimitives.WriteUInt16LittleEndian(bytes.AsSpan(6), (ushort)kind);
         BinaryPrimitives.WriteInt64LittleEndian(bytes.AsSpan(8), number);
         BinaryPrimitives.WriteInt32LittleEndian(bytes.AsSpan(16), (int)head.Length);
-        BinaryPrimitives.WriteInt32LittleEndian(bytes.AsSpan(20), (int)payload.Length);
+        BinaryPrimitives.WriteInt32LittleEndian(bytes.AsSpan(20), (int)payloadLength);
         head.CopyTo(bytes.AsSpan(Size));
         payload.CopyTo(bytes.AsSpan(Size + (int)head.Length));
         BinaryPrimitives.WriteUInt32LittleEndian(bytes.AsSpan(CheckedBytes), Checksum(bytes, (int)head.Length));

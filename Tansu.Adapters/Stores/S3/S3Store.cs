@@ -49,7 +49,7 @@ public sealed class S3Store : IStore, IScratchLogs, IResettableStore
     public string Description => $"{_client.Settings.Name} at {_client.Settings.Where}";
 
     /// <inheritdoc/>
-    public StoreLimits Limits { get; } = new(1024 * 1024, TimeSpan.FromMilliseconds(30))
+    public StoreLimits Limits { get; } = new(8 * 1024 * 1024, TimeSpan.FromMilliseconds(30))
     {
         DataObjectBytes = 8 * 1024 * 1024,
         ReadAheadBytes = 4 * 1024 * 1024,

@@ -23,6 +23,7 @@ type private Queue() =
             "log",
             Guid.Empty,
             (fun () -> 0L),
+            CommitMeasures(),
             options,
             CancellationToken.None
         )

@@ -71,12 +71,17 @@ let private staying =
         // The four partitions that the first broker leads would give it a third.
         Expect.isLessThan fetched[0] (List.sum fetched / 3.0) "fetched from the other zone"
 
+        // The read of an entry's head begins at its first byte.
+        let hasRecords (key: string) (range: string option) =
+            key.Contains "data/"
+            || (key.Contains "shard-0/entries/" && range |> Option.exists (_.StartsWith("bytes=0-") >> not))
+
         let gets =
             brokers.Mock.Requests
-            |> List.filter (fun request -> request.method = "GET" && request.key.Contains "data/")
+            |> List.filter (fun one -> one.method = "GET" && hasRecords one.key (one.headers.TryFind "range"))
             |> List.countBy _.key
 
-        Expect.isNonEmpty gets "data objects"
+        Expect.isNonEmpty gets "entries and data objects"
         Expect.allEqual (List.map snd gets) 1 "GETs of each")
 
 let private changing =

@@ -82,6 +82,12 @@ type Fleet() =
     /// The format level at which the log begins.
     member val Level = Tansu.Domain.FormatLevel.Highest with get, set
 
+    /// Above 0, replicas that join later treat the store as an object store.
+    member val DataObjectBytes = 0 with get, set
+
+    /// The commit interval and the clock of a replica that joins later.
+    member val Pace = TimeSpan.Zero, TimeProvider.System with get, set
+
     /// Opens a replica, and waits until it is linked with all others. The first one becomes the writer.
     member this.Join(?rack: string, ?dialects: Dialects, ?disruptions: Disruptions, ?storeClock: StoreClock) =
         task {
@@ -99,6 +105,9 @@ type Fleet() =
                     WriterPatience = this.WriterPatience,
                     WriterPlace = this.WriterPlace,
                     PassOnEvery = TimeSpan.Zero,
+                    DataObjectBytes = this.DataObjectBytes,
+                    CommitInterval = fst this.Pace,
+                    TimeProvider = snd this.Pace,
                     Disruptions = Option.toObj disruptions,
                     StoreClock = Option.toObj storeClock,
                     Peers = links.Peers

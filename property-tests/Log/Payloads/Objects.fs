@@ -103,6 +103,34 @@ let private flushes =
                 Expect.equal one.replica.Current.EntryNumber 3L "entries"
             })
 
+        testCaseTask "starts no upload within the commit interval unless an object is full" (fun () ->
+            task {
+                let time, interval = ManualTime(), TimeSpan.FromMilliseconds 250.0
+
+                let paced =
+                    ReplicaOptions(
+                        InlinePayloadBytes = 10 * batchBytes + 1,
+                        DataObjectBytes = 10 * batchBytes + 1,
+                        CommitInterval = interval,
+                        TimeProvider = time
+                    )
+
+                let! one = openWith paced 1_000_000L (MemorySpace())
+                let! _ = append one (partition 0) 1
+
+                for batches, objects in [ 9, 0; 12, 1 ] do
+                    let waiting = [ for index in 1..batches -> append one (partition index) 1 ]
+                    let all = Task.WhenAll waiting
+
+                    do!
+                        Tansu.PropertyTests.Waiting.eventually "the commit" (fun () ->
+                            time.Advance(interval / 10.0)
+                            all.IsCompleted)
+
+                    let! stored = listed one.blobs "data/shard-0/"
+                    Expect.hasLength stored objects $"data objects after {batches} batches"
+            })
+
         testCaseTask "reads back the same on a broker that did not write it" (fun () ->
             task {
                 let space = MemorySpace()

@@ -1,0 +1,104 @@
+/// Records between brokers on an object store: over their connections within a zone, otherwise through the store.
+module Tansu.PropertyTests.Replica.RecordTraffic
+
+open System
+open System.Threading
+open System.Threading.Tasks
+open Expecto
+open Tansu.Domain
+open Tansu.Log
+open Tansu.PropertyTests.Host
+open Tansu.PropertyTests.Replica.LinkRig
+open Tansu.PropertyTests.Replica.Rig
+open Tansu.PropertyTests.Waiting
+
+let private submit (one: Member) (valueBytes: int) =
+    let bytes = recordBatch 1 valueBytes
+    one.replica.SubmitAsync(appendCommand (partition 0) 1 bytes, Payload [| ReadOnlyMemory bytes |], patience)
+
+let private stateOf (one: Member) =
+    Shard.partition (partition 0) one.replica.Current.State
+
+let private objectCount (one: Member) = one.replica.Current.State.Objects.Count
+
+let private onObjectStore name (body: Fleet -> Task<unit>) =
+    testCaseTask name (fun () ->
+        task {
+            use fleet = new Fleet(DataObjectBytes = 8 * 1024 * 1024)
+            do! body fleet
+        })
+
+let tests =
+    testList "record traffic" [
+        for case, writerRack, rack, objects in
+            [
+                "the writer's zone", "a", "a", 0
+                "another zone", "a", "b", 1
+                "no zone", null, null, 1
+            ] do
+            onObjectStore $"2 MB take {objects} uploads at a broker in {case}" (fun fleet ->
+                task {
+                    let! _ = fleet.Join writerRack
+                    let! second, _ = fleet.Join rack
+                    let! _ = submit second 2_000_000
+                    Expect.equal (objectCount second) objects "data objects"
+                    Expect.equal second.log.Appends 0 "appends"
+                })
+
+            onObjectStore $"2 MB take {objects} reads at a broker in {case}" (fun fleet ->
+                task {
+                    let! writer, _ = fleet.Join writerRack
+                    let! second, _ = fleet.Join rack
+                    use _ = second.replica.Follow()
+
+                    // The first reply makes the follower ask for records, and the second shows that it has.
+                    let! _ = append second (partition 1) 1
+                    let! _ = append second (partition 1) 1
+                    let! _ = submit writer 2_000_000
+                    do! eventually "pushed" (fun () -> (stateOf second).HighWatermark = 1L)
+                    let! records = second.reader.ReadAsync(stateOf second, 0L, 1, true, CancellationToken.None)
+                    Expect.isGreaterThan records.Length 2_000_000 "the batch"
+                    Expect.equal second.log.PayloadReads objects "reads of the store"
+                })
+
+        onObjectStore "records that were sent ahead of a failed append are not served" (fun fleet ->
+            task {
+                let! writer, _ = fleet.Join "a"
+                let! second, _ = fleet.Join "a"
+                use _ = second.replica.Follow()
+                let! _ = append second (partition 1) 1
+                let! _ = append second (partition 1) 1
+                writer.log.Script [ ScriptedLog.Full ]
+                do! failsWith<Tansu.Adapters.Stores.StoreUnavailableException>(submit writer 2_000_000)
+                let! _ = submit writer 10
+                do! eventually "pushed" (fun () -> (stateOf second).HighWatermark = 1L)
+                let! records = second.reader.ReadAsync(stateOf second, 0L, 1, true, CancellationToken.None)
+                Expect.sequenceEqual (records.Joined().ToArray()[16..]) (recordBatch 1 10).[16..] "the batch"
+            })
+
+        onObjectStore "a broker uploads what exceeds its share of the writer's entry" (fun fleet ->
+            task {
+                let! _ = fleet.Join "a"
+                let! _ = fleet.Join "a"
+                let! third, links = fleet.Join "a"
+                let! _ = submit third 5_000_000
+                Expect.equal (objectCount third) 1 "data objects"
+                Expect.isLessThan links.SentBytes 100_000L "only addresses travel"
+            })
+
+        onObjectStore "a broker uploads once per commit interval" (fun fleet ->
+            task {
+                let! _ = fleet.Join "a"
+                let time, interval = ManualTime(), TimeSpan.FromMilliseconds 250.0
+                fleet.Pace <- interval, time
+                let! second, _ = fleet.Join "b"
+                let! _ = submit second 300_000
+                let first = submit second 300_000
+                do! Task.Delay 50
+                let others = [| for _ in 1..3 -> submit second 300_000 |]
+                Expect.isFalse first.IsCompleted "before the interval has passed"
+                time.Advance interval
+                let! _ = (Task.WhenAll(Array.append [| first |] others)).WaitAsync patience
+                Expect.equal (objectCount second) 2 "data objects"
+            })
+    ]
