@@ -22,6 +22,9 @@ internal sealed class TrafficCosts
     /// <summary>AWS charges a cent for each GB that leaves a zone, and a cent where it arrives.</summary>
     private const double ZonePrice = 0.02;
 
+    /// <summary>The most bytes of one entry or data object.</summary>
+    private const double PutBytes = 8 * 1024 * 1024;
+
     private static readonly TimeSpan Month = TimeSpan.FromDays(30);
     private static readonly TimeSpan Window = TimeSpan.FromHours(1);
     private static readonly TimeSpan SampleEvery = TimeSpan.FromMinutes(5);
@@ -57,7 +60,7 @@ internal sealed class TrafficCosts
         _clock = clock;
         var intervalMs = _settings.Get(BrokerFlags.CommitInterval)?.TotalMilliseconds ?? 0;
         _longerInterval = TimeSpan.FromMilliseconds(Math.Max(250, 2 * intervalMs));
-        _rolled = new(_clock.GetTimestamp(), CommitsByShard(), 0, 0, 0);
+        _rolled = new(_clock.GetTimestamp(), WritesByShard(), 0, 0, 0);
         _samples.Add(new(_rolled, [.. CostsOf(_rolled)]));
     }
 
@@ -129,8 +132,12 @@ internal sealed class TrafficCosts
 
     private TimeSpan Since(Sums sums) => _clock.GetElapsedTime(sums.At);
 
-    private long[] CommitsByShard() =>
-        [.. _cluster.Shards.Select(static shard => shard.Replica.Status.Commits.Latency.Cumulated()[^1])];
+    /// <summary>Counts entries and uploads. The bytes of a writer's commits include those of its own uploads.</summary>
+    private ShardWrites[] WritesByShard() =>
+    [
+        .. _cluster.Shards.Select(static shard => shard.Replica.Status.Commits).Select(static one => new ShardWrites(
+            one.Latency.Cumulated()[^1] + one.Uploads.Cumulated()[^1], one.Bytes.Sum, one.Uploads.Sum)),
+    ];
 
     /// <summary>The quantities since the broker's start.</summary>
     private List<CostReport> CostsOf(Sums sums)
@@ -182,9 +189,9 @@ internal sealed class TrafficCosts
     /// <summary>Adds the present interval to the sums.</summary>
     private Sums SumsNow()
     {
-        var (commits, allowed) = (CommitsByShard(), Since(_rolled) / _longerInterval);
-        var spare = commits.Select((count, shard) => count - _rolled.Commits.ElementAtOrDefault(shard))
-            .Sum(count => Math.Max(0, count - allowed));
+        var (writes, intervals) = (WritesByShard(), Since(_rolled) / _longerInterval);
+        var spare = writes.Select((now, shard) => now.SpareSince(_rolled.Writes.ElementAtOrDefault(shard), intervals))
+            .Sum();
         var (far, unzoned) = (_rolled.FarBytes, _rolled.UnzonedBytes);
         if (_settings.Get(BrokerFlags.Rack) is { } rack)
         {
@@ -203,11 +210,25 @@ internal sealed class TrafficCosts
             }
         }
 
-        return new(_clock.GetTimestamp(), commits, _rolled.SpareCommits + spare, far, unzoned);
+        return new(_clock.GetTimestamp(), writes, _rolled.SpareCommits + spare, far, unzoned);
     }
 
     /// <summary>Sums since the broker's start. Spare commits are those that the longer interval would save.</summary>
-    private sealed record Sums(long At, long[] Commits, double SpareCommits, double FarBytes, double UnzonedBytes);
+    private sealed record Sums(
+        long At, ShardWrites[] Writes, double SpareCommits, double FarBytes, double UnzonedBytes);
+
+    private readonly record struct ShardWrites(long Count, long CommittedBytes, long UploadedBytes)
+    {
+        /// <summary>
+        /// The writes beyond those that so many commit intervals need. Full objects are written at any interval, and
+        /// an entry is half full on average.
+        /// </summary>
+        public double SpareSince(ShardWrites before, double intervals)
+        {
+            var bytes = Math.Max(CommittedBytes - before.CommittedBytes, UploadedBytes - before.UploadedBytes);
+            return Math.Max(0, Count - before.Count - Math.Max(intervals, (bytes / PutBytes) + (intervals / 2)));
+        }
+    }
 
     private sealed record Sample(Sums Sums, CostReport[] Costs);
 }
