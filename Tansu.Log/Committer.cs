@@ -108,6 +108,7 @@ internal sealed class Committer<TState, TCommand, TEvent, TReply>(
                 case Attempt.Ours:
                     Publish(round, commitId, nowMs, begun, head.Length);
                     reader.Prove(order);
+                    waiting.Returning.NoteAnswered(round.Decided, turn.UsualCommit);
                     Release(round, head, inline);
                     turn.Won();
                     var bytes = head.Length + written.Sum(static payload => (long)payload.Length);

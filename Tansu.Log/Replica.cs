@@ -199,6 +199,7 @@ public sealed class Replica<TState, TCommand, TEvent, TReply> : IAsyncDisposable
             KnownEntry = Current.EntryNumber,
             Ticket = RequestTicket.Current,
         };
+        _waiting.Returning.NoteArrival(pending);
         _waiting.Commands.Add(pending);
         pending.SetDeadline(timeout, _options.TimeProvider);
         return pending.Task;

@@ -113,13 +113,12 @@ internal sealed class ReplicaLoop<TState, TCommand, TEvent, TReply>(
                     continue;
                 }
 
-                var rest = writer is null && lastCommit is { } last
-                    ? options.CommitInterval - clock.GetElapsedTime(last)
-                    : TimeSpan.Zero;
+                var rest = writer is null && lastCommit is { } last ? RestAfter(last) : TimeSpan.Zero;
                 if (rest <= TimeSpan.Zero && Take(writer) is { Count: > 0 } commands)
                 {
                     lastCommit = writer is null ? clock.GetTimestamp() : lastCommit;
                     turn.Begin();
+                    waiting.Returning.NoteBegun();
                     round = new Round<TState, TCommand, TEvent, TReply>(fold.Decider, commands);
                     await committer.CommitAsync(round);
                     round = null;
@@ -171,6 +170,13 @@ internal sealed class ReplicaLoop<TState, TCommand, TEvent, TReply>(
         {
             links?.End();
         }
+    }
+
+    /// <summary>The time until the next commit may begin, given the timestamp at which the last one began.</summary>
+    private TimeSpan RestAfter(long lastCommit)
+    {
+        var interval = options.CommitInterval - options.TimeProvider.GetElapsedTime(lastCommit);
+        return interval > TimeSpan.Zero ? interval : waiting.Returning.Rest();
     }
 
     private List<PendingCommand<TCommand, TReply>> Take(Peer? writer) =>

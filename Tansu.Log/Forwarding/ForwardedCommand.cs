@@ -15,6 +15,8 @@ internal sealed class ForwardedCommand<TCommand, TReply>(
     /// <summary>The number of the command's chain at the other broker; 0 for none.</summary>
     public long ChainId { get; init; }
 
+    public override (object? Session, long Chain) Sender => (session, ChainId);
+
     public override bool IsForwarded => true;
 
     public override bool IsAbandoned => base.IsAbandoned || session.IsOver;

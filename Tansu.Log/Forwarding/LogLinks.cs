@@ -142,7 +142,7 @@ internal sealed class LogLinks<TState, TCommand, TEvent, TReply>(
         switch (message.Kind)
         {
             case LogMessageKind.Commands:
-                router.Writing.Take(message);
+                router.Writing.Take(message, waiting.Returning);
                 waiting.Signal.RunLoopHere();
                 break;
             case LogMessageKind.AskEnd:

@@ -47,7 +47,7 @@ internal sealed class WriterSide<TCommand, TReply>(
 
     /// <summary>Queues the commands of a message.</summary>
     /// <exception cref="KafkaFormatException">The message is malformed.</exception>
-    public void Take(LogMessage message)
+    public void Take(LogMessage message, ReturningClients returning)
     {
         var (session, codec) = (SessionOf(message), _codec.For(message.From));
         var reader = new KafkaReader(message.Rest);
@@ -60,6 +60,7 @@ internal sealed class WriterSide<TCommand, TReply>(
         }
 
         commands.ForEach(pending => pending.SetDeadline(pending.Timeout, options.TimeProvider));
+        commands.ForEach(returning.NoteArrival);
         lock (_lock)
         {
             if (!_isClosed && !session.IsOver)

@@ -31,6 +31,9 @@ internal class PendingCommand<TCommand, TReply>(TCommand command, Payload payloa
     /// <summary>The commands that this one must not overtake; null if there are none.</summary>
     public CommandChain? Chain => chain;
 
+    /// <summary>Identifies the client's connection, if the command has a chain.</summary>
+    public virtual (object? Session, long Chain) Sender => (null, chain?.Id ?? 0);
+
     /// <summary>The ticket of the client's request; null for the broker's own work and forwarded commands.</summary>
     public RequestTicket? Ticket { get; init; }
 

@@ -12,6 +12,7 @@ internal sealed class Waiting<TCommand, TReply>
         CatchUps = new CatchUpRequests(options.TimeProvider, Signal);
         Reads = new CatchUpRequests(options.TimeProvider, Signal);
         Followers = new Followers(options, Signal.Wake);
+        Returning = new ReturningClients(options);
     }
 
     public WakeSignal Signal { get; }
@@ -25,6 +26,9 @@ internal sealed class Waiting<TCommand, TReply>
     public CatchUpRequests Reads { get; }
 
     public Followers Followers { get; }
+
+    /// <summary>The clients whose next commands are about to arrive.</summary>
+    public ReturningClients Returning { get; }
 
     /// <summary>Whether no command or request waits, and none is accepted any more.</summary>
     public bool IsDrained => Commands.IsDrained && CatchUps.IsDrained && Reads.IsDrained;

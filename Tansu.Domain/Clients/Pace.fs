@@ -1,0 +1,84 @@
+// The rules by which a broker judges the pace of a client on a slow store. See docs/producers.md.
+namespace Tansu.Domain.Clients
+
+open System
+
+/// The batches that one connection has carried in a period.
+[<Struct>]
+type BatchSample = {
+    Batches: int
+    Records: int64
+    /// The number of different partitions, counted up to `Pace.CrowdedPartitions`.
+    Partitions: int
+    /// The smallest of the requests' largest batches.
+    LeastBytes: int
+    /// The largest batch.
+    MostBytes: int
+}
+
+/// Decides whether aliases or settings would help a client.
+[<RequireQualifiedAccess>]
+module Pace =
+    /// The requests in flight of an idempotent producer, and the default of Java's other producers.
+    [<Literal>]
+    let Window = 5
+
+    /// So many partitions on one connection wait for three commits until it is their turn.
+    [<Literal>]
+    let CrowdedPartitions = 15
+
+    /// More busy partitions than the window keep a request queued in librdkafka, whose thread then sleeps.
+    [<Literal>]
+    let private PartitionsOfAlias = 7
+
+    [<Literal>]
+    let private DefaultBatchBytes = 16384
+
+    [<Literal>]
+    let private LargeBatchBytes = 262144
+
+    /// Whether the batches are too small to use the store well, so that `batch.size` and `linger.ms` matter.
+    let areSmall (sample: BatchSample) = sample.MostBytes <= LargeBatchBytes
+
+    /// Whether `batch.size` seems to cut the batches, since all have about the same size.
+    let areFull (sample: BatchSample) =
+        areSmall sample
+        && sample.LeastBytes >= 4096
+        && sample.LeastBytes >= sample.MostBytes / 2
+
+    /// Whether the default `batch.size` cuts the batches. An application that waits for each record is not meant.
+    let areFullByDefault (sample: BatchSample) =
+        sample.LeastBytes >= DefaultBatchBytes / 2
+        && sample.MostBytes <= DefaultBatchBytes + 1024
+        && sample.Records > int64 sample.Batches
+
+    /// Whether partitions that take turns in a full window gain from aliases. A few busy partitions lose little by
+    /// taking turns, and each would spin a thread of librdkafka on a connection of its own.
+    let gainsFromAliases (sample: BatchSample) =
+        sample.Partitions >= CrowdedPartitions
+        || sample.Records <= 2L * int64 sample.Batches
+
+    /// The aliases of a node that a spinning producer keeps: few enough that its partitions fill each window.
+    let fewerAliases (aliases: int) (partitionsOfNode: int) =
+        match min (aliases / 2) (partitionsOfNode / PartitionsOfAlias) with
+        | 1 -> 0
+        | fewer -> fewer
+
+    /// The time for which a producer keeps fewer aliases. Each relapse doubles it, since a move delays records.
+    let probation (relapses: int) =
+        TimeSpan.FromMinutes(float (5 <<< min relapses 6))
+
+    /// Whether a request follows a response so soon that the client has probably waited for it.
+    let isPrompt (pause: TimeSpan) (latency: TimeSpan) = pause.Ticks <= latency.Ticks / 4L
+
+    /// Whether a client spends a period waiting for responses, and sends only when it gets one.
+    let isWaiting (requests: int) (prompt: int) (busy: TimeSpan) (period: TimeSpan) =
+        4 * prompt >= 3 * requests && 4L * busy.Ticks >= 3L * period.Ticks
+
+    /// Whether a thread of librdkafka has spun for a notable part of a period.
+    let isSpinning (spun: TimeSpan) (period: TimeSpan) = 7L * spun.Ticks >= period.Ticks
+
+    /// The `linger.ms` with which a partition's response arrives before its next batch is due.
+    let lingerMs (latency: TimeSpan) =
+        50
+        * int (ceil (min 2000.0 (max 100.0 (2.0 * latency.TotalMilliseconds)) / 50.0))
