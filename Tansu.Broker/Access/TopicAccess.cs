@@ -57,6 +57,10 @@ internal class TopicAccess(BrokerAccess common) : CatalogAccess(common)
     public bool MayDescribe(RequestContext context, string topic) =>
         Allows(context, Operation.Describe, ResourceType.Topic, topic);
 
+    /// <summary>Whether the client may see the ids of other clients.</summary>
+    public bool MayListClients(RequestContext context) =>
+        Allows(context, Operation.DescribeConfigs, ResourceType.Cluster, name: null);
+
     /// <summary>Finds a group, with those of its topics and of some others that the client may describe.</summary>
     public async Task<(Group? Group, Topic[] Topics, ErrorCode Error)> FindReaderAsync(
         RequestContext context, string groupId, string[] otherTopics)

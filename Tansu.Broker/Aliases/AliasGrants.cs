@@ -51,7 +51,7 @@ internal sealed class AliasGrants(TimeProvider clock)
             }
             else
             {
-                _producers[key] = producer = new Producer(key);
+                _producers[key] = producer = new Producer(key, new AliasLimit(clock));
             }
 
             producer.Connections++;
@@ -93,6 +93,24 @@ internal sealed class AliasGrants(TimeProvider clock)
         }
     }
 
+    /// <summary>Whether a producer has aliases from this broker or from another one.</summary>
+    public bool HasAliases(Producer producer)
+    {
+        lock (_lock)
+        {
+            return producer.UsesAliases || _granted.Contains(producer);
+        }
+    }
+
+    /// <summary>Takes all aliases back from a producer.</summary>
+    public void Revoke(Producer producer)
+    {
+        lock (_lock)
+        {
+            _granted.Remove(producer);
+        }
+    }
+
     /// <summary>
     /// Decides whether a Metadata response has aliases. A producer that asks again and again without a new connection
     /// cannot reach them, and gets the real nodes back.
@@ -114,9 +132,11 @@ internal sealed class AliasGrants(TimeProvider clock)
     }
 
     /// <summary>An idempotent producer with librdkafka.</summary>
-    internal sealed class Producer((string Principal, long Id) key)
+    internal sealed class Producer((string Principal, long Id) key, AliasLimit limit)
     {
         public (string Principal, long Id) Key => key;
+
+        public AliasLimit Limit => limit;
 
         /// <summary>The number of open connections that have carried the producer's batches.</summary>
         public int Connections { get; set; }

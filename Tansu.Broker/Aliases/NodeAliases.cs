@@ -22,6 +22,9 @@ internal readonly record struct NodeAliases(int Count, bool NeedsOwnHosts)
 
     private const int LeastLetters = 3;
 
+    /// <summary>The number of further aliases that are listed, but lead no partition.</summary>
+    public int Spare { get; init; }
+
     /// <summary>Chooses the aliases that a client can use.</summary>
     /// <param name="library">The client's library.</param>
     /// <param name="nodes">The nodes that the client is told.</param>
@@ -50,7 +53,7 @@ internal readonly record struct NodeAliases(int Count, bool NeedsOwnHosts)
     /// <summary>Lists the aliases of a node.</summary>
     public IEnumerable<(int Id, string Host)> Of(Node node)
     {
-        for (var number = 0; number < Count; number++)
+        for (var number = 0; number < Count + Spare; number++)
         {
             yield return (IdOf(node.Id, number), NeedsOwnHosts ? Spell(node.Host, number + 1) : node.Host);
         }

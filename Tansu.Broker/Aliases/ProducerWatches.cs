@@ -1,5 +1,6 @@
 using System.Net;
 using System.Runtime.CompilerServices;
+using Tansu.Broker.Advice;
 using Tansu.Broker.Network;
 using Tansu.Broker.Requests;
 using Tansu.Broker.Settings;
@@ -17,7 +18,7 @@ namespace Tansu.Broker.Aliases;
 internal sealed class ProducerWatches(
     BrokerSettings settings,
     AliasGrants grants,
-    WindowAdvice advice,
+    ClientAdvice advice,
     Func<RequestContext, LiveNodes> nodesFor,
     Func<bool> isStoreSlow)
 {
@@ -29,7 +30,7 @@ internal sealed class ProducerWatches(
 
     public AliasGrants Grants => grants;
 
-    public WindowAdvice Advice => advice;
+    public ClientAdvice Advice => advice;
 
     /// <summary>The most aliases of a node; 0 if they are turned off.</summary>
     public int MostAliases => settings.Get(BrokerFlags.NodeAliases);
@@ -67,6 +68,9 @@ internal sealed class ProducerWatches(
     /// <summary>The aliases for a Metadata response. A connection that has never produced gets none.</summary>
     public NodeAliases AliasesFor(RequestContext context, LiveNodes nodes) =>
         _watches.TryGetValue(context.Connection, out var watch) ? watch.Tell(context, nodes) : default;
+
+    /// <summary>The number of nodes that lead partitions for the client of a request.</summary>
+    public int LeaderCount(RequestContext context) => nodesFor(context).Candidates.Length;
 
     /// <summary>The aliases that the client of a request could use.</summary>
     public NodeAliases Usable(RequestContext context, ClientLibrary library, LiveNodes? nodes = null)

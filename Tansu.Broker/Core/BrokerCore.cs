@@ -1,6 +1,7 @@
 using Serilog;
 using Tansu.Adapters.Memory;
 using Tansu.Adapters.Stores;
+using Tansu.Broker.Advice;
 using Tansu.Broker.Aliases;
 using Tansu.Broker.Login;
 using Tansu.Broker.Memory;
@@ -93,6 +94,9 @@ internal sealed class BrokerCore(
 
     /// <summary>The producers that are told aliases of the nodes.</summary>
     public AliasGrants AliasGrants { get; } = new(timeProvider);
+
+    /// <summary>The clients that need other settings on a slow store.</summary>
+    public ClientAdvice Advice { get; } = new(log, timeProvider);
 
     /// <summary>Looks up topics.</summary>
     public TopicDirectory Topics { get; } = new(cluster, settings.CatchUpTimeout);

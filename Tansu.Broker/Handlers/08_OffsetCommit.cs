@@ -1,4 +1,5 @@
 using Tansu.Broker.Access;
+using Tansu.Broker.Advice;
 using Tansu.Broker.Requests;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
@@ -10,7 +11,7 @@ namespace Tansu.Broker.Handlers;
 /// OffsetCommit (API key 8). Version 5 dropped the retention time, 6 brought leader epochs, 7 static members, 8
 /// flexible encoding, 9 new errors for the groups of KIP-848, 10 topic ids.
 /// </summary>
-internal sealed class OffsetCommitHandler(GroupAccess groupAccess, TopicAccess topicAccess)
+internal sealed class OffsetCommitHandler(GroupAccess groupAccess, TopicAccess topicAccess, CommitWatches watches)
     : Handler<OffsetCommitRequest, OffsetCommitResponse>
 {
     private const short FirstVersionWithTopicIds = 10;
@@ -66,6 +67,7 @@ internal sealed class OffsetCommitHandler(GroupAccess groupAccess, TopicAccess t
             return null;
         }
 
+        var begun = context.Connection.TimeProvider.GetTimestamp();
         var committing = CoordinatorCalls.AskGroupAsync(
             () => shard.Groups.CommitAsync(
                 request.GroupId,
@@ -78,6 +80,7 @@ internal sealed class OffsetCommitHandler(GroupAccess groupAccess, TopicAccess t
             tooLarge: ErrorCode.InvalidCommitOffsetSize);
         submitted?.TrySetResult();
         var (reply, error) = await committing;
+        watches.Note(context, request, begun);
         if (error == ErrorCode.GroupIdNotFound && context.Version < FirstVersionWithGroupIdNotFound)
         {
             error = ErrorCode.IllegalGeneration;

@@ -1,4 +1,5 @@
 using Tansu.Broker.Access;
+using Tansu.Broker.Advice;
 using Tansu.Broker.Aliases;
 using Tansu.Broker.Core;
 using Tansu.Broker.Operations;
@@ -23,7 +24,7 @@ internal static class HandlerList
         var cluster = AccessWiring.ClusterOf(broker);
         var operations = AccessWiring.OperationsOf(broker, surveyor);
         var watches = new ProducerWatches(
-            broker.Settings, broker.AliasGrants, new WindowAdvice(broker.Log), cluster.NodesFor, broker.IsStoreSlow);
+            broker.Settings, broker.AliasGrants, broker.Advice, cluster.NodesFor, broker.IsStoreSlow);
         var apiVersions = new ApiVersionsHandler(() => (broker.Cluster.ClusterId, broker.Cluster.Self.Id))
         {
             Level = () => broker.Cluster.Catalog.Level,
@@ -35,7 +36,7 @@ internal static class HandlerList
             new FetchHandler(records, cluster),
             new ListOffsetsHandler(topics),
             new MetadataHandler(topics, cluster, watches),
-            new OffsetCommitHandler(groups, topics),
+            new OffsetCommitHandler(groups, topics, new CommitWatches(broker.Advice, watches.IsStoreSlow)),
             new OffsetFetchHandler(groups, topics),
             new FindCoordinatorHandler(cluster),
             new JoinGroupHandler(groups),

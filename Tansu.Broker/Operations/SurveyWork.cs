@@ -48,6 +48,11 @@ internal sealed class SurveyWork(ISurveyor? surveyor, TopicAccess topics, Reques
             report.Problems = [ProblemSources.StoreAway, .. report.Problems];
         }
 
+        if (report.SlowClients.Length > 0 && !topics.MayListClients(context))
+        {
+            report.SlowClients = [];
+        }
+
         await topics.Messages.HoldResponseAsync(context, [MessageBudget.ItemOf(OperationJson.Write(report))]);
         return report;
     }

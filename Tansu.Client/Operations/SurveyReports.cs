@@ -12,6 +12,9 @@ internal sealed record SurveyReport
 
     public ProblemReport[] Problems { get; set; } = [];
 
+    /// <summary>The clients that need other settings. Only users who may list clients get them.</summary>
+    public SlowClientReport[] SlowClients { get; set; } = [];
+
     public UsageReport[] Usage { get; set; } = [];
 
     public ConnectionReport[] Connections { get; set; } = [];
@@ -35,6 +38,9 @@ internal sealed record ProblemReport(string Kind, string Text, string Cure)
     /// <summary>The brokers that have the problem; none for a problem of the whole cluster.</summary>
     public string[] Brokers { get; set; } = [];
 }
+
+/// <summary>A client that a slow store holds up, with the settings that help in the client's own spelling.</summary>
+internal sealed record SlowClientReport(string ClientId, string Software, string Text, string Cure);
 
 /// <summary>
 /// The rates of a client, a user or a topic, each for a second. Only a client has a user and a host.

@@ -78,6 +78,7 @@ internal sealed class ClusterOverview(KafkaClient client, CommandOutput output)
             json.WriteFormatLevel(level, highest);
             json.WriteReport("history", history);
             json.WriteReport("problems", survey?.Problems);
+            json.WriteReport("slowClients", survey?.SlowClients);
             json.WriteStrings("missingBrokers", survey?.Missing ?? []);
             json.WriteObjects("brokers", brokers, broker =>
             {

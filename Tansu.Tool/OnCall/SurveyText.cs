@@ -1,5 +1,6 @@
 using System.Text.Json;
 using Tansu.Client.Operations;
+using Tansu.Codec.Text;
 using Tansu.Tool.Terminal;
 
 namespace Tansu.Tool.OnCall;
@@ -29,6 +30,12 @@ internal static class SurveyText
             var place = problem.Brokers.Length > 0 ? $" at broker {ValueText.Listed(problem.Brokers)}" : "";
             output.Line($"  {problem.Kind}{place}: {problem.Text}");
             output.Line($"    {problem.Cure}");
+        }
+
+        foreach (var client in report.SlowClients)
+        {
+            output.Line(ControlCharacters.EscapeLine($"client {client.ClientId} ({client.Software}) {client.Text}"));
+            output.Line($"    {client.Cure}");
         }
     }
 }

@@ -1,3 +1,4 @@
+using Tansu.Broker.Advice;
 using Tansu.Broker.Core;
 using Tansu.Broker.Network;
 using Tansu.Broker.Usage;
@@ -7,7 +8,12 @@ namespace Tansu.Web.Surveys;
 
 /// <summary>Answers surveys for this broker alone. Safe for any thread.</summary>
 internal sealed class LocalReports(
-    ProblemSources sources, BrokerUsage usage, KafkaListeners listeners, TrafficCosts traffic, SupportFacts support)
+    ProblemSources sources,
+    ClientAdvice advice,
+    BrokerUsage usage,
+    KafkaListeners listeners,
+    TrafficCosts traffic,
+    SupportFacts support)
 {
     /// <summary>Begins the ids of connections, so that an id never names a connection of another process.</summary>
     private readonly string _process = Guid.NewGuid().ToString("N")[..6];
@@ -19,7 +25,7 @@ internal sealed class LocalReports(
             problem => problem.Kind == KnownProblems.OfTables ? problem : problem with { Brokers = [name] });
         var report = question switch
         {
-            SurveyQuestion.Problems => new() { Problems = [.. problems] },
+            SurveyQuestion.Problems => new() { Problems = [.. problems], SlowClients = advice.Current() },
             SurveyQuestion.Top top => new()
             {
                 Usage = SurveySums.Busiest(

@@ -21,6 +21,12 @@ internal static class SurveySums
             .. all.SelectMany(static one => one.Problems).GroupBy(static one => one.Text).Select(
                 static same => same.First() with { Brokers = InOrder(same.SelectMany(static one => one.Brokers)) }),
         ],
+        SlowClients =
+        [
+            .. all.SelectMany(static one => one.SlowClients)
+                .DistinctBy(static one => (one.ClientId, one.Software))
+                .OrderBy(static one => one.ClientId, StringComparer.Ordinal),
+        ],
         Usage = question is not SurveyQuestion.Top top ? [] : Busiest(
             all.SelectMany(static one => one.Usage)
                 .GroupBy(static row => new { row.Kind, row.Name, row.User, row.Host }, static (_, rows) => Sum(rows))

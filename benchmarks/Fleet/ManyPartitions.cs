@@ -20,9 +20,40 @@ internal static class ManyPartitions
     /// <summary>Measures one broker with 64, 256 and 1,024 partitions, and three brokers with 256.</summary>
     public static async Task RunAsync(TimeSpan duration)
     {
+        await MeasureCpuAsync(duration);
         await MeasureAsync("one broker", new FleetPlan(1), duration, 64, 256, 1024);
         await MeasureAsync("3 brokers, one address", new FleetPlan(3) { HasOneAddress = true }, duration, 256);
         await MeasureAsync("3 brokers, own addresses", new FleetPlan(3), duration, 256);
+    }
+
+    /// <summary>Runs busy producers one after another, since the CPU time is that of this whole process.</summary>
+    private static async Task MeasureCpuAsync(TimeSpan duration)
+    {
+        using var fleet = await Fleet.StartAsync(new FleetPlan(1));
+        using var admin = new AdminClientBuilder(new AdminClientConfig { BootstrapServers = fleet.Bootstrap }).Build();
+        foreach (var (partitions, perSecond) in ((int, int)[])[(12, 2000), (64, 8000)])
+        {
+            var topic = $"busy-{partitions}";
+            await admin.CreateTopicsAsync([new TopicSpecification { Name = topic, NumPartitions = partitions }]);
+            Run Measure(ProducerConfig config)
+            {
+                config.BootstrapServers = fleet.Bootstrap;
+                return Produce(config, topic, perSecond, 2 * WarmUp, duration);
+            }
+
+            var (usual, plain) = (Measure(new() { EnableIdempotence = true }), Measure(WithoutAliases()));
+            var what = $"{partitions} partitions, {perSecond:N0} records/s: client CPU with aliases and without";
+            Row(what, usual.Cores, plain.Cores, "cores", "no spinning", usual.Cores < (2 * plain.Cores) + 0.2);
+            Row("their produce p50", Medians.At(usual.WaitsMs, 0.5), Medians.At(plain.WaitsMs, 0.5), "ms");
+        }
+    }
+
+    /// <summary>The broker tells no aliases to software that it does not know.</summary>
+    private static ProducerConfig WithoutAliases()
+    {
+        var config = new ProducerConfig { EnableIdempotence = true };
+        config.Set("client.software.name", "unknown");
+        return config;
     }
 
     private static async Task MeasureAsync(string name, FleetPlan plan, TimeSpan duration, params int[] counts)
@@ -33,22 +64,20 @@ internal static class ManyPartitions
         {
             var topic = $"wide-{partitions}";
             await admin.CreateTopicsAsync([new TopicSpecification { Name = topic, NumPartitions = partitions }]);
-            Task<double[]> WaitsAsync(ProducerConfig config)
+            Task<Run> StartAsync(ProducerConfig config)
             {
                 config.BootstrapServers = fleet.Bootstrap;
                 return Task.Factory.StartNew(
-                    () => Produce(config, topic, duration),
+                    () => Produce(config, topic, PerSecond, WarmUp, duration),
                     default, TaskCreationOptions.LongRunning, TaskScheduler.Default);
             }
 
-            // The broker tells no aliases to software that it does not know.
-            var unknown = new ProducerConfig { EnableIdempotence = true };
-            unknown.Set("client.software.name", "unknown");
-            var waits = await Task.WhenAll(
-                WaitsAsync(new()), WaitsAsync(new() { EnableIdempotence = true }), WaitsAsync(unknown));
+            var runs = await Task.WhenAll(
+                StartAsync(new()), StartAsync(new() { EnableIdempotence = true }), StartAsync(WithoutAliases()));
+            Row($"{name}, {partitions} partitions: client CPU of the three producers", runs[1].Cores, 0, "cores");
             foreach (var (percent, times) in ((int, double)[])[(50, 1.5), (99, 2.5)])
             {
-                var at = Array.ConvertAll(waits, sorted => Medians.At(sorted, percent / 100.0));
+                var at = Array.ConvertAll(runs, run => Medians.At(run.WaitsMs, percent / 100.0));
                 var what = $"{name}, {partitions} partitions: produce p{percent} with idempotence and without";
                 var hasGoal = partitions <= 256;
                 Row(what, at[1], at[0], "ms", hasGoal ? $"at most {times}" : "", !hasGoal || at[1] <= at[0] * times);
@@ -57,16 +86,17 @@ internal static class ManyPartitions
         }
     }
 
-    /// <returns>The waits for acknowledgements after the warm-up, in milliseconds and sorted.</returns>
-    private static double[] Produce(ProducerConfig config, string topic, TimeSpan duration)
+    private static Run Produce(ProducerConfig config, string topic, int perSecond, TimeSpan warmUp, TimeSpan duration)
     {
         using var producer = new ProducerBuilder<long, byte[]>(config).SetLogHandler(static (_, _) => { }).Build();
         var value = new byte[RecordBytes];
         var reports = new ConcurrentQueue<(TimeSpan SentAt, TimeSpan Wait, bool IsError)>();
         var clock = Stopwatch.StartNew();
-        for (var sent = 0; clock.Elapsed < WarmUp + duration; Thread.Sleep(2))
+        var cpuAtStart = TimeSpan.Zero;
+        for (var sent = 0; clock.Elapsed < warmUp + duration; Thread.Sleep(2))
         {
-            for (; sent < clock.Elapsed.TotalSeconds * PerSecond; sent++)
+            cpuAtStart = clock.Elapsed < warmUp ? Environment.CpuUsage.TotalTime : cpuAtStart;
+            for (; sent < clock.Elapsed.TotalSeconds * perSecond; sent++)
             {
                 var sentAt = clock.Elapsed;
                 producer.Produce(
@@ -76,9 +106,16 @@ internal static class ManyPartitions
             }
         }
 
-        return producer.Flush(Fleet.Patience) > 0 || reports.Any(static report => report.IsError)
-            ? throw new InvalidOperationException($"some records for {topic} were not acknowledged")
-            : [.. reports.Where(static report => report.SentAt >= WarmUp)
-                .Select(static report => report.Wait.TotalMilliseconds).Order()];
+        var cores = (Environment.CpuUsage.TotalTime - cpuAtStart) / duration;
+        if (producer.Flush(Fleet.Patience) > 0 || reports.Any(static report => report.IsError))
+        {
+            throw new InvalidOperationException($"some records for {topic} were not acknowledged");
+        }
+
+        var counted = reports.Where(report => report.SentAt >= warmUp);
+        return new([.. counted.Select(static report => report.Wait.TotalMilliseconds).Order()], cores);
     }
+
+    /// <summary>The sorted waits for acknowledgements, and this process's use of CPU, after the warm-up.</summary>
+    private sealed record Run(double[] WaitsMs, double Cores);
 }

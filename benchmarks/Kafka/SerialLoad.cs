@@ -12,9 +12,13 @@ internal static class SerialLoad
     {
         var frames = BrokerUnderTest.NamedFrames(topic.Name, topic.Partitions, RecordBytes, RecordBytes);
         var (before, clock) = (topic.EndOffsets().Sum(), Stopwatch.StartNew());
+        var cpuAtStart = Environment.CpuUsage.TotalTime;
         LimitRun.SideBySideAsync(clients, index => Repeat(topic.Broker.Port, frames[index % frames.Length], duration)).Wait();
         var seconds = clock.Elapsed.TotalSeconds;
-        yield return ($"one record at a time, {clients} {(clients == 1 ? "client" : "clients")}, records/s", (topic.EndOffsets().Sum() - before) / seconds);
+        var cores = (Environment.CpuUsage.TotalTime - cpuAtStart).TotalSeconds / seconds;
+        var what = $"one record at a time, {clients} {(clients == 1 ? "client" : "clients")}";
+        yield return ($"{what}, records/s", (topic.EndOffsets().Sum() - before) / seconds);
+        yield return ($"{what}: client, cores", cores);
     }
 
     /// <summary>Sends the same requests to a server that only appends each to a file, syncs it and answers.</summary>

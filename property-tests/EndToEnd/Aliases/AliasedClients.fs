@@ -70,7 +70,7 @@ type private Counter(broker: FlaggedBroker, config: ProducerConfig) =
         member _.Dispose() = producer.Dispose()
 
 let rows = [
-    row "--node-aliases" "with 0 leaves a producer held up, which the log and the console say once"
+    row "--node-aliases" "with 0 leaves a producer held up, which the log, the console and `tansu cluster` say"
     <| fun given ->
         use brokers = new LinkedBrokers([ "a" ], slow @ given "0")
 
@@ -78,12 +78,17 @@ let rows = [
             new Counter(brokers[0], ProducerConfig(EnableIdempotence = true, ClientId = "wide"))
 
         let warning =
-            "wide.*confluent-kafka-dotnet.* is held up by its window.*--node-aliases"
+            "wide.*confluent-kafka-dotnet.*is held up by its window.*--node-aliases"
 
         counter.WriteUntil("the warning", fun () -> Regex.IsMatch(brokers[0].Process.Log, warning))
         counter.Write()
         Expect.equal (Regex.Count(brokers[0].Process.Log, warning)) 1 "warnings"
         Expect.isMatch (snd (brokers[0].Page "/api/warnings")) warning "the console"
+
+        for words, wanted in [ [ "cluster" ], "client "; [ "cluster"; "--json" ], "slowClients.*" ] do
+            let ran = (CommandLine.Running.run brokers[0].Process.Bootstrap words).Result
+            Expect.isMatch ran.Output $"(?s){wanted}{warning}" "tansu cluster"
+
         Expect.equal (counter.Told().Brokers.Count) 1 "nodes"
 ]
 

@@ -5,9 +5,11 @@ open System
 open System.Threading
 open Expecto
 open Serilog
+open Tansu.Codec.Messages
 open Tansu.Codec.Records
 open Tansu.Domain
 open Tansu.Engine.Nodes
+open Tansu.Broker.Advice
 open Tansu.Broker.Aliases
 open Tansu.Broker.Network
 open Tansu.Broker.Requests
@@ -23,9 +25,22 @@ let private nodesAt (host: string) count =
     LiveNodes(all, [| 1..count |], 1)
 
 /// Load of a producer: the requests that it has under way, and their time.
-type private Load = { window: int; commitMs: int; partitions: int; producerId: int64; bytes: int -> int }
+type private Load = { window: int; commitMs: int; partitions: int; producerId: int64; records: int; bytes: int -> int }
 
-let private wide = { window = 5; commitMs = 100; partitions = 64; producerId = 7L; bytes = fun _ -> 500 }
+let private wide = { window = 5; commitMs = 100; partitions = 64; producerId = 7L; records = 1; bytes = fun _ -> 500 }
+
+/// Batches of one partition, each sent after the response to the one before. A commit takes 100 ms.
+type private Flow = {
+    count: int
+    batchBytes: int
+    /// The time in which a batch's records were made.
+    spanMs: int64
+    /// The time from a response to the next request.
+    pauseMs: int
+}
+
+let private steady = { count = 13; batchBytes = 1500; spanMs = 99L; pauseMs = 0 }
+let private full = { steady with batchBytes = 16_000 }
 
 /// Watches of one broker, with its clock and its warnings.
 type private Scene(topic: Topic) =
@@ -38,7 +53,10 @@ type private Scene(topic: Topic) =
             member _.Emit line = warnings.Add(line.RenderMessage())
     }
 
-    let advice = WindowAdvice(LoggerConfiguration().WriteTo.Sink(sink).CreateLogger())
+    let advice =
+        ClientAdvice(LoggerConfiguration().WriteTo.Sink(sink).CreateLogger(), time)
+
+    let commits = CommitWatches(advice, fun () -> true)
 
     let watches =
         ProducerWatches(BrokerSettings(), AliasGrants time, advice, (fun _ -> nodes), (fun () -> true))
@@ -47,8 +65,9 @@ type private Scene(topic: Topic) =
 
     member _.Time = time
     member _.Warnings = List.ofSeq warnings
+    member _.Listed = [ for client in advice.Current() -> client.ClientId ]
 
-    member _.Connect(?software: string, ?spare: int, ?local: string) =
+    member _.Connect(?software: string, ?spare: int, ?local: string, ?clientId: string) =
         connections <- connections + 1L
 
         let connection =
@@ -63,11 +82,55 @@ type private Scene(topic: Topic) =
                 SpareConnections = Func<int>(fun () -> defaultArg spare 1000)
             )
 
-        RequestContext(connection, 9s, 0, "orders")
+        RequestContext(connection, 9s, 0, defaultArg clientId "orders")
 
     /// Returns the number of aliases in Metadata.
     member _.Told(context: RequestContext) =
         watches.AliasesFor(context, nodes).Count
+
+    /// Returns the number of aliases in Metadata that lead no partition.
+    member _.Spare(context: RequestContext) =
+        watches.AliasesFor(context, nodes).Spare
+
+    /// Sends so many batches one at a time. Returns the number of refused batches.
+    member _.Stream(context: RequestContext, flow: Flow, batches: int) =
+        let watch = watches.Of context
+        let mutable refused = 0
+
+        for _ in 1..batches do
+            let nowMs = time.GetUtcNow().ToUnixTimeMilliseconds()
+
+            let header =
+                RecordBatchHeader(
+                    ProducerId = 7L,
+                    BatchLength = flow.batchBytes,
+                    LastOffsetDelta = flow.count - 1,
+                    BaseTimestamp = nowMs - flow.spanMs,
+                    MaxTimestamp = nowMs
+                )
+
+            refused <- refused + Convert.ToInt32(watch.Redirects(topic, 0, &header))
+            let request = watch.Enter context
+            time.Advance(TimeSpan.FromMilliseconds 100.0)
+            watch.Leave request
+            time.Advance(TimeSpan.FromMilliseconds(float flow.pauseMs))
+
+        refused
+
+    /// Commits single partitions in turn for 30 s, so many at once.
+    member _.Commit(context: RequestContext, partitions: int, atOnce: int) =
+        for numbers in List.chunkBySize atOnce [ 1 .. 300 * atOnce ] do
+            let begun = time.GetTimestamp()
+            time.Advance(TimeSpan.FromMilliseconds 100.0)
+
+            for number in numbers do
+                let partition =
+                    OffsetCommitRequest.OffsetCommitRequestPartition(PartitionIndex = number % partitions)
+
+                let named =
+                    OffsetCommitRequest.OffsetCommitRequestTopic(Name = "t", Partitions = [| partition |])
+
+                commits.Note(context, OffsetCommitRequest(Topics = [| named |]), begun)
 
     /// Sends so many windows of requests. Returns the number of refused batches.
     member _.Send(context: RequestContext, load: Load, windows: int) =
@@ -79,7 +142,11 @@ type private Scene(topic: Topic) =
 
             for number in numbers do
                 let header =
-                    RecordBatchHeader(ProducerId = load.producerId, BatchLength = load.bytes number)
+                    RecordBatchHeader(
+                        ProducerId = load.producerId,
+                        BatchLength = load.bytes number,
+                        LastOffsetDelta = load.records - 1
+                    )
 
                 refused <-
                     refused
@@ -121,6 +188,7 @@ let private granting = [
             "a producer with room in its window", None, { wide with window = 4 }
             "a producer with a larger window", None, { wide with window = 40 }
             "a producer of five partitions", None, { wide with partitions = 5 }
+            "a producer of twelve busy partitions", None, { wide with partitions = 12; records = 30 }
             "a producer with quick commits", None, { wide with commitMs = 2 }
         ] do
         sceneTest $"{name} is left alone" (fun scene ->
@@ -138,6 +206,10 @@ let private granting = [
         sceneTest $"{software} gets {snd expected} aliases of 10.0.0.5:9092 from a socket at {local}" (fun scene ->
             let context = scene.Connect(software, local = local)
             Expect.equal (scene.Send(context, wide, 8), scene.Told context) expected "refusals and aliases")
+
+    sceneTest "twelve quiet partitions get aliases" (fun scene ->
+        let context = scene.Connect()
+        Expect.equal (scene.Send(context, { wide with partitions = 12 }, 8), scene.Told context) (1, 32) "aliases")
 
     sceneTest "one late commit grants nothing" (fun scene ->
         let context = scene.Connect()
@@ -203,6 +275,105 @@ let private granting = [
         Expect.isMatch (List.exactlyOne scene.Warnings) $"orders.*{java}.*batch.size" "the warning")
 ]
 
+/// Gives a producer aliases. Returns the connection to one of them.
+let private aliasOf (scene: Scene) =
+    scene.Send(scene.Connect(), wide, 8) |> ignore
+    scene.Connect()
+
+let private takingBack = [
+    sceneTest "a producer that spins moves to fewer aliases, and the spare ones are dropped later" (fun scene ->
+        let alias = aliasOf scene
+        Expect.equal (scene.Stream(alias, steady, 70)) 1 "refusals"
+        Expect.equal (scene.Told alias, scene.Spare alias) (9, 23) "seven partitions for each alias"
+        scene.Time.Advance(TimeSpan.FromSeconds 10.0)
+        Expect.equal (scene.Told alias, scene.Spare alias, scene.Warnings) (9, 0, []) "after the move")
+
+    sceneTest "a producer that keeps spinning loses all aliases, and is advised to linger" (fun scene ->
+        let alias = aliasOf scene
+        Expect.equal (scene.Stream(alias, steady, 1000), scene.Told alias) (4, 0) "moves to 9, 4, 2 and no aliases"
+        Expect.isMatch (List.exactlyOne scene.Warnings) "burns CPU.*linger.ms=200" "the warning")
+
+    sceneTest "aliases come back after five minutes, if the window is full" (fun scene ->
+        let alias = aliasOf scene
+        scene.Stream(alias, steady, 70) |> ignore
+        Expect.equal (scene.Send(alias, wide, 80), scene.Told alias) (0, 9) "at first"
+        scene.Time.Advance(TimeSpan.FromMinutes 5.0)
+        Expect.isGreaterThan (scene.Send(alias, wide, 40)) 0 "refusals"
+        Expect.equal (scene.Told alias) 32 "later")
+
+    for name, flow in
+        [
+            "fewer than five records in flight", { steady with count = 4 }
+            "a flush after each burst", { steady with spanMs = 0L }
+            "a linger above the commit latency", { steady with spanMs = 199L; pauseMs = 100 }
+        ] do
+        sceneTest $"a producer with {name} keeps its aliases" (fun scene ->
+            let alias = aliasOf scene
+            let refused = scene.Stream(alias, flow, 300)
+            Expect.equal (refused, scene.Told alias, scene.Warnings) (0, 32, []) "refusals, aliases and warnings")
+
+    sceneTest "a single busy partition gets a warning and no refusal" (fun scene ->
+        Expect.equal (scene.Stream(scene.Connect(), steady, 100)) 0 "refusals"
+        Expect.stringContains (List.exactlyOne scene.Warnings) "linger.ms=200" "the cure")
+]
+
+let private unnamed = ConnectionInfo.UnknownSoftware
+
+let private advising = [
+    for software, clientId, setting in
+        [
+            java, "orders", "set batch.size=1000000 and linger.ms=50"
+            java, "app-1-StreamThread-1-producer", "set producer.batch.size=1000000"
+            java, "connector-producer-inventory-0", "producer.override.batch.size=1000000"
+            java, "connector-producer-MirrorSourceConnector-0", "TARGET.producer.batch.size=1000000"
+            unnamed, "kafka-python-producer-1", "pass batch_size=1000000 and linger_ms=50"
+            unnamed, "aiokafka-producer-1", "pass max_batch_size=1000000 and linger_ms=50"
+            unnamed, "kafkajs", "send()"
+            unnamed, "orders", "raise its batch size"
+        ] do
+        sceneTest $"{clientId} of {software} with a window of one is told its own setting within 10 s" (fun scene ->
+            scene.Stream(scene.Connect(software, clientId = clientId), full, 100) |> ignore
+            let warning = List.exactlyOne scene.Warnings
+            Expect.stringContains warning "is held up by its window of 1 request." "the cause"
+            Expect.stringContains warning setting "the cure")
+
+    for name, software, flow in
+        [
+            "small batches", java, steady
+            "large batches", java, { full with batchBytes = 900_000 }
+            "one record in each batch", java, { full with count = 1 }
+            "pauses between its requests", java, { full with pauseMs = 100 }
+            "no such setting", "tansu 0.4.0", full
+        ] do
+        sceneTest $"a window of one with {name} gets no warning" (fun scene ->
+            scene.Stream(scene.Connect software, flow, 300) |> ignore
+            Expect.isEmpty scene.Warnings "warnings")
+
+    sceneTest "a consumer that commits many partitions one by one gets a warning" (fun scene ->
+        scene.Commit(scene.Connect unnamed, 1, 1)
+        scene.Commit(scene.Connect unnamed, 50, 10)
+        Expect.isEmpty scene.Warnings "one partition, and commits side by side"
+        scene.Commit(scene.Connect(unnamed, clientId = "kafkajs"), 50, 1)
+        Expect.isMatch (List.exactlyOne scene.Warnings) "consumer.*kafkajs.*partitionsConsumedConcurrently" "the cure")
+
+    sceneTest "a client is listed for five minutes, and quiet ones make room in a full list" (fun scene ->
+        let send clientId =
+            scene.Stream(scene.Connect(java, clientId = clientId), full, 100) |> ignore
+
+        send "first"
+        Expect.equal scene.Listed [ "first" ] "at once"
+        scene.Time.Advance(TimeSpan.FromMinutes 5.0)
+        Expect.isEmpty scene.Listed "later"
+
+        for number in 1..60 do
+            send $"client-{number}"
+
+        Expect.equal scene.Warnings.Length 50 "the limit"
+        scene.Time.Advance(TimeSpan.FromHours 1.0)
+        send "last"
+        Expect.equal scene.Listed [ "last" ] "after an hour")
+]
+
 let private naming = [
     testCase "librdkafka and its version are found inside bindings" (fun () ->
         for software, library in
@@ -241,4 +412,4 @@ let private naming = [
         Expect.equal (countOf 0 20) 0 "turned off")
 ]
 
-let tests = testList "aliases of nodes" (granting @ naming)
+let tests = testList "aliases of nodes" (granting @ takingBack @ advising @ naming)

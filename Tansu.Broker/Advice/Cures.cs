@@ -1,0 +1,51 @@
+using System.Globalization;
+
+namespace Tansu.Broker.Advice;
+
+/// <summary>The settings that help a client on a slow store. docs/producers.md has the same ones.</summary>
+internal static class Cures
+{
+    public const string MoreAliases = OnePartition + "Raise the broker's --node-aliases" + OrNoIdempotence;
+
+    public const string MoreConnections = OnePartition
+        + "Make room for its aliases with --memory-limit, --max-connections or --max-connections-per-ip"
+        + OrNoIdempotence;
+
+    public const string NewerLibrary = OnePartition + "Use librdkafka 2.10 or later" + OrNoIdempotence;
+
+    public const string OpenNetwork = OnePartition + "Let it open more connections to this broker" + OrNoIdempotence;
+
+    private const string OnePartition = "It sends one partition in a request. ";
+    private const string OrNoIdempotence = ", or set enable.idempotence=false if it may write a record twice";
+
+    /// <summary>The cure for full batches.</summary>
+    public static string LargerBatches(ClientFamily family) => "Its batches are full, so " + family switch
+    {
+        ClientFamily.Java or ClientFamily.Librdkafka => "set batch.size=1000000 and linger.ms=50",
+        ClientFamily.Streams => "set producer.batch.size=1000000",
+        ClientFamily.Connect =>
+            "set producer.override.batch.size=1000000 and producer.override.linger.ms=50 in the connector",
+        ClientFamily.MirrorMaker =>
+            "set TARGET.producer.batch.size=1000000 and TARGET.producer.linger.ms=50, where TARGET is this cluster's "
+            + "alias. In a Connect worker, the prefix is producer.override.",
+        ClientFamily.KafkaPython => "pass batch_size=1000000 and linger_ms=50 to KafkaProducer",
+        ClientFamily.Aiokafka => "pass max_batch_size=1000000 and linger_ms=50 to AIOKafkaProducer",
+        ClientFamily.KafkaJs => "pass more messages to each send(), up to 1 MB",
+        _ => "raise its batch size to 1000000 bytes and let it linger for 50 ms (batch.size and linger.ms in Java)",
+    };
+
+    /// <summary>The cure for a thread of librdkafka that spins.</summary>
+    public static string LongerLinger(int lingerMs) =>
+        string.Create(CultureInfo.InvariantCulture, $"Set linger.ms={lingerMs}, which is above the commit latency")
+        + OrNoIdempotence;
+
+    /// <summary>The cure for commits of one partition at a time. An unknown client may be KafkaJS.</summary>
+    public static string JointCommits(ClientFamily family) => family switch
+    {
+        ClientFamily.KafkaJs => "Pass partitionsConsumedConcurrently: 50, or its number of partitions, to run()",
+        ClientFamily.Java => "Call commitSync() once for each poll(), or use commitAsync()",
+        ClientFamily.Unknown =>
+            "Commit all partitions in one request. With KafkaJS, pass partitionsConsumedConcurrently: 50 to run()",
+        _ => "Commit all partitions in one request, or commit asynchronously",
+    };
+}
