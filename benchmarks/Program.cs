@@ -13,6 +13,7 @@ var benchmarks = new Dictionary<string, Func<string[], Task<int>>>(StringCompare
     ["lake-tables"] = LakeTablesBenchmark.RunAsync,
     ["lake-upserts"] = LakeUpsertsBenchmark.RunAsync,
     ["limits"] = LimitsBenchmark.RunAsync,
+    ["load"] = LoadBenchmark.RunAsync,
     ["kafka"] = KafkaBenchmark.RunAsync,
     ["mirror"] = MirrorBenchmark.RunAsync,
     ["fleet"] = FleetBenchmark.RunAsync,

@@ -13,6 +13,15 @@ internal sealed record FleetPlan(int Brokers)
     /// <summary>The URL of an empty store; null for a <see cref="TimedS3"/>.</summary>
     public string? Store { get; init; }
 
+    /// <summary>Whether the <see cref="TimedS3"/> is the data store of <see cref="Store"/>.</summary>
+    public bool HasDataStore { get; init; }
+
+    /// <summary>Whether the <see cref="TimedS3"/> keeps large objects in files, to save memory.</summary>
+    public bool KeepsFiles { get; init; }
+
+    /// <summary>Further settings of each broker, as <c>NAME=value</c>.</summary>
+    public string[] Settings { get; init; } = [];
+
     public int Partitions { get; init; } = Fleet.Partitions;
 
     /// <summary>Whether all brokers are behind one address.</summary>
@@ -47,6 +56,7 @@ internal sealed class Fleet : IDisposable
         _plan = plan;
         _machines.AddRange(Enumerable.Range(0, plan.Megabits is null ? 0 : plan.Brokers).Select(_ => new SlowMachine(plan.Megabits!.Value)));
         _s3 = new TimedS3(plan.Megabits is null ? IPAddress.Loopback : SlowMachine.Hub);
+        _s3.Folder = plan.KeepsFiles ? Directory.CreateTempSubdirectory("tansu-fleet-") : null;
         _balancer = plan.HasOneAddress ? new Balancer(number => _brokers[number % _brokers.Count].Address) : null;
     }
 
@@ -57,6 +67,12 @@ internal sealed class Fleet : IDisposable
 
     /// <summary>The requests to S3 so far; none on another store.</summary>
     public S3Counts Requests => _s3.Counts;
+
+    /// <inheritdoc cref="TimedS3.WrittenBytes"/>
+    public long WrittenBytes => _s3.WrittenBytes;
+
+    /// <inheritdoc cref="TimedS3.Dollars"/>
+    public double Dollars => _s3.Dollars;
 
     /// <inheritdoc cref="TimedS3.HasTail"/>
     public bool HasTail { get => _s3.HasTail; set => _s3.HasTail = value; }
@@ -90,9 +106,11 @@ internal sealed class Fleet : IDisposable
     {
         var rack = _plan.Racks.Length == 0 ? null : _plan.Racks[_brokers.Count % _plan.Racks.Length];
         string[] store = _plan.Store is null ? _plan.Reroute(_s3.Variables) : [$"STORAGE_ENGINE={_plan.Store}"];
+        string[] data = _plan.HasDataStore ? _s3.DataStoreVariables : [];
         string[] zone = rack is null ? [] : [$"BROKER_RACK={rack}"];
+        string[] variables = ["MEMORY_LIMIT=1GiB", .. store, .. data, .. zone, .. _plan.Settings];
         var broker = new FleetBroker(
-            _plan.Program, ["MEMORY_LIMIT=1GiB", .. store, .. zone], _balancer?.Address, _machines.ElementAtOrDefault(_brokers.Count))
+            _plan.Program, variables, _balancer?.Address, _machines.ElementAtOrDefault(_brokers.Count))
         {
             Rack = rack,
         };

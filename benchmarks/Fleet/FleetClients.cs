@@ -13,10 +13,12 @@ internal sealed record ClientLoad(int Producers = 8, int PerSecond = 40, int Rec
 {
     /// <summary>The zones, which clients get in turns.</summary>
     public string[] Zones { get; init; } = [];
+
+    public bool IsIdempotent { get; init; } = true;
 }
 
 /// <summary>
-/// Idempotent producers that send keyed records at a steady rate, and a group of three that reads them and commits.
+/// Producers that send keyed records at a steady rate, and a group of three that reads them and commits.
 /// Each is a librdkafka with its default timeouts.
 /// </summary>
 internal sealed class FleetClients : IAsyncDisposable
@@ -48,8 +50,11 @@ internal sealed class FleetClients : IAsyncDisposable
         ];
     }
 
+    /// <summary>The number of records so far.</summary>
+    public long SentRecords => Interlocked.Read(ref _lastNumber);
+
     /// <summary>The bytes of all values so far.</summary>
-    public double RecordBytes => (double)Interlocked.Read(ref _lastNumber) * _load.RecordBytes;
+    public double RecordBytes => (double)SentRecords * _load.RecordBytes;
 
     /// <summary>The bytes that clients have exchanged with brokers of other zones.</summary>
     public double CrossedBytes => _crossedBytes.Values.Sum();
@@ -65,17 +70,27 @@ internal sealed class FleetClients : IAsyncDisposable
     /// <returns>The records' waits for the acknowledgement and for the consumer, in milliseconds and sorted.</returns>
     public async Task<(double[] Produce, double[] EndToEnd)> WatchAsync(TimeSpan duration, Func<Task>? meanwhile = null)
     {
-        var first = Interlocked.Read(ref _lastNumber);
+        var first = SentRecords;
         await (meanwhile?.Invoke() ?? Task.CompletedTask);
         await Task.Delay(duration);
-        Trip[] trips = [.. _trips.Where(trip => trip.Key > first).Select(static trip => trip.Value)];
-        if (!await UntilDoneAsync(trips, Patience))
+        var (produce, endToEnd, isComplete) = await WaitsAsync(first, Patience);
+        if (!isComplete)
         {
             Console.WriteLine("| some records of the next rows never arrived, and count with their wait so far | | | | **missed** |");
         }
 
+        return (produce, endToEnd);
+    }
+
+    /// <summary>Waits until the records that have been sent are acknowledged and read.</summary>
+    /// <param name="first">The <see cref="SentRecords"/> after which records count.</param>
+    /// <param name="limit">The longest wait. A record that is still missing then counts with its age.</param>
+    public async Task<(double[] Produce, double[] EndToEnd, bool IsComplete)> WaitsAsync(long first, TimeSpan limit)
+    {
+        Trip[] trips = [.. _trips.Where(trip => trip.Key > first).Select(static trip => trip.Value)];
+        var isComplete = await UntilDoneAsync(trips, limit);
         double[] Sorted(Func<Trip, double> wait) => [.. trips.Select(trip => wait(trip) > 0 ? wait(trip) : trip.AgeMs).Order()];
-        return (Sorted(static trip => trip.ProduceMs), Sorted(static trip => trip.EndToEndMs));
+        return (Sorted(static trip => trip.ProduceMs), Sorted(static trip => trip.EndToEndMs), isComplete);
     }
 
     /// <summary>Sends no more records, and waits until all are read and <see cref="CrossedBytes"/> has them.</summary>
@@ -129,7 +144,8 @@ internal sealed class FleetClients : IAsyncDisposable
 
     private void Produce(int number)
     {
-        using var producer = new ProducerBuilder<long, byte[]>(Configure(new ProducerConfig { EnableIdempotence = true }, number))
+        var config = new ProducerConfig { EnableIdempotence = _load.IsIdempotent };
+        using var producer = new ProducerBuilder<long, byte[]>(Configure(config, number))
             .SetLogHandler(static (_, _) => { })
             .SetStatisticsHandler((client, json) => CountCrossed(client.Name, number, json))
             .Build();
@@ -149,10 +165,17 @@ internal sealed class FleetClients : IAsyncDisposable
             sent++;
             var key = Interlocked.Increment(ref _lastNumber);
             var trip = _trips[key] = new Trip();
-            producer.Produce(
-                BrokerUnderTest.TopicName,
-                new Message<long, byte[]> { Key = key, Value = value },
-                report => trip.ProduceMs = report.Error.IsError ? 0 : trip.AgeMs);
+            try
+            {
+                producer.Produce(
+                    BrokerUnderTest.TopicName,
+                    new Message<long, byte[]> { Key = key, Value = value },
+                    report => trip.ProduceMs = report.Error.IsError ? 0 : trip.AgeMs);
+            }
+            catch (ProduceException<long, byte[]> full) when (full.Error.Code == ErrorCode.Local_QueueFull)
+            {
+                // The brokers do not keep up. The record counts as one that never arrived.
+            }
         }
     }
 

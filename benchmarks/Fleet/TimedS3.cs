@@ -4,6 +4,7 @@ using System.Net.Sockets;
 using System.Text;
 using System.Text.RegularExpressions;
 using System.Web;
+using Tansu.Adapters.Stores;
 
 namespace Tansu.Benchmarks;
 
@@ -31,6 +32,7 @@ internal sealed partial class TimedS3 : IDisposable
     private long _version;
     private long _writtenBytes;
     private S3Counts _counts;
+    private double _dollars;
 
     public TimedS3(IPAddress host)
     {
@@ -45,6 +47,9 @@ internal sealed partial class TimedS3 : IDisposable
         "STORAGE_ENGINE=s3://test/fleet", $"AWS_ENDPOINT_URL_S3=http://{_listener.LocalEndpoint}", "AWS_ALLOW_HTTP=true",
         "AWS_ACCESS_KEY_ID=bench", "AWS_SECRET_ACCESS_KEY=bench", "AWS_REGION=auto", "AWS_EC2_METADATA_DISABLED=true",
     ];
+
+    /// <summary>The variables with which a broker uses this server as its data store.</summary>
+    public string[] DataStoreVariables => ["DATA_STORE=s3://test/fleet", .. Variables.Skip(1)];
 
     public int Port => ((IPEndPoint)_listener.LocalEndpoint).Port;
 
@@ -71,6 +76,9 @@ internal sealed partial class TimedS3 : IDisposable
             }
         }
     }
+
+    /// <summary>The price of the requests so far at AWS.</summary>
+    public double Dollars => Volatile.Read(ref _dollars);
 
     /// <summary>Lets this process, and those that it starts later, use this server with this access key.</summary>
     public void UseAs(string accessKey)
@@ -195,6 +203,7 @@ internal sealed partial class TimedS3 : IDisposable
             }
 
             // A list has the price of a write.
+            _dollars += (request.Method == "PUT" || isList ? StorePrices.S3.Put : StorePrices.S3.Get) / 1000;
             _counts = key.Contains("/catalog/", StringComparison.Ordinal) ? _counts with { OfCatalog = _counts.OfCatalog + 1 }
                 : request.Method == "PUT" || isList ? _counts with { Puts = _counts.Puts + 1 }
                 : _counts with { Gets = _counts.Gets + 1 };

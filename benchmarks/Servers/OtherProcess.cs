@@ -43,17 +43,7 @@ internal sealed partial class OtherProcess : IDisposable
     public int Id => _process.Id;
 
     /// <summary>The user and system time so far, in seconds, as the operating system counts it.</summary>
-    public double ProcessorSeconds
-    {
-        get
-        {
-            // The process name may contain spaces, so count the fields from its closing bracket. Fields 14 and 15 are
-            // the times.
-            var stat = File.ReadAllText($"/proc/{_process.Id}/stat");
-            var fields = stat[(stat.LastIndexOf(')') + 2)..].Split(' ');
-            return (long.Parse(fields[11], CultureInfo.InvariantCulture) + long.Parse(fields[12], CultureInfo.InvariantCulture)) / TicksPerSecond;
-        }
-    }
+    public double ProcessorSeconds => SecondsIn(File.ReadAllText($"/proc/{_process.Id}/stat"));
 
     public long ResidentBytes
     {
@@ -79,6 +69,29 @@ internal sealed partial class OtherProcess : IDisposable
                 return 0;
             }
         }
+    }
+
+    /// <summary>Returns the CPU seconds of this process's threads whose names begin so, by thread.</summary>
+    public static Dictionary<string, double> OwnThreadSeconds(params string[] names)
+    {
+        var seconds = new Dictionary<string, double>(StringComparer.Ordinal);
+        foreach (var thread in Directory.GetDirectories("/proc/self/task"))
+        {
+            try
+            {
+                var stat = File.ReadAllText($"{thread}/stat");
+                if (names.Any(name => stat.Contains($"({name}", StringComparison.Ordinal)))
+                {
+                    seconds[thread] = SecondsIn(stat);
+                }
+            }
+            catch (IOException)
+            {
+                // The thread has exited.
+            }
+        }
+
+        return seconds;
     }
 
     /// <summary>Whether the process has ended, or ends by itself within this time.</summary>
@@ -185,6 +198,13 @@ internal sealed partial class OtherProcess : IDisposable
         _process.Kill();
         _process.WaitForExit();
         _process.Dispose();
+    }
+
+    private static double SecondsIn(string stat)
+    {
+        // The name may contain spaces, so count the fields from its closing bracket. Fields 14 and 15 are the times.
+        var times = stat[(stat.LastIndexOf(')') + 2)..].Split(' ')[11..13];
+        return times.Sum(static ticks => long.Parse(ticks, CultureInfo.InvariantCulture)) / TicksPerSecond;
     }
 
     private static Process Start(string program, string[] arguments) =>
