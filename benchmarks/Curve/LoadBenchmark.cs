@@ -95,7 +95,7 @@ internal static class LoadBenchmark
     }
 }
 
-/// <summary>One program with its settings on one store, and its results by rising load.</summary>
+/// <summary>A program with its settings on a store, and its results by rising load.</summary>
 internal sealed record LoadLine(string Store, string Name, FleetPlan Plan)
 {
     public bool IsEarlier { get; init; }
