@@ -6,6 +6,9 @@ namespace Tansu.Adapters.Stores;
 /// <summary>Checks the promise that every broker relies on: of several writers of an entry, exactly one wins.</summary>
 public static class StoreVerifier
 {
+    /// <summary>The beginning of the names of scratch logs.</summary>
+    internal const string ScratchPrefix = "verify-";
+
     private const int Writers = 32;
     private const int WritersAtStart = 16;
 
@@ -113,7 +116,7 @@ public static class StoreVerifier
         }
     }
 
-    private static string ScratchName() => "verify-" + Convert.ToHexStringLower(RandomNumberGenerator.GetBytes(8));
+    private static string ScratchName() => ScratchPrefix + Convert.ToHexStringLower(RandomNumberGenerator.GetBytes(8));
 
     private static async Task RunAsync(
         IStore store,

@@ -35,8 +35,14 @@ internal static class ClusterOpener
     public static async Task<OpenedLogs> OpenAsync(
         IStore store, ClusterOptions options, CancellationToken cancellationToken)
     {
-        await options.Patience.DoAsync(
-            () => ClusterGuard.RestoreAsync(store, options.OnNotice, cancellationToken), cancellationToken);
+        var logNames = Enumerable.Range(0, options.ShardCount).Select(ClusterShard.LogName);
+        var wasEmpty = await store.ProveEmptyAsync(logNames.Append(StoredLog.CatalogName), cancellationToken);
+        if (!wasEmpty)
+        {
+            await options.Patience.DoAsync(
+                () => ClusterGuard.RestoreAsync(store, options.OnNotice, cancellationToken), cancellationToken);
+        }
+
         var identity = await ClusterIdentity.GetOrCreateAsync(
             store, options.ClusterId, options.ShardCount, options.NewClusterLevel, options, cancellationToken);
         var parent = await options.Patience.RunAsync(
@@ -93,6 +99,7 @@ internal static class ClusterOpener
         var shardOpener = new ShardOpener(store, identity, options, replicaOptions, () => known?.Current.State)
         {
             Cache = cache,
+            WasStoreEmpty = wasEmpty,
             Zone = replicaOptions.Peers is { } peers && options.Rack is not null && isReadingDear
                 ? new ZoneReads(peers, cache, store.Blobs, options.TimeProvider)
                 : null,
@@ -179,7 +186,7 @@ internal static class ClusterOpener
                 : DataStoreAttachment.AttachAsync(data, opened, self, options));
         }
 
-        await (guard?.MarkIfNewAsync() ?? Task.CompletedTask).WaitAsync(cancellationToken);
+        await MarkAsync(guard, shards, wasEmpty).WaitAsync(cancellationToken);
         if (!registry.HasLiveOthers)
         {
             await ReadAddedAsync(shards, options.StoreTimeout).WaitAsync(cancellationToken);
@@ -235,6 +242,18 @@ internal static class ClusterOpener
                 $"{store} can be read but took no write for {limit.TotalSeconds:F0} s: the notices before this say why; put that right and start again.",
                 late);
         }
+    }
+
+    /// <summary>Marks a new catalog. In a store that was empty, also waits for the marks of the shards.</summary>
+    private static Task MarkAsync(LogGuard? catalog, ShardSet shards, bool wasEmpty)
+    {
+        if (catalog is null || !wasEmpty)
+        {
+            return catalog?.MarkIfNewAsync() ?? Task.CompletedTask;
+        }
+
+        var ofShards = shards.All.Select(static shard => shard.Guard?.MarkIfNewAsync() ?? Task.CompletedTask);
+        return Task.WhenAll(ofShards.Append(catalog.MarkFirstEntryAsync()));
     }
 
     /// <summary>Reads the added shards for a lone node, which leads them all and reports their metrics.</summary>

@@ -52,6 +52,9 @@ internal sealed class ShardOpener(
     /// <summary>Shares reads with the brokers of this zone; null if there is nothing to save.</summary>
     public required ZoneReads? Zone { get; init; }
 
+    /// <summary>Whether the store held nothing when this broker began to open it.</summary>
+    public bool WasStoreEmpty { get; init; }
+
     /// <summary>The leader epoch of all partitions. Set it before any record is read.</summary>
     public int LeaderEpoch { get; set; }
 
@@ -147,6 +150,7 @@ internal sealed class ShardOpener(
         var settings = new ShardSettings(options.ProducerIdExpirationMs, options.Groups, options.Transactions);
         var decider = options.Tuning.Rules(new ShardDecider(settings, ClusterIdentity.FirstLevel(identity, index)));
         var watcher = options.Tuning.Observer(index, observer);
+        var isNew = WasStoreEmpty && index < identity.ShardCount;
         ShardReplica replica = null!;
         var payloads = store is { Limits.IsShared: true, Marks: not null }
             ? new MarkedBlobs(store.PayloadBlobs, IsMarked, MarkAsync)
@@ -163,7 +167,13 @@ internal sealed class ShardOpener(
         try
         {
             await ProveAsync(guard, catchUpAsync: null, cancellationToken);
-            await (guard?.MarkIfNewAsync() ?? Task.CompletedTask).WaitAsync(cancellationToken);
+            var marking = guard?.MarkIfNewAsync() ?? Task.CompletedTask;
+            if (!isNew)
+            {
+                // A new cluster registers its first node meanwhile, and then waits for all marks.
+                await marking.WaitAsync(cancellationToken);
+            }
+
             return replica;
         }
         catch
@@ -193,9 +203,9 @@ internal sealed class ShardOpener(
 
         async Task ProveAsync(LogGuard? begun, Func<Task>? catchUpAsync, CancellationToken token)
         {
-            await (begun?.ProveAtStartAsync(
-                replica, () => LogGuard.FindObjectAsync(store.Blobs, log.Name, token), catchUpAsync, token)
-                ?? Task.CompletedTask);
+            Task<string?> FindUseAsync() =>
+                isNew ? Task.FromResult<string?>(null) : LogGuard.FindObjectAsync(store.Blobs, log.Name, token);
+            await (begun?.ProveAtStartAsync(replica, FindUseAsync, catchUpAsync, token) ?? Task.CompletedTask);
             observer.Guard = begun;
         }
     }

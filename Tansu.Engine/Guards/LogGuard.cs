@@ -145,7 +145,19 @@ internal sealed class LogGuard : IDisposable
     {
         lock (_gate)
         {
-            return _marking = MarkAfterAsync(_marking);
+            return _marking = MarkAfterAsync(_marking, isJustRead: false);
+        }
+    }
+
+    /// <summary>
+    /// Marks the first entry of a new cluster's log. The start has just read the mark and written that entry, so
+    /// neither is read again. Never fails.
+    /// </summary>
+    public Task MarkFirstEntryAsync()
+    {
+        lock (_gate)
+        {
+            return _marking = MarkAfterAsync(_marking, isJustRead: _log.End() == 1);
         }
     }
 
@@ -193,7 +205,7 @@ internal sealed class LogGuard : IDisposable
         }
     }
 
-    private async Task MarkAfterAsync(Task earlier)
+    private async Task MarkAfterAsync(Task earlier, bool isJustRead)
     {
         await earlier.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
         var number = _log.End();
@@ -207,11 +219,11 @@ internal sealed class LogGuard : IDisposable
             var stopping = _stopping.Token;
 
             // Never lower the mark of another broker.
-            await ProveAsync(stopping);
+            await (isJustRead ? Task.CompletedTask : ProveAsync(stopping));
             if (number > Volatile.Read(ref _marked))
             {
                 // Never mark an entry that the store has lost in a failover: brokers go on without it after a restart.
-                _ = number == 0 ? null : await _log.Stored.ReadAsync(number, 1, stopping);
+                _ = number == 0 || isJustRead ? null : await _log.Stored.ReadAsync(number, 1, stopping);
                 await _marks.WriteEndAsync(_name, number, stopping);
                 Volatile.Write(ref _marked, number);
             }

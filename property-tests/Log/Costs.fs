@@ -10,6 +10,7 @@ open Tansu.Engine
 open Tansu.Log
 open Tansu.Adapters.Stores
 open Tansu.Domain
+open Tansu.PropertyTests
 open Tansu.PropertyTests.Replica.Rig
 open Tansu.PropertyTests.Stores
 
@@ -315,6 +316,110 @@ let private starting =
             do! waves.Run((opening.Result :> IAsyncDisposable).DisposeAsync().AsTask())
         })
 
+/// Holds the matching requests until the awaited one is sent. So they complete only if all share a round trip.
+let private holdUntil (isHeld: string -> bool) (awaited: string) =
+    let gate = TaskCompletionSource TaskCreationOptions.RunContinuationsAsynchronously
+
+    S3Server.intercept (fun request _ send ->
+        task {
+            let line = $"{request.Method} {request.RequestUri.PathAndQuery}"
+
+            if line = awaited then
+                gate.TrySetResult() |> ignore
+
+            if isHeld line then
+                do! gate.Task.WaitAsync patience
+
+            return! send ()
+        })
+
+let private creating =
+    testCaseTask "a start on an empty bucket searches for no lost logs, and overlaps its writes" (fun () ->
+        task {
+            use mock = new S3Mock.S3Mock(S3Mock.ordinary)
+
+            let holding =
+                holdUntil (fun line -> line.Contains "prefix=clusters") "PUT /test/x/cluster"
+                >> holdUntil ((=) "PUT /test/x/marks/shard-0") $"PUT /test/x/catalog/entries/{1:D20}"
+
+            use! store =
+                S3Server.openFrom (mock.Endpoint 0) { S3Server.at "test/x" with wrap = holding }
+
+            use! _cluster = openCluster store
+
+            let listed =
+                mock.Requests |> List.choose (fun request -> request.query.TryFind "prefix")
+
+            Expect.equal (set listed) (set [ "x/"; "clusters/" ]) "listings"
+            Expect.containsAll mock.Keys [ "x/marks/cluster"; "x/marks/catalog"; "x/marks/shard-0" ] "marks"
+        })
+
+/// Writes and maintains a topic for a week that ends now. Returns the shard's last entry, 250 after a snapshot.
+let private writeWeek (mock: S3Mock.S3Mock) =
+    task {
+        let time = Clocks.ShiftedTime(TimeSpan.FromDays -7.0)
+        use! store = S3Server.openFrom (mock.Endpoint 0) (S3Server.at "test/x")
+
+        let options =
+            ClusterOptions(
+                AdvertisedHost = "localhost",
+                AdvertisedPort = 9092,
+                CommitInterval = TimeSpan.Zero,
+                TimeProvider = time
+            )
+
+        use! cluster = Cluster.OpenAsync(store, options, CancellationToken.None)
+        let replica = cluster.Shards[0].Replica
+
+        let wanted = {
+            Name = "t"
+            Id = topic
+            PartitionCount = 10
+            ReplicationFactor = 1
+            Configs = Map.ofList [ "retention.ms", "-1" ]
+        }
+
+        let! _ = cluster.SubmitAsync(CreateTopics([| wanted |], false), patience)
+
+        for _ in 1 .. 7 * 2 do
+            for _ in 1..24 do
+                do! flush cluster 10 100
+
+            time.Ahead <- time.Ahead + TimeSpan.FromHours 12.0
+            do! cluster.HousekeepAsync()
+
+        do! replica.LastSave
+        replica.WantSnapshot()
+
+        for _ in 0..250 do
+            do! flush cluster 10 100
+
+        do! replica.LastSave
+        do! cluster.StopAsync patience
+        return replica.Current.EntryNumber
+    }
+
+let private restarting =
+    testCaseTask "a start after a week of writes reads 250 entries after the snapshot in two round trips" (fun () ->
+        task {
+            use mock = new S3Mock.S3Mock(S3Mock.ordinary)
+            let! last = writeWeek mock
+            let entries = "GET /test/x/shard-0/entries/"
+
+            // The first sixteen entries are read together with the snapshot.
+            let isLater (line: string) =
+                line.StartsWith entries
+                && int64 (line.Substring entries.Length) > last - 250L + 16L
+
+            let holding = holdUntil isLater $"{entries}{last + 1L:D20}"
+
+            use! store =
+                S3Server.openFrom (mock.Endpoint 0) { S3Server.at "test/x" with wrap = holding }
+
+            use! cluster = openCluster store
+            Expect.equal cluster.Shards[0].Replica.Current.EntryNumber last "all entries are read"
+        })
+
 /// Adds a member to a new group with its first generation. Returns the member id.
 let private joinAlone (cluster: Cluster) (group: string) =
     task {
@@ -406,4 +511,5 @@ let private groups =
             })
     ]
 
-let tests = testSequenced (testList "costs on s3" [ flushes; groups; starting ])
+let tests =
+    testSequenced (testList "costs on s3" [ flushes; groups; starting; creating; Layer.slow restarting ])

@@ -31,6 +31,10 @@ public sealed class MeasuredStore(IStore inner, StoreMeasures measures) : IStore
         inner.FindClusterAsync(cancellationToken);
 
     /// <inheritdoc/>
+    public ValueTask<bool> ProveEmptyAsync(IEnumerable<string> logNames, CancellationToken cancellationToken) =>
+        inner.ProveEmptyAsync(logNames, cancellationToken);
+
+    /// <inheritdoc/>
     public async ValueTask<IEventLog> OpenLogAsync(string name, CancellationToken cancellationToken) =>
         new MeasuredLog(await inner.OpenLogAsync(name, cancellationToken).ConfigureAwait(false), measures);
 

@@ -47,6 +47,14 @@ public interface IStore : IAsyncDisposable
     /// </summary>
     ValueTask<byte[]?> FindClusterAsync(CancellationToken cancellationToken) => default;
 
+    /// <summary>
+    /// Checks with one request that the store holds nothing at all, so that a new cluster need not search it for the
+    /// remains of an old one. False if the store has something, or cannot tell.
+    /// </summary>
+    /// <param name="logNames">The logs that the caller opens next. They need no search in an empty store.</param>
+    /// <param name="cancellationToken">Abandons the check.</param>
+    ValueTask<bool> ProveEmptyAsync(IEnumerable<string> logNames, CancellationToken cancellationToken) => new(false);
+
     /// <summary>Lists the numbers of a log's entries from one on; null if reading them is as cheap.</summary>
     IAsyncEnumerable<long>? ListEntriesAsync(string logName, long first, CancellationToken cancellationToken) => null;
 

@@ -274,6 +274,14 @@ internal sealed class S3Client : IAsyncDisposable
             ? ListPagesAsync(prefix, startAfter, pageKeys, cancellationToken)
             : SortAsync(prefix, startAfter, cancellationToken);
 
+    /// <summary>Whether one short page has all keys under a prefix, and each begins with the allowed text.</summary>
+    public async Task<bool> HasOnlyAsync(string prefix, string allowed, CancellationToken cancellationToken)
+    {
+        var page = await ListPageAsync(prefix, null, pageKeys: 32, null, cancellationToken).ConfigureAwait(false);
+        return page.Continuation is null
+            && page.Objects.All(found => found.Key.StartsWith(allowed, StringComparison.Ordinal));
+    }
+
     private async IAsyncEnumerable<ListedObject> ListPagesAsync(
         string prefix,
         string? startAfter,

@@ -8,7 +8,7 @@ internal sealed class S3Entries(S3Client client, S3Keys keys, string logName)
     /// <summary>
     /// The most bytes that the first GET of an entry reads: most heads, and small entries completely.
     /// </summary>
-    private const int FirstBytes = 64 * 1024;
+    public const int FirstBytes = 64 * 1024;
 
     /// <summary>
     /// The most frames to remember for each log, at some 80 bytes each. A forgotten one costs another request.

@@ -55,6 +55,9 @@ internal sealed class S3EventLog : IEventLog
         _protection.LearnBound(1, _protection.Now);
     }
 
+    /// <summary>Notes that a listing found no entry, so that a missing first entry is not a lost one.</summary>
+    public void NoteEmpty() => _isKnownToBeNew = true;
+
     public async ValueTask<AppendOutcome> TryAppendAsync(
         long number,
         ReadOnlySequence<byte> head,
@@ -178,10 +181,14 @@ internal sealed class S3EventLog : IEventLog
     {
         Check(cancellationToken);
         var hint = await ReadHintAsync(cancellationToken).ConfigureAwait(false);
-        if (belowNumber == long.MaxValue && hint.Newest > 0)
+        if (belowNumber == long.MaxValue)
         {
-            // The caller reads on from the newest snapshot. Reading those entries now saves a round trip.
-            _readAhead.Start(hint.Newest + 1, cancellationToken);
+            _readAhead.ExpectBacklog();
+            if (hint.Newest > 0)
+            {
+                // The caller reads on from the newest snapshot. Reading those entries now saves a round trip.
+                _readAhead.Start(hint.Newest + 1, cancellationToken);
+            }
         }
 
         return await _snapshots.LoadAsync(hint, belowNumber, cancellationToken).ConfigureAwait(false);

@@ -151,11 +151,12 @@ public sealed class S3Store : IStore, IScratchLogs, IResettableStore
             return known;
         }
 
-        await NoticeRustTansuAsync(cancellationToken).ConfigureAwait(false);
+        var noticing = NoticeRustTansuAsync(cancellationToken);
         var content = S3Frame.Make(S3Kind.Cluster, 0, new ReadOnlySequence<byte>(proposed), ReadOnlySequence<byte>.Empty);
         for (var attempt = 0; attempt < MaxClusterAttempts; attempt++)
         {
             var put = await _client.CreateAsync(_clusterKey, content, cancellationToken).ConfigureAwait(false);
+            await noticing.ConfigureAwait(false);
             cancellationToken.ThrowIfCancellationRequested();
             if (put.Fault is S3Fault.Denied or S3Fault.NotImplemented && !put.IsDone)
             {
@@ -180,6 +181,33 @@ public sealed class S3Store : IStore, IScratchLogs, IResettableStore
     /// <inheritdoc/>
     public async ValueTask<byte[]?> FindClusterAsync(CancellationToken cancellationToken) =>
         _cluster ?? await ReadClusterAsync(cancellationToken).ConfigureAwait(false);
+
+    /// <inheritdoc/>
+    public async ValueTask<bool> ProveEmptyAsync(IEnumerable<string> logNames, CancellationToken cancellationToken)
+    {
+        // A starting broker checks the store's conditional writes at the same time.
+        var (prefix, scratch) = (_client.Settings.Prefix, _client.Settings.Prefix + StoreVerifier.ScratchPrefix);
+        try
+        {
+            if (_cluster is not null
+                || !await _client.HasOnlyAsync(prefix, scratch, cancellationToken).ConfigureAwait(false))
+            {
+                return false;
+            }
+        }
+        catch (StoreUnavailableException)
+        {
+            // The caller's search meets the same failure, and reports it.
+            return false;
+        }
+
+        foreach (var name in logNames)
+        {
+            OpenLog(name).NoteEmpty();
+        }
+
+        return true;
+    }
 
     /// <inheritdoc/>
     public async ValueTask DisposeAsync()

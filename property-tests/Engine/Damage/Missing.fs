@@ -127,10 +127,10 @@ let private lostEnds = [
         task {
             let last = whole.Keys |> Seq.filter _.StartsWith("shard-0/entries/") |> Seq.max
             let number = int64 (last.Substring(last.LastIndexOf '/' + 1))
-            do! place.Write(whole.Remove(last).Add($"shard-0/entries/{number + 200L:D20}", whole[last]))
+            do! place.Write(whole.Remove(last).Add($"shard-0/entries/{number + 1000L:D20}", whole[last]))
             let! findings = check place
             let finding = List.exactlyOne findings
-            Expect.stringContains finding.Problem $"lacks the entries {number} to {number + 199L}" "the gap"
+            Expect.stringContains finding.Problem $"lacks the entries {number} to {number + 999L}" "the gap"
             Expect.isNull finding.Repair "no repair"
         })
 
