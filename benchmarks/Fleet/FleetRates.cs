@@ -50,6 +50,8 @@ internal static class FleetRates
         Row($"{Name}: bytes that cross zones", 100 * many.Crossed, 100 * one.Crossed, "%", "under 2 %", many.Crossed < 0.02);
         Row($"{Name}: the part of them between brokers", 100 * many.Linked, 100 * one.Linked, "%");
         Row($"{Name}: traffic and requests", many.Cents, one.Cents, "cents a GiB", $"Kafka with three replicas, computed: {KafkaCrossings * GiB * CrossedByteCents:F2}");
+        var (_, _, cents) = await InZonesAsync(3, duration, "COMMIT_INTERVAL=250");
+        Row($"{Name}: the same at an interval of 250 ms", cents, many.Cents, "cents a GiB", "0.5", cents <= 0.5);
     }
 
     /// <summary>Measures the writer's processor time while clients send to the other brokers only.</summary>
@@ -123,9 +125,10 @@ internal static class FleetRates
     }
 
     /// <returns>The crossing bytes and those of them on links, as shares of the records' bytes; cents a GiB.</returns>
-    private static async Task<(double Crossed, double Linked, double Cents)> InZonesAsync(int count, TimeSpan duration)
+    private static async Task<(double Crossed, double Linked, double Cents)> InZonesAsync(
+        int count, TimeSpan duration, params string[] settings)
     {
-        using var fleet = await Fleet.StartAsync(new FleetPlan(count) { Racks = Zones });
+        using var fleet = await Fleet.StartAsync(new FleetPlan(count) { Racks = Zones, Settings = settings });
         async Task<double> LinkedAsync() => (await Task.WhenAll(
             from broker in fleet.Brokers
             from zone in Zones
