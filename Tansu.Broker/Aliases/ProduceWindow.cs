@@ -66,13 +66,15 @@ internal sealed class ProduceWindow(TimeProvider clock)
     public TimeSpan Latency { get; private set; }
 
     /// <summary>Counts a request that begins.</summary>
+    /// <param name="hasQueued">Whether the request has waited in the client, even if it is not prompt.</param>
     /// <returns>The request's number, for <see cref="Leave"/>.</returns>
-    public long Enter()
+    public long Enter(bool hasQueued)
     {
         Requests++;
         _isLarger |= _next - _oldest == Size;
         _mostInFlight = (int)Math.Clamp(_next - _oldest + 1, _mostInFlight, Size);
-        _prompt += _oldest > 0 && Pace.isPrompt(clock.GetElapsedTime(_answeredAt), _lastWait) ? 1 : 0;
+        var isPrompt = _oldest > 0 && Pace.isPrompt(clock.GetElapsedTime(_answeredAt), _lastWait);
+        _prompt += isPrompt || hasQueued ? 1 : 0;
         _enteredAt[_next % Size] = clock.GetTimestamp();
         if (_next == _oldest)
         {

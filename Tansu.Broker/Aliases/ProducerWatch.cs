@@ -31,6 +31,7 @@ internal sealed class ProducerWatch(ProducerWatches watches, ConnectionInfo conn
     private readonly Dictionary<(string Topic, int Partition), int> _partitions = [];
     private AliasGrants.Producer? _producer;
     private Redirection? _redirection;
+    private ClientFamily? _family;
     private bool _isClosed;
 
     /// <summary>The largest batch of the request that is being judged.</summary>
@@ -68,12 +69,15 @@ internal sealed class ProducerWatch(ProducerWatches watches, ConnectionInfo conn
         }
     }
 
-    /// <inheritdoc cref="ProduceWindow.Enter"/>
+    /// <summary>Counts a request that begins.</summary>
+    /// <returns>The request's number, for <see cref="Leave"/>.</returns>
     public long Enter(RequestContext context)
     {
         lock (_lock)
         {
-            var request = _window.Enter();
+            // kafka-python is slow to send. But it does not linger, so its batches are full only if records queue.
+            _family ??= ClientFamilies.Of(context);
+            var request = _window.Enter(hasQueued: _family == ClientFamily.KafkaPython);
             _spin.Enter(request);
             (_sizes, _batchBytes) = ((Math.Min(_sizes.Least, _batchBytes), Math.Max(_sizes.Most, _batchBytes)), 0);
             var hasLoneBatches = _batches <= _window.Requests;
@@ -197,7 +201,7 @@ internal sealed class ProducerWatch(ProducerWatches watches, ConnectionInfo conn
             return;
         }
 
-        if (_window.WaitingFor >= AdviceAfter && ClientFamilies.Of(context) is var family && AreFull(sample, family))
+        if (_window.WaitingFor >= AdviceAfter && _family is { } family && AreFull(sample, family))
         {
             AdviseOnWindow(context, Cures.LargerBatches(family));
         }

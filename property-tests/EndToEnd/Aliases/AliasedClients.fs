@@ -86,8 +86,10 @@ let rows = [
         Expect.isMatch (snd (brokers[0].Page "/api/warnings")) warning "the console"
 
         for words, wanted in [ [ "cluster" ], "client "; [ "cluster"; "--json" ], "slowClients.*" ] do
-            let ran = (CommandLine.Running.run brokers[0].Process.Bootstrap words).Result
-            Expect.isMatch ran.Output $"(?s){wanted}{warning}" "tansu cluster"
+            let running =
+                Tansu.PropertyTests.CommandLine.Running.run brokers[0].Process.Bootstrap words
+
+            Expect.isMatch running.Result.Output $"(?s){wanted}{warning}" "tansu cluster"
 
         Expect.equal (counter.Told().Brokers.Count) 1 "nodes"
 ]

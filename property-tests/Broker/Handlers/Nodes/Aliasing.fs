@@ -349,6 +349,13 @@ let private advising = [
             scene.Stream(scene.Connect software, flow, 300) |> ignore
             Expect.isEmpty scene.Warnings "warnings")
 
+    sceneTest "kafka-python gets a warning even if it is slow to send its full batches" (fun scene ->
+        for clientId in [ "orders"; "kafka-python-producer-1" ] do
+            scene.Stream(scene.Connect(unnamed, clientId = clientId), { full with pauseMs = 28 }, 100)
+            |> ignore
+
+        Expect.equal scene.Listed [ "kafka-python-producer-1" ] "clients")
+
     sceneTest "a consumer that commits many partitions one by one gets a warning" (fun scene ->
         scene.Commit(scene.Connect unnamed, 1, 1)
         scene.Commit(scene.Connect unnamed, 50, 10)
