@@ -14,7 +14,7 @@ namespace Tansu.Broker.Aliases;
 /// </summary>
 internal sealed class ProducerWatch(ProducerWatches watches, ConnectionInfo connection)
 {
-    /// <summary>One late commit makes any producer spin, so only this many periods in a row count.</summary>
+    /// <summary>A late commit makes any producer spin, so only this many periods in a row count.</summary>
     private const int SpinningPeriods = 3;
 
     /// <summary>Another broker may answer Metadata without aliases, so a redirection is repeated this often.</summary>

@@ -23,7 +23,7 @@ module Pace =
     [<Literal>]
     let Window = 5
 
-    /// So many partitions on one connection wait for three commits until it is their turn.
+    /// The number of partitions on one connection from which each waits three commits for its turn.
     [<Literal>]
     let CrowdedPartitions = 15
 
