@@ -65,7 +65,12 @@ let tests =
                     ]
 
                 for offset, maxBytes, expected in
-                    [ 0L, 100_000, [ 0L; 10L; 20L; 23L ]; 4L, 1, [ 10L ]; 13L, 1, [ 20L ]; 23L, 1, [ 23L ] ] do
+                    [
+                        0L, 100_000, [ 0L; 10L; 20L; 23L ]
+                        4L, 1, [ 10L ]
+                        13L, 1, [ 20L ]
+                        23L, 1, [ 23L ]
+                    ] do
                     let! fetched = desk.Ask<_, FetchResponse>(fetch "t" [ wanted 0 offset maxBytes ], 12)
                     Expect.equal (baseOffsets fetched.Responses[0].Partitions[0]) expected $"from offset {offset}"
             })

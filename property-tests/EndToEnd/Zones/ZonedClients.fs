@@ -74,7 +74,8 @@ let private staying =
         // The read of an entry's head begins at its first byte.
         let hasRecords (key: string) (range: string option) =
             key.Contains "data/"
-            || (key.Contains "shard-0/entries/" && range |> Option.exists (_.StartsWith("bytes=0-") >> not))
+            || (key.Contains "shard-0/entries/"
+                && range |> Option.exists (_.StartsWith("bytes=0-") >> not))
 
         let gets =
             brokers.Mock.Requests

@@ -56,7 +56,10 @@ let tests =
                     let! _ = append second (partition 1) 1
                     let! _ = submit writer 2_000_000
                     do! eventually "pushed" (fun () -> (stateOf second).HighWatermark = 1L)
-                    let! records = second.reader.ReadAsync(stateOf second, 0L, 1, true, CancellationToken.None)
+
+                    let! records =
+                        second.reader.ReadAsync(stateOf second, 0L, 1, true, CancellationToken.None)
+
                     Expect.isGreaterThan records.Length 2_000_000 "the batch"
                     Expect.equal second.log.PayloadReads objects "reads of the store"
                 })
@@ -72,7 +75,10 @@ let tests =
                 do! failsWith<Tansu.Adapters.Stores.StoreUnavailableException>(submit writer 2_000_000)
                 let! _ = submit writer 10
                 do! eventually "pushed" (fun () -> (stateOf second).HighWatermark = 1L)
-                let! records = second.reader.ReadAsync(stateOf second, 0L, 1, true, CancellationToken.None)
+
+                let! records =
+                    second.reader.ReadAsync(stateOf second, 0L, 1, true, CancellationToken.None)
+
                 Expect.sequenceEqual (records.Joined().ToArray()[16..]) (recordBatch 1 10).[16..] "the batch"
             })
 
