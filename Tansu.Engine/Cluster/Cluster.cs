@@ -140,8 +140,8 @@ public sealed class Cluster : IAsyncDisposable
         };
         _buckets = () => store.Buckets.Concat(Standby?.Store?.Buckets ?? []);
         RecordedStandby = new(store, _runner, mayNeglect: options is { Stores: null, IsReadOnly: false }, options);
-        var remains = new RemainSearch(
-            catalog, shards, holds, Lake, () => RecordedStandby.FindRemainsAsync(options.Stores?.Other), _buckets, options);
+        Task<IEnumerable<Remain>> FindStandbysAsync() => RecordedStandby.FindRemainsAsync(options.Stores?.Other);
+        var remains = new RemainSearch(catalog, shards, holds, Lake, FindStandbysAsync, _buckets, options);
         (StoreId, Standby) = (identity.StoreId, options.Stores is { } stores ? KeeperOf(logs, stores) : null);
         _readerWatch = options.ReadPlace is { } place ? new(FollowedOf(logs), place) : null;
         Erasures = new Erasures(catalog, shards, History, remains, turn, options) { Standby = Standby };

@@ -72,7 +72,7 @@ public sealed record ClusterOptions : CommonOptions
     /// </summary>
     public int MaxEntryBytes { get; init; } = int.MaxValue;
 
-    /// <summary>Replaces <see cref="MaxEntryBytes"/> for writes to an object store, which charges per request.</summary>
+    /// <summary>Replaces <see cref="MaxEntryBytes"/> on an object store, which charges per request.</summary>
     public int? MaxPutBytes { get; init; }
 
     /// <summary>The most memory for the states of all logs (<see cref="StateBudget"/>), in bytes.</summary>

@@ -58,7 +58,7 @@ public sealed class RecordedStandby
     }
 
     /// <summary>Lists the standbys that an erasure by this broker does not reach.</summary>
-    /// <param name="standby">This broker's standby; null if it has none.</param>
+    /// <param name="standby">The standby of this broker; null if it has none.</param>
     internal async Task<IEnumerable<Remain>> FindRemainsAsync(StorePlace? standby)
     {
         var record = await ReadAsync();

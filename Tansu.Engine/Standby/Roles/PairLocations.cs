@@ -87,7 +87,7 @@ internal sealed record PairLocations(string OwnUrl, string PartnerUrl, Guid Part
 
     /// <summary>Returns another store's facts. Its promotion counts only if it is the recorded partner.</summary>
     /// <param name="store">The store that the promotion would fence. It is read only if there is a promotion.</param>
-    /// <param name="own">That store's facts.</param>
+    /// <param name="own">The facts of that store.</param>
     /// <param name="other">The other store's facts.</param>
     /// <param name="token">Cancels the read.</param>
     public static async Task<StoreFacts> JudgeAsync(
