@@ -106,8 +106,10 @@ internal sealed class ReplicaLoop<TState, TCommand, TEvent, TReply>(
                 }
 
                 var writer = links?.Router.Writer;
+                var hasCompany = HasCompany;
+                waiting.Commands.IsRacing = hasCompany;
                 if (writer is null
-                    && ((turn.IsOver(HasCompany) && HasCommands) || links?.Router.Writing.TryPassOn() == true))
+                    && ((turn.IsOver(hasCompany) && HasCommands) || links?.Router.Writing.TryPassOn() == true))
                 {
                     await turn.GiveWayAsync(stopping);
                     continue;

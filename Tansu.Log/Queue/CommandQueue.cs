@@ -58,6 +58,13 @@ internal sealed class CommandQueue<TCommand, TReply>
         }
     }
 
+    /// <inheritdoc cref="PayloadPacker{TCommand, TReply}.IsRacing"/>
+    public bool IsRacing
+    {
+        get => _packer.IsRacing;
+        set => _packer.IsRacing = value;
+    }
+
     /// <summary>Adds a command and wakes the loop, which runs on the calling thread if the command is brief.</summary>
     public void Add(PendingCommand<TCommand, TReply> pending)
     {

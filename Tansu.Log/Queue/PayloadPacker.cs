@@ -20,6 +20,9 @@ internal sealed class PayloadPacker<TCommand, TReply>(
     DataObjectUploader uploader,
     Action wakeLoop)
 {
+    /// <summary>A larger entry would outlast another broker's pause, and each conflict would waste it.</summary>
+    private const int RacingBytes = 1024 * 1024;
+
     /// <summary>The data objects of waiting commands, in the order of the commands.</summary>
     private readonly List<DataObject> _packed = [];
 
@@ -35,15 +38,22 @@ internal sealed class PayloadPacker<TCommand, TReply>(
     /// <summary>The timestamp at which the loop took the commands that it is busy with; otherwise null.</summary>
     public long? CommittingSince { get; set; }
 
+    /// <summary>Whether a broker without a link competes for the log's entries.</summary>
+    public bool IsRacing { get; set; }
+
     private bool PacksTogether => options.DataObjectBytes > 0;
 
+    /// <summary>The loose bytes above which a commit uploads data objects first.</summary>
+    private int InlineBytes => Math.Min(options.InlinePayloadBytes, IsRacing ? RacingBytes : int.MaxValue);
+
     /// <summary>
-    /// Whether the loose payloads fill a data object. Half of one is enough if the next commit is due and waits for an
-    /// append: the upload then runs beside that append, and not after it.
+    /// Whether the loose payloads fill a data object. Half of one is enough if they need an upload anyway, and the
+    /// next commit is due and waits for an append. The upload then runs beside that append, and not after it.
     /// </summary>
     private bool FillsDataObject =>
         _looseBytes >= options.DataObjectBytes
         || (_looseBytes >= options.DataObjectBytes / 2
+            && _looseBytes > InlineBytes
             && CommittingSince is { } since
             && options.TimeProvider.GetElapsedTime(since) >= options.CommitInterval);
 
@@ -79,7 +89,7 @@ internal sealed class PayloadPacker<TCommand, TReply>(
 
         // All payloads go into data objects if the entry cannot hold them: one request to the store for each, and one
         // for the entry.
-        if (PacksTogether && _looseBytes > options.InlinePayloadBytes)
+        if (PacksTogether && _looseBytes > InlineBytes)
         {
             PackLoose();
         }

@@ -131,6 +131,25 @@ let private flushes =
                     Expect.hasLength stored objects $"data objects after {batches} batches"
             })
 
+        testCaseTask "of 2 MB is one entry, unless a broker without a link competes for the log" (fun () ->
+            task {
+                let space, large = MemorySpace(), ReplicaOptions(DataObjectBytes = 8 * 1024 * 1024)
+                let! one = openWith large 0L space
+                let! other = openWith large 0L space
+                let bytes = recordBatch 1 2_000_000
+
+                let write () =
+                    let payload = Payload [| ReadOnlyMemory bytes |]
+                    one.replica.SubmitAsync(appendCommand (partition 0) 1 bytes, payload, patience)
+
+                let! _ = write ()
+                let! _ = append other (partition 1) 1
+                do! one.replica.CatchUpAsync patience
+                let! _ = append one (partition 1) 1
+                let! _ = write ()
+                Expect.equal (sources one (partition 0) |> List.map _.IsInlineEntry) [ true; false ] "in an entry"
+            })
+
         testCaseTask "reads back the same on a broker that did not write it" (fun () ->
             task {
                 let space = MemorySpace()
