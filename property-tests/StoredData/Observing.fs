@@ -103,6 +103,11 @@ let private batchLines writtenUntilMs (header: RecordBatchHeader) (bytes: ReadOn
     lines.AddRange(linesOfRecords records)
     lines
 
+/// Removes the lines of fillers. Released versions serve them within a log, and this one serves them only at its end.
+let withoutFillers (lines: string list) =
+    let filler = $" marker, producer {CopiedBatches.ProducerId} "
+    lines |> List.filter (fun line -> not (line.Contains filler))
+
 /// Formats batches as lines. Also returns the offset after the last batch, or -1 if there is none.
 let private linesOf writtenUntilMs (bytes: ReadOnlyMemory<byte>) =
     let lines = ResizeArray<string>()

@@ -81,7 +81,8 @@ let private compare (expected: string list) (actual: string list) =
     let line index (lines: string array) =
         if index < lines.Length then lines[index] else "(nothing)"
 
-    let expected, actual = Array.ofList expected, Array.ofList actual
+    let expected = Array.ofList (withoutFillers expected)
+    let actual = Array.ofList (withoutFillers actual)
 
     let differing = [
         for index in 0 .. max expected.Length actual.Length - 1 do

@@ -83,7 +83,8 @@ let private contentOf (started: Started) (users: string list) =
                 "the user's topics"
 
         use client = new DistantBroker(started.Real.Bootstrap)
-        let! lines = observe client started.Port Int64.MaxValue
+        let! observed = observe client started.Port Int64.MaxValue
+        let lines = withoutFillers observed
 
         match started.Features with
         | None -> return lines.Tail
