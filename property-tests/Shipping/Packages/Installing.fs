@@ -53,7 +53,7 @@ let private completion =
                 "topi", "topic"
                 "cluster up", "upgrade"
                 "--vers", "--version"
-                "--shards 2 --stor", "--storage-engine"
+                "--shards 2 --stora", "--storage-engine"
                 "topic create orders --json --part", "--partitions"
                 "broker --auto-create-topics ", "true false"
                 "topic list --command-config ", ""
