@@ -157,7 +157,8 @@ internal sealed partial class TimedS3 : IDisposable
                     Task.Delay(TimeSpan.FromMilliseconds(halfMs + (body.Length / BytesPerMs))),
                     CrossLinkAsync(request, isUp: false, body.Length));
                 await stream.WriteAsync(Encoding.ASCII.GetBytes(
-                    $"HTTP/1.1 {reply.Status} S3\r\n{reply.Headers}Content-Length: {reply.Body.Length}\r\n\r\n"));
+                    $"HTTP/1.1 {reply.Status} S3\r\nDate: {DateTime.UtcNow:R}\r\n{reply.Headers}"
+                    + $"Content-Length: {reply.Body.Length}\r\n\r\n"));
                 await stream.WriteAsync(body);
             }
         }
