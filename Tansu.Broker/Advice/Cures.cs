@@ -15,19 +15,24 @@ internal static class Cures
 
     public const string OpenNetwork = OnePartition + "Let it open more connections to this broker" + OrNoIdempotence;
 
+    /// <summary>Java takes a whole batch per partition out of 32 MB, and blocks when they are used up.</summary>
+    private const string MoreMemory = ". Above 15 partitions, also raise buffer.memory to 2 MB per partition";
+
     private const string OnePartition = "It sends one partition in a request. ";
     private const string OrNoIdempotence = ", or set enable.idempotence=false if it may write a record twice";
 
     /// <summary>The cure for full batches.</summary>
     public static string LargerBatches(ClientFamily family) => "Its batches are full, so " + family switch
     {
-        ClientFamily.Java or ClientFamily.Librdkafka => "set batch.size=1000000 and linger.ms=50",
-        ClientFamily.Streams => "set producer.batch.size=1000000",
+        ClientFamily.Java => "set batch.size=1000000 and linger.ms=50" + MoreMemory,
+        ClientFamily.Librdkafka => "set batch.size=1000000 and linger.ms=50",
+        ClientFamily.Streams => "set producer.batch.size=1000000" + MoreMemory,
         ClientFamily.Connect =>
-            "set producer.override.batch.size=1000000 and producer.override.linger.ms=50 in the connector",
+            "set producer.override.batch.size=1000000 and producer.override.linger.ms=50 in the connector"
+            + MoreMemory,
         ClientFamily.MirrorMaker =>
             "set TARGET.producer.batch.size=1000000 and TARGET.producer.linger.ms=50, where TARGET is this cluster's "
-            + "alias. In a Connect worker, the prefix is producer.override.",
+            + "alias. In a Connect worker, the prefix is producer.override" + MoreMemory,
         ClientFamily.KafkaPython => "pass batch_size=1000000 and linger_ms=50 to KafkaProducer",
         ClientFamily.Aiokafka => "pass max_batch_size=1000000 and linger_ms=50 to AIOKafkaProducer",
         ClientFamily.KafkaJs => "pass more messages to each send(), up to 1 MB",
