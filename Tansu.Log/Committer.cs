@@ -1,5 +1,6 @@
 using Tansu.Adapters.Threads;
 using Tansu.Domain;
+using Tansu.Domain.Writers;
 
 namespace Tansu.Log;
 
@@ -108,6 +109,7 @@ internal sealed class Committer<TState, TCommand, TEvent, TReply>(
                 case Attempt.Ours:
                     Publish(round, commitId, nowMs, begun, head.Length);
                     reader.Prove(order);
+                    options.EntrySize.Note(inline.Length, options.TimeProvider.GetElapsedTime(begun));
                     waiting.Returning.NoteAnswered(round.Decided, turn.UsualCommit);
                     Release(round, head, inline);
                     turn.Won();
@@ -132,11 +134,23 @@ internal sealed class Committer<TState, TCommand, TEvent, TReply>(
 
                     if (router is null || !await router.AwaitWriterAsync(stopping))
                     {
+                        await ShrinkAsync(round, inline);
                         await backoff.WaitAsync(stopping);
                     }
 
                     break;
             }
+        }
+    }
+
+    /// <summary>Uploads the large payload of an entry that lost a race, so that the next try is quick.</summary>
+    private async Task ShrinkAsync(Round<TState, TCommand, TEvent, TReply> round, WrittenPayload inline)
+    {
+        if (options.DataObjectBytes > 0 && inline.Length > RecordShares.SmallEntryBytes)
+        {
+            var packed = round.PackPayloads();
+            packed.ForEach(uploader.Start);
+            await Task.WhenAll(packed.Select(static content => content.Upload));
         }
     }
 

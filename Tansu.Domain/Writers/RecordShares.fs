@@ -11,7 +11,7 @@ type Distance =
     /// The brokers have different racks.
     | OtherZone = 2
 
-/// Limits the records on inter-broker connections.
+/// Limits the records on inter-broker connections, and in the entries of an object store.
 [<RequireQualifiedAccess>]
 module RecordShares =
     /// More records would delay the replies in the same message, in bytes.
@@ -48,3 +48,18 @@ module RecordShares =
     /// `freeBytes`, so that the writer's network keeps room for the store.
     let previewedBytes (distance: Distance) (peers: int) (freeBytes: int) =
         forwardedBytes distance peers (2 * freeBytes) 0
+
+    /// The payload of an entry while brokers race, or while the store is slow, in bytes. A larger entry would outlast
+    /// another broker's pause, and each conflict would waste it.
+    [<Literal>]
+    let SmallEntryBytes = 1_048_576
+
+    /// The payload limit of entries after a write to the store. An entry should take half a second at most, because
+    /// peers fence a writer that is silent for two. A small write that was quick says nothing about the bandwidth.
+    let entryBytes (before: int) (written: int64) (took: System.TimeSpan) =
+        let share = 500.0 / max 1.0 took.TotalMilliseconds
+
+        if written > int64 SmallEntryBytes || (written > int64 PushedBytes && share < 1.0) then
+            int (System.Math.Clamp(float written * share, float SmallEntryBytes, 1e9))
+        else
+            before

@@ -103,7 +103,7 @@ internal sealed class WriterSide<TCommand, TReply>(
             {
                 var added = CommandQueue<TCommand, TReply>.SizeOf(next);
                 (bytes, batches) = (bytes + added.Bytes, batches + added.Batches);
-                if (taken.Count > 0 && (bytes > options.InlinePayloadBytes || batches > options.MaxBatchesPerEntry
+                if (taken.Count > 0 && (bytes > options.EntryBytesNow || batches > options.MaxBatchesPerEntry
                     || taken.Count + next.Count > options.MaxCommandsPerEntry))
                 {
                     break;

@@ -57,7 +57,14 @@ public sealed record ReplicaOptions
     /// The size of an entry, if sending records to this peer saves requests to an object store; otherwise 0. The last
     /// release has memory only for smaller entries.
     /// </summary>
-    internal int FreeBytesTo(Peer peer) => DataObjectBytes > 0 && !peer.Card.IsOlder ? InlinePayloadBytes : 0;
+    internal int FreeBytesTo(Peer peer) => DataObjectBytes > 0 && !peer.Card.IsOlder ? EntryBytesNow : 0;
+
+    /// <summary>The speed of the store. All replicas of one broker share the object.</summary>
+    internal EntrySize EntrySize { get; init; } = new();
+
+    /// <summary><see cref="InlinePayloadBytes"/>, or less while an object store is slow.</summary>
+    internal int EntryBytesNow =>
+        DataObjectBytes > 0 ? Math.Min(InlinePayloadBytes, EntrySize.MaxBytes) : InlinePayloadBytes;
 
     /// <summary>
     /// A linked writer that reports nothing for this long is passed over. It may have lost its way to the store.

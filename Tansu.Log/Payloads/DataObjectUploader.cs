@@ -46,7 +46,9 @@ internal sealed class DataObjectUploader(
         {
             try
             {
+                var begun = options.TimeProvider.GetTimestamp();
                 await blobs.PutAsync(content.Name, Sequences.Of(content.Slices), cancellation.Token);
+                options.EntrySize.Note(content.Length, options.TimeProvider.GetElapsedTime(begun));
                 measures.Uploads.Record(content.Length);
                 return;
             }

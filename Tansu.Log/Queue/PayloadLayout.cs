@@ -1,3 +1,4 @@
+using Tansu.Adapters.Threads;
 using Tansu.Codec.Records;
 using Tansu.Domain;
 
@@ -80,6 +81,21 @@ internal sealed class PayloadLayout
 
         Array.Sort(order);
         return Of(given, order, positions);
+    }
+
+    /// <summary>Puts the payloads of consecutive commands into one data object, which is not uploaded yet.</summary>
+    public static DataObject Pack<TCommand, TReply>(List<PendingCommand<TCommand, TReply>> commands)
+    {
+        Invariant.Require(commands[0].DataObject is null, "a payload is packed once");
+        var layout = Of(commands);
+        var dataObject = new DataObject(
+            layout.Slices, layout.Length, () => commands.Exists(static command => !command.IsAbandoned));
+        foreach (var command in commands)
+        {
+            command.DataObject = dataObject;
+        }
+
+        return dataObject;
     }
 
     /// <param name="given">The slices, in the order of their commands.</param>

@@ -1,4 +1,5 @@
 using Tansu.Adapters.Threads;
+using Tansu.Domain.Writers;
 
 namespace Tansu.Log;
 
@@ -20,9 +21,6 @@ internal sealed class PayloadPacker<TCommand, TReply>(
     DataObjectUploader uploader,
     Action wakeLoop)
 {
-    /// <summary>A larger entry would outlast another broker's pause, and each conflict would waste it.</summary>
-    private const int RacingBytes = 1024 * 1024;
-
     /// <summary>The data objects of waiting commands, in the order of the commands.</summary>
     private readonly List<DataObject> _packed = [];
 
@@ -43,16 +41,19 @@ internal sealed class PayloadPacker<TCommand, TReply>(
 
     private bool PacksTogether => options.DataObjectBytes > 0;
 
+    /// <summary>The size of a full data object. A slow store gets smaller ones, and more at a time.</summary>
+    private int ObjectBytes => (int)Math.Min(options.DataObjectBytes, 2L * options.EntrySize.MaxBytes);
+
     /// <summary>The loose bytes above which a commit uploads data objects first.</summary>
-    private int InlineBytes => Math.Min(options.InlinePayloadBytes, IsRacing ? RacingBytes : int.MaxValue);
+    private int InlineBytes => Math.Min(options.EntryBytesNow, IsRacing ? RecordShares.SmallEntryBytes : int.MaxValue);
 
     /// <summary>
     /// Whether the loose payloads fill a data object. Half of one is enough if they need an upload anyway, and the
     /// next commit is due and waits for an append. The upload then runs beside that append, and not after it.
     /// </summary>
     private bool FillsDataObject =>
-        _looseBytes >= options.DataObjectBytes
-        || (_looseBytes >= options.DataObjectBytes / 2
+        _looseBytes >= ObjectBytes
+        || (_looseBytes >= ObjectBytes / 2
             && _looseBytes > InlineBytes
             && CommittingSince is { } since
             && options.TimeProvider.GetElapsedTime(since) >= options.CommitInterval);
@@ -178,7 +179,7 @@ internal sealed class PayloadPacker<TCommand, TReply>(
     private void PackLoose(bool mayLeaveRest = false)
     {
         var commands = new List<PendingCommand<TCommand, TReply>>();
-        var mostBytes = PacksTogether ? options.DataObjectBytes : options.InlinePayloadBytes;
+        var mostBytes = PacksTogether ? ObjectBytes : options.InlinePayloadBytes;
         long length = 0;
         foreach (var pending in waiting)
         {
@@ -213,15 +214,7 @@ internal sealed class PayloadPacker<TCommand, TReply>(
     /// <summary>Starts to upload the commands' payloads as one data object.</summary>
     private void Upload(List<PendingCommand<TCommand, TReply>> commands)
     {
-        Invariant.Require(commands[0].DataObject is null, "a payload is packed once");
-        var layout = PayloadLayout.Of(commands);
-        var dataObject = new DataObject(
-            layout.Slices, layout.Length, () => commands.Exists(static command => !command.IsAbandoned));
-        foreach (var command in commands)
-        {
-            command.DataObject = dataObject;
-        }
-
+        var dataObject = PayloadLayout.Pack(commands);
         _packed.Add(dataObject);
         uploader.Start(dataObject);
         _ = WakeLoopAfterAsync(dataObject.Upload);

@@ -128,6 +128,28 @@ internal sealed class Round<TState, TCommand, TEvent, TReply>(
         return payload;
     }
 
+    /// <summary>Moves this broker's payloads out of the entry. Returns the data objects to upload.</summary>
+    public List<DataObject> PackPayloads()
+    {
+        List<DataObject> packed = [];
+        for (var first = 0; first < commands.Count; first++)
+        {
+            // The commands of a data object stand side by side.
+            List<PendingCommand<TCommand, TReply>> run =
+                [.. commands.Skip(first).TakeWhile(static one => one is { IsForwarded: false, DataObject: null })];
+            run.ForEach(static pending => pending.IsVoid = false);
+            if (run.Exists(static pending => pending.IsPlaced))
+            {
+                packed.Add(PayloadLayout.Pack(run));
+            }
+
+            first += run.Count;
+        }
+
+        DataObjects.AddRange(packed);
+        return packed;
+    }
+
     /// <summary>The first command whose payload is in one of <see cref="DataObjects"/>.</summary>
     public PendingCommand<TCommand, TReply> FirstOf(DataObject content) =>
         commands.First(pending => pending.DataObject == content);

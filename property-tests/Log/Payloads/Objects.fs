@@ -150,6 +150,50 @@ let private flushes =
                 Expect.equal (sources one (partition 0) |> List.map _.IsInlineEntry) [ true; false ] "in an entry"
             })
 
+        testCaseTask "of 2 MB that loses a race is uploaded before its next attempt" (fun () ->
+            task {
+                let space, large = MemorySpace(), ReplicaOptions(DataObjectBytes = 8 * 1024 * 1024)
+                let! one = openWith large 0L space
+                let! other = openWith large 0L space
+                let! _ = append other (partition 0) 1
+                let bytes = recordBatch 1 2_000_000
+                let payload = Payload [| ReadOnlyMemory bytes |]
+
+                let! _ =
+                    one.replica.SubmitAsync(appendCommand (partition 1) 1 bytes, payload, patience)
+
+                Expect.equal (sources one (partition 1) |> List.map _.IsInlineEntry) [ false ] "in an entry"
+                let state = Shard.partition (partition 1) one.replica.Current.State
+                let! records = other.reader.ReadAsync(state, 0L, 1, true, CancellationToken.None)
+                Expect.isTrue (records.Joined().ToArray()[16..] = bytes[16..]) "the batch"
+            })
+
+        testCaseTask "of 2 MB is uploaded after a slow entry, and is an entry again after a quick upload" (fun () ->
+            task {
+                let time = ManualTime()
+
+                let large =
+                    ReplicaOptions(DataObjectBytes = 8 * 1024 * 1024, TimeProvider = time, IsShared = false)
+
+                let! one = openWith large 0L (MemorySpace())
+                let bytes, gate = recordBatch 1 2_000_000, TaskCompletionSource()
+
+                let write () =
+                    let payload = Payload [| ReadOnlyMemory bytes |]
+                    one.replica.SubmitAsync(appendCommand (partition 0) 1 bytes, payload, patience)
+
+                one.log.Script [ After gate.Task ]
+                let slow = write ()
+                SpinWait.SpinUntil(fun () -> one.log.Appends = 1)
+                time.Advance(TimeSpan.FromSeconds 1.0)
+                gate.SetResult()
+                let! _ = slow
+                let! _ = write ()
+                let! _ = write ()
+                let places = sources one (partition 0) |> List.map _.IsInlineEntry
+                Expect.equal places [ true; false; true ] "in an entry"
+            })
+
         testCaseTask "reads back the same on a broker that did not write it" (fun () ->
             task {
                 let space = MemorySpace()
