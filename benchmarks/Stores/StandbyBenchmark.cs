@@ -171,7 +171,9 @@ internal static class StandbyBenchmark
                 key, 0, Chunks - 1, [],
                 [.. Enumerable.Range(0, Chunks).Select(offset => ChunkOf(key, offset))], [], 0, 0))],
             nowMs);
-        await cluster.Shards[0].Replica.SubmitAsync(filling, Payload.None, Fleet.Patience);
+
+        // The commit first looks up each of these segments, since they seem to be old uploads.
+        await cluster.Shards[0].Replica.SubmitAsync(filling, Payload.None, TimeSpan.FromMinutes(5));
         await cluster.HousekeepAsync();
         var retained = cluster.Shards[0].Replica.Current.State.Partitions.Values.Sum(PartitionModule.sizeBytes);
         Row("retained", retained / (double)(1 << 30), 0, "GiB");
