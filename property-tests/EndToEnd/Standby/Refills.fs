@@ -43,7 +43,7 @@ let private inBucket (scene: Scene) =
         expectRefilled scene second "s3://test/b"
 
     bucket.DisposeAsync().AsTask().Wait()
-    Expect.stringContains scene.Log "Rebuilding the logs" "the warning"
+    Waiting.until "the warning" (fun () -> scene.Log.Contains "Rebuilding the logs")
     Expect.isMatch (ask second "standby status") @"checked +\S+ s ago" "the age"
 
 let private inDatabase (scene: Scene) =
