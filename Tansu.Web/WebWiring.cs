@@ -29,7 +29,8 @@ internal static class WebWiring
         var storage = new StorageCosts(
             cluster, broker.Topics, broker.Bucket?.Description ?? broker.StoreDescription, clock);
         var support = new SupportFacts(cluster, settings, broker.StoreDescription, metrics);
-        var local = new LocalReports(broker.Problems, broker.Advice, broker.Usage, listeners, traffic, support);
+        var local = new LocalReports(
+            broker.Problems, broker.Advice, broker.Usage, cluster.StateBudget, listeners, traffic, support);
         var load = new LoadMeter(
             cluster,
             settings.Get(BrokerFlags.Rack),

@@ -33,3 +33,7 @@ groups:
       - alert: TansuMemory
         expr: process_resident_memory_bytes{job="tansu"} > 0.95 * 268435456   # of 256 MiB
         for: 10m
+      - alert: TansuClientFillsMemory
+        expr: sum by (job, kind, client, user) (tansu_state_created) > 0
+        for: 1m
+        annotations: { summary: "memory is nearly full, and client {{ $labels.client }} of {{ $labels.user }} has created {{ $value }} {{ $labels.kind }}" }

@@ -27,12 +27,22 @@ internal static class CatalogCalls
     /// topics.</param>
     /// <param name="count">The number of topics in the command, which is also that of the outcomes.</param>
     /// <param name="timeoutMs">The request's timeout, in milliseconds; 0 for the broker's own.</param>
-    public static Task<TopicOutcome[]> JudgeTopicsAsync(this CatalogAccess broker, RequestContext context, CatalogCommand command, int count, int timeoutMs) =>
-        GuardAsync(count, async () =>
+    public static async Task<TopicOutcome[]> JudgeTopicsAsync(
+        this CatalogAccess broker, RequestContext context, CatalogCommand command, int count, int timeoutMs)
+    {
+        var outcomes = await GuardAsync(count, async () =>
         {
             var reply = await broker.SubmitAsync(context, command, broker.AdminTimeout(timeoutMs));
             return ((CatalogReply.TopicsJudged)reply).replies;
         });
+        if (command is CatalogCommand.CreateTopics { validateOnly: false })
+        {
+            var created = outcomes.Sum(static outcome => outcome.Topic?.PartitionCount ?? 0);
+            context.Usage?.NewPartitions.Add(context.Creator, count: created);
+        }
+
+        return outcomes;
+    }
 
     /// <summary>Submits a command that is applied as a whole or refused.</summary>
     public static async Task<AlteredResult> AlterAsync(this CatalogAccess broker, RequestContext context, CatalogCommand command)

@@ -11,10 +11,22 @@ internal sealed class GroupAccess(BrokerAccess common) : CoordinatorAccess(commo
 {
     /// <summary>Finds the shard of a consumer group, which need not exist.</summary>
     public (ClusterShard? Shard, ErrorCode Error) FindGroup(
-        RequestContext context, Operation operation, string groupId) =>
-        Check(context, operation, ResourceType.Group, groupId) is var error and not ErrorCode.None
-            ? (null, error)
-            : (Cluster.ShardOf(groupId), ErrorCode.None);
+        RequestContext context, Operation operation, string groupId)
+    {
+        if (Check(context, operation, ResourceType.Group, groupId) is var error and not ErrorCode.None)
+        {
+            return (null, error);
+        }
+
+        // Every request that can create a group needs the permission to read it.
+        var shard = Cluster.ShardOf(groupId);
+        if (operation == Operation.Read && !shard.Replica.Current.State.Groups.ContainsKey(groupId))
+        {
+            context.Usage?.NewGroups.Add(context.Creator, groupId);
+        }
+
+        return (shard, ErrorCode.None);
+    }
 
     /// <summary>Lists the groups of a shard that the client may see.</summary>
     public IEnumerable<KeyValuePair<string, Group>> GroupsOf(

@@ -20,9 +20,15 @@ internal sealed class InitProducerIdHandler(TransactionAccess broker) : Handler<
         RequestContext context,
         InitProducerIdRequest request)
     {
-        return request.TransactionalId is { } transactionalId
+        var response = request.TransactionalId is { } transactionalId
             ? await InitializeAsync(context, request, transactionalId)
             : await NextAsync(context, request);
+        if (response is { ErrorCode: ErrorCode.None, ProducerEpoch: 0 })
+        {
+            context.Usage?.NewProducers.Add(context.Creator);
+        }
+
+        return response;
     }
 
     private async ValueTask<InitProducerIdResponse> InitializeAsync(RequestContext context, InitProducerIdRequest request, string transactionalId)

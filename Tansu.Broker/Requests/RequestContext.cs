@@ -72,6 +72,16 @@ internal sealed class RequestContext(
     /// <summary>The client and the user for whom the request counts; null if requests are not counted.</summary>
     public Sender? Sender { get; init; }
 
+    /// <summary>The broker's counts by client; null if it keeps none.</summary>
+    public BrokerUsage? Usage { get; init; }
+
+    /// <summary>The client, as <see cref="Creators"/> counts it.</summary>
+    public Creator Creator => new(
+        BrokerUsage.Cut(ClientId).ToString(),
+        Connection.Software,
+        BrokerUsage.Cut(Connection.Principal).ToString(),
+        Connection.Address);
+
     /// <summary>The length of the request in bytes; 0 if it did not come from a socket.</summary>
     public int Length => frame?.OutlinedLength ?? frame?.Length ?? 0;
 

@@ -96,6 +96,7 @@ internal sealed class RequestDispatcher(ApiTable apis, ILogger log) : IRequestPr
             Messages = apis.Messages,
             RenewPermissions = apis.RenewPermissions,
             Sender = connection.Sender,
+            Usage = Usage,
 
             // As in Kafka, requests before a login count for no quota. Strangers could otherwise hold others back.
             Quotas = Quotas is null || connection.Login is { IsDone: false } ? null : connection.QuotasOf(Quotas, clientId),

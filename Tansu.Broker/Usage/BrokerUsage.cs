@@ -19,6 +19,16 @@ internal sealed class BrokerUsage(TimeProvider clock)
 
     public TallyTable Topics { get; } = new(1000, clock);
 
+    public Creators NewProducers { get; } = new("producers", clock);
+
+    public Creators NewGroups { get; } = new("groups", clock);
+
+    public Creators NewPartitions { get; } = new("partitions", clock);
+
+    /// <summary>The client that creates the most, for each kind of things that take memory in the state.</summary>
+    public IEnumerable<Creations> TopCreators =>
+        new[] { NewProducers.Top(), NewGroups.Top(), NewPartitions.Top() }.OfType<Creations>();
+
     /// <summary>The time over which <see cref="Rates"/> measures.</summary>
     public TimeSpan Window => clock.GetElapsedTime(Volatile.Read(ref _olderAt));
 

@@ -35,6 +35,9 @@ public sealed class StateBudget(long capacityBytes, TimeProvider timeProvider, A
     /// <summary>The number of produce requests that have waited for compaction.</summary>
     public long WaitCount => Volatile.Read(ref _waitCount);
 
+    /// <summary>Whether the states are close to the size at which new topics and groups are refused.</summary>
+    public bool IsFilling => Size.LastingBytes > capacityBytes / 2;
+
     /// <summary>The number of refused commands.</summary>
     public long RefusalCount => Volatile.Read(ref _refusalCount);
 

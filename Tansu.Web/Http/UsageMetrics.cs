@@ -23,6 +23,16 @@ internal static class UsageMetrics
         }
     }
 
+    /// <summary>Writes the clients that create the most, but only while the state's memory is filling.</summary>
+    public static void WriteCreators(PrometheusText text, BrokerUsage usage, bool isFilling)
+    {
+        text.Gauge("tansu_state_created", "Producers, groups or partitions of the client that creates the most.");
+        foreach (var (things, client, count) in isFilling ? usage.TopCreators : [])
+        {
+            text.Sample(count, ("kind", things), ("client", client.Id), ("user", client.User));
+        }
+    }
+
     private static void Samples(PrometheusText metric, TallyTable table, string label, Counted counted)
     {
         foreach (var tally in table.All.Where(one => one[counted] > 0))

@@ -3,6 +3,7 @@ using Tansu.Broker.Core;
 using Tansu.Broker.Network;
 using Tansu.Broker.Usage;
 using Tansu.Client.Operations;
+using Tansu.Log;
 
 namespace Tansu.Web.Surveys;
 
@@ -11,6 +12,7 @@ internal sealed class LocalReports(
     ProblemSources sources,
     ClientAdvice advice,
     BrokerUsage usage,
+    StateBudget state,
     KafkaListeners listeners,
     TrafficCosts traffic,
     SupportFacts support)
@@ -25,7 +27,11 @@ internal sealed class LocalReports(
             problem => problem.Kind == KnownProblems.OfTables ? problem : problem with { Brokers = [name] });
         var report = question switch
         {
-            SurveyQuestion.Problems => new() { Problems = [.. problems], SlowClients = advice.Current() },
+            SurveyQuestion.Problems => new()
+            {
+                Problems = [.. problems],
+                SlowClients = [.. state.IsFilling ? MemoryFillers() : [], .. advice.Current()],
+            },
             SurveyQuestion.Top top => new()
             {
                 Usage = SurveySums.Busiest(
@@ -44,6 +50,16 @@ internal sealed class LocalReports(
     /// <summary>Whether each word is in one of a row's texts.</summary>
     private static bool Fits(string[] words, params string?[] texts) => Array.TrueForAll(
         words, word => Array.Exists(texts, text => text?.Contains(word, StringComparison.OrdinalIgnoreCase) == true));
+
+    private IEnumerable<SlowClientReport> MemoryFillers() =>
+        from creations in usage.TopCreators
+        group $"{creations.Count} {creations.Things}" by creations.Client into counts
+        select new SlowClientReport(
+            counts.Key.Id,
+            counts.Key.Software,
+            $"of {counts.Key.User} at {counts.Key.Address} may be filling the brokers' memory: "
+            + $"it has created about {string.Join(", ", counts)}.",
+            "Make it reuse its producers, group ids and topics, or raise --memory-limit on all brokers.");
 
     private SurveyReport ListConnections(SurveyQuestion.Connections list, string name)
     {

@@ -61,6 +61,7 @@ let tests =
             ConsoleSchemas.tests
             ConsolePages.tests
             Questions.tests
+            MemoryFillers.tests
             Registries.tests
             Lane.clients GroupHelloWorld.tests
             GroupFeatures.tests

@@ -35,6 +35,7 @@ tests:
       - { series: tansu_commit_bytes_sum, values: 0+60000000x70 }
       - { series: tansu_compaction_passes_total, values: 7+0x70 }
       - { series: 'process_resident_memory_bytes{job="tansu"}', values: 260000000+0x70 }
+      - { series: 'tansu_state_created{job="tansu",kind="groups",client="job-*",user="User:a"}', values: _x66 900+9x4 }
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 70m
@@ -48,3 +49,4 @@ tests:
           - { labels: '{alertname="TansuGroupBehind"}', value: 1 }
           - { labels: '{alertname="TansuNothingCompacted"}', value: 1 }
           - { labels: '{alertname="TansuMemory"}', value: 1 }
+          - { labels: '{alertname="TansuClientFillsMemory"}', value: 1 }
