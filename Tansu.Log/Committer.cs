@@ -1,6 +1,5 @@
 using Tansu.Adapters.Threads;
 using Tansu.Domain;
-using Tansu.Domain.Writers;
 
 namespace Tansu.Log;
 
@@ -146,7 +145,7 @@ internal sealed class Committer<TState, TCommand, TEvent, TReply>(
     /// <summary>Uploads the large payload of an entry that lost a race, so that the next try is quick.</summary>
     private async Task ShrinkAsync(Round<TState, TCommand, TEvent, TReply> round, WrittenPayload inline)
     {
-        if (options.DataObjectBytes > 0 && inline.Length > RecordShares.SmallEntryBytes)
+        if (options.DataObjectBytes > 0 && inline.Length > options.SmallEntryBytes)
         {
             var packed = round.PackPayloads();
             packed.ForEach(uploader.Start);

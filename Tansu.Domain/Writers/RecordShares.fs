@@ -63,3 +63,10 @@ module RecordShares =
             int (System.Math.Clamp(float written * share, float SmallEntryBytes, 1e9))
         else
             before
+
+    /// Whether records that arrive at this rate should be uploaded concurrently. Entries are written one at a time, on
+    /// one connection of about 80 MB/s. From 32 MiB/s on, their transfer adds more latency than a second PUT does.
+    /// An operator who sets a long commit interval prefers fewer requests.
+    let needsUploads (commitInterval: System.TimeSpan) (smallEntryBytes: int) (bytes: int64) (within: System.TimeSpan) =
+        commitInterval.TotalMilliseconds < 100.0
+        && float bytes > 32.0 * float smallEntryBytes * within.TotalSeconds

@@ -64,6 +64,7 @@ internal static class ClusterOpener
             CommitInterval = options.CommitInterval ?? store.Limits.DefaultCommitInterval,
             InlinePayloadBytes = Math.Min(store.Limits.InlinePayloadBytes, maxBytes),
             DataObjectBytes = Math.Min(store.Limits.DataObjectBytes, maxBytes),
+            ShardCount = () => identity.ShardCount + (known?.Current.State.AddedShards ?? 0),
             MaxHeadBytes = options.MaxHeadBytes,
             MaxBatchesPerEntry = options.MaxBatchesPerEntry,
             StateBudget = new StateBudget(options.StateBytes, options.TimeProvider, options.OnNotice),

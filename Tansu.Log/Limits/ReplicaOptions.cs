@@ -55,9 +55,15 @@ public sealed record ReplicaOptions
 
     /// <summary>
     /// The size of an entry, if sending records to this peer saves requests to an object store; otherwise 0. The last
-    /// release has memory only for smaller entries.
+    /// release has memory only for smaller entries. The shards share this size, which bounds the receiver's memory.
     /// </summary>
-    internal int FreeBytesTo(Peer peer) => DataObjectBytes > 0 && !peer.Card.IsOlder ? EntryBytesNow : 0;
+    internal int FreeBytesTo(Peer peer) => DataObjectBytes > 0 && !peer.Card.IsOlder ? EntryBytesNow / ShardCount() : 0;
+
+    /// <summary>Returns the number of the cluster's shards.</summary>
+    public Func<int> ShardCount { get; init; } = static () => 1;
+
+    /// <summary>The payload limit of an entry while brokers race, or while records arrive fast, in bytes.</summary>
+    public int SmallEntryBytes { get; init; } = RecordShares.SmallEntryBytes;
 
     /// <summary>The speed of the store. All replicas of one broker share the object.</summary>
     internal EntrySize EntrySize { get; init; } = new();

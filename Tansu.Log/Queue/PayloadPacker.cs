@@ -1,5 +1,4 @@
 using Tansu.Adapters.Threads;
-using Tansu.Domain.Writers;
 
 namespace Tansu.Log;
 
@@ -24,6 +23,8 @@ internal sealed class PayloadPacker<TCommand, TReply>(
     /// <summary>The data objects of waiting commands, in the order of the commands.</summary>
     private readonly List<DataObject> _packed = [];
 
+    private readonly RecordRate _rate = new(options);
+
     /// <summary>The payload bytes of waiting commands that are in no data object.</summary>
     private long _looseBytes;
 
@@ -45,7 +46,8 @@ internal sealed class PayloadPacker<TCommand, TReply>(
     private int ObjectBytes => (int)Math.Min(options.DataObjectBytes, 2L * options.EntrySize.MaxBytes);
 
     /// <summary>The loose bytes above which a commit uploads data objects first.</summary>
-    private int InlineBytes => Math.Min(options.EntryBytesNow, IsRacing ? RecordShares.SmallEntryBytes : int.MaxValue);
+    private int InlineBytes =>
+        Math.Min(options.EntryBytesNow, IsRacing || _rate.IsHigh ? options.SmallEntryBytes : int.MaxValue);
 
     /// <summary>
     /// Whether the loose payloads fill a data object. Half of one is enough if they need an upload anyway, and the
@@ -68,7 +70,13 @@ internal sealed class PayloadPacker<TCommand, TReply>(
         }
 
         _looseBytes += pending.Payload.Length;
-        if (PacksTogether && FillsDataObject)
+        if (!PacksTogether)
+        {
+            return;
+        }
+
+        _rate.Add(pending.Payload.Length);
+        if (FillsDataObject)
         {
             PackLoose(mayLeaveRest: true);
         }

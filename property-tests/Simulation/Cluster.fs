@@ -234,6 +234,7 @@ type internal SimulatedTuning(world: World, onCommitted: int -> int64 -> IReadOn
     override _.Replicas options =
         Determinism.set options [
             nameof options.SnapshotLeastShareOfState, 0.0
+            nameof options.SmallEntryBytes, 150
             nameof options.ForwardedBytes, settings.Links.ForwardedBytes
             nameof options.WriterPatience, settings.Links.WriterPatience
         ]

@@ -84,6 +84,7 @@ type Fleet() =
 
     /// Above 0, replicas that join later treat the store as an object store.
     member val DataObjectBytes = 0 with get, set
+    member val ShardCount = 1 with get, set
 
     /// The commit interval and the clock of a replica that joins later.
     member val Pace = TimeSpan.Zero, TimeProvider.System with get, set
@@ -105,6 +106,7 @@ type Fleet() =
                     WriterPatience = this.WriterPatience,
                     WriterPlace = this.WriterPlace,
                     PassOnEvery = TimeSpan.Zero,
+                    ShardCount = Func<int>(fun () -> this.ShardCount),
                     DataObjectBytes = this.DataObjectBytes,
                     CommitInterval = fst this.Pace,
                     TimeProvider = snd this.Pace,

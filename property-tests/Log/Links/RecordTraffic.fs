@@ -64,6 +64,15 @@ let tests =
                     Expect.equal second.log.PayloadReads objects "reads of the store"
                 })
 
+        onObjectStore "eight shards share the limit of one, so 2 MB take an upload in the writer's zone" (fun fleet ->
+            task {
+                fleet.ShardCount <- 8
+                let! _ = fleet.Join "a"
+                let! second, _ = fleet.Join "a"
+                let! _ = submit second 2_000_000
+                Expect.equal (objectCount second) 1 "data objects"
+            })
+
         onObjectStore "records that were sent ahead of a failed append are not served" (fun fleet ->
             task {
                 let! writer, _ = fleet.Join "a"

@@ -194,6 +194,37 @@ let private flushes =
                 Expect.equal places [ true; false; true ] "in an entry"
             })
 
+        for intervalMs, perSecond, isInline in [ 30.0, 10, true; 30.0, 20, false; 100.0, 20, true ] do
+            testCaseTask $"of 2 MB, {perSecond} per second, every {intervalMs} ms, is an entry: {isInline}" (fun () ->
+                task {
+                    let time = ManualTime()
+
+                    let large =
+                        ReplicaOptions(
+                            DataObjectBytes = 8 * 1024 * 1024,
+                            CommitInterval = TimeSpan.FromMilliseconds intervalMs,
+                            TimeProvider = time,
+                            IsShared = false
+                        )
+
+                    let! one = openWith large 0L (MemorySpace())
+
+                    let writeAfter (pauseMs: float) length =
+                        time.Advance(TimeSpan.FromMilliseconds pauseMs)
+                        let bytes = recordBatch 1 length
+                        let payload = Payload [| ReadOnlyMemory bytes |]
+                        one.replica.SubmitAsync(appendCommand (partition 0) 1 bytes, payload, patience)
+
+                    for _ in 1..9 do
+                        let! _ = writeAfter 100.0 (perSecond * 200_000)
+                        ()
+
+                    let! _ = writeAfter 100.0 2_000_000
+                    let! _ = writeAfter 5000.0 2_000_000
+                    let places = sources one (partition 0) |> List.map _.IsInlineEntry
+                    Expect.equal places[9..] [ isInline; true ] "under load, and after a pause"
+                })
+
         testCaseTask "reads back the same on a broker that did not write it" (fun () ->
             task {
                 let space = MemorySpace()
