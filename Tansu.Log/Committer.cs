@@ -1,3 +1,4 @@
+using Tansu.Adapters.Stores;
 using Tansu.Adapters.Threads;
 using Tansu.Domain;
 using Tansu.Domain.Writers;
@@ -18,8 +19,16 @@ internal sealed class Committer<TState, TCommand, TEvent, TReply>(
     CancellationToken stopping)
     where TState : class
 {
+    private const int ParallelLoads = 32;
+
+    /// <summary>The longest time for which reads of stored state delay a round.</summary>
+    private const int LoadTimeoutSeconds = 5;
+
     private long _commitNumber;
     private long _checkedPeerMs;
+
+    /// <summary>Reads the parts of the state that are in the store; null if the log has none.</summary>
+    public IStateLoader<TState, TCommand, TEvent>? Loader { get; set; }
 
     /// <summary>
     /// Decides the round on the newest state and appends its entry, again after each conflict, until the entry is in
@@ -36,6 +45,7 @@ internal sealed class Committer<TState, TCommand, TEvent, TReply>(
             await content.Upload;
         }
 
+        TState? loadedFor = null;
         while (true)
         {
             var known = fold.Current;
@@ -45,6 +55,13 @@ internal sealed class Committer<TState, TCommand, TEvent, TReply>(
             if (!round.IsFence && router is not null && router.TryHandOver(round.Commands))
             {
                 return;
+            }
+
+            if (!ReferenceEquals(loadedFor, known.State) && round.BeginLoad(Loader, known.State) is { } lacking)
+            {
+                loadedFor = known.State;
+                await LoadAsync(round, known.State, lacking);
+                continue;
             }
 
             var nowMs = fold.NowMs;
@@ -139,6 +156,32 @@ internal sealed class Committer<TState, TCommand, TEvent, TReply>(
                     }
 
                     break;
+            }
+        }
+    }
+
+    /// <summary>Reads the stored state that commands need. Refuses those whose state is unreadable.</summary>
+    private async Task LoadAsync(
+        Round<TState, TCommand, TEvent, TReply> round, TState state, List<PendingCommand<TCommand, TReply>> lacking)
+    {
+        using var late = new CancellationTokenSource(TimeSpan.FromSeconds(LoadTimeoutSeconds), options.TimeProvider);
+        using var deadline = CancellationTokenSource.CreateLinkedTokenSource(late.Token, stopping);
+        var loads = new Task<TEvent[]>[lacking.Count];
+        await Lanes.ForEachAsync(Enumerable.Range(0, loads.Length), ParallelLoads, async index =>
+        {
+            loads[index] = Loader!.LoadAsync(state, lacking[index].Command, deadline.Token);
+            await loads[index].Settled();
+        });
+        foreach (var (pending, load) in lacking.Zip(loads))
+        {
+            try
+            {
+                round.NoteLoaded(pending, await load);
+            }
+            catch (StoreUnavailableException unreadable)
+            {
+                // The round still reads to the log's end, so a retry does not use deleted objects of an old state.
+                pending.Refuse(unreadable);
             }
         }
     }

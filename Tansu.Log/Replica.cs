@@ -27,6 +27,7 @@ public sealed class Replica<TState, TCommand, TEvent, TReply> : IAsyncDisposable
     private readonly Waiting<TCommand, TReply> _waiting;
     private readonly ReplicaLoop<TState, TCommand, TEvent, TReply> _loop;
     private readonly EndReader<TState, TCommand, TEvent, TReply> _reader;
+    private readonly Committer<TState, TCommand, TEvent, TReply> _committer;
     private readonly Turn _turn;
     private readonly CancellationTokenSource _stopping;
     private bool _isDisposed;
@@ -61,9 +62,9 @@ public sealed class Replica<TState, TCommand, TEvent, TReply> : IAsyncDisposable
 
         var appender = new Appender<TState, TCommand, TEvent, TReply>(
             log, blobs, entries, observer, _fold, _turn, Measures, options, stopping);
-        var committer = new Committer<TState, TCommand, TEvent, TReply>(
+        _committer = new Committer<TState, TCommand, TEvent, TReply>(
             _fold, appender, links?.Router, _reader, _waiting, uploader, _turn, Measures, options, stopping);
-        _loop = new(_fold, committer, links, _reader, _waiting, _turn, options, stopping);
+        _loop = new(_fold, _committer, links, _reader, _waiting, _turn, options, stopping);
     }
 
     /// <summary>The newest state that this replica knows the store to hold.</summary>
@@ -204,6 +205,9 @@ public sealed class Replica<TState, TCommand, TEvent, TReply> : IAsyncDisposable
         pending.SetDeadline(timeout, _options.TimeProvider);
         return pending.Task;
     }
+
+    /// <summary>Sets the reader of the state's stored parts. Call it before the first command.</summary>
+    internal void LoadWith(IStateLoader<TState, TCommand, TEvent> loader) => _committer.Loader = loader;
 
     /// <summary>The reply to a command without payload in the known state, which may be old. Changes nothing.</summary>
     internal TReply Preview(TCommand command) =>

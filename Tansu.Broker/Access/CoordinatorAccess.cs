@@ -1,5 +1,6 @@
 using Tansu.Broker.Requests;
 using Tansu.Codec;
+using Tansu.Domain;
 using Tansu.Engine;
 
 namespace Tansu.Broker.Access;
@@ -36,6 +37,74 @@ internal abstract class CoordinatorAccess(BrokerAccess common) : BrokerAccess(co
         catch (Exception failure) when (Errors.IsStoreAway(failure))
         {
             return NotNow;
+        }
+    }
+
+    /// <summary>Lists the archived rows of these states of shards, as far as the client may describe them.</summary>
+    /// <param name="context">The request.</param>
+    /// <param name="shards">The shards, each with the state whose other rows the caller lists.</param>
+    /// <param name="kind">Groups or transactional ids.</param>
+    /// <param name="select">Returns a small item for a row; null to leave the row out.</param>
+    /// <returns>Null if the store is unavailable.</returns>
+    public async Task<List<T>?> ListArchivedAsync<T>(
+        RequestContext context,
+        IEnumerable<(ClusterShard, ShardState)> shards,
+        ArchiveKind kind,
+        Func<ArchiveRow, T?> select)
+        where T : class
+    {
+        var (items, bytes) = (new List<T>(), 0L);
+        try
+        {
+            foreach (var (shard, state) in shards)
+            {
+                await shard.Archive.ScanAsync(state, kind, shard.Replica.NowMs, Add, context.ClientGone);
+            }
+
+            return items;
+        }
+        catch (Exception failure) when (Errors.IsStoreAway(failure))
+        {
+            return null;
+        }
+
+        void Add(ArchiveRow row)
+        {
+            var (type, name) = row is ArchiveRow.OfGroup group
+                ? (ResourceType.Group, group.groupId)
+                : (ResourceType.TransactionalId, ((ArchiveRow.OfTransaction)row).transactionalId);
+            if (Allows(context, Operation.Describe, type, name) && select(row) is { } item)
+            {
+                bytes += MessageBudget.ItemOf(name);
+                Messages.CheckResponse(bytes);
+                items.Add(item);
+            }
+        }
+    }
+
+    /// <summary>Catches up, and reads the groups or transactional ids that exist, including archived ones.</summary>
+    protected async ValueTask<(Dictionary<string, T> Found, ErrorCode Error)> ReadAsync<T>(
+        string[] keys, Func<ClusterShard, string, ValueTask<T?>> findAsync)
+        where T : class
+    {
+        var found = new Dictionary<string, T>(StringComparer.Ordinal);
+        var error = await CatchUpCoordinatorsAsync(keys);
+        try
+        {
+            // Runs are sorted, so neighbouring names share a read.
+            foreach (var key in error == ErrorCode.None ? keys.Order(StringComparer.Ordinal).Distinct() : [])
+            {
+                if (await findAsync(Cluster.ShardOf(key), key) is { } value)
+                {
+                    found.Add(key, value);
+                }
+            }
+
+            return (found, error);
+        }
+        catch (Exception failure) when (Errors.IsStoreAway(failure))
+        {
+            return (found, NotNow);
         }
     }
 }

@@ -16,10 +16,31 @@ internal sealed class GroupAccess(BrokerAccess common) : CoordinatorAccess(commo
             ? (null, error)
             : (Cluster.ShardOf(groupId), ErrorCode.None);
 
+    /// <summary>Catches up, and returns a lookup of the named groups that the client may describe.</summary>
+    public async ValueTask<(Func<string, Group?> Find, ErrorCode Error)> ReadGroupsAsync(
+        RequestContext context, string[] groupIds)
+    {
+        var archivedBytes = 0L;
+        var (found, error) = await ReadAsync<Group>(groupIds, async (shard, id) =>
+        {
+            var group = Allows(context, Operation.Describe, ResourceType.Group, id)
+                ? await shard.Archive.FindGroupAsync(id)
+                : null;
+            if (group is not null && shard.Groups.Find(id) is null)
+            {
+                archivedBytes += ShardSize.ofRow(ArchiveRow.NewOfGroup(id, group));
+                Messages.CheckResponse(archivedBytes);
+            }
+
+            return group;
+        });
+        return (id => found.TryGetValue(id, out var read) ? Cluster.ShardOf(id).Groups.Find(id) ?? read : null, error);
+    }
+
     /// <summary>Lists the groups of a shard that the client may see.</summary>
     public IEnumerable<KeyValuePair<string, Group>> GroupsOf(
-        RequestContext context, Operation operation, ClusterShard shard) =>
-        shard.Replica.Current.State.Groups.Where(group => Allows(context, operation, ResourceType.Group, group.Key));
+        RequestContext context, Operation operation, ShardState state) =>
+        state.Groups.Where(group => Allows(context, operation, ResourceType.Group, group.Key));
 
     /// <summary>Lists the configurations of a group, which need not exist.</summary>
     public (IEnumerable<DescribedConfig>? Configs, ErrorCode Error) DescribeGroupConfigs(

@@ -1,7 +1,6 @@
 using Tansu.Broker.Requests;
 using Tansu.Codec;
 using Tansu.Domain;
-using Tansu.Engine;
 using Tansu.Engine.Transactions;
 
 namespace Tansu.Broker.Access;
@@ -16,6 +15,10 @@ internal sealed class TransactionAccess(BrokerAccess common) : CoordinatorAccess
             ? (null, error)
             : (Cluster.Transactions, ErrorCode.None);
 
+    /// <summary>Catches up, and reads transactional ids. The caller checks the ACLs before it shows one.</summary>
+    public ValueTask<(Dictionary<string, Transaction> Found, ErrorCode Error)> ReadTransactionsAsync(string[] ids) =>
+        ReadAsync(ids, (_, id) => Cluster.Transactions.FindAsync(id));
+
     /// <summary>Begins a request that acts on a producer's transaction only while its client waits.</summary>
     public TransactionRequest Begin(
         RequestContext context, TransactionCoordinator coordinator, TransactionalProducer producer) => new(
@@ -27,8 +30,8 @@ internal sealed class TransactionAccess(BrokerAccess common) : CoordinatorAccess
 
     /// <summary>Lists the transactional ids of a shard that the client may see.</summary>
     public IEnumerable<KeyValuePair<string, Transaction>> TransactionsOf(
-        RequestContext context, Operation operation, ClusterShard shard) =>
-        shard.Replica.Current.State.Transactions.Where(
+        RequestContext context, Operation operation, ShardState state) =>
+        state.Transactions.Where(
             transaction => Allows(context, operation, ResourceType.TransactionalId, transaction.Key));
 
     /// <summary>Takes a new id for an idempotent producer.</summary>

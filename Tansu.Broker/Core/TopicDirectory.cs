@@ -22,10 +22,12 @@ internal sealed class TopicDirectory(Cluster cluster, TimeSpan catchUpTimeout)
         {
             var topics = cluster.Catalog.TopicsByName.Values
                 .Where(static topic => !InternalTopics.IsInternal(topic.Name));
-            topics = cluster.Shards.Any(static shard => !shard.Replica.Current.State.Groups.IsEmpty)
+            topics = cluster.Shards.Any(static shard => !shard.Replica.Current.State.Groups.IsEmpty
+                    || ArchiveRules.has(ArchiveKind.Groups, shard.Replica.Current.State))
                 ? topics.Append(cluster.InternalTopics.ConsumerOffsets)
                 : topics;
-            return cluster.Shards.Any(static shard => !shard.Replica.Current.State.Transactions.IsEmpty)
+            return cluster.Shards.Any(static shard => !shard.Replica.Current.State.Transactions.IsEmpty
+                    || ArchiveRules.has(ArchiveKind.Transactions, shard.Replica.Current.State))
                 ? topics.Append(cluster.InternalTopics.TransactionState)
                 : topics;
         }

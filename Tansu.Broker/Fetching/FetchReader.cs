@@ -545,6 +545,9 @@ internal sealed class FetchReader(RecordAccess broker, RequestContext context, F
                 }
             }
 
+            var whole = request.IsolationLevel == ReadCommitted
+                ? await WithAbortedAsync(found.Shard, found.State, partition.FetchOffset, records, cancellationToken)
+                : null;
             return new FetchResponse.PartitionData
             {
                 PartitionIndex = partition.Key.Partition,
@@ -553,7 +556,7 @@ internal sealed class FetchReader(RecordAccess broker, RequestContext context, F
                     ? Math.Max(found.State.HighWatermark, partition.FetchOffset)
                     : PartitionModule.lastStableOffset(found.State),
                 LogStartOffset = found.State.LogStartOffset,
-                AbortedTransactions = request.IsolationLevel == ReadCommitted ? AbortedOf(found.State, partition, records) : null,
+                AbortedTransactions = whole is null ? null : AbortedOf(whole, partition, records),
                 Records = records,
             };
         }
@@ -575,6 +578,21 @@ internal sealed class FetchReader(RecordAccess broker, RequestContext context, F
             // Consumers report CORRUPT_MESSAGE to their application. After KAFKA_STORAGE_ERROR they only ask again.
             var isDamage = failure is StoreRefusedException { IsDamage: true };
             return Failed(partition, isDamage ? ErrorCode.CorruptMessage : ErrorCode.KafkaStorageError);
+        }
+    }
+
+    private async ValueTask<Partition> WithAbortedAsync(
+        ClusterShard shard, Partition state, long offset, RecordBytes records, CancellationToken cancellationToken)
+    {
+        try
+        {
+            return await shard.Reader.Index.WithAbortedAsync(state, offset, records, cancellationToken);
+        }
+        catch (BlobMissingException)
+        {
+            // The state may be old. The consumer's retry then finds the page's replacement.
+            await shard.Replica.CatchUpAsync(broker.Settings.CatchUpTimeout);
+            throw;
         }
     }
 

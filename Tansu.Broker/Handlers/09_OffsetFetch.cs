@@ -31,14 +31,17 @@ internal sealed class OffsetFetchHandler(GroupAccess groupAccess, TopicAccess to
 
         // The new reader of a partition must see the last commit of the previous one, which another broker may have
         // taken.
-        var error = await groupAccess.CatchUpCoordinatorsAsync(wanted.Select(static group => group.GroupId));
-        await groupAccess.Messages.HoldResponseAsync(context, wanted.SelectMany(group => BytesOf(context, byId, group)));
-        if (error == ErrorCode.None && Array.Exists(wanted, group => HasUnknownTopics(context, group)))
+        var (find, error) = await groupAccess.ReadGroupsAsync(context, [.. wanted.Select(static one => one.GroupId)]);
+        Group Known(OffsetFetchRequest.OffsetFetchRequestGroup group) => find(group.GroupId) ?? GroupModule.initial;
+        await groupAccess.Messages.HoldResponseAsync(
+            context, wanted.SelectMany(group => BytesOf(context, byId, group, Known(group))));
+        if (error == ErrorCode.None && Array.Exists(wanted, group => HasUnknownTopics(group, Known(group))))
         {
             await topicAccess.CatchUpCatalogAsync();
         }
 
-        var groups = Array.ConvertAll(wanted, group => Answer(context, byId, request.RequireStable, group, error));
+        var groups = Array.ConvertAll(
+            wanted, group => Answer(context, byId, request.RequireStable, group, Known(group), error));
         return context.Version >= FirstVersionWithManyGroups
             ? new OffsetFetchResponse { Groups = groups }
             : new OffsetFetchResponse
@@ -114,9 +117,9 @@ internal sealed class OffsetFetchHandler(GroupAccess groupAccess, TopicAccess to
     }
 
     /// <summary>The memory for each offset of a group in the response. Named partitions have been counted.</summary>
-    private IEnumerable<long> BytesOf(RequestContext context, bool byId, OffsetFetchRequest.OffsetFetchRequestGroup wanted)
+    private IEnumerable<long> BytesOf(
+        RequestContext context, bool byId, OffsetFetchRequest.OffsetFetchRequestGroup wanted, Group found)
     {
-        var found = groupAccess.FindGroup(context, Operation.Describe, wanted.GroupId).Shard?.Groups.Find(wanted.GroupId) ?? GroupModule.initial;
         return wanted.Topics is null
             ? found.Offsets.Values.Select(static offset => MessageBudget.ItemBytes + MessageBudget.BytesOf(offset.Metadata))
             : from named in wanted.Topics
@@ -129,9 +132,8 @@ internal sealed class OffsetFetchHandler(GroupAccess groupAccess, TopicAccess to
     /// <summary>
     /// Whether the request is about all topics of a group, and another broker may have just created some of them.
     /// </summary>
-    private bool HasUnknownTopics(RequestContext context, OffsetFetchRequest.OffsetFetchRequestGroup wanted) =>
+    private bool HasUnknownTopics(OffsetFetchRequest.OffsetFetchRequestGroup wanted, Group group) =>
         wanted.Topics is null
-        && groupAccess.FindGroup(context, Operation.Describe, wanted.GroupId).Shard?.Groups.Find(wanted.GroupId) is { } group
         && group.Offsets.Keys.Any(partition => !topicAccess.Knows(byId: true, partition.TopicId.Value, name: null));
 
     private OffsetFetchResponse.OffsetFetchResponseGroup Answer(
@@ -139,6 +141,7 @@ internal sealed class OffsetFetchHandler(GroupAccess groupAccess, TopicAccess to
         bool byId,
         bool requiresStable,
         OffsetFetchRequest.OffsetFetchRequestGroup wanted,
+        Group group,
         ErrorCode error)
     {
         var (shard, denied) = groupAccess.FindGroup(context, Operation.Describe, wanted.GroupId);
@@ -147,7 +150,6 @@ internal sealed class OffsetFetchHandler(GroupAccess groupAccess, TopicAccess to
             return new OffsetFetchResponse.OffsetFetchResponseGroup { GroupId = wanted.GroupId, ErrorCode = shard is null ? denied : error };
         }
 
-        var group = shard.Groups.Find(wanted.GroupId) ?? GroupModule.initial;
         if (ConsumerState.fetchProblem(wanted.MemberId, wanted.MemberEpoch, group) is { IsSome: true } problem)
         {
             return new OffsetFetchResponse.OffsetFetchResponseGroup { GroupId = wanted.GroupId, ErrorCode = Errors.Of(problem.Value) };

@@ -18,9 +18,9 @@ internal sealed class DescribeGroupsHandler(GroupAccess broker) : Handler<Descri
         RequestContext context,
         DescribeGroupsRequest request)
     {
-        var error = await broker.CatchUpCoordinatorsAsync(request.Groups);
-        await broker.Messages.HoldResponseAsync(context, request.Groups.Select(groupId => BytesOf(Describe(context, request, groupId, error))));
-        return new DescribeGroupsResponse { Groups = Array.ConvertAll(request.Groups, groupId => Describe(context, request, groupId, error)) };
+        var (find, error) = await broker.ReadGroupsAsync(context, request.Groups);
+        await broker.Messages.HoldResponseAsync(context, request.Groups.Select(groupId => BytesOf(Describe(context, request, groupId, find(groupId), error))));
+        return new DescribeGroupsResponse { Groups = Array.ConvertAll(request.Groups, groupId => Describe(context, request, groupId, find(groupId), error)) };
     }
 
     private static long BytesOf(DescribeGroupsResponse.DescribedGroup group) =>
@@ -43,7 +43,8 @@ internal sealed class DescribeGroupsHandler(GroupAccess broker) : Handler<Descri
         MemberAssignment = member.Assignment,
     };
 
-    private DescribeGroupsResponse.DescribedGroup Describe(RequestContext context, DescribeGroupsRequest request, string groupId, ErrorCode error)
+    private DescribeGroupsResponse.DescribedGroup Describe(
+        RequestContext context, DescribeGroupsRequest request, string groupId, Group? group, ErrorCode error)
     {
         var (shard, denied) = broker.FindGroup(context, Operation.Describe, groupId);
         if (shard is null || error != ErrorCode.None)
@@ -51,7 +52,6 @@ internal sealed class DescribeGroupsHandler(GroupAccess broker) : Handler<Descri
             return new DescribeGroupsResponse.DescribedGroup { GroupId = groupId, ErrorCode = shard is null ? denied : error };
         }
 
-        var group = shard.Groups.Find(groupId);
         if (group is null || !GroupModule.isClassic(group))
         {
             return context.Version < FirstVersionWithGroupIdNotFound

@@ -23,34 +23,39 @@ internal sealed class ListGroupsHandler(GroupAccess broker) : Handler<ListGroups
             return new ListGroupsResponse { ErrorCode = error };
         }
 
-        var groups = new List<ListGroupsResponse.ListedGroup>();
-        await broker.Messages.HoldResponseAsync(
-            context,
-            shards.SelectMany(shard => broker.GroupsOf(context, Operation.Describe, shard))
-                .Select(static group => MessageBudget.ItemBytes + MessageBudget.BytesOf(group.Key)));
         var states = request.StatesFilter.ToHashSet(StringComparer.OrdinalIgnoreCase);
         var types = request.TypesFilter.ToHashSet(StringComparer.OrdinalIgnoreCase);
-        foreach (var shard in shards)
+        var known = Array.ConvertAll(shards, static shard => shard.Replica.Current.State);
+        var archived = states.Count > 0 && !states.Contains("Empty") ? [] : await broker.ListArchivedAsync(
+            context,
+            shards.Zip(known),
+            ArchiveKind.Groups,
+            row => row is ArchiveRow.OfGroup one ? Listed(one.groupId, one.group) : null);
+        if (archived is null)
         {
-            foreach (var (groupId, group) in broker.GroupsOf(context, Operation.Describe, shard))
-            {
-                var state = GroupKinds.stateName(group);
-                var type = GroupKinds.typeName(group);
-                if ((states.Count == 0 || states.Contains(state))
-                    && (types.Count == 0 || types.Contains(type))
-                    && !GroupModule.isForgotten(group))
-                {
-                    groups.Add(new ListGroupsResponse.ListedGroup
-                    {
-                        GroupId = groupId,
-                        ProtocolType = group.ProtocolType ?? "",
-                        GroupState = state,
-                        GroupType = type,
-                    });
-                }
-            }
+            return new ListGroupsResponse { ErrorCode = CoordinatorAccess.NotNow };
         }
 
-        return new ListGroupsResponse { Groups = [.. groups] };
+        await broker.Messages.HoldResponseAsync(context, All().Select(static one => MessageBudget.ItemOf(one.GroupId)));
+        return new ListGroupsResponse { Groups = [.. All()] };
+
+        IEnumerable<ListGroupsResponse.ListedGroup> All() => known
+            .SelectMany(state => broker.GroupsOf(context, Operation.Describe, state))
+            .Select(item => Listed(item.Key, item.Value))
+            .OfType<ListGroupsResponse.ListedGroup>()
+            .Concat(archived);
+
+        ListGroupsResponse.ListedGroup? Listed(string groupId, Group group)
+        {
+            var (state, type) = (GroupKinds.stateName(group), GroupKinds.typeName(group));
+            var isWanted = (states.Count == 0 || states.Contains(state)) && (types.Count == 0 || types.Contains(type));
+            return !isWanted || GroupModule.isForgotten(group) ? null : new ListGroupsResponse.ListedGroup
+            {
+                GroupId = groupId,
+                ProtocolType = group.ProtocolType ?? "",
+                GroupState = state,
+                GroupType = type,
+            };
+        }
     }
 }

@@ -110,7 +110,7 @@ internal sealed class AddPartitionsToTxnHandler(
 
         if (wanted.VerifyOnly)
         {
-            return await VerifyAsync(context, admin, coordinator, wanted);
+            return await VerifyAsync(context, admin, wanted);
         }
 
         var addition = ProducerOf(wanted).Adding([.. partitions], []);
@@ -125,11 +125,10 @@ internal sealed class AddPartitionsToTxnHandler(
     private async ValueTask<AddPartitionsToTxnResponse.AddPartitionsToTxnTopicResult[]> VerifyAsync(
         RequestContext context,
         AdminScope? admin,
-        TransactionCoordinator coordinator,
         AddPartitionsToTxnRequest.AddPartitionsToTxnTransaction wanted)
     {
-        var error = await transactionAccess.CatchUpCoordinatorsAsync([wanted.TransactionalId]);
-        var transaction = coordinator.Find(wanted.TransactionalId);
+        var (known, error) = await transactionAccess.ReadTransactionsAsync([wanted.TransactionalId]);
+        var transaction = known.GetValueOrDefault(wanted.TransactionalId);
         if (error == ErrorCode.None
             && ProducerOf(wanted).ProblemWith(transaction) is { } problem
             && problem != Refusal.InvalidTransactionState)

@@ -14,10 +14,10 @@ internal sealed class DescribeTransactionsHandler(TransactionAccess transactionA
         RequestContext context,
         DescribeTransactionsRequest request)
     {
-        var error = await transactionAccess.CatchUpCoordinatorsAsync(request.TransactionalIds);
+        var (known, error) = await transactionAccess.ReadTransactionsAsync(request.TransactionalIds);
         await transactionAccess.Messages.HoldResponseAsync(
             context,
-            request.TransactionalIds.SelectMany(transactionalId => Describe(context, transactionalId, error).Topics)
+            request.TransactionalIds.SelectMany(id => Describe(context, id, known, error).Topics)
                 .Select(static topic => (1L + topic.Partitions.Length) * MessageBudget.ItemBytes));
         if (error == ErrorCode.None && Array.Exists(request.TransactionalIds, transactionalId => HasUnknownTopics(context, transactionalId)))
         {
@@ -26,7 +26,7 @@ internal sealed class DescribeTransactionsHandler(TransactionAccess transactionA
 
         return new DescribeTransactionsResponse
         {
-            TransactionStates = Array.ConvertAll(request.TransactionalIds, transactionalId => Describe(context, transactionalId, error)),
+            TransactionStates = Array.ConvertAll(request.TransactionalIds, id => Describe(context, id, known, error)),
         };
     }
 
@@ -35,7 +35,8 @@ internal sealed class DescribeTransactionsHandler(TransactionAccess transactionA
         transactionAccess.FindTransaction(context, Operation.Describe, transactionalId).Coordinator?.Find(transactionalId) is { } transaction
         && transaction.Partitions.Keys.Any(partition => !topicAccess.Knows(byId: true, partition.TopicId.Value, name: null));
 
-    private DescribeTransactionsResponse.TransactionStateData Describe(RequestContext context, string transactionalId, ErrorCode error)
+    private DescribeTransactionsResponse.TransactionStateData Describe(
+        RequestContext context, string transactionalId, Dictionary<string, Transaction> known, ErrorCode error)
     {
         var (coordinator, denied) = transactionAccess.FindTransaction(context, Operation.Describe, transactionalId);
         if (coordinator is null)
@@ -47,7 +48,7 @@ internal sealed class DescribeTransactionsHandler(TransactionAccess transactionA
             error = ErrorCode.InvalidRequest;
         }
 
-        var transaction = coordinator?.Find(transactionalId);
+        var transaction = known.GetValueOrDefault(transactionalId);
         if (error != ErrorCode.None || transaction is null)
         {
             return new DescribeTransactionsResponse.TransactionStateData

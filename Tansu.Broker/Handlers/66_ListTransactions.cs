@@ -16,6 +16,8 @@ internal sealed class ListTransactionsHandler(TransactionAccess broker) : Handle
     private static readonly string[] States =
         ["Empty", "Ongoing", "PrepareCommit", "PrepareAbort", "CompleteCommit", "CompleteAbort", "Dead", "PrepareEpochFence"];
 
+    private static readonly string[] IdleStates = ["Empty", "CompleteCommit", "CompleteAbort"];
+
     public override async ValueTask<ListTransactionsResponse?> HandleAsync(
         RequestContext context,
         ListTransactionsRequest request)
@@ -28,50 +30,39 @@ internal sealed class ListTransactionsHandler(TransactionAccess broker) : Handle
             return new ListTransactionsResponse { ErrorCode = ErrorCode.CoordinatorLoadInProgress };
         }
 
-        await broker.Messages.HoldResponseAsync(
-            context,
-            shards.SelectMany(shard => broker.TransactionsOf(context, Operation.Describe, shard))
-                .Select(static transaction => MessageBudget.ItemBytes + MessageBudget.BytesOf(transaction.Key)));
-
-        Pattern? pattern = null;
-        if (!string.IsNullOrEmpty(request.TransactionalIdPattern))
-        {
-            // Leave the thread that receives for other clients. No budget counts a compiled pattern, so nothing is
-            // awaited while it exists.
-            await Task.Yield();
-            if (PatternModule.compile(request.TransactionalIdPattern) is not { IsOk: true } compiled)
-            {
-                return new ListTransactionsResponse { ErrorCode = ErrorCode.InvalidRegularExpression };
-            }
-
-            pattern = compiled.ResultValue;
-        }
-
         var nowMs = broker.NowMs;
         var states = request.StateFilters.ToHashSet(StringComparer.Ordinal);
         var producerIds = request.ProducerIdFilters.ToHashSet();
-        var listed = new List<ListTransactionsResponse.TransactionStateData>();
-        foreach (var shard in shards)
+        var known = Array.ConvertAll(shards, static shard => shard.Replica.Current.State);
+        var filter = new IdFilter(request.TransactionalIdPattern);
+        var listed = states.Count > 0 && !states.Overlaps(IdleStates) ? [] : await broker.ListArchivedAsync(
+            context,
+            shards.Zip(known),
+            ArchiveKind.Transactions,
+            row => row is ArchiveRow.OfTransaction one ? Listed(one.transactionalId, one.transaction) : null);
+        if (listed is null)
         {
-            foreach (var (transactionalId, transaction) in broker.TransactionsOf(context, Operation.Describe, shard))
-            {
-                var outcome = !IsWanted(transaction) ? PatternOutcome.Mismatch
-                    : pattern?.Match(transactionalId) ?? PatternOutcome.Match;
-                if (outcome.IsTooCostly)
-                {
-                    return new ListTransactionsResponse { ErrorCode = ErrorCode.InvalidRegularExpression };
-                }
+            return new ListTransactionsResponse { ErrorCode = ErrorCode.CoordinatorLoadInProgress };
+        }
 
-                if (outcome.IsMatch)
-                {
-                    listed.Add(new ListTransactionsResponse.TransactionStateData
-                    {
-                        TransactionalId = transactionalId,
-                        ProducerId = transaction.ProducerId,
-                        TransactionState = Transactions.StateOf(transaction),
-                    });
-                }
-            }
+        filter.Release();
+        await broker.Messages.HoldResponseAsync(context, Resident()
+            .Select(static item => item.Key)
+            .Concat(listed.Select(static one => one.TransactionalId))
+            .Select(MessageBudget.ItemOf));
+        if (!string.IsNullOrEmpty(request.TransactionalIdPattern))
+        {
+            // Leave the thread that receives for other clients.
+            await Task.Yield();
+            filter.Compile();
+        }
+
+        listed.AddRange(Resident()
+            .Select(item => Listed(item.Key, item.Value))
+            .OfType<ListTransactionsResponse.TransactionStateData>());
+        if (filter.IsInvalid)
+        {
+            return new ListTransactionsResponse { ErrorCode = ErrorCode.InvalidRegularExpression };
         }
 
         return new ListTransactionsResponse
@@ -80,9 +71,49 @@ internal sealed class ListTransactionsHandler(TransactionAccess broker) : Handle
             TransactionStates = [.. listed],
         };
 
+        IEnumerable<KeyValuePair<string, Transaction>> Resident() =>
+            known.SelectMany(state => broker.TransactionsOf(context, Operation.Describe, state));
+
+        ListTransactionsResponse.TransactionStateData? Listed(string id, Transaction transaction) =>
+            !IsWanted(transaction) || !filter.Matches(id) ? null : new ListTransactionsResponse.TransactionStateData
+            {
+                TransactionalId = id,
+                ProducerId = transaction.ProducerId,
+                TransactionState = Transactions.StateOf(transaction),
+            };
+
         bool IsWanted(Transaction transaction) =>
             (states.Count == 0 || states.Contains(Transactions.StateOf(transaction)))
             && (producerIds.Count == 0 || producerIds.Contains(transaction.ProducerId))
             && (request.DurationFilter < 0 || nowMs - transaction.StartTimeMs > request.DurationFilter);
+    }
+
+    /// <summary>Matches transactional ids against the request's pattern, which is compiled at its first use.</summary>
+    private sealed class IdFilter(string? text)
+    {
+        private Pattern? _pattern;
+
+        /// <summary>Whether the pattern is malformed, or has been too costly for an id.</summary>
+        public bool IsInvalid { get; private set; }
+
+        public void Compile()
+        {
+            if (_pattern is null && !IsInvalid && !string.IsNullOrEmpty(text))
+            {
+                _pattern = PatternModule.compile(text) is { IsOk: true } compiled ? compiled.ResultValue : null;
+                IsInvalid = _pattern is null;
+            }
+        }
+
+        /// <summary>Drops the compiled pattern before a wait for memory, since no budget counts it.</summary>
+        public void Release() => _pattern = null;
+
+        public bool Matches(string id)
+        {
+            Compile();
+            var outcome = IsInvalid ? PatternOutcome.Mismatch : _pattern?.Match(id) ?? PatternOutcome.Match;
+            IsInvalid |= outcome.IsTooCostly;
+            return outcome.IsMatch;
+        }
     }
 }

@@ -18,9 +18,9 @@ internal sealed class ConsumerGroupDescribeHandler(GroupAccess groupAccess, Topi
         RequestContext context,
         ConsumerGroupDescribeRequest request)
     {
-        var error = await groupAccess.CatchUpCoordinatorsAsync(request.GroupIds);
-        await groupAccess.Messages.HoldResponseAsync(context, request.GroupIds.SelectMany(groupId => BytesOf(context, groupId)));
-        return new ConsumerGroupDescribeResponse { Groups = Array.ConvertAll(request.GroupIds, groupId => Describe(context, request, groupId, error)) };
+        var (find, error) = await groupAccess.ReadGroupsAsync(context, request.GroupIds);
+        await groupAccess.Messages.HoldResponseAsync(context, request.GroupIds.SelectMany(groupId => BytesOf(find(groupId) ?? GroupModule.initial)));
+        return new ConsumerGroupDescribeResponse { Groups = Array.ConvertAll(request.GroupIds, groupId => Describe(context, request, groupId, find(groupId), error)) };
     }
 
     private static DescribedGroup Refuse(string groupId, ErrorCode error, string? message = null) =>
@@ -53,9 +53,8 @@ internal sealed class ConsumerGroupDescribeHandler(GroupAccess groupAccess, Topi
     };
 
     /// <summary>The memory of each member in the response, as if each partition had a topic of its own.</summary>
-    private IEnumerable<long> BytesOf(RequestContext context, string groupId)
+    private static IEnumerable<long> BytesOf(Group group)
     {
-        var group = groupAccess.FindGroup(context, Operation.Describe, groupId).Shard?.Groups.Find(groupId) ?? GroupModule.initial;
         var consumers = ConsumerState.ofGroup(group);
         var topicBytes = MessageBudget.ItemBytes + consumers.Topics.Keys.Select(MessageBudget.BytesOf).DefaultIfEmpty().Max();
         return from one in consumers.Members
@@ -66,7 +65,8 @@ internal sealed class ConsumerGroupDescribeHandler(GroupAccess groupAccess, Topi
                    + wishes.Names.Concat([one.Key, session.InstanceId, session.ClientId, wishes.Regex, wishes.RackId]).Sum(MessageBudget.BytesOf);
     }
 
-    private DescribedGroup Describe(RequestContext context, ConsumerGroupDescribeRequest request, string groupId, ErrorCode error)
+    private DescribedGroup Describe(
+        RequestContext context, ConsumerGroupDescribeRequest request, string groupId, Group? group, ErrorCode error)
     {
         var (shard, denied) = groupAccess.FindGroup(context, Operation.Describe, groupId);
         if (shard is null || error != ErrorCode.None)
@@ -79,7 +79,6 @@ internal sealed class ConsumerGroupDescribeHandler(GroupAccess groupAccess, Topi
             return Refuse(groupId, Errors.Of(low.Value), Errors.Describe(low.Value));
         }
 
-        var group = shard.Groups.Find(groupId);
         if (group?.Kind is not GroupKind.Consumers { consumers: var consumers })
         {
             return Refuse(

@@ -26,9 +26,9 @@ internal sealed class StreamsGroupDescribeHandler(GroupAccess groupAccess, Topic
         RequestContext context,
         StreamsGroupDescribeRequest request)
     {
-        var error = await groupAccess.CatchUpCoordinatorsAsync(request.GroupIds);
-        await groupAccess.Messages.HoldResponseAsync(context, request.GroupIds.Select(groupId => BytesOf(context, request, groupId)));
-        return new StreamsGroupDescribeResponse { Groups = Array.ConvertAll(request.GroupIds, groupId => Describe(context, request, groupId, error)) };
+        var (find, error) = await groupAccess.ReadGroupsAsync(context, request.GroupIds);
+        await groupAccess.Messages.HoldResponseAsync(context, request.GroupIds.Select(groupId => BytesOf(request, find(groupId) ?? GroupModule.initial)));
+        return new StreamsGroupDescribeResponse { Groups = Array.ConvertAll(request.GroupIds, groupId => Describe(context, request, groupId, find(groupId), error)) };
     }
 
     private static DescribedGroup Refuse(string groupId, ErrorCode error, string? message = null) =>
@@ -118,16 +118,16 @@ internal sealed class StreamsGroupDescribeHandler(GroupAccess groupAccess, Topic
     }
 
     /// <summary>The memory of a group in the response: its objects and its bytes are each at most its state.</summary>
-    private long BytesOf(RequestContext context, StreamsGroupDescribeRequest request, string groupId)
+    private static long BytesOf(StreamsGroupDescribeRequest request, Group group)
     {
-        var group = groupAccess.FindGroup(context, Operation.Describe, groupId).Shard?.Groups.Find(groupId) ?? GroupModule.initial;
         var streams = StreamsState.ofGroup(group);
         return (2 * StreamsSize.whole(streams))
             + (request.IncludeTopologyDescription ? (long)DescriptionWeight * streams.Description.Length : 0)
             + group.Members.Values.Sum(static one => MessageBudget.BytesOf(one.MemberId) + MessageBudget.BytesOf(one.InstanceId) + MessageBudget.BytesOf(one.ClientId));
     }
 
-    private DescribedGroup Describe(RequestContext context, StreamsGroupDescribeRequest request, string groupId, ErrorCode error)
+    private DescribedGroup Describe(
+        RequestContext context, StreamsGroupDescribeRequest request, string groupId, Group? group, ErrorCode error)
     {
         var (shard, denied) = groupAccess.FindGroup(context, Operation.Describe, groupId);
         if (shard is null || error != ErrorCode.None)
@@ -140,7 +140,6 @@ internal sealed class StreamsGroupDescribeHandler(GroupAccess groupAccess, Topic
             return Refuse(groupId, Errors.Of(low.Value), Errors.Describe(low.Value));
         }
 
-        var group = shard.Groups.Find(groupId);
         if (group?.Kind is not GroupKind.Streams { streams: var streams })
         {
             return Refuse(

@@ -114,6 +114,16 @@ internal sealed class MessageBudget(long limitBytes)
         return true;
     }
 
+    /// <summary>Refuses a response whose archived parts have grown to this size.</summary>
+    /// <exception cref="KafkaFormatException">The response is above the limit.</exception>
+    public void CheckResponse(long bytes)
+    {
+        if (bytes > limitBytes)
+        {
+            throw Refusal("the response to its request");
+        }
+    }
+
     /// <summary>Refuses a member's metadata or assignments if their copies would take too much memory.</summary>
     /// <exception cref="KafkaFormatException">The request is too long.</exception>
     public void CheckGroupData(RequestContext context)

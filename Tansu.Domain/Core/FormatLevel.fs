@@ -62,6 +62,7 @@ module FormatLevel =
             LevelNumber = 4
             FirstVersion = "0.4.0"
             Brings = [|
+                "an archive of idle producers, transactional ids, groups and aborted transactions, which frees memory"
                 "log entries that identify their predecessor, so that two histories of a log are never mixed"
                 "a new leader epoch after a database failover, so that consumers and tables notice lost records"
                 "a LogAppendTime that never goes backwards, even if several brokers write to one partition"

@@ -110,6 +110,7 @@ let precedence (isKnown: bool) (command: GroupCommand) =
     match command with
     | EndJoin _
     | EndSync _
+    | DeleteGroup
     | Leave _
     | ExpireMembers _
     | ExpireOffsets _ -> Precedence.Upkeep

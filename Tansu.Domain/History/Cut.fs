@@ -78,7 +78,7 @@ module Cut =
 
     /// Applies an event as far as `needs` has to know it.
     let follow (state: ShardState) (event: ShardEvent) =
-        if event.IsTransactionChanged then
+        if event.IsTransactionChanged || event.IsRecalled then
             Shard.evolve state event { EntryNumber = 0L; TimeMs = 0L }
         else
             state

@@ -15,7 +15,13 @@ let private mapGroups (change: Group -> Group) (state: ShardState) =
     let changed =
         state.Groups |> Seq.map (fun item -> KeyValuePair(item.Key, change item.Value))
 
-    Shard.initial.Groups.AddRange(changed |> Seq.filter (fun item -> not (Group.isForgotten item.Value)))
+    // A group without offsets still overrides its archived version.
+    let keepsAll = ArchiveRules.has ArchiveKind.Groups state
+
+    Shard.initial.Groups.AddRange(
+        changed
+        |> Seq.filter (fun item -> keepsAll || not (Group.isForgotten item.Value))
+    )
 
 /// Drops all that the restore of one topic does not need, so that the states of all shards fit into memory.
 let only (topicId: TopicId) (state: ShardState) =
@@ -44,6 +50,17 @@ let only (topicId: TopicId) (state: ShardState) =
                 ||> Seq.fold (fun table item -> table.SetItem(item.Key, item.Value))
             Groups = mapGroups ofGroup state
             Transactions = state.Transactions
+            Archive = state.Archive
+    }
+
+/// Adds an archived group to a state of `only`, if it has offsets of the topic.
+let withArchived (topicId: TopicId) (groupId: string) (group: Group) (state: ShardState) =
+    let alone =
+        only topicId { Shard.initial with Groups = Shard.initial.Groups.Add(groupId, group) }
+
+    {
+        state with
+            Groups = state.Groups.SetItems(alone.Groups |> Seq.filter (fun item -> not item.Value.Offsets.IsEmpty))
     }
 
 /// Ends all open transactions: a decided one as it was decided, and any other with an abort. `store` gets a producer's
@@ -202,6 +219,7 @@ let shardsOfCopy (level: int) (momentMs: int64) (nowMs: int64) (states: ShardSta
         table.SetItem(key, { partition with Producers = filtered isIdempotent partition.Producers })
 
     states
+    |> Array.map (ArchiveRules.ofCopy nowMs)
     |> Array.map (fun state -> {
         state with
             Partitions = Seq.fold forgetProducers state.Partitions state.Partitions

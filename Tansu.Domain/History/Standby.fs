@@ -98,7 +98,7 @@ module StandbyRules =
 
         { state with Partitions = Seq.fold relocate state.Partitions state.Partitions }
 
-    /// The part of a state with the partitions to which these events have given chunks.
+    /// The part of a state with the partitions to which these events have given chunks or pages.
     let touched (events: seq<ShardEvent>) (state: ShardState) =
         let keys = HashSet<TopicPartition>()
 
@@ -107,6 +107,7 @@ module StandbyRules =
             | BatchAppended batch -> keys.Add batch.Partition |> ignore
             | MarkerAppended marker -> keys.Add marker.Partition |> ignore
             | ChunksReplaced replaced -> keys.Add replaced.Partition |> ignore
+            | AbortedArchived move -> keys.Add move.Partition |> ignore
             | _ -> ()
 
         let add (table: PartitionTable) key =
@@ -184,9 +185,13 @@ module StandbyRules =
     let tableEpochs (catalog: CatalogState) =
         failovers catalog |> Array.map _.StartedEpoch |> Array.append [| 0 |]
 
+    /// The offset at which the first failover after a table's epoch has cut a partition.
+    let endOfTableEpoch (catalog: CatalogState) (tableEpoch: int) (key: TopicPartition) =
+        RememberedIds.endOfEpoch (failovers catalog) tableEpoch key Int64.MaxValue
+
     /// The offset from which the rows of a table of this epoch may be of records that a failover has lost or aborted.
     /// A transaction that is open now may have lost its commit.
     let firstLostRow (catalog: CatalogState) (tableEpoch: int) (key: TopicPartition) (now: Partition) =
-        RememberedIds.endOfEpoch (failovers catalog) tableEpoch key Int64.MaxValue
+        endOfTableEpoch catalog tableEpoch key
         |> beforeAborted now
         |> min (Partition.lastStableOffset now)

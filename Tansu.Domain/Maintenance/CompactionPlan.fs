@@ -62,8 +62,8 @@ type Cleaning = {
     EndOffset: int64
     /// The offset before the last stable offset. Compaction keeps it, so that read_committed consumers reach their end.
     LastOffset: int64
-    /// Transactions that were aborted before the end. Compaction removes their records.
-    Aborted: AbortedTransaction[]
+    /// The partition at the time of the plan, which has the aborted transactions of these chunks.
+    Planned: Partition
 }
 
 /// Sizes that guide a compactor. `Default` suits stores that charge for requests; tests use smaller sizes.
@@ -716,10 +716,7 @@ module CompactionPlan =
                 DirtyFromOffset = dirtyFrom
                 EndOffset = endOffset
                 LastOffset = Partition.lastStableOffset partition - 1L
-                Aborted =
-                    partition.AbortedTransactions
-                    |> Seq.filter (fun aborted -> aborted.FirstOffset < endOffset)
-                    |> Seq.toArray
+                Planned = partition
             }
         else
             ValueNone

@@ -130,6 +130,7 @@ module ShelvingPlan =
                     | Segment name -> names.Remove name |> ignore
 
             names.ExceptWith(state.DeadPages |> Seq.map _.ObjectName)
+            names.ExceptWith(ArchiveRules.references state)
             names.ExceptWith(state.Ledger.Parts |> Seq.map _.ObjectName)
 
             if names.Count < limits.FiledAtObjects then

@@ -79,6 +79,8 @@ type Partition = {
     OpenTransactions: ImmutableDictionary<int64, OpenTransaction>
     /// Aborted transactions, in the order of their markers.
     AbortedTransactions: ImmutableList<AbortedTransaction>
+    /// The aborted transactions before those, which are in the store. The array is never changed.
+    AbortedPages: AbortedPage[]
 }
 
 /// A record batch that a producer sends. The command's payload has one slice for each batch, in the same order.
@@ -203,6 +205,7 @@ module Partition =
         Producers = ImmutableDictionary<int64, Producer>.Empty
         OpenTransactions = ImmutableDictionary<int64, OpenTransaction>.Empty
         AbortedTransactions = ImmutableList<AbortedTransaction>.Empty
+        AbortedPages = [||]
     }
 
     /// Whether a producer has been idle for too long. A producer with an open transaction never expires.
@@ -486,7 +489,23 @@ module Partition =
           }
         | _ -> marked
 
+    /// Adds aborted transactions that were read from the partition's pages, in order.
+    let withAborted (earlier: seq<AbortedTransaction>) (partition: Partition) = {
+        partition with
+            AbortedTransactions = partition.AbortedTransactions.InsertRange(0, earlier)
+    }
+
+    /// The pages of aborted transactions after the transactions with markers below an offset have gone.
+    let private abortedPagesFrom (offset: int64) (partition: Partition) =
+        if partition.AbortedPages.Length = 0 || offset = 0L then
+            partition.AbortedPages
+        else
+            partition.AbortedPages
+            |> Array.filter (fun page -> page.LastOffset >= offset)
+            |> Array.map (fun page -> { page with RemovedBelow = max offset page.RemovedBelow })
+
     /// The aborted transactions with records from `fromOffset` up to `endOffset` (exclusive).
+    /// The caller first adds those in pages, by `withAborted`.
     let abortedBetween (fromOffset: int64) (endOffset: int64) (partition: Partition) : AbortedTransaction[] =
         let all = partition.AbortedTransactions
 
@@ -535,6 +554,7 @@ module Partition =
             Chunks = partition.Chunks.RemoveRange(0, partition.Chunks.IndexOf logStartOffset)
             AbortedTransactions =
                 partition.AbortedTransactions.RemoveAll(fun aborted -> aborted.LastOffset < logStartOffset)
+            AbortedPages = abortedPagesFrom logStartOffset partition
     }
 
     /// The stored size of all records, in bytes.
@@ -574,6 +594,8 @@ module Partition =
             partition with
                 Pages = partition.Pages.RemoveRange(page, pages).InsertRange(page, replaced.Pages)
                 Chunks = partition.Chunks.ReplaceRange(chunk, chunks, replaced.Chunks)
+                // Compaction works from the log's start, so the aborted records before the range are gone too.
+                AbortedPages = abortedPagesFrom (min replaced.MarkersRemovedBelow (replaced.LastOffset + 1L)) partition
                 CleanedToOffset = max replaced.CleanedToOffset partition.CleanedToOffset
                 AbortedTransactions =
                     // A reader skips an aborted producer's records until it meets the marker. So a removed marker must

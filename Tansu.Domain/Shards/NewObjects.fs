@@ -19,6 +19,8 @@ let referenced (events: seq<ShardEvent>) (before: ShardState) =
         | BatchAppended batch -> add batch.DataObject
         | MarkerAppended marker -> add marker.DataObject
         | LedgerChanged change -> change.NewParts |> Array.iter (fun part -> add part.ObjectName)
+        | ArchiveChanged change -> change.Runs |> Array.iter (fun run -> add run.Index.ObjectName)
+        | AbortedArchived move -> add move.Page.Extent.ObjectName
         | ChunksReplaced replaced ->
             replaced.Pages |> Array.iter (fun page -> add page.ObjectName)
             replaced.Chunks |> Array.iter (fun chunk -> add chunk.Source.ObjectName)

@@ -29,6 +29,7 @@ module Shard =
         Transactions = ImmutableDictionary<string, Transaction>.Empty
         Level = FormatLevel.Highest
         RetentionEpoch = 0L
+        Archive = [||]
     }
 
     /// The state of a partition; an empty one if it was never written to.
@@ -70,7 +71,8 @@ module Shard =
             state with
                 Groups =
                     match event with
-                    | GroupDeleted when after.Transactions.IsEmpty -> state.Groups.Remove groupId
+                    | GroupDeleted when after.Transactions.IsEmpty && not (ArchiveRules.isTombstone after state) ->
+                        state.Groups.Remove groupId
                     // SetItem would compare the two groups, with all members and their partitions.
                     | _ -> state.Groups.Remove(groupId).Add(groupId, after)
         }
@@ -141,7 +143,8 @@ module Shard =
 
         (without, removed)
         ||> Array.fold (fun state (KeyValue(_, partition)) ->
-            ShardObjects.drop context partition.Pages partition.Chunks state)
+            ShardObjects.drop context partition.Pages partition.Chunks state
+            |> ShardObjects.countAbortedPages context partition Partition.empty)
 
     let private restored (bounds: PartitionBounds) = {
         Partition.empty with
@@ -160,6 +163,9 @@ module Shard =
         | PageFreed freed -> ShardObjects.freePage context freed state
         | GarbageForgotten objectNames -> { state with Garbage = state.Garbage.RemoveRange objectNames }
         | LedgerChanged change -> ShardObjects.changeLedger context change state
+        | ArchiveChanged change -> ArchiveRules.apply context change state
+        | Recalled row -> ArchiveRules.recall row state
+        | AbortedArchived move -> ArchiveRules.applyMove context move state
         | CompactionClaimed broker -> { state with Compactor = ValueSome { Broker = broker; AtMs = context.TimeMs } }
         | ProducersExpired(key, producerIds) -> update key (Partition.forgetProducers producerIds) state
         | RemovedTopicForgotten topicId -> { state with RemovedTopics = state.RemovedTopics.Remove topicId }
@@ -299,19 +305,29 @@ module Shard =
                 for KeyValue(groupId, group) in state.Groups do
                     match GroupOffsets.expired settings.Groups settings.ProducerIdExpirationMs context.NowMs group with
                     | [||] -> ()
+                    | _ when ArchiveRules.isTombstone group state -> ()
                     | events -> groupId, events
             |]
 
         let transactionalIds =
             Array.sort [|
                 for KeyValue(transactionalId, transaction) in state.Transactions do
-                    if TransactionRules.isExpired settings.Transactions context.NowMs transaction then
+                    if
+                        TransactionRules.isExpired settings.Transactions context.NowMs transaction
+                        && not (ArchiveRules.mayOverride ArchiveKind.Transactions transaction.LastUpdateMs state)
+                    then
                         transactionalId
             |]
 
         let events = [|
             for KeyValue(key, partition) in state.Partitions do
-                match Partition.expiredProducers context.NowMs settings.ProducerIdExpirationMs partition with
+                let mayGo id =
+                    not (ArchiveRules.mayOverride ArchiveKind.Producers partition.Producers[id].LastTimeMs state)
+
+                match
+                    Partition.expiredProducers context.NowMs settings.ProducerIdExpirationMs partition
+                    |> Array.filter mayGo
+                with
                 | [||] -> ()
                 | producerIds -> ProducersExpired(key, producerIds)
 
@@ -524,6 +540,8 @@ module Shard =
         | FreePages pages -> ShardObjects.freePages state pages
         | ForgetGarbage objectNames -> ShardObjects.forgetGarbage state objectNames
         | ChangeLedger(change, namedAtMs) -> ShardObjects.judgeLedgerChange state change namedAtMs
+        | ChangeArchive(proposal, namedAtMs) -> ArchiveRules.judge state proposal namedAtMs
+        | ArchiveAborted(moves, namedAtMs) -> ArchiveRules.judgeMoves state moves namedAtMs
         | AskGroup(groupId, command) -> askGroup settings state context groupId command
         | MarkMembersSeen members -> markMembersSeen state members
         | AskTransaction(transactionalId, command) -> askTransaction settings state context transactionalId command

@@ -4,7 +4,8 @@ module internal Tansu.Domain.ShardObjects
 
 open System.Collections.Generic
 
-let private partition (key: TopicPartition) (state: ShardState) =
+/// The state of a partition; an empty one if it was never written to.
+let partition (key: TopicPartition) (state: ShardState) =
     match state.Partitions.TryGetValue key with
     | true, partition -> partition
     | _ -> Partition.empty
@@ -41,7 +42,7 @@ let private countChunks timeMs change (chunks: seq<Chunk>) state =
     state
 
 /// Changes several counts at once. A reference that only moves must not make garbage of its object in between.
-let private countAll timeMs (references: seq<struct (string * int)>) state =
+let countAll timeMs (references: seq<struct (string * int)>) state =
     let sums = Dictionary<string, int>()
 
     for struct (name, change) in references do
@@ -49,6 +50,20 @@ let private countAll timeMs (references: seq<struct (string * int)>) state =
 
     (state, sums)
     ||> Seq.fold (fun state (KeyValue(name, change)) -> countReference timeMs state name change)
+
+/// Counts the change in a partition's pages of aborted transactions.
+let countAbortedPages (context: EntryContext) (before: Partition) (after: Partition) (state: ShardState) =
+    if obj.ReferenceEquals(before.AbortedPages, after.AbortedPages) then
+        state
+    else
+        state
+        |> countAll context.TimeMs [|
+            for page in after.AbortedPages do
+                struct (page.Extent.ObjectName, 1)
+
+            for page in before.AbortedPages do
+                struct (page.Extent.ObjectName, -1)
+        |]
 
 /// Returns the equal string that the state already holds, if there is one: chunks in one object then share a single
 /// string.
@@ -78,6 +93,7 @@ let advanceLogStart context key logStartOffset (state: ShardState) =
         (before.Pages.GetRange(0, before.Pages.Count - after.Pages.Count))
         (before.Chunks.GetRange(0, before.Chunks.Count - after.Chunks.Count))
         { state with Partitions = state.Partitions.SetItem(key, after) }
+    |> countAbortedPages context before after
 
 /// Applies `ChunksReplaced`.
 let replaceChunks (context: EntryContext) (replaced: ChunksReplaced) (state: ShardState) =
@@ -119,10 +135,10 @@ let replaceChunks (context: EntryContext) (replaced: ChunksReplaced) (state: Sha
             referencesOf -1 pages chunks
         ]
 
-    {
-        state with
-            Partitions = state.Partitions.SetItem(replaced.Partition, Partition.replace replaced before)
-    }
+    let after = Partition.replace replaced before
+
+    { state with Partitions = state.Partitions.SetItem(replaced.Partition, after) }
+    |> countAbortedPages context before after
     |> countAll context.TimeMs references
 
 /// Applies `PageFreed`. The pages that a branch lists keep their references, and are the first to be freed next.

@@ -4,7 +4,7 @@ module Tansu.Domain.ShardSize
 
 /// A partition with its entry in the table, and with its last chunk.
 [<Literal>]
-let private PartitionBytes = 296L
+let private PartitionBytes = 304L
 
 /// A place in a block of chunks. The objects of the first block take as much as one more place.
 [<Literal>]
@@ -17,6 +17,14 @@ let private ProducerBytes = 240L
 /// An index page in its list. The name of its object counts with the object.
 [<Literal>]
 let private PageBytes = 136L
+
+/// An aborted transaction in its list.
+[<Literal>]
+let internal AbortedBytes = 96L
+
+/// A run of the archive, or a page of aborted transactions.
+[<Literal>]
+let private ArchivedBytes = 272L
 
 /// A part of the ledger.
 [<Literal>]
@@ -35,7 +43,8 @@ let private ofPartition (partition: Partition) =
             int64 partition.Pages.Count * PageBytes
             + int64 partition.Producers.Count * ProducerBytes
             + int64 partition.OpenTransactions.Count * (HeapBytes.MapEntry + 64L)
-            + int64 partition.AbortedTransactions.Count * (HeapBytes.ListElement + 48L)
+            + int64 partition.AbortedTransactions.Count * AbortedBytes
+            + int64 partition.AbortedPages.Length * ArchivedBytes
     }
 
 let private ofTransaction (transactionalId: string) (transaction: Transaction) =
@@ -53,6 +62,14 @@ let private ofCounts (state: ShardState) =
     + int64 (state.Objects.Count + state.Garbage.Count) * ObjectBytes
     + int64 state.DeadPages.Count * PageBytes
     + int64 state.Ledger.Parts.Length * PartBytes
+    + int64 state.Archive.Length * ArchivedBytes
+
+/// The memory that a row takes while it is in the state.
+let ofRow (row: ArchiveRow) =
+    match row with
+    | ArchiveRow.OfProducer _ -> ProducerBytes
+    | ArchiveRow.OfTransaction(id, transaction) -> ofTransaction id transaction
+    | ArchiveRow.OfGroup(id, group) -> GroupSize.whole id group
 
 /// The size of the whole state.
 let whole (state: ShardState) =
@@ -84,12 +101,21 @@ let growth (event: ShardEvent) (before: ShardState) (after: ShardState) =
     | MarkerAppended { Partition = key }
     | ChunksReplaced { Partition = key }
     | PartitionRestored { BoundsOf = key }
+    | AbortedArchived { Partition = key }
+    | Recalled(ArchiveRow.OfProducer(key, _, _))
     | LogStartOffsetAdvanced(key, _)
     | ProducersExpired(key, _) ->
         counted + ofPartition (Shard.partition key after)
         - ofPartition (Shard.partition key before)
     | GroupChanged(groupId, event) -> StateSize.Lasting(groupGrowth groupId event before after)
+    | Recalled(ArchiveRow.OfGroup(id, _)) ->
+        let sizeIn (state: ShardState) =
+            HeapBytes.ofFound (GroupSize.whole id) (state.Groups.TryGetValue id)
+
+        StateSize.Lasting(sizeIn after - sizeIn before)
+    | Recalled(ArchiveRow.OfTransaction(id, _))
     | TransactionChanged(id, _) -> StateSize.Lasting(transactionIn after id - transactionIn before id)
+    | ArchiveChanged _
     | TopicRemoved _ -> whole after - whole before
     | RemovedTopicForgotten _
     | ObjectsCollected _
@@ -131,6 +157,8 @@ let precedence (state: ShardState) (command: ShardCommand) =
     | FreePages _
     | ForgetGarbage _
     | ChangeLedger _
+    | ChangeArchive _
+    | ArchiveAborted _
     | MarkMembersSeen _
     | RaiseShardLevel _
     | RaiseShardEpoch _

@@ -50,7 +50,36 @@ type ShardState = {
     Level: int
     /// The newest retention epoch of the catalog that the shard was told of.
     RetentionEpoch: int64
+    /// The runs with idle producers, transactional ids and groups. The array is never changed.
+    Archive: ArchiveRun[]
 }
+
+/// The key of a row that may be in the archive.
+[<RequireQualifiedAccess; NoComparison>]
+type ArchiveKey =
+    /// A producer in a partition.
+    | OfProducer of partition: TopicPartition * producerId: int64
+    /// A transactional id.
+    | OfTransaction of transactionalId: string
+    /// A group.
+    | OfGroup of groupId: string
+
+/// A part of the state that can move to the archive.
+[<RequireQualifiedAccess; NoComparison>]
+type ArchiveRow =
+    /// A producer in a partition.
+    | OfProducer of partition: TopicPartition * producerId: int64 * producer: Producer
+    /// A transactional id.
+    | OfTransaction of transactionalId: string * transaction: Transaction
+    /// A group.
+    | OfGroup of groupId: string * group: Group
+
+    /// The row's key.
+    member this.Key =
+        match this with
+        | ArchiveRow.OfProducer(partition, id, _) -> ArchiveKey.OfProducer(partition, id)
+        | ArchiveRow.OfTransaction(id, _) -> ArchiveKey.OfTransaction id
+        | ArchiveRow.OfGroup(id, _) -> ArchiveKey.OfGroup id
 
 /// DeleteRecords for one partition.
 [<Struct; NoComparison>]
@@ -166,6 +195,10 @@ type ShardCommand =
     | RestorePartitions of bounds: PartitionBounds[] * contents: ChunksReplaced[] * momentMs: int64
     /// Give a group its positions in a restored topic.
     | RestorePositions of positions: GroupPositions
+    /// Replace runs of the archive. A new object was named at `namedAtMs` (milliseconds since 1970) or later.
+    | ChangeArchive of proposal: ArchiveProposal * namedAtMs: int64
+    /// Move aborted transactions into pages, whose objects were named or still needed at `namedAtMs`.
+    | ArchiveAborted of moves: AbortedMove[] * namedAtMs: int64
 
 /// Events of a shard.
 type ShardEvent =
@@ -203,6 +236,12 @@ type ShardEvent =
     | ShardEpochRaised of epoch: int64
     /// A restored topic has a partition. `ChunksReplaced` brings its records.
     | PartitionRestored of bounds: PartitionBounds
+    /// Runs of the archive were replaced, and archived rows have left the state.
+    | ArchiveChanged of change: ArchiveChange
+    /// A row of the archive is back in the state, because its client has returned.
+    | Recalled of row: ArchiveRow
+    /// Aborted transactions have moved into a page.
+    | AbortedArchived of move: AbortedMove
 
 /// The result for one partition of DeleteRecords.
 [<Struct; NoComparison>]
@@ -222,7 +261,7 @@ type ShardReply =
     | GroupAnswered of reply: GroupReply
     /// The reply to ClaimCompaction: whether the sender compacts the shard.
     | ClaimJudged of isGranted: bool
-    /// The reply to ReplaceChunks, ChangeLedger and RestorePartitions: whether each replacement was made.
+    /// The reply to commands that replace or restore objects: whether each replacement was made.
     | ReplacementsJudged of areMade: bool[]
     /// The reply to AskTransaction. Also to AppendInTransaction and CommitInGroupAndTransaction, if the transaction
     /// refused the addition.

@@ -57,7 +57,9 @@ public sealed record Finding(string? Log, string Problem)
     internal RecordRecovery? Recovery { get; init; }
 
     /// <summary>The damaged object; null if the damage is in a log.</summary>
-    internal string? ObjectName => Chunk is { } chunk ? chunk.Source.ObjectName : Page?.ObjectName ?? Part?.ObjectName;
+    internal string? ObjectName => Chunk is { } chunk
+        ? chunk.Source.ObjectName
+        : Page?.ObjectName ?? Part?.ObjectName ?? (Run?.Index ?? AbortedPage?.Extent)?.ObjectName;
 
     /// <summary>The last entry of a log that has lost the entries after it.</summary>
     internal long? LogEnd { get; init; }
@@ -72,6 +74,12 @@ public sealed record Finding(string? Log, string Problem)
 
     /// <summary>The damaged part of the ledger.</summary>
     internal LedgerPart? Part { get; init; }
+
+    /// <summary>The corrupt run of the archive.</summary>
+    internal ArchiveRun? Run { get; init; }
+
+    /// <summary>The corrupt page of aborted transactions.</summary>
+    internal AbortedPage? AbortedPage { get; init; }
 
     /// <summary>Whether the log cannot be opened, so that its records were not checked.</summary>
     internal bool IsRefusal { get; init; }

@@ -31,6 +31,7 @@ internal static class LedgerRecount
         }
 
         await CountPagesAsync(state.DeadPages);
+        Array.ForEach(ArchiveRules.references(state), name => Count(name, 1));
         Array.ForEach(state.Ledger.Parts, other => Count(other.ObjectName, 1));
 
         // A row has what the state does not count.

@@ -353,6 +353,7 @@ public sealed class StoreChecker(Func<StoreOptions, Task<IStore>> openAsync, Sto
             }
         });
         await ListAsync(null, state.DeadPages).CountAsync(cancellationToken);
+        await ArchiveCheck.RunAsync(reader, state, patience, note, cancellationToken);
         foreach (var part in state.Ledger.Parts)
         {
             try

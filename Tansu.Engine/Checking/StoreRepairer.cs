@@ -114,6 +114,13 @@ public sealed class StoreRepairer(Func<StoreOptions, Task<IStore>> openAsync, St
             return await IsMadeAsync(ShardCommand.NewReplaceChunks([request], namedAtMs));
         }
 
+        if (finding.Run is { } lost)
+        {
+            return !await Salvage.SucceedsAsync(() => shard.Reader.Index.VerifyAsync(lost, cancellationToken))
+                && await IsMadeAsync(
+                    ShardCommand.NewChangeArchive(ArchivePlan.discarding(lost, known.State), namedAtMs));
+        }
+
         if (finding.Part is { } part)
         {
             if (await LedgerRecount.CountAsync(shard.Reader, known.State, part, cancellationToken) is not { } rows)
@@ -187,7 +194,8 @@ public sealed class StoreRepairer(Func<StoreOptions, Task<IStore>> openAsync, St
 
         async Task<Chunk> WriteAsync(Salvage content, OffsetSpan offsets, long maxTimestampMs)
         {
-            var (name, bytes) = (nextName(), content.Fill(partition.AbortedTransactions));
+            var whole = await shard.Reader.Index.WithAbortedAsync(partition, offsets.First, offsets.Last + 1, token);
+            var (name, bytes) = (nextName(), content.Fill(whole.AbortedTransactions));
             await shard.Blobs.PutAsync(name, new ReadOnlySequence<byte>(bytes), token);
             return new(offsets.First, offsets.Last, ChunkSource.NewSegment(name), 0, bytes.Length, maxTimestampMs);
         }

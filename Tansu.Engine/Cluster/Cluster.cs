@@ -43,6 +43,7 @@ public sealed class Cluster : IAsyncDisposable
     private readonly Func<IEnumerable<BucketPolicies>> _buckets;
     private readonly Housekeeper _housekeeper;
     private readonly UrgentCompaction _urgent;
+    private readonly UrgentArchiving _archiving;
     private readonly NodeListeners _nodeListeners;
     private readonly NodeLease? _nodeLease;
     private readonly CatalogNews? _catalogNews;
@@ -86,6 +87,7 @@ public sealed class Cluster : IAsyncDisposable
             IsLeaderOf = nodes.Keeps,
             FirstShards = identity.ShardCount,
             LearnShardsAsync = catalog.CatchUpAsync,
+            FindIdleAsync = id => shards.Of(id).Archive.FindTransactionAsync(id),
             StoreTimeout = options.StoreTimeout,
             TimeProvider = options.TimeProvider,
             OnNotice = options.OnNotice,
@@ -134,6 +136,7 @@ public sealed class Cluster : IAsyncDisposable
         var moving = (options.DataStoreBacklogBytes, options.CompactionMemoryBytes);
         DataStore = store.Data is { } data ? new(shards, store, data, turn, moving, options) : null;
         _urgent = new UrgentCompaction(catalog, shards, StateBudget, Disk, turn, options);
+        _archiving = new UrgentArchiving(shards, StateBudget, options);
         _housekeeper = new(catalog, shards, nodes, History, Schemas, DataStore, turn, options.Groups, options)
         {
             Ended = _runner.Completion,
@@ -611,6 +614,7 @@ public sealed class Cluster : IAsyncDisposable
         }
 
         StateBudget.OnIndexLarge = _urgent.Job.Wake;
+        StateBudget.OnLastingLarge = _archiving.Job.Wake;
         Disk?.OnShort = _urgent.Job.Wake;
         _shards.ForEach(shard =>
         {
@@ -618,7 +622,7 @@ public sealed class Cluster : IAsyncDisposable
             shard.Compactor.OnBacklog = _housekeeper.Job.Wake;
             _runner.Start(Stage.Coordination, shard.Groups.Job);
         });
-        _runner.Start(Stage.Housekeeping, _housekeeper.Job, _urgent.Job, DataStore?.Job, _tables?.Job);
+        _runner.Start(Stage.Housekeeping, _housekeeper.Job, _urgent.Job, _archiving.Job, DataStore?.Job, _tables?.Job);
         _runner.Start(Stage.Coordination, Transactions.Job, _parent?.Job);
         _runner.Start(Stage.Lease, _nodeLease?.Job);
         cuts.OnCut = () => _nodeLease?.Job.Wake();

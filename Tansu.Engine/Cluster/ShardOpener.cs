@@ -2,6 +2,7 @@ using Microsoft.FSharp.Core;
 using Tansu.Adapters.Stores;
 using Tansu.Codec.Storage;
 using Tansu.Domain;
+using Tansu.Engine.Archive;
 using Tansu.Engine.Compaction;
 using Tansu.Engine.Groups;
 using Tansu.Engine.Guards;
@@ -44,6 +45,12 @@ internal sealed class ShardOpener(
         keptFrom: default);
 
     private readonly MergeMemory _mergeMemory = new(options.CompactionMemoryBytes * 2);
+    private readonly ShardSettings _settings =
+        new(options.ProducerIdExpirationMs, options.Groups, options.Transactions);
+
+    private readonly ArchiveCache<ArchiveIndexContent> _runIndexes = new(Math.Min(64 << 20, options.StateBytes / 8));
+    private readonly ArchiveCache<ArchiveBlockContent.Row[]> _runBlocks =
+        new(Math.Min(16 << 20, options.StateBytes / 16));
 
     public PartitionWaiters Waiters { get; } = new();
 
@@ -94,6 +101,9 @@ internal sealed class ShardOpener(
         Zone?.AddLog(index, log);
         var observer = new ShardObserver(reader, Waiters);
         var replica = await OpenReplicaAsync(log, index, observer, cancellationToken);
+        var runs = new RunReader(reader.Index, _runIndexes, _runBlocks);
+        var archive = new ShardArchive(replica, runs, _settings, options);
+        replica.LoadWith(archive);
         observer.Groups = new GroupCoordinator(replica, new GroupCoordinatorOptions
         {
             InitialRebalanceDelay = options.GroupInitialRebalanceDelay,
@@ -135,6 +145,8 @@ internal sealed class ShardOpener(
         return new ClusterShard(index, replica, reader, observer.Groups, observer.Compactor)
         {
             GroupRecords = new GroupRecords(observer.Deletions, index, identity.ShardCount),
+            Archive = archive,
+            Archiver = new Archiver(replica, reader, runs, store.Blobs, _settings, ArchiveLimitsOf, options),
             Observer = observer,
         };
     }
@@ -147,8 +159,7 @@ internal sealed class ShardOpener(
         IEventLog log, int index, ShardObserver observer, CancellationToken cancellationToken)
     {
         var ofShard = replicaOptions with { WriterPlace = index };
-        var settings = new ShardSettings(options.ProducerIdExpirationMs, options.Groups, options.Transactions);
-        var decider = options.Tuning.Rules(new ShardDecider(settings, ClusterIdentity.FirstLevel(identity, index)));
+        var decider = options.Tuning.Rules(new ShardDecider(_settings, ClusterIdentity.FirstLevel(identity, index)));
         var watcher = options.Tuning.Observer(index, observer);
         var isNew = WasStoreEmpty && index < identity.ShardCount;
         ShardReplica replica = null!;
@@ -219,6 +230,10 @@ internal sealed class ShardOpener(
         var (least, most) = (TimeSpan.FromSeconds(5), TimeSpan.FromMinutes(2));
         return compactionInterval < least ? least : compactionInterval > most ? most : compactionInterval;
     }
+
+    /// <summary>The limits of a shard's archive; null for a store that could not return the rows.</summary>
+    private ArchiveLimits? ArchiveLimitsOf(bool isMemoryShort) => store.Limits.Forgets ? null : options.Tuning.Archive(
+        ArchivePlan.limitsOf(options.StateBytes, identity.ShardCount + (catalog()?.AddedShards ?? 0), isMemoryShort));
 
     private string? NameOf(TopicId topicId) => catalog() is { } known
         ? (known.TopicsById.GetValueOrDefault(topicId) ?? known.TopicsBeingRemoved.GetValueOrDefault(topicId))?.Name

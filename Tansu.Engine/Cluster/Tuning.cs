@@ -19,6 +19,8 @@ internal class Tuning
 
     public virtual CompactorOptions Compactor(CompactorOptions options) => options;
 
+    public virtual ArchiveLimits Archive(ArchiveLimits limits) => limits;
+
     public virtual FollowOptions Standby(FollowOptions options) => options;
 
     public virtual ShareOptions Shares(ShareOptions options) => options;

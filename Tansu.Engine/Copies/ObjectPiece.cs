@@ -15,7 +15,7 @@ namespace Tansu.Engine.Copies;
 /// </summary>
 /// <param name="Position">The position in the object.</param>
 /// <param name="Length">The length, in bytes.</param>
-/// <param name="Reference">The <see cref="Chunk"/>, <see cref="IndexPage"/> or <see cref="LedgerPart"/>.</param>
+/// <param name="Reference">The chunk, page, part of the ledger, or run of the archive.</param>
 internal readonly record struct ObjectPiece(int Position, int Length, object Reference)
 {
     /// <summary>The position after the piece.</summary>
@@ -28,6 +28,8 @@ internal readonly record struct ObjectPiece(int Position, int Length, object Ref
     public static ObjectPiece Of(Finding finding) =>
         finding.Chunk is { } chunk ? new(chunk.Position, chunk.Length, chunk) { Key = finding.Key }
         : finding.Page is { } page ? new(page.Position, page.Length, page)
+        : finding.Run is { } run ? Of(run)
+        : finding.AbortedPage is { } aborted ? Of(aborted)
         : new(0, finding.Part!.Length, finding.Part);
 
     /// <summary>Finds the pieces of some objects. Reads only the index pages that may list them.</summary>
@@ -40,11 +42,13 @@ internal readonly record struct ObjectPiece(int Position, int Length, object Ref
             static name => name, static _ => new List<ObjectPiece>(), StringComparer.Ordinal);
         var (fromMs, toMs) = (found.Keys.Min(DataObjectName.TimeOf), found.Keys.Max(DataObjectName.TimeOf));
         Array.ForEach(state.Ledger.Parts, part => Add(part.ObjectName, new(0, part.Length, part)));
+        Array.ForEach(state.Archive, run => Add(run.Index.ObjectName, Of(run)));
         state.DeadPages.ForEach(page => Meet(page));
         await Lanes.ForEachAsync(state.Partitions, lanes, async item =>
         {
             var (key, partition) = item;
             AddChunks(partition.Chunks);
+            Array.ForEach(partition.AbortedPages, page => Add(page.Extent.ObjectName, Of(page)));
             await foreach (var page in reader.Index.WalkAsync(partition.Pages, Meet, token))
             {
                 AddChunks(await reader.Index.ListAsync(page, token));
@@ -95,7 +99,7 @@ internal readonly record struct ObjectPiece(int Position, int Length, object Ref
                 Chunk chunk => CheckRecords(chunk, bytes.Span),
                 IndexPage { Depth: 0 } page => ChunkCheck.Compare(page, CompactionCodec.DecodePage(bytes)),
                 IndexPage branch => ChunkCheck.Compare(branch, CompactionCodec.DecodeBranch(bytes)),
-                _ => CheckRows((LedgerPart)Reference, bytes),
+                _ => CheckRows(Reference, bytes),
             };
         }
         catch (KafkaFormatException malformed)
@@ -104,9 +108,18 @@ internal readonly record struct ObjectPiece(int Position, int Length, object Ref
         }
     }
 
-    private static string? CheckRows(LedgerPart part, ReadOnlyMemory<byte> bytes)
+    private static ObjectPiece Of(ArchiveRun run) => new(0, RunCodec.LengthOf(run), run);
+
+    private static ObjectPiece Of(AbortedPage page) => new(page.Extent.Position, page.Extent.Length, page);
+
+    private static string? CheckRows(object reference, ReadOnlyMemory<byte> bytes)
     {
-        _ = LedgerCodec.Decode(part, bytes);
+        _ = reference switch
+        {
+            ArchiveRun run => RunCodec.Verify(run, bytes),
+            AbortedPage page => ArchiveCodec.DecodePage(page, bytes),
+            _ => (object)LedgerCodec.Decode((LedgerPart)reference, bytes),
+        };
         return null;
     }
 

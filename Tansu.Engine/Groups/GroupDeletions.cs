@@ -77,10 +77,12 @@ public sealed class GroupDeletions(Func<Published<ShardState>> current, Func<Top
             return;
         }
 
+        // With an archive, a deleted group leaves a tombstone in the state. So a missing one was archived.
+        var hasArchive = ArchiveRules.has(ArchiveKind.Groups, published.State);
         var lastOlder = _lastNumber;
         foreach (var groupId in touched)
         {
-            if (before.TryGetValue(groupId, out var old))
+            if (before.TryGetValue(groupId, out var old) && (!hasArchive || _groups.ContainsKey(groupId)))
             {
                 Compare(groupId, old, _groups.GetValueOrDefault(groupId, GroupModule.initial), published.TimeMs);
             }

@@ -24,6 +24,9 @@ internal sealed class Housekeeper(
     GroupSettings groups,
     CommonOptions options)
 {
+    /// <summary>Limits the archiving of one pass, so that a stream of new clients cannot delay compaction.</summary>
+    private const int MaxArchiveRounds = 16;
+
     /// <summary>
     /// The first pass waits this long, so that a start stays cheap, unless producers write much meanwhile.
     /// </summary>
@@ -115,10 +118,20 @@ internal sealed class Housekeeper(
         var timeout = options.StoreTimeout;
         var failure = await TryAsync(() => shard.Replica.SubmitAsync(ShardCommand.ForgetExpired, Payload.None, timeout))
             ?? await TryAsync(() => UnreadOffsets.ExpireAsync(shard, catalog.State, groups, options))
-            ?? await TryAsync(() => catalog.SpreadEpochAsync([shard], timeout));
+            ?? await TryAsync(() => catalog.SpreadEpochAsync([shard], timeout))
+            ?? await TryAsync(() => ArchiveAsync(shard));
         await CompactAsync(shard);
         await (dataStore?.MoveAsync(shard, turn.Stopping) ?? Task.CompletedTask);
         failure?.Throw();
+    }
+
+    private async Task ArchiveAsync(ClusterShard shard)
+    {
+        var rounds = 1;
+        while (await shard.Archiver.ArchiveAsync(isMemoryShort: false, turn.Stopping) && rounds < MaxArchiveRounds)
+        {
+            rounds++;
+        }
     }
 
     /// <summary>

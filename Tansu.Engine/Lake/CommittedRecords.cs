@@ -44,6 +44,7 @@ internal sealed class CommittedRecords(
         using var lease = new RecordLease();
         var limits = new ReadLimits((int)Math.Clamp(wantedBytes, LeastReadBytes, MostReadBytes), AtLeastOneBatch: true);
         var read = await reader.ReadAsync(partition, next, end, limits, lease, token);
+        partition = await reader.Index.WithAbortedAsync(partition, next, read, token);
         var batches = Visible(read, partition, next, end, out var after);
         foreach (var batch in batches)
         {

@@ -309,10 +309,18 @@ internal sealed class TableJob
             return true;
         }
 
+        var states = new Partition[_topic.PartitionCount];
+        for (var index = 0; index < states.Length; index++)
+        {
+            var end = StandbyRules.endOfTableEpoch(_catalog.State, epoch, new(_topic.Id, index));
+            states[index] = await _shards.Of(_topic, index).Reader.Index
+                .WithAbortedAsync(StateOf(index), end, end, cancellationToken);
+        }
+
         table.Memory = Memory;
         return await _threads.RunAsync(() => table.RewindAsync(BoundsOf, _topic.CreatedAtMs, cancellationToken));
 
-        (long Start, long Lost) BoundsOf(int index) => _topic.Has(index) && StateOf(index) is var state
+        (long Start, long Lost) BoundsOf(int index) => states.ElementAtOrDefault(index) is { } state
             ? (state.LogStartOffset, StandbyRules.firstLostRow(_catalog.State, epoch, new(_topic.Id, index), state))
             : (0, 0);
     }

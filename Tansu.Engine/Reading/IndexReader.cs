@@ -1,12 +1,13 @@
 using System.Runtime.CompilerServices;
 using Tansu.Adapters.Stores;
 using Tansu.Codec;
+using Tansu.Codec.Records;
 using Tansu.Domain;
 using Tansu.Log;
 
 namespace Tansu.Engine.Reading;
 
-/// <summary>Reads and checks the parts of a shard's state that lie in the store: index pages and the ledger.</summary>
+/// <summary>Reads and checks the parts of a shard's state that lie in the store: pages, ledger and archive.</summary>
 /// <param name="shard">The shard's number.</param>
 /// <param name="blobs">The store's objects.</param>
 /// <param name="cache">Keeps the pages that were read.</param>
@@ -70,6 +71,91 @@ public sealed class IndexReader(int shard, IBlobStore blobs, RecordCache cache)
             {
                 yield return listed;
             }
+        }
+    }
+
+    /// <summary>
+    /// Adds the archived aborted transactions with records from an offset up to an end (exclusive) to a partition.
+    /// Fails as <see cref="OpenAsync"/> does.
+    /// </summary>
+    public async ValueTask<Partition> WithAbortedAsync(
+        Partition partition, long fromOffset, long endOffset, CancellationToken cancellationToken)
+    {
+        List<AbortedTransaction>? found = null;
+        foreach (var page in partition.AbortedPages)
+        {
+            if (page.LastOffset < fromOffset || page.FirstOffset >= endOffset)
+            {
+                continue;
+            }
+
+            foreach (var aborted in await ReadAbortedAsync(page, cancellationToken))
+            {
+                if (aborted.LastOffset >= fromOffset && aborted.FirstOffset < endOffset)
+                {
+                    (found ??= []).Add(aborted);
+                }
+            }
+        }
+
+        return found is null
+            ? partition
+            : PartitionModule.withAborted(found.OrderBy(static aborted => aborted.LastOffset), partition);
+    }
+
+    /// <summary>Does the same for the batches that were read from an offset on.</summary>
+    public ValueTask<Partition> WithAbortedAsync(
+        Partition partition, long fromOffset, RecordBytes read, CancellationToken cancellationToken)
+    {
+        if (partition.AbortedPages.Length == 0 || read.Length == 0)
+        {
+            return new(partition);
+        }
+
+        var endOffset = fromOffset;
+        foreach (var batch in new RecordBatches(read[read.Count - 1]))
+        {
+            endOffset = batch.Header.LastOffset + 1;
+        }
+
+        return WithAbortedAsync(partition, fromOffset, endOffset, cancellationToken);
+    }
+
+    /// <summary>The aborted transactions of a page. Fails as <see cref="OpenAsync"/> does.</summary>
+    internal async Task<AbortedTransaction[]> ReadAbortedAsync(AbortedPage page, CancellationToken cancellationToken)
+    {
+        var (name, position) = (page.Extent.ObjectName, page.Extent.Position);
+        var key = new CacheKey(shard, 0, name, position);
+        using var lease = new RecordLease();
+        return cache.TryGet(key, lease, out var cached)
+            ? ArchiveCodec.DecodePage(page, cached)
+            : await ReadArchiveAsync(name, position, page.Extent.Length, DecodeAndKeep, cancellationToken);
+
+        AbortedTransaction[] DecodeAndKeep(byte[] bytes)
+        {
+            var aborted = ArchiveCodec.DecodePage(page, bytes);
+            cache.Add(key, bytes);
+            return aborted;
+        }
+    }
+
+    /// <summary>Reads a whole run, and verifies its checksums. Fails as <see cref="OpenAsync"/> does.</summary>
+    internal Task VerifyAsync(ArchiveRun run, CancellationToken cancellationToken) => ReadArchiveAsync(
+        run.Index.ObjectName, 0, RunCodec.LengthOf(run), bytes => RunCodec.Verify(run, bytes), cancellationToken);
+
+    /// <summary>Reads and decodes a range of an archive object. Fails as <see cref="OpenAsync"/> does.</summary>
+    internal async Task<T> ReadArchiveAsync<T>(
+        string name, int position, int length, Func<byte[], T> decode, CancellationToken cancellationToken)
+    {
+        var bytes = new byte[length];
+        await blobs.ReadAsync(name, position, bytes, cancellationToken);
+        try
+        {
+            return decode(bytes);
+        }
+        catch (KafkaFormatException malformed)
+        {
+            throw Damaged($"the archive object {name} is corrupt: {malformed.Message.TrimEnd('.')}");
         }
     }
 

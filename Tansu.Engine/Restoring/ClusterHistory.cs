@@ -105,7 +105,7 @@ public sealed class ClusterHistory
             var topics = catalog.State.TopicsById;
             var log = await _past.ShardAsync(shard.Index, cancellationToken);
             var state = (await log.ReadAsync(momentMs, shard.Replica.Current, 0, cancellationToken)).State;
-            var group = state.Groups.GetValueOrDefault(groupId) ?? GroupModule.initial;
+            var group = await shard.Archive.FindGroupAsync(state, groupId, momentMs) ?? GroupModule.initial;
             return group.Offsets.Select(static item => (item.Key, item.Value.Offset))
                 .Concat(ShareState.partitions(group)
                     .Select(static item => (Key: item.Item1, Offset: item.Item2.ShareStartOffset)))
@@ -157,6 +157,7 @@ public sealed class ClusterHistory
                 ? await PastTopic.ReadDeletedAsync(_past, deleted!, _shards.Count, cancellationToken)
                 : await PastTopic.ReadAsync(
                     _past, _catalog.Replica.Current, _shards, (source, atMs), cancellationToken);
+            topic = await topic.WithArchivedGroupsAsync(_shards, cancellationToken);
             var restore = new TopicRestore(topic, name, await _schemas.ReadAsync(), _catalog, _shards, _past, _options);
             await restore.ValidateAsync();
             if (submit is not null)

@@ -239,6 +239,15 @@ internal sealed class TopicRestore
         }
 
         await SubmitAsync(PagesAtOnce * PagesAtOnce);
+        var abortedPages =
+            from item in state.Partitions
+            where _source.Has(item.Key.Partition)
+            from page in item.Value.AbortedPages
+            select new AbortedMove(new(Plan.Topic.Id, item.Key.Partition), 0, [], page);
+        foreach (var moves in abortedPages.Chunk(PagesAtOnce * PagesAtOnce))
+        {
+            await RequireMadeAsync(ShardCommand.NewArchiveAborted(moves, past.TimeMs));
+        }
 
         async Task SubmitAsync(int more)
         {
@@ -247,17 +256,20 @@ internal sealed class TopicRestore
                 return;
             }
 
-            var command = ShardCommand.NewRestorePartitions([.. bounds], [.. contents], past.TimeMs);
+            await RequireMadeAsync(ShardCommand.NewRestorePartitions([.. bounds], [.. contents], past.TimeMs));
+            (bounds, contents, weight) = ([], [], 0);
+        }
+
+        async Task RequireMadeAsync(ShardCommand command)
+        {
             if (await shard.Replica.SubmitAsync(command, Payload.None, _options.StoreTimeout)
-                is not ShardReply.ReplacementsJudged { areMade: [true] })
+                is not ShardReply.ReplacementsJudged judged || judged.areMade.Contains(false))
             {
                 throw shard.Replica.Current.State.RemovedTopics.ContainsKey(Plan.Topic.Id)
                     ? new RestoreException(
                         "the restore was given up: it has taken too long, or `tansu erase` has ended it.")
                     : PastCluster.Unreachable(Plan.MomentMs);
             }
-
-            (bounds, contents, weight) = ([], [], 0);
         }
     }
 }

@@ -61,10 +61,26 @@ internal sealed class RollbackRecovery(
     public async Task AbortIncompleteAsync(TransactionCoordinator coordinator, TimeSpan timeout)
     {
         var seenUntilMs = before.Shards.Max(static end => end.TimeMs);
-        await Task.WhenAll(shards
-            .SelectMany(static shard => shard.Current.State.Transactions)
+        var known = shards.SelectMany(static shard => shard.Current.State.Transactions).ToList();
+
+        // The store may have lost the return of an archived transactional id.
+        foreach (var shard in shards.All.Where(_ => !before.Cluster.SeenOpen.IsEmpty))
+        {
+            await shard.Archive.ScanAsync(
+                shard.Replica.Current.State, ArchiveKind.Transactions, seenUntilMs, AddIfSeen, CancellationToken.None);
+        }
+
+        await Task.WhenAll(known
             .Where(item => Rollback.mayBeIncomplete(before.Cluster, seenUntilMs, item.Value))
             .Select(item => AbortAsync(item.Key, item.Value)));
+
+        void AddIfSeen(ArchiveRow row)
+        {
+            if (row is ArchiveRow.OfTransaction one && before.Cluster.SeenOpen.ContainsKey(one.transaction.ProducerId))
+            {
+                known.Add(new(one.transactionalId, one.transaction));
+            }
+        }
 
         async Task AbortAsync(string id, Transaction open)
         {

@@ -1,4 +1,5 @@
 using Tansu.Domain;
+using Tansu.Engine.Archive;
 using Tansu.Engine.Compaction;
 using Tansu.Engine.Groups;
 using Tansu.Engine.Guards;
@@ -32,6 +33,12 @@ public sealed record ClusterShard(
     /// <summary>Stamps the batches of topics with LogAppendTime.</summary>
     public AppendClock AppendClock { get; } = new(Replica);
 
+    /// <summary>Reads the state of idle clients.</summary>
+    public required ShardArchive Archive { get; init; }
+
+    /// <summary>Moves the state of idle clients into the store.</summary>
+    internal Archiver Archiver { get; init; } = null!;
+
     /// <summary>Follows the shard's commits.</summary>
     internal ShardObserver? Observer { get; init; }
 
@@ -51,5 +58,6 @@ public sealed record ClusterShard(
         empty.CleanedToOffset,
         empty.Producers,
         empty.OpenTransactions,
-        empty.AbortedTransactions);
+        empty.AbortedTransactions,
+        empty.AbortedPages);
 }

@@ -100,7 +100,11 @@ public sealed class ShareReader(
             readBelow = RecordBatchHeader.TryRead(next[0].Span, out var header) ? header.BaseOffset : _endOffset;
         }
 
-        var (records, batches) = Visible(read, ref readBelow);
+        var aborted = settings.ReadsCommitted
+            ? PartitionModule.abortedBetween(
+                first, last.Last + 1, await reader.Index.WithAbortedAsync(log, first, read, cancellationToken))
+            : [];
+        var (records, batches) = Visible(read, aborted, ref readBelow);
         if (wantsWholeBatches && last.Deliveries == 1 && batches is [.., var final] && final.Last > last.Last)
         {
             var wish = new ShareWish(log.LogStartOffset, final.Last + 1, int.MaxValue, last.Last + 1);
@@ -127,11 +131,9 @@ public sealed class ShareReader(
     /// <summary>
     /// The batches with acquired records, and the offsets of all read batches that the group may see.
     /// </summary>
-    private (RecordBytes Records, List<ShareRange> Batches) Visible(RecordBytes read, ref long readBelow)
+    private (RecordBytes Records, List<ShareRange> Batches) Visible(
+        RecordBytes read, AbortedTransaction[] aborted, ref long readBelow)
     {
-        var aborted = settings.ReadsCommitted
-            ? PartitionModule.abortedBetween(Acquired.Head.First, LastAcquired.Last + 1, log)
-            : [];
         var (slices, batches, rest) = (new List<ReadOnlyMemory<byte>>(), new List<ShareRange>(), Acquired);
         for (var index = 0; index < read.Count; index++)
         {

@@ -68,7 +68,7 @@ public sealed class ProduceTransaction(TransactionCoordinator coordinator, Trans
         if (!producer.BumpsEpoch)
         {
             await coordinator.CatchUpAsync(producer.TransactionalId, timeout);
-            _entered = coordinator.Find(producer.TransactionalId);
+            _entered = await coordinator.FindAsync(producer.TransactionalId);
             _refusal = producer.ProblemWith(_entered);
             Number = _entered?.Number ?? 0;
             return;

@@ -49,9 +49,14 @@ public sealed class TransactionCoordinator
     /// <summary>Number of the shard that has a transactional id or a group.</summary>
     public int ShardOf(string key) => Placement.shardOfKey(_options.FirstShards ?? _shards.Count, key);
 
-    /// <summary>The transactional id's newest committed state; null if it does not exist.</summary>
+    /// <summary>The transactional id's newest committed state; null if it is archived or does not exist.</summary>
     public Transaction? Find(string transactionalId) =>
         ReplicaOf(transactionalId).Current.State.Transactions.TryGetValue(transactionalId, out var transaction) ? transaction : null;
+
+    /// <summary>Like <see cref="Find"/>, but also finds an archived transactional id.</summary>
+    /// <exception cref="StoreUnavailableException">The archive cannot be read.</exception>
+    public async ValueTask<Transaction?> FindAsync(string transactionalId) =>
+        Find(transactionalId) ?? await _options.FindIdleAsync(transactionalId);
 
     /// <summary>Reads other brokers' entries in the log of a transactional id.</summary>
     /// <exception cref="TimeoutException">The store did not answer in time.</exception>

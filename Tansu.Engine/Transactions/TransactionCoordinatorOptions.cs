@@ -1,3 +1,5 @@
+using Tansu.Domain;
+
 namespace Tansu.Engine.Transactions;
 
 /// <summary>Settings of a transaction coordinator.</summary>
@@ -26,6 +28,9 @@ public sealed record TransactionCoordinatorOptions
 
     /// <summary>Opens the shards that were added since this broker last read the catalog, within a time.</summary>
     public Func<TimeSpan, Task> LearnShardsAsync { get; init; } = static _ => Task.CompletedTask;
+
+    /// <summary>Finds a transactional id that may be in the archive.</summary>
+    public Func<string, ValueTask<Transaction?>> FindIdleAsync { get; init; } = static _ => default;
 
     /// <summary>Whether other brokers may write to the logs. If not, their entries need not be looked for.</summary>
     public bool IsShared { get; init; } = true;

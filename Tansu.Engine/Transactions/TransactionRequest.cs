@@ -152,7 +152,7 @@ public sealed class TransactionRequest(
 
         if (!producer.BumpsEpoch)
         {
-            var transaction = coordinator.Find(TransactionalId);
+            var transaction = await coordinator.FindAsync(TransactionalId);
             var problem = producer.ProblemWith(transaction);
             return problem is null && transaction!.Groups.ContainsKey(groupId)
                 ? (Commit(transaction.Number), null)

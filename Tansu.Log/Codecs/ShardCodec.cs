@@ -28,6 +28,9 @@ public sealed class ShardCodec : ILogCodec<ShardState, ShardEvent>
         FormatLevelRaised = 11,
         LedgerChanged = 75,
         PartitionRestored = 76,
+        ArchiveChanged = 80,
+        Recalled = 81,
+        AbortedArchived = 82,
         RetentionEpochRaised = 107,
     }
 
@@ -75,6 +78,15 @@ public sealed class ShardCodec : ILogCodec<ShardState, ShardEvent>
                 break;
             case ShardEvent.LedgerChanged changed:
                 EventFrame.Write(writer, level, (sbyte)EventType.LedgerChanged, LedgerCodec.ToStored(changed.change));
+                break;
+            case ShardEvent.ArchiveChanged changed:
+                EventFrame.Write(writer, level, (sbyte)EventType.ArchiveChanged, ArchiveCodec.ToStored(changed.change));
+                break;
+            case ShardEvent.Recalled recalled:
+                EventFrame.Write(writer, level, (sbyte)EventType.Recalled, ArchiveCodec.ToStored(recalled.row));
+                break;
+            case ShardEvent.AbortedArchived archived:
+                EventFrame.Write(writer, level, (sbyte)EventType.AbortedArchived, ArchiveCodec.ToStored(archived.move));
                 break;
             case ShardEvent.PartitionRestored restored:
                 EventFrame.Write(
@@ -135,6 +147,15 @@ public sealed class ShardCodec : ILogCodec<ShardState, ShardEvent>
             case EventType.LedgerChanged:
                 return ShardEvent.NewLedgerChanged(
                     LedgerCodec.FromStored(EventFrame.Read<LedgerChangedEvent>(ref reader)));
+            case EventType.ArchiveChanged:
+                return ShardEvent.NewArchiveChanged(
+                    ArchiveCodec.FromStored(EventFrame.Read<ArchiveChangedEvent>(ref reader)));
+            case EventType.Recalled:
+                return ShardEvent.NewRecalled(
+                    ArchiveCodec.FromStored(EventFrame.Read<RecalledEvent>(ref reader)));
+            case EventType.AbortedArchived:
+                return ShardEvent.NewAbortedArchived(
+                    ArchiveCodec.FromStored(EventFrame.Read<AbortedArchivedEvent>(ref reader)));
             case EventType.PartitionRestored:
                 return ShardEvent.NewPartitionRestored(
                     HistoryCodec.FromStored(EventFrame.Read<PartitionRestoredEvent>(ref reader)));

@@ -54,6 +54,7 @@ internal static class ShardStateCodec
             Transactions = TransactionStateCodec.ToStored(state.Transactions),
             FormatLevel = (short)state.Level,
             RetentionEpoch = state.RetentionEpoch,
+            Archive = Array.ConvertAll(state.Archive, ArchiveCodec.ToStoredRun<ShardSnapshot.Run>),
         };
     }
 
@@ -107,7 +108,8 @@ internal static class ShardStateCodec
                 : FSharpValueOption<CompactorClaim>.NewValueSome(new CompactorClaim(stored.CompactorBroker, stored.CompactorAtMs)),
             TransactionStateCodec.FromStored(stored.Transactions),
             LevelMark.Require(stored.FormatLevel, []),
-            stored.RetentionEpoch);
+            stored.RetentionEpoch,
+            Array.ConvertAll(stored.Archive, ArchiveCodec.FromStored));
     }
 
     /// <summary>
@@ -177,10 +179,12 @@ internal static class ShardStateCodec
             CleanedToOffset = partition.CleanedToOffset,
             OpenTransactions = TransactionStateCodec.ToStored(partition.OpenTransactions),
             AbortedTransactions = TransactionStateCodec.ToStored(partition.AbortedTransactions),
+            AbortedPages =
+                Array.ConvertAll(partition.AbortedPages, ArchiveCodec.ToStoredPage<ShardSnapshot.AbortedPage>),
         };
     }
 
-    private static ShardSnapshot.Producer ToStored(long producerId, Producer producer) => new()
+    public static ShardSnapshot.Producer ToStored(long producerId, Producer producer) => new()
     {
         ProducerId = producerId,
         ProducerEpoch = producer.Epoch,
@@ -215,10 +219,11 @@ internal static class ShardStateCodec
             stored.CleanedToOffset,
             producers,
             TransactionStateCodec.FromStored(stored.OpenTransactions),
-            TransactionStateCodec.FromStored(stored.AbortedTransactions));
+            TransactionStateCodec.FromStored(stored.AbortedTransactions),
+            stored.AbortedPages.Length == 0 ? [] : Array.ConvertAll(stored.AbortedPages, ArchiveCodec.FromStored));
     }
 
-    private static Producer FromStored(ShardSnapshot.Producer stored)
+    public static Producer FromStored(ShardSnapshot.Producer stored)
     {
         var batches = new ProducerBatch[stored.Batches.Count];
         var index = 0;

@@ -82,7 +82,7 @@ internal static class TransactionStateCodec
                 GroupStateCodec.FromStored(transaction.Offsets),
                 transaction.LastTimeMs))));
 
-    private static ShardSnapshot.Transaction ToStored(string transactionalId, Transaction transaction)
+    public static ShardSnapshot.Transaction ToStored(string transactionalId, Transaction transaction)
     {
         var partitions = Maps.Sorted(
             transaction.Partitions,
@@ -116,7 +116,7 @@ internal static class TransactionStateCodec
         };
     }
 
-    private static Transaction FromStored(ShardSnapshot.Transaction stored)
+    public static Transaction FromStored(ShardSnapshot.Transaction stored)
     {
         var partitions = TransactionModule.initial.Partitions.ToBuilder();
         foreach (var partition in stored.Partitions)

@@ -49,6 +49,12 @@ public sealed class StateBudget(long capacityBytes, TimeProvider timeProvider, A
     /// <summary>Called after each change that leaves the index large. Must not block or throw.</summary>
     internal Action? OnIndexLarge { get; set; }
 
+    /// <summary>Whether idle clients have to move to the archive now, before new ones are refused.</summary>
+    internal bool IsLastingLarge => Size.LastingBytes > capacityBytes / 2;
+
+    /// <summary>Called after each change or refusal while the lasting part is large. Must not block or throw.</summary>
+    internal Action? OnLastingLarge { get; set; }
+
     /// <summary>Whether a produce request with this many batches has to wait for compaction.</summary>
     public bool MustWait(int batches) => IndexShare(Size) > (batches <= FewBatches ? 7.0 / 8 : 3.0 / 8);
 
@@ -79,6 +85,11 @@ public sealed class StateBudget(long capacityBytes, TimeProvider timeProvider, A
         {
             OnIndexLarge?.Invoke();
         }
+
+        if (IsLastingLarge)
+        {
+            OnLastingLarge?.Invoke();
+        }
     }
 
     /// <summary>Whether the states may grow by this much whatever the precedence of their commands.</summary>
@@ -100,6 +111,7 @@ public sealed class StateBudget(long capacityBytes, TimeProvider timeProvider, A
         var mostLasting = MostLastingBytes(precedence);
         if (growth.LastingBytes > 0 && after.LastingBytes > mostLasting)
         {
+            OnLastingLarge?.Invoke();
             return Refuse($"Topics, partitions, producers and groups would take more than {mostLasting >> 20} MiB of the broker's memory. "
                 + "Delete topics or groups, or raise --memory-limit");
         }

@@ -17,6 +17,10 @@ internal sealed class Round<TState, TCommand, TEvent, TReply>(
     private readonly List<PendingCommand<TCommand, TReply>> _asked = new(commands.Count);
     private PayloadLayout _layout = PayloadLayout.Empty;
     private (bool IsReserveUsed, StoreUnavailableException Refusal)? _fullDisk;
+    private IStateLoader<TState, TCommand, TEvent>? _loader;
+
+    /// <summary>The events that put stored state back before a command is decided; null for none.</summary>
+    private Dictionary<PendingCommand<TCommand, TReply>, TEvent[]>? _loaded;
 
     public List<PendingCommand<TCommand, TReply>> Commands => commands;
 
@@ -42,6 +46,27 @@ internal sealed class Round<TState, TCommand, TEvent, TReply>(
 
     /// <summary>The memory that the events add to the state.</summary>
     public StateSize Growth { get; private set; }
+
+    /// <summary>Forgets earlier loads. Returns the commands that need stored parts of a state, or null.</summary>
+    public List<PendingCommand<TCommand, TReply>>? BeginLoad(
+        IStateLoader<TState, TCommand, TEvent>? loader, TState state)
+    {
+        _loader = loader;
+        _loaded = null;
+        List<PendingCommand<TCommand, TReply>>? lacking = null;
+        foreach (var pending in commands)
+        {
+            if (!pending.IsAbandoned && loader?.MustLoad(state, pending.Command) == true)
+            {
+                (lacking ??= []).Add(pending);
+            }
+        }
+
+        return lacking;
+    }
+
+    public void NoteLoaded(PendingCommand<TCommand, TReply> pending, TEvent[] events) =>
+        (_loaded ??= []).Add(pending, events);
 
     /// <summary>
     /// Decides the commands in order, each on the state that the commands before it leave. Refuses those for which the
@@ -90,12 +115,19 @@ internal sealed class Round<TState, TCommand, TEvent, TReply>(
         (State, Growth) = (state, StateSize.Zero);
         var here = new EntryContext(entryNumber, nowMs);
         var (isTight, isAnyRefused) = (true, false);
-        foreach (var pending in _asked)
+        foreach (var pending in InOrderOfDecision())
         {
             var isPlaced = pending.IsPlaced;
-            var decision = decider.Decide(State, pending.Command, new DecideContext(nowMs, pending.DataObject?.Name, pending.Positions));
+            var loaded = _loaded?.GetValueOrDefault(pending) ?? [];
+            var whole = loaded.Length == 0 ? State : decider.Evolve(State, loaded, here).Item1;
+            var decision = decider.Decide(whole, pending.Command, new DecideContext(nowMs, pending.DataObject?.Name, pending.Positions));
+            if (loaded.Length > 0 && decision.Events.Length > 0)
+            {
+                decision = new([.. loaded, .. decision.Events], decision.Reply);
+            }
+
             var (after, growth) = decider.Evolve(State, decision.Events, here);
-            if (!budget.IsAmpleFor(Growth + growth) && budget.Judge(decider.PrecedenceOf(State, pending.Command), growth, Growth) is { } refusal)
+            if (!budget.IsAmpleFor(Growth + growth) && budget.Judge(decider.PrecedenceOf(whole, pending.Command), growth, Growth) is { } refusal)
             {
                 pending.Refuse(refusal);
                 isAnyRefused = true;
@@ -119,6 +151,20 @@ internal sealed class Round<TState, TCommand, TEvent, TReply>(
         }
 
         return isAnyRefused ? Outcome.SomeRefused : isTight ? Outcome.Decided : Outcome.LayoutHasGaps;
+    }
+
+    /// <summary>Puts evictions last, since the loader has not read the parts that were in the state.</summary>
+    private List<PendingCommand<TCommand, TReply>> InOrderOfDecision()
+    {
+        foreach (var pending in _asked)
+        {
+            if (_loader?.Evicts(pending.Command) == true)
+            {
+                return [.. _asked.OrderBy(one => _loader.Evicts(one.Command))];
+            }
+        }
+
+        return _asked;
     }
 
     public ReadOnlySequence<byte> PayloadSequence()

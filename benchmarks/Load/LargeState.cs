@@ -146,7 +146,7 @@ internal sealed class LargeState
             partitions.Add(KeyValuePair.Create(
                 Key(partition),
                 new Partition(
-                    0, highWatermark, empty.Pages, ChunkList.CreateRange(chunks), 0, empty.Producers.Add(partition, producer), empty.OpenTransactions, empty.AbortedTransactions)));
+                    0, highWatermark, empty.Pages, ChunkList.CreateRange(chunks), 0, empty.Producers.Add(partition, producer), empty.OpenTransactions, empty.AbortedTransactions, [])));
         }
 
         var groups = Enumerable.Range(0, Groups).Select(group => KeyValuePair.Create(GroupId(group), MakeGroup(group)));
@@ -163,7 +163,8 @@ internal sealed class LargeState
             initial.Compactor,
             initial.Transactions,
             initial.Level,
-            initial.RetentionEpoch);
+            initial.RetentionEpoch,
+            initial.Archive);
     }
 
     private Group MakeGroup(int group)

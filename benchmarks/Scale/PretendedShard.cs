@@ -80,7 +80,8 @@ internal sealed class PretendedShard
             0,
             empty.Producers,
             empty.OpenTransactions,
-            empty.AbortedTransactions))).ToArray();
+            empty.AbortedTransactions,
+            empty.AbortedPages))).ToArray();
         var objects = partitions
             .SelectMany(static item => item.Value.Chunks.Select(static chunk => chunk.Source.ObjectName!)
                 .Concat(item.Value.Pages.Select(static page => page.ObjectName)))
@@ -101,7 +102,8 @@ internal sealed class PretendedShard
             initial.Compactor,
             initial.Transactions,
             initial.Level,
-            initial.RetentionEpoch);
+            initial.RetentionEpoch,
+            initial.Archive);
     }
 
     /// <summary>The bytes of the chunk, page or part at a position of an object.</summary>

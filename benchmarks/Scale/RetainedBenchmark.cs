@@ -76,7 +76,7 @@ internal static class RetainedBenchmark
         Require((await reader.ReadAsync(partition, 2L * round, 1, true, none)).Length == PretendedShard.ChunkBytes, "the fetch");
         Note("GETs to fetch an old offset", $"{blobs.Gets - gets}");
         gets = blobs.Gets;
-        var shard = new ClusterShard(0, replica, reader, null!, null!) { GroupRecords = null! };
+        var shard = new ClusterShard(0, replica, reader, null!, null!) { GroupRecords = null!, Archive = null! };
         var found = await OffsetLookup.FirstAtOrAfterAsync(shard, partition, pretended.TimeOf(round, number), none);
         Require(found.Offset == 2L * round, "the offset of the timestamp");
         Note("GETs to find an old timestamp", $"{blobs.Gets - gets}");

@@ -6,7 +6,7 @@
 namespace Tansu.Codec.Storage;
 
 /// <summary>The whole state of a shard.</summary>
-/// <remarks>Versions 0 to 6, all flexible.</remarks>
+/// <remarks>Versions 0 to 7, all flexible.</remarks>
 public sealed class ShardSnapshot : IStoredMessage<ShardSnapshot>
 {
     /// <inheritdoc/>
@@ -16,13 +16,13 @@ public sealed class ShardSnapshot : IStoredMessage<ShardSnapshot>
     public static short LowestVersion => 0;
 
     /// <inheritdoc/>
-    public static short HighestVersion => 6;
+    public static short HighestVersion => 7;
 
     /// <inheritdoc/>
     public static short FirstFlexibleVersion => 0;
 
     /// <inheritdoc/>
-    public static ReadOnlySpan<byte> FormatLevels => [1, 1, 1, 1, 1, 2, 3];
+    public static ReadOnlySpan<byte> FormatLevels => [1, 1, 1, 1, 1, 2, 3, 4];
 
     /// <summary>The objects that chunks and pages refer to by their position in this list.</summary>
     public string[] DataObjects { get; set; } = [];
@@ -34,52 +34,56 @@ public sealed class ShardSnapshot : IStoredMessage<ShardSnapshot>
     public RemovedTopic[] RemovedTopics { get; set; } = [];
 
     /// <summary>Data objects named before this time were deleted, unless anything referred to them then.</summary>
-    /// <remarks>In versions 1 to 6.</remarks>
+    /// <remarks>In versions 1 to 7.</remarks>
     public long ObjectsCollectedBeforeMs { get; set; }
 
     /// <summary>Consumer groups, ordered by id.</summary>
-    /// <remarks>In versions 2 to 6.</remarks>
+    /// <remarks>In versions 2 to 7.</remarks>
     public IReadOnlyCollection<Group> Groups { get; set; } = [];
 
     /// <summary>The number of chunks and pages in each of DataObjects. Chunks that pages list count too.</summary>
-    /// <remarks>In versions 3 to 6.</remarks>
+    /// <remarks>In versions 3 to 7.</remarks>
     public int[] ObjectReferences { get; set; } = [];
 
     /// <summary>Unneeded objects that have not been deleted yet, ordered by name.</summary>
-    /// <remarks>In versions 3 to 6.</remarks>
+    /// <remarks>In versions 3 to 7.</remarks>
     public GarbageObject[] Garbage { get; set; } = [];
 
     /// <summary>Pages of no partition whose chunks are still counted.</summary>
-    /// <remarks>In versions 3 to 6.</remarks>
+    /// <remarks>In versions 3 to 7.</remarks>
     public Page[] DeadPages { get; set; } = [];
 
     /// <summary>The broker that compacts the shard; 0 with CompactorAtMs 0 for none.</summary>
-    /// <remarks>In versions 3 to 6.</remarks>
+    /// <remarks>In versions 3 to 7.</remarks>
     public long CompactorBroker { get; set; }
 
     /// <summary>The time of that broker's last claim, in milliseconds since 1970.</summary>
-    /// <remarks>In versions 3 to 6.</remarks>
+    /// <remarks>In versions 3 to 7.</remarks>
     public long CompactorAtMs { get; set; }
 
     /// <summary>The transactional ids, in order.</summary>
-    /// <remarks>In versions 4 to 6.</remarks>
+    /// <remarks>In versions 4 to 7.</remarks>
     public Transaction[] Transactions { get; set; } = [];
 
     /// <summary>The parts of the ledger, ordered by time.</summary>
-    /// <remarks>In versions 5 to 6.</remarks>
+    /// <remarks>In versions 5 to 7.</remarks>
     public LedgerPart[] LedgerParts { get; set; } = [];
 
     /// <summary>A listing has looked for unknown objects named before this time.</summary>
-    /// <remarks>In versions 5 to 6.</remarks>
+    /// <remarks>In versions 5 to 7.</remarks>
     public long ListedBeforeMs { get; set; }
 
     /// <summary>The shard's format level.</summary>
-    /// <remarks>In versions 5 to 6. 1 by default.</remarks>
+    /// <remarks>In versions 5 to 7. 1 by default.</remarks>
     public short FormatLevel { get; set; } = 1;
 
     /// <summary>The newest retention epoch of the catalog that the shard was told of.</summary>
-    /// <remarks>Only in version 6.</remarks>
+    /// <remarks>In versions 6 to 7.</remarks>
     public long RetentionEpoch { get; set; }
+
+    /// <summary>The runs of the archive.</summary>
+    /// <remarks>Only in version 7.</remarks>
+    public Run[] Archive { get; set; } = [];
 
     /// <inheritdoc/>
     public static ShardSnapshot Read(ref KafkaReader reader, short version) => Read(ref reader, version, null, null);
@@ -91,7 +95,7 @@ public sealed class ShardSnapshot : IStoredMessage<ShardSnapshot>
     /// <param name="takeGroups">Takes each element of Groups, with the message as far as it has been read; null keeps them in the message.</param>
     public static ShardSnapshot Read(ref KafkaReader reader, short version, Action<ShardSnapshot, Partition>? takePartitions, Action<ShardSnapshot, Group>? takeGroups)
     {
-        MessageVersion.RequireReadable("ShardSnapshot", version, 0, 6);
+        MessageVersion.RequireReadable("ShardSnapshot", version, 0, 7);
         var message = new ShardSnapshot();
         {
             var count = reader.ReadArrayCount(true, 1);
@@ -298,6 +302,26 @@ public sealed class ShardSnapshot : IStoredMessage<ShardSnapshot>
         {
             message.RetentionEpoch = reader.ReadInt64();
         }
+        if (version >= 7)
+        {
+            {
+                var count = reader.ReadArrayCount(true, 51);
+                if (count > 0)
+                {
+                    var elements = new Run[count];
+                    for (var i = 0; i < elements.Length; i++)
+                    {
+                        elements[i] = ShardSnapshot.Run.Read(ref reader, version);
+                    }
+
+                    message.Archive = elements;
+                }
+                else
+                {
+                    message.Archive = [];
+                }
+            }
+        }
         reader.SkipTags();
         return message;
     }
@@ -306,7 +330,7 @@ public sealed class ShardSnapshot : IStoredMessage<ShardSnapshot>
     public void Write(KafkaWriter writer, short version)
     {
         ArgumentNullException.ThrowIfNull(writer);
-        MessageVersion.RequireWritable("ShardSnapshot", version, 0, 6);
+        MessageVersion.RequireWritable("ShardSnapshot", version, 0, 7);
         writer.WriteCount(DataObjects.Length, true);
         foreach (var element in DataObjects)
         {
@@ -394,6 +418,14 @@ public sealed class ShardSnapshot : IStoredMessage<ShardSnapshot>
         {
             writer.WriteInt64(RetentionEpoch);
         }
+        if (version >= 7)
+        {
+            writer.WriteCount(Archive.Length, true);
+            foreach (var element in Archive)
+            {
+                element.Write(writer, version);
+            }
+        }
         writer.WriteUnsignedVarint(0);
     }
 
@@ -401,47 +433,47 @@ public sealed class ShardSnapshot : IStoredMessage<ShardSnapshot>
     public sealed class Page : IStoredPage
     {
         /// <summary>Offset of the first record.</summary>
-        /// <remarks>In versions 3 to 6.</remarks>
+        /// <remarks>In versions 3 to 7.</remarks>
         public long BaseOffset { get; set; }
 
         /// <summary>Offset of the last record.</summary>
-        /// <remarks>In versions 3 to 6.</remarks>
+        /// <remarks>In versions 3 to 7.</remarks>
         public long LastOffset { get; set; }
 
         /// <summary>The object that holds the list of chunks, as a position in the list of objects.</summary>
-        /// <remarks>In versions 3 to 6.</remarks>
+        /// <remarks>In versions 3 to 7.</remarks>
         public int Object { get; set; }
 
         /// <summary>The position of the list in the object, in bytes.</summary>
-        /// <remarks>In versions 3 to 6.</remarks>
+        /// <remarks>In versions 3 to 7.</remarks>
         public int Position { get; set; }
 
         /// <summary>The length of the list, in bytes.</summary>
-        /// <remarks>In versions 3 to 6.</remarks>
+        /// <remarks>In versions 3 to 7.</remarks>
         public int Length { get; set; }
 
         /// <summary>The number of chunks in the list.</summary>
-        /// <remarks>In versions 3 to 6.</remarks>
+        /// <remarks>In versions 3 to 7.</remarks>
         public int ChunkCount { get; set; }
 
         /// <summary>The sum of the chunks' lengths, in bytes.</summary>
-        /// <remarks>In versions 3 to 6.</remarks>
+        /// <remarks>In versions 3 to 7.</remarks>
         public long RecordBytes { get; set; }
 
         /// <summary>The largest record timestamp, in milliseconds since 1970.</summary>
-        /// <remarks>In versions 3 to 6.</remarks>
+        /// <remarks>In versions 3 to 7.</remarks>
         public long MaxTimestampMs { get; set; }
 
         /// <summary>0 for a list of chunks; more for a branch, which lists pages.</summary>
-        /// <remarks>In versions 5 to 6.</remarks>
+        /// <remarks>In versions 5 to 7.</remarks>
         public int Depth { get; set; }
 
         /// <summary>The earliest time in the names of the objects that the list refers to, in milliseconds since 1970.</summary>
-        /// <remarks>In versions 5 to 6.</remarks>
+        /// <remarks>In versions 5 to 7.</remarks>
         public long OldestObjectMs { get; set; }
 
         /// <summary>The latest such time; 0 if the times are unknown.</summary>
-        /// <remarks>In versions 5 to 6.</remarks>
+        /// <remarks>In versions 5 to 7.</remarks>
         public long NewestObjectMs { get; set; }
 
         internal static Page Read(ref KafkaReader reader, short version)
@@ -501,31 +533,31 @@ public sealed class ShardSnapshot : IStoredMessage<ShardSnapshot>
     public sealed class GroupOffset
     {
         /// <summary>The topic's id.</summary>
-        /// <remarks>In versions 2 to 6.</remarks>
+        /// <remarks>In versions 2 to 7.</remarks>
         public Guid TopicId { get; set; }
 
         /// <summary>The partition.</summary>
-        /// <remarks>In versions 2 to 6.</remarks>
+        /// <remarks>In versions 2 to 7.</remarks>
         public int Partition { get; set; }
 
         /// <summary>The next offset to read.</summary>
-        /// <remarks>In versions 2 to 6.</remarks>
+        /// <remarks>In versions 2 to 7.</remarks>
         public long Offset { get; set; }
 
         /// <summary>The leader epoch of the record before that offset; -1 if the client did not say.</summary>
-        /// <remarks>In versions 2 to 6.</remarks>
+        /// <remarks>In versions 2 to 7.</remarks>
         public int LeaderEpoch { get; set; }
 
         /// <summary>Text that the client stores with the offset.</summary>
-        /// <remarks>In versions 2 to 6.</remarks>
+        /// <remarks>In versions 2 to 7.</remarks>
         public string Metadata { get; set; } = "";
 
         /// <summary>The time of the commit, in milliseconds since 1970.</summary>
-        /// <remarks>In versions 2 to 6.</remarks>
+        /// <remarks>In versions 2 to 7.</remarks>
         public long CommitTimeMs { get; set; }
 
         /// <summary>The client's own retention time, from the commit on; 0 for the broker's.</summary>
-        /// <remarks>Only in version 6.</remarks>
+        /// <remarks>In versions 6 to 7.</remarks>
         public int RetentionSeconds { get; set; }
 
         internal static GroupOffset Read(ref KafkaReader reader, short version)
@@ -561,6 +593,146 @@ public sealed class ShardSnapshot : IStoredMessage<ShardSnapshot>
         }
     }
 
+    /// <summary>A run of the archive.</summary>
+    public sealed class Run : IStoredRun
+    {
+        /// <summary>0 producers, 1 transactional ids, 2 groups.</summary>
+        /// <remarks>Only in version 7.</remarks>
+        public sbyte Kind { get; set; }
+
+        /// <summary>The object.</summary>
+        /// <remarks>Only in version 7.</remarks>
+        public string Name { get; set; } = "";
+
+        /// <summary>The position of the index, in bytes.</summary>
+        /// <remarks>Only in version 7.</remarks>
+        public int Position { get; set; }
+
+        /// <summary>The length of the index, in bytes.</summary>
+        /// <remarks>Only in version 7.</remarks>
+        public int Length { get; set; }
+
+        /// <summary>The CRC-32C of the index.</summary>
+        /// <remarks>Only in version 7.</remarks>
+        public int Checksum { get; set; }
+
+        /// <summary>The number of producer ids or names.</summary>
+        /// <remarks>Only in version 7.</remarks>
+        public int ClientCount { get; set; }
+
+        /// <summary>The highest producer id; -1 for none.</summary>
+        /// <remarks>Only in version 7.</remarks>
+        public long MaxProducerId { get; set; }
+
+        /// <summary>A lower bound of the rows' last activity, in milliseconds since 1970.</summary>
+        /// <remarks>Only in version 7.</remarks>
+        public long OldestMs { get; set; }
+
+        /// <summary>An upper bound of that time.</summary>
+        /// <remarks>Only in version 7.</remarks>
+        public long NewestMs { get; set; }
+
+        /// <summary>The time at which a restore restarted the retention of offsets; 0 for none.</summary>
+        /// <remarks>Only in version 7.</remarks>
+        public long RenewedAtMs { get; set; }
+
+        internal static Run Read(ref KafkaReader reader, short version)
+        {
+            var message = new Run();
+            message.Kind = reader.ReadInt8();
+            message.Name = reader.ReadString(true);
+            message.Position = reader.ReadInt32();
+            message.Length = reader.ReadInt32();
+            message.Checksum = reader.ReadInt32();
+            message.ClientCount = reader.ReadInt32();
+            message.MaxProducerId = reader.ReadInt64();
+            message.OldestMs = reader.ReadInt64();
+            message.NewestMs = reader.ReadInt64();
+            message.RenewedAtMs = reader.ReadInt64();
+            reader.SkipTags();
+            return message;
+        }
+
+        internal void Write(KafkaWriter writer, short version)
+        {
+            writer.WriteInt8(Kind);
+            writer.WriteString(Name, true);
+            writer.WriteInt32(Position);
+            writer.WriteInt32(Length);
+            writer.WriteInt32(Checksum);
+            writer.WriteInt32(ClientCount);
+            writer.WriteInt64(MaxProducerId);
+            writer.WriteInt64(OldestMs);
+            writer.WriteInt64(NewestMs);
+            writer.WriteInt64(RenewedAtMs);
+            writer.WriteUnsignedVarint(0);
+        }
+    }
+
+    /// <summary>A page of aborted transactions.</summary>
+    public sealed class AbortedPage : IStoredAbortedPage
+    {
+        /// <summary>The object.</summary>
+        /// <remarks>Only in version 7.</remarks>
+        public string Name { get; set; } = "";
+
+        /// <summary>The position of the list, in bytes.</summary>
+        /// <remarks>Only in version 7.</remarks>
+        public int Position { get; set; }
+
+        /// <summary>The length of the list, in bytes.</summary>
+        /// <remarks>Only in version 7.</remarks>
+        public int Length { get; set; }
+
+        /// <summary>The CRC-32C of the list.</summary>
+        /// <remarks>Only in version 7.</remarks>
+        public int Checksum { get; set; }
+
+        /// <summary>The number of transactions.</summary>
+        /// <remarks>Only in version 7.</remarks>
+        public int TransactionCount { get; set; }
+
+        /// <summary>The lowest offset of their records.</summary>
+        /// <remarks>Only in version 7.</remarks>
+        public long FirstOffset { get; set; }
+
+        /// <summary>The offset of the last marker.</summary>
+        /// <remarks>Only in version 7.</remarks>
+        public long LastOffset { get; set; }
+
+        /// <summary>Transactions with markers below this offset are gone.</summary>
+        /// <remarks>Only in version 7.</remarks>
+        public long RemovedBelow { get; set; }
+
+        internal static AbortedPage Read(ref KafkaReader reader, short version)
+        {
+            var message = new AbortedPage();
+            message.Name = reader.ReadString(true);
+            message.Position = reader.ReadInt32();
+            message.Length = reader.ReadInt32();
+            message.Checksum = reader.ReadInt32();
+            message.TransactionCount = reader.ReadInt32();
+            message.FirstOffset = reader.ReadInt64();
+            message.LastOffset = reader.ReadInt64();
+            message.RemovedBelow = reader.ReadInt64();
+            reader.SkipTags();
+            return message;
+        }
+
+        internal void Write(KafkaWriter writer, short version)
+        {
+            writer.WriteString(Name, true);
+            writer.WriteInt32(Position);
+            writer.WriteInt32(Length);
+            writer.WriteInt32(Checksum);
+            writer.WriteInt32(TransactionCount);
+            writer.WriteInt64(FirstOffset);
+            writer.WriteInt64(LastOffset);
+            writer.WriteInt64(RemovedBelow);
+            writer.WriteUnsignedVarint(0);
+        }
+    }
+
     /// <summary>All partitions ever written to, ordered by topic id and number.</summary>
     public sealed class Partition
     {
@@ -577,7 +749,7 @@ public sealed class ShardSnapshot : IStoredMessage<ShardSnapshot>
         public long HighWatermark { get; set; }
 
         /// <summary>Index pages with the older chunks, ordered by offset.</summary>
-        /// <remarks>In versions 3 to 6.</remarks>
+        /// <remarks>In versions 3 to 7.</remarks>
         public Page[] Pages { get; set; } = [];
 
         /// <summary>The chunks, ordered by offset.</summary>
@@ -587,16 +759,20 @@ public sealed class ShardSnapshot : IStoredMessage<ShardSnapshot>
         public Producer[] Producers { get; set; } = [];
 
         /// <summary>The offset up to which (exclusive) the partition has been compacted by key.</summary>
-        /// <remarks>In versions 3 to 6.</remarks>
+        /// <remarks>In versions 3 to 7.</remarks>
         public long CleanedToOffset { get; set; }
 
         /// <summary>The open transactions, ordered by producer id.</summary>
-        /// <remarks>In versions 4 to 6.</remarks>
+        /// <remarks>In versions 4 to 7.</remarks>
         public OpenTransaction[] OpenTransactions { get; set; } = [];
 
         /// <summary>The aborted transactions, in the order of their markers.</summary>
-        /// <remarks>In versions 4 to 6.</remarks>
+        /// <remarks>In versions 4 to 7.</remarks>
         public AbortedTransaction[] AbortedTransactions { get; set; } = [];
+
+        /// <summary>The pages with earlier aborted transactions.</summary>
+        /// <remarks>Only in version 7.</remarks>
+        public AbortedPage[] AbortedPages { get; set; } = [];
 
         internal static Partition Read(ref KafkaReader reader, short version)
         {
@@ -703,6 +879,26 @@ public sealed class ShardSnapshot : IStoredMessage<ShardSnapshot>
                     }
                 }
             }
+            if (version >= 7)
+            {
+                {
+                    var count = reader.ReadArrayCount(true, 42);
+                    if (count > 0)
+                    {
+                        var elements = new AbortedPage[count];
+                        for (var i = 0; i < elements.Length; i++)
+                        {
+                            elements[i] = ShardSnapshot.AbortedPage.Read(ref reader, version);
+                        }
+
+                        message.AbortedPages = elements;
+                    }
+                    else
+                    {
+                        message.AbortedPages = [];
+                    }
+                }
+            }
             reader.SkipTags();
             return message;
         }
@@ -751,6 +947,14 @@ public sealed class ShardSnapshot : IStoredMessage<ShardSnapshot>
                     element.Write(writer, version);
                 }
             }
+            if (version >= 7)
+            {
+                writer.WriteCount(AbortedPages.Length, true);
+                foreach (var element in AbortedPages)
+                {
+                    element.Write(writer, version);
+                }
+            }
             writer.WriteUnsignedVarint(0);
         }
     }
@@ -780,7 +984,7 @@ public sealed class ShardSnapshot : IStoredMessage<ShardSnapshot>
         public long MaxTimestampMs { get; set; }
 
         /// <summary>Whether the data object is a segment, in which the batches' base offsets are set.</summary>
-        /// <remarks>In versions 3 to 6.</remarks>
+        /// <remarks>In versions 3 to 7.</remarks>
         public bool IsSegment { get; set; }
 
         internal static Chunk Read(ref KafkaReader reader, short version)
@@ -834,7 +1038,7 @@ public sealed class ShardSnapshot : IStoredMessage<ShardSnapshot>
         public IReadOnlyCollection<ProducerBatch> Batches { get; set; } = [];
 
         /// <summary>The number of the producer's last transaction that has ended here; 0 for none.</summary>
-        /// <remarks>In versions 4 to 6.</remarks>
+        /// <remarks>In versions 4 to 7.</remarks>
         public long EndedTransaction { get; set; }
 
         internal static Producer Read(ref KafkaReader reader, short version)
@@ -921,15 +1125,15 @@ public sealed class ShardSnapshot : IStoredMessage<ShardSnapshot>
     public sealed class OpenTransaction
     {
         /// <summary>The producer whose transaction it is.</summary>
-        /// <remarks>In versions 4 to 6.</remarks>
+        /// <remarks>In versions 4 to 7.</remarks>
         public long ProducerId { get; set; }
 
         /// <summary>The offset of the first record.</summary>
-        /// <remarks>In versions 4 to 6.</remarks>
+        /// <remarks>In versions 4 to 7.</remarks>
         public long FirstOffset { get; set; }
 
         /// <summary>The number of the transaction among those of the transactional id.</summary>
-        /// <remarks>In versions 4 to 6.</remarks>
+        /// <remarks>In versions 4 to 7.</remarks>
         public long Number { get; set; }
 
         internal static OpenTransaction Read(ref KafkaReader reader, short version)
@@ -955,19 +1159,19 @@ public sealed class ShardSnapshot : IStoredMessage<ShardSnapshot>
     public sealed class AbortedTransaction
     {
         /// <summary>The producer whose transaction it is.</summary>
-        /// <remarks>In versions 4 to 6.</remarks>
+        /// <remarks>In versions 4 to 7.</remarks>
         public long ProducerId { get; set; }
 
         /// <summary>The offset of the first record.</summary>
-        /// <remarks>In versions 4 to 6.</remarks>
+        /// <remarks>In versions 4 to 7.</remarks>
         public long FirstOffset { get; set; }
 
         /// <summary>The offset of the transaction's marker.</summary>
-        /// <remarks>In versions 4 to 6.</remarks>
+        /// <remarks>In versions 4 to 7.</remarks>
         public long LastOffset { get; set; }
 
         /// <summary>The last stable offset after the marker.</summary>
-        /// <remarks>In versions 4 to 6.</remarks>
+        /// <remarks>In versions 4 to 7.</remarks>
         public long LastStableOffset { get; set; }
 
         internal static AbortedTransaction Read(ref KafkaReader reader, short version)
@@ -1021,63 +1225,63 @@ public sealed class ShardSnapshot : IStoredMessage<ShardSnapshot>
     public sealed class Group
     {
         /// <summary>The group.</summary>
-        /// <remarks>In versions 2 to 6.</remarks>
+        /// <remarks>In versions 2 to 7.</remarks>
         public string GroupId { get; set; } = "";
 
         /// <summary>The protocol type, such as consumer; null for a group that no member has ever joined.</summary>
-        /// <remarks>In versions 2 to 6.</remarks>
+        /// <remarks>In versions 2 to 7.</remarks>
         public string? ProtocolType { get; set; }
 
         /// <summary>0 empty, 1 preparing the first rebalance, 2 preparing another, 3 waiting for the assignment, 4 stable.</summary>
-        /// <remarks>In versions 2 to 6.</remarks>
+        /// <remarks>In versions 2 to 7.</remarks>
         public sbyte Phase { get; set; }
 
         /// <summary>The entry at which the phase began.</summary>
-        /// <remarks>In versions 2 to 6.</remarks>
+        /// <remarks>In versions 2 to 7.</remarks>
         public long PhaseEntry { get; set; }
 
         /// <summary>The entry at which a member last joined.</summary>
-        /// <remarks>In versions 2 to 6.</remarks>
+        /// <remarks>In versions 2 to 7.</remarks>
         public long LastJoinEntry { get; set; }
 
         /// <summary>The number of rebalances.</summary>
-        /// <remarks>In versions 2 to 6.</remarks>
+        /// <remarks>In versions 2 to 7.</remarks>
         public int Generation { get; set; }
 
         /// <summary>The protocol chosen; null for none.</summary>
-        /// <remarks>In versions 2 to 6.</remarks>
+        /// <remarks>In versions 2 to 7.</remarks>
         public string? ProtocolName { get; set; }
 
         /// <summary>The member id of the leader, which assigns partitions; null for none.</summary>
-        /// <remarks>In versions 2 to 6.</remarks>
+        /// <remarks>In versions 2 to 7.</remarks>
         public string? Leader { get; set; }
 
         /// <summary>0 classic, 1 consumer, 2 share, 3 streams.</summary>
-        /// <remarks>In versions 5 to 6.</remarks>
+        /// <remarks>In versions 5 to 7.</remarks>
         public sbyte Kind { get; set; }
 
         /// <summary>The version and the message of a kind other than classic, such as ConsumerGroupSnapshot.</summary>
-        /// <remarks>In versions 5 to 6.</remarks>
+        /// <remarks>In versions 5 to 7.</remarks>
         public ReadOnlyMemory<byte> KindState { get; set; }
 
         /// <summary>Members that have left while their ids were still new.</summary>
-        /// <remarks>In versions 5 to 6.</remarks>
+        /// <remarks>In versions 5 to 7.</remarks>
         public string[] Departed { get; set; } = [];
 
         /// <summary>The time at which the last member left, in milliseconds since 1970.</summary>
-        /// <remarks>In versions 2 to 6.</remarks>
+        /// <remarks>In versions 2 to 7.</remarks>
         public long EmptySinceMs { get; set; }
 
         /// <summary>The producers, ordered by id.</summary>
-        /// <remarks>In versions 2 to 6.</remarks>
+        /// <remarks>In versions 2 to 7.</remarks>
         public Member[] Members { get; set; } = [];
 
         /// <summary>Committed offsets, ordered by topic id and partition.</summary>
-        /// <remarks>In versions 2 to 6.</remarks>
+        /// <remarks>In versions 2 to 7.</remarks>
         public GroupOffset[] Offsets { get; set; } = [];
 
         /// <summary>Transactional producers, ordered by id.</summary>
-        /// <remarks>In versions 4 to 6.</remarks>
+        /// <remarks>In versions 4 to 7.</remarks>
         public GroupTransaction[] Transactions { get; set; } = [];
 
         internal static Group Read(ref KafkaReader reader, short version)
@@ -1231,51 +1435,51 @@ public sealed class ShardSnapshot : IStoredMessage<ShardSnapshot>
     public sealed class Member
     {
         /// <summary>The member's id.</summary>
-        /// <remarks>In versions 2 to 6.</remarks>
+        /// <remarks>In versions 2 to 7.</remarks>
         public string MemberId { get; set; } = "";
 
         /// <summary>The instance id of a static member; null for a dynamic member.</summary>
-        /// <remarks>In versions 2 to 6.</remarks>
+        /// <remarks>In versions 2 to 7.</remarks>
         public string? InstanceId { get; set; }
 
         /// <summary>The client's client.id.</summary>
-        /// <remarks>In versions 2 to 6.</remarks>
+        /// <remarks>In versions 2 to 7.</remarks>
         public string ClientId { get; set; } = "";
 
         /// <summary>The address from which the member last joined.</summary>
-        /// <remarks>In versions 2 to 6.</remarks>
+        /// <remarks>In versions 2 to 7.</remarks>
         public string ClientHost { get; set; } = "";
 
         /// <summary>The time without a sign of life after which the member is removed, in milliseconds.</summary>
-        /// <remarks>In versions 2 to 6.</remarks>
+        /// <remarks>In versions 2 to 7.</remarks>
         public int SessionTimeoutMs { get; set; }
 
         /// <summary>The time that the member has to rejoin, in milliseconds.</summary>
-        /// <remarks>In versions 2 to 6.</remarks>
+        /// <remarks>In versions 2 to 7.</remarks>
         public int RebalanceTimeoutMs { get; set; }
 
         /// <summary>The protocols that the member offers, the preferred one first.</summary>
-        /// <remarks>In versions 2 to 6.</remarks>
+        /// <remarks>In versions 2 to 7.</remarks>
         public MemberProtocol[] Protocols { get; set; } = [];
 
         /// <summary>The assignment that the leader gave to the member.</summary>
-        /// <remarks>In versions 2 to 6.</remarks>
+        /// <remarks>In versions 2 to 7.</remarks>
         public ReadOnlyMemory<byte> Assignment { get; set; }
 
         /// <summary>Whether the member waits for the next generation.</summary>
-        /// <remarks>In versions 2 to 6.</remarks>
+        /// <remarks>In versions 2 to 7.</remarks>
         public bool HasJoined { get; set; }
 
         /// <summary>The entry with the member's last sign of life.</summary>
-        /// <remarks>In versions 2 to 6.</remarks>
+        /// <remarks>In versions 2 to 7.</remarks>
         public long SeenAtEntry { get; set; }
 
         /// <summary>The entry with the member's last OffsetCommit; 0 for none.</summary>
-        /// <remarks>In versions 2 to 6.</remarks>
+        /// <remarks>In versions 2 to 7.</remarks>
         public long CommitEntry { get; set; }
 
         /// <summary>The broker that took that commit.</summary>
-        /// <remarks>In versions 2 to 6.</remarks>
+        /// <remarks>In versions 2 to 7.</remarks>
         public long CommitBroker { get; set; }
 
         internal static Member Read(ref KafkaReader reader, short version)
@@ -1339,11 +1543,11 @@ public sealed class ShardSnapshot : IStoredMessage<ShardSnapshot>
     public sealed class MemberProtocol
     {
         /// <summary>The protocol's name.</summary>
-        /// <remarks>In versions 2 to 6.</remarks>
+        /// <remarks>In versions 2 to 7.</remarks>
         public string Name { get; set; } = "";
 
         /// <summary>The member's metadata for this protocol, which the leader reads.</summary>
-        /// <remarks>In versions 2 to 6.</remarks>
+        /// <remarks>In versions 2 to 7.</remarks>
         public ReadOnlyMemory<byte> Metadata { get; set; }
 
         internal static MemberProtocol Read(ref KafkaReader reader, short version)
@@ -1367,27 +1571,27 @@ public sealed class ShardSnapshot : IStoredMessage<ShardSnapshot>
     public sealed class GroupTransaction
     {
         /// <summary>The producer id.</summary>
-        /// <remarks>In versions 4 to 6.</remarks>
+        /// <remarks>In versions 4 to 7.</remarks>
         public long ProducerId { get; set; }
 
         /// <summary>The newest epoch seen.</summary>
-        /// <remarks>In versions 4 to 6.</remarks>
+        /// <remarks>In versions 4 to 7.</remarks>
         public short ProducerEpoch { get; set; }
 
         /// <summary>The number of the producer's last transaction that has ended here; 0 for none.</summary>
-        /// <remarks>In versions 4 to 6.</remarks>
+        /// <remarks>In versions 4 to 7.</remarks>
         public long Ended { get; set; }
 
         /// <summary>The transaction that the offsets belong to.</summary>
-        /// <remarks>In versions 4 to 6.</remarks>
+        /// <remarks>In versions 4 to 7.</remarks>
         public long Number { get; set; }
 
         /// <summary>The time of the last change, in milliseconds since 1970.</summary>
-        /// <remarks>In versions 4 to 6.</remarks>
+        /// <remarks>In versions 4 to 7.</remarks>
         public long LastTimeMs { get; set; }
 
         /// <summary>The offsets, ordered by topic id and partition.</summary>
-        /// <remarks>In versions 4 to 6.</remarks>
+        /// <remarks>In versions 4 to 7.</remarks>
         public GroupOffset[] Offsets { get; set; } = [];
 
         internal static GroupTransaction Read(ref KafkaReader reader, short version)
@@ -1439,11 +1643,11 @@ public sealed class ShardSnapshot : IStoredMessage<ShardSnapshot>
     public sealed class GarbageObject
     {
         /// <summary>The object's name.</summary>
-        /// <remarks>In versions 3 to 6.</remarks>
+        /// <remarks>In versions 3 to 7.</remarks>
         public string Name { get; set; } = "";
 
         /// <summary>The time at which the last reference went, in milliseconds since 1970.</summary>
-        /// <remarks>In versions 3 to 6.</remarks>
+        /// <remarks>In versions 3 to 7.</remarks>
         public long SinceMs { get; set; }
 
         internal static GarbageObject Read(ref KafkaReader reader, short version)
@@ -1467,59 +1671,59 @@ public sealed class ShardSnapshot : IStoredMessage<ShardSnapshot>
     public sealed class Transaction
     {
         /// <summary>The transactional id.</summary>
-        /// <remarks>In versions 4 to 6.</remarks>
+        /// <remarks>In versions 4 to 7.</remarks>
         public string TransactionalId { get; set; } = "";
 
         /// <summary>The producer id.</summary>
-        /// <remarks>In versions 4 to 6.</remarks>
+        /// <remarks>In versions 4 to 7.</remarks>
         public long ProducerId { get; set; }
 
         /// <summary>The newest epoch.</summary>
-        /// <remarks>In versions 4 to 6.</remarks>
+        /// <remarks>In versions 4 to 7.</remarks>
         public short ProducerEpoch { get; set; }
 
         /// <summary>The producer id before this one; -1 for none.</summary>
-        /// <remarks>In versions 4 to 6.</remarks>
+        /// <remarks>In versions 4 to 7.</remarks>
         public long LastProducerId { get; set; }
 
         /// <summary>The epoch before this one; -1 if its holder is fenced.</summary>
-        /// <remarks>In versions 4 to 6.</remarks>
+        /// <remarks>In versions 4 to 7.</remarks>
         public short LastProducerEpoch { get; set; }
 
         /// <summary>The producer id that takes over after the transaction; -1 if this one stays.</summary>
-        /// <remarks>In versions 4 to 6.</remarks>
+        /// <remarks>In versions 4 to 7.</remarks>
         public long NextProducerId { get; set; }
 
         /// <summary>The longest time a transaction may be open, in milliseconds.</summary>
-        /// <remarks>In versions 4 to 6.</remarks>
+        /// <remarks>In versions 4 to 7.</remarks>
         public int TimeoutMs { get; set; }
 
         /// <summary>0 empty, 1 ongoing, 2 prepared to commit, 3 prepared to abort, 4 committed, 5 aborted.</summary>
-        /// <remarks>In versions 4 to 6.</remarks>
+        /// <remarks>In versions 4 to 7.</remarks>
         public sbyte State { get; set; }
 
         /// <summary>Whether the client speaks transactions v2 (KIP-890).</summary>
-        /// <remarks>In versions 4 to 6.</remarks>
+        /// <remarks>In versions 4 to 7.</remarks>
         public bool BumpsEpoch { get; set; }
 
         /// <summary>The start of the transaction, in milliseconds since 1970; -1 for none.</summary>
-        /// <remarks>In versions 4 to 6.</remarks>
+        /// <remarks>In versions 4 to 7.</remarks>
         public long StartTimeMs { get; set; }
 
         /// <summary>The time of the last change, in milliseconds since 1970.</summary>
-        /// <remarks>In versions 4 to 6.</remarks>
+        /// <remarks>In versions 4 to 7.</remarks>
         public long LastUpdateMs { get; set; }
 
         /// <summary>The number of transactions begun.</summary>
-        /// <remarks>In versions 4 to 6.</remarks>
+        /// <remarks>In versions 4 to 7.</remarks>
         public long Number { get; set; }
 
         /// <summary>The offsets, ordered by topic id and partition.</summary>
-        /// <remarks>In versions 4 to 6.</remarks>
+        /// <remarks>In versions 4 to 7.</remarks>
         public TransactionPartition[] Partitions { get; set; } = [];
 
         /// <summary>The producers, ordered by id.</summary>
-        /// <remarks>In versions 4 to 6.</remarks>
+        /// <remarks>In versions 4 to 7.</remarks>
         public TransactionGroup[] Groups { get; set; } = [];
 
         internal static Transaction Read(ref KafkaReader reader, short version)
@@ -1607,15 +1811,15 @@ public sealed class ShardSnapshot : IStoredMessage<ShardSnapshot>
     public sealed class TransactionPartition
     {
         /// <summary>The topic's id.</summary>
-        /// <remarks>In versions 4 to 6.</remarks>
+        /// <remarks>In versions 4 to 7.</remarks>
         public Guid TopicId { get; set; }
 
         /// <summary>The partition.</summary>
-        /// <remarks>In versions 4 to 6.</remarks>
+        /// <remarks>In versions 4 to 7.</remarks>
         public int Partition { get; set; }
 
         /// <summary>The shard that the partition or group is on.</summary>
-        /// <remarks>In versions 4 to 6.</remarks>
+        /// <remarks>In versions 4 to 7.</remarks>
         public int Shard { get; set; }
 
         internal static TransactionPartition Read(ref KafkaReader reader, short version)
@@ -1641,11 +1845,11 @@ public sealed class ShardSnapshot : IStoredMessage<ShardSnapshot>
     public sealed class TransactionGroup
     {
         /// <summary>The group.</summary>
-        /// <remarks>In versions 4 to 6.</remarks>
+        /// <remarks>In versions 4 to 7.</remarks>
         public string GroupId { get; set; } = "";
 
         /// <summary>The shard that the partition or group is on.</summary>
-        /// <remarks>In versions 4 to 6.</remarks>
+        /// <remarks>In versions 4 to 7.</remarks>
         public int Shard { get; set; }
 
         internal static TransactionGroup Read(ref KafkaReader reader, short version)
@@ -1669,35 +1873,35 @@ public sealed class ShardSnapshot : IStoredMessage<ShardSnapshot>
     public sealed class LedgerPart : IStoredLedgerPart
     {
         /// <summary>The start of the range of times, in milliseconds since 1970.</summary>
-        /// <remarks>In versions 5 to 6.</remarks>
+        /// <remarks>In versions 5 to 7.</remarks>
         public long FromMs { get; set; }
 
         /// <summary>The object with the rows.</summary>
-        /// <remarks>In versions 5 to 6.</remarks>
+        /// <remarks>In versions 5 to 7.</remarks>
         public string Name { get; set; } = "";
 
         /// <summary>The length of the object, in bytes.</summary>
-        /// <remarks>In versions 5 to 6.</remarks>
+        /// <remarks>In versions 5 to 7.</remarks>
         public int Length { get; set; }
 
         /// <summary>The CRC-32C of the object.</summary>
-        /// <remarks>In versions 5 to 6.</remarks>
+        /// <remarks>In versions 5 to 7.</remarks>
         public int Checksum { get; set; }
 
         /// <summary>The number of rows of needed objects.</summary>
-        /// <remarks>In versions 5 to 6.</remarks>
+        /// <remarks>In versions 5 to 7.</remarks>
         public int NeededCount { get; set; }
 
         /// <summary>The number of rows of objects that wait for their deletion.</summary>
-        /// <remarks>In versions 5 to 6.</remarks>
+        /// <remarks>In versions 5 to 7.</remarks>
         public int GarbageCount { get; set; }
 
         /// <summary>The time since which the oldest of them waits, in milliseconds since 1970.</summary>
-        /// <remarks>In versions 5 to 6.</remarks>
+        /// <remarks>In versions 5 to 7.</remarks>
         public long GarbageSinceMs { get; set; }
 
         /// <summary>Whether an erasure has found no deleted bytes in the needed objects.</summary>
-        /// <remarks>In versions 5 to 6.</remarks>
+        /// <remarks>In versions 5 to 7.</remarks>
         public bool IsErased { get; set; }
 
         internal static LedgerPart Read(ref KafkaReader reader, short version)

@@ -42,6 +42,8 @@ internal sealed class PartitionCleaner(CompactionScope scope, Cleanups planned)
 
     private async Task<bool> DropAsync(Cleaning cleaning, Cleanup cleanup)
     {
+        var partition = await scope.Reader.Index.WithAbortedAsync(
+            cleaning.Planned, 0, cleaning.EndOffset, scope.Token);
         var rule = new CleaningRule
         {
             NowMs = scope.NowMs,
@@ -49,7 +51,7 @@ internal sealed class PartitionCleaner(CompactionScope scope, Cleanups planned)
             FirstDirtyOffset = cleaning.DirtyFromOffset,
             EndOffset = cleaning.EndOffset,
             AlwaysKeepOffset = cleaning.LastOffset,
-            IsAborted = new AbortedRanges(cleaning.Aborted).Contains,
+            IsAborted = new AbortedRanges(PartitionModule.abortedBetween(0, cleaning.EndOffset, partition)).Contains,
         };
         NextHorizonMs = long.MaxValue;
         var endOffset = await IndexAsync(cleaning, rule);

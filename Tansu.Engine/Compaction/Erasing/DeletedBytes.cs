@@ -20,9 +20,10 @@ internal sealed class DeletedBytes(CompactionScope scope)
     /// <summary>Finds the objects, in portions that fit into memory, and marks the parts that have none.</summary>
     public async IAsyncEnumerable<HashSet<string>> FindAsync()
     {
-        // Objects of pages and of the ledger have no records.
+        // Objects of pages, of the ledger and of the archive have no records.
         var state = scope.State;
         var counted = new Queue<string>(state.Objects.Keys
+            .Except(ArchiveRules.references(state))
             .Except(state.Ledger.Parts.Select(static one => one.ObjectName))
             .Except(state.Partitions.SelectMany(static item => item.Value.Pages, static (_, page) => page.ObjectName))
             .OrderBy(name => ObjectListing.TimeOf(LogName, name)));

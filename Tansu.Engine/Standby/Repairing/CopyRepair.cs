@@ -189,7 +189,7 @@ public sealed class CopyRepair(StorePlace place, DataStoreCheck stores, StorePat
                     + "Repair the open store. If that is lost, promote this store and repeat the repair.");
         }
 
-        if (finding.Repair is null || (finding.Lost is null && finding.LogEnd is null))
+        if (finding.Repair is null || (finding.Lost is null && finding.LogEnd is null && finding.Run is null))
         {
             return finding with { Obstacle = FindLaterEntries(finding) };
         }

@@ -47,7 +47,9 @@ internal sealed class ShardFork(
             shared = await BisectAsync(key, Math.Min(shared, PartitionOf(old, key).HighWatermark), token);
         }
 
-        return StandbyRules.beforeAborted(PartitionOf(current, key), shared);
+        var partition = await new IndexReader(index, current.Blobs, new RecordCache(0))
+            .WithAbortedAsync(PartitionOf(current, key), shared, shared, token);
+        return StandbyRules.beforeAborted(partition, shared);
     }
 
     private static async Task<ShardState?> ReadAsync(

@@ -12,7 +12,7 @@ internal static class GroupStateCodec
     public static IReadOnlyCollection<ShardSnapshot.Group> ToStored(ImmutableDictionary<string, Group> groups) =>
         new Converted<string, ShardSnapshot.Group>([.. groups.Keys.Order(StringComparer.Ordinal)], groupId => ToStored(groupId, groups[groupId]));
 
-    private static ShardSnapshot.Group ToStored(string groupId, Group group) => new()
+    public static ShardSnapshot.Group ToStored(string groupId, Group group) => new()
     {
         GroupId = groupId,
         ProtocolType = group.ProtocolType,

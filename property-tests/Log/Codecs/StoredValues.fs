@@ -117,6 +117,8 @@ let private mend (level: int) (value: obj) : obj =
     | :? CommittedOffset as offset when level < 3 -> box { offset with RetentionSeconds = 0 }
     | :? EpochStart as start when level < Rollback.Level -> { start with IsRollback = false }
     | :? Ledger when level = 1 -> Ledger.empty
+    | :? Partition as partition when level < ArchiveRules.Level -> { partition with AbortedPages = [||] }
+    | :? ShardState as shard when level < ArchiveRules.Level -> withObjects { shard with Archive = [||] }
     | :? ShardState as shard -> withObjects shard
     | :? CatalogState as catalog -> withIndexes catalog
     | :? Group as group -> box { group with Members = Map [ for one in group.Members.Values -> one.MemberId, one ] }
@@ -263,6 +265,8 @@ let private catalogEventsOfLevel2 = [
 
 let private catalogEventsOfLevel3 = [ 100, "RetentionEpochRaised"; 108, "EpochStarted"; 112, "OriginsNoted" ]
 
+let private shardEventsOfLevel4 = [ 80, "ArchiveChanged"; 81, "Recalled"; 82, "AbortedArchived" ]
+
 let private shardEventsOfLevel3 = [ 25, "OffsetRetentionSet"; 107, "ShardEpochRaised" ]
 
 let private shardEventsOfLevel2 = [ 11, "ShardLevelRaised"; 75, "LedgerChanged"; 76, "PartitionRestored" ]
@@ -382,6 +386,7 @@ let tests =
 
             expectEventsKept shardCodec 2 ofLevel2
             expectEventsKept shardCodec 3 (ofLevel2 @ shardEventsOfLevel3)
+            expectEventsKept shardCodec 4 (ofLevel2 @ shardEventsOfLevel3 @ shardEventsOfLevel4)
 
         testCase "the catalog's events keep their numbers and fields"
         <| fun () ->

@@ -1,0 +1,143 @@
+using Tansu.Adapters.Stores;
+using Tansu.Adapters.Threads;
+using Tansu.Codec.Storage;
+using Tansu.Domain;
+using Tansu.Engine.Reading;
+using Tansu.Log;
+
+namespace Tansu.Engine.Archive;
+
+using ShardReplica = Replica<ShardState, ShardCommand, ShardEvent, ShardReply>;
+
+/// <summary>
+/// Reads the idle producers, transactional ids and groups of a shard (decision 0075). A row that cannot be read causes
+/// a <see cref="StoreUnavailableException"/>, and never counts as absent.
+/// </summary>
+public sealed class ShardArchive : IStateLoader<ShardState, ShardCommand, ShardEvent>
+{
+    private readonly ShardReplica _replica;
+    private readonly RunReader _runs;
+    private readonly ShardSettings _settings;
+    private readonly CommonOptions _options;
+    private readonly TroubleNotice _trouble;
+    private Task _lastScan = Task.CompletedTask;
+
+    internal ShardArchive(ShardReplica replica, RunReader runs, ShardSettings settings, CommonOptions options)
+    {
+        (_replica, _runs, _settings, _options) = (replica, runs, settings, options);
+        _trouble = new(options.OnNotice ?? delegate { }, options.TimeProvider);
+    }
+
+    /// <summary>Finds a transactional id in the newest state or its archive; null if it does not exist.</summary>
+    public async ValueTask<Transaction?> FindTransactionAsync(string transactionalId)
+    {
+        var state = _replica.Current.State;
+        return state.Transactions.GetValueOrDefault(transactionalId)
+            ?? (await FindAsync(state, ArchiveKey.NewOfTransaction(transactionalId), _replica.NowMs)
+                as ArchiveRow.OfTransaction)?.transaction;
+    }
+
+    /// <summary>Finds a group in the newest state or its archive; null if it does not exist.</summary>
+    public ValueTask<Group?> FindGroupAsync(string groupId) =>
+        FindGroupAsync(_replica.Current.State, groupId, _replica.NowMs);
+
+    /// <summary>
+    /// Visits the rows that only the archive of a state has, and that are unexpired at a time. Scans take memory for
+    /// each run, so they run one at a time.
+    /// </summary>
+    public async Task ScanAsync(
+        ShardState state, ArchiveKind kind, long timeMs, Action<ArchiveRow> visit, CancellationToken token)
+    {
+        if (!ArchiveRules.has(kind, state))
+        {
+            return;
+        }
+
+        var done = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        await Interlocked.Exchange(ref _lastScan, done.Task);
+        try
+        {
+            await Task.Yield();
+            await foreach (var (run, stored) in _runs.ScanAsync(ArchiveRules.runsOf(kind, state), token))
+            {
+                if (Unexpired(run, stored, timeMs) is { } row && !ArchiveRules.isResident(state, row.Key))
+                {
+                    visit(row);
+                }
+            }
+        }
+        catch (Exception failure) when (RecordsReader.IsFailure(failure))
+        {
+            throw Unreadable(failure);
+        }
+        finally
+        {
+            done.SetResult();
+        }
+    }
+
+    bool IStateLoader<ShardState, ShardCommand, ShardEvent>.MustLoad(ShardState state, ShardCommand command) =>
+        state.Archive.Length > 0 && ArchiveLookup.missing(state, command).Length > 0;
+
+    bool IStateLoader<ShardState, ShardCommand, ShardEvent>.Evicts(ShardCommand command) => command.IsChangeArchive;
+
+    async Task<ShardEvent[]> IStateLoader<ShardState, ShardCommand, ShardEvent>.LoadAsync(
+        ShardState state, ShardCommand command, CancellationToken deadline)
+    {
+        var events = new List<ShardEvent>();
+        foreach (var key in ArchiveLookup.missing(state, command))
+        {
+            if (await FindAsync(state, key, _replica.NowMs, deadline) is { } row)
+            {
+                events.Add(ShardEvent.NewRecalled(row));
+            }
+        }
+
+        return [.. events];
+    }
+
+    /// <summary>Finds a group as it was in a state at a time; null if it did not exist.</summary>
+    internal async ValueTask<Group?> FindGroupAsync(ShardState state, string groupId, long timeMs) =>
+        state.Groups.TryGetValue(groupId, out var group)
+            ? GroupModule.isForgotten(group) ? null : group
+            : (await FindAsync(state, ArchiveKey.NewOfGroup(groupId), timeMs) as ArchiveRow.OfGroup)?.group;
+
+    private async ValueTask<ArchiveRow?> FindAsync(ShardState state, ArchiveKey key, long timeMs)
+    {
+        if (state.Archive.Length == 0)
+        {
+            return null;
+        }
+
+        using var deadline = new CancellationTokenSource(_options.StoreTimeout, _options.TimeProvider);
+        return await FindAsync(state, key, timeMs, deadline.Token);
+    }
+
+    private async Task<ArchiveRow?> FindAsync(ShardState state, ArchiveKey key, long timeMs, CancellationToken deadline)
+    {
+        try
+        {
+            deadline.ThrowIfCancellationRequested();
+            var runs = Array.FindAll(state.Archive, run => ArchiveLookup.mayHave(key, run));
+            return await _runs.FindAsync(runs, RowCodec.EncodeKey(key), deadline) is var (found, row)
+                ? Unexpired(found, row, timeMs)
+                : null;
+        }
+        catch (Exception failure) when (RecordsReader.IsFailure(failure) || failure is OperationCanceledException)
+        {
+            throw Unreadable(failure);
+        }
+    }
+
+    private ArchiveRow? Unexpired(ArchiveRun run, ArchiveBlockContent.Row stored, long timeMs) =>
+        ArchiveLookup.unexpired(_settings, timeMs, run, RowCodec.Decode(run.Kind, stored.Key, stored.Value))
+            is { IsSome: true } row ? row.Value : null;
+
+    private StoreUnavailableException Unreadable(Exception failure)
+    {
+        var reason = failure is OperationCanceledException ? "the store timed out" : failure.Message.TrimEnd('.');
+        var message = $"Cannot read the archive of idle clients: {reason}";
+        _trouble.Tell($"{message}. Affected clients retry. If this persists, run `tansu check`");
+        return new StoreUnavailableException($"{message}.", failure);
+    }
+}
