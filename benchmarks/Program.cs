@@ -4,6 +4,7 @@ using Tansu.Benchmarks;
 var benchmarks = new Dictionary<string, Func<string[], Task<int>>>(StringComparer.Ordinal)
 {
     ["catch-up"] = CatchUpBenchmark.RunAsync,
+    ["churn"] = ChurnBenchmark.RunAsync,
     ["compaction"] = CompactionBenchmark.RunAsync,
     ["copy"] = CopyBenchmark.RunAsync,
     ["permissions"] = PermissionsBenchmark.RunAsync,

@@ -10,6 +10,8 @@ type ArchiveLimits = {
     IdleMs: int64
     /// The time for which the state must show that a transaction has ended, in milliseconds. See `Cut`.
     EndedMs: int64
+    /// Whether groups stay for that time too, since a cut of several shards may have to lower their offsets.
+    HasCuts: bool
     /// The least memory that a new object has to free, in bytes.
     MinBytes: int64
     /// The same for groups. Archived groups have no lag metrics, so groups stay longer.
@@ -38,6 +40,7 @@ module ArchivePlan =
         {
             IdleMs = if isMemoryShort then 1000L else 300_000L
             EndedMs = 2L * Cut.MostSkewMs
+            HasCuts = shardCount > 1
             MinBytes = min (share / 64L) (16L <<< 20)
             MinGroupBytes = share / (if isMemoryShort then 16L else 4L)
             MinAborted = 8
@@ -97,6 +100,7 @@ module ArchivePlan =
         let idle, minBytes =
             match kind with
             | ArchiveKind.Groups ->
+                let beforeMs = if limits.HasCuts then endedBeforeMs else beforeMs
                 idleNamed beforeMs ArchiveRules.groupIdleSince ArchiveRow.OfGroup state.Groups, limits.MinGroupBytes
             | ArchiveKind.Transactions ->
                 idleNamed endedBeforeMs ArchiveRules.transactionIdleSince ArchiveRow.OfTransaction state.Transactions,

@@ -15,6 +15,11 @@ open Tansu.PropertyTests.Handlers.Desk
 
 let private capacity = 1024L * 1024L
 
+/// Keeps all clients in memory, even if the machine stalls between two requests.
+type private NeverIdle() =
+    inherit Tuning()
+    override _.Archive limits = { limits with IdleMs = 3_600_000L }
+
 let private openOn (space: MemorySpace) port stateBytes (notices: ConcurrentQueue<string>) =
     Desk.Open(
         store = new MemoryStore(space, StoreOptions.Default),
@@ -23,6 +28,7 @@ let private openOn (space: MemorySpace) port stateBytes (notices: ConcurrentQueu
                 AdvertisedHost = "localhost",
                 AdvertisedPort = port,
                 StateBytes = stateBytes,
+                Tuning = NeverIdle(),
                 OnNotice = Action<string> notices.Enqueue
             )
     )

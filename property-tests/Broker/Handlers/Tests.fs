@@ -71,6 +71,7 @@ let tests =
         TransactionTrips.tests
         Outages.tests
         FullState.tests
+        IdleClients.tests
         OffsetsTopic.tests
         testList "fuzz" [ FuzzedRequests.tests; FuzzedStores.tests; FuzzedStrangers.tests ]
     ]
