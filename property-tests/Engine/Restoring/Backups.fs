@@ -20,7 +20,7 @@ let private opener (world: World) name =
 let check world name =
     List.ofSeq (wait (StoreChecker(opener world name, StorePatience.None).CheckAsync none))
 
-let private repair world name =
+let repair world name =
     let onDone _ isRepaired = Expect.isTrue isRepaired "repaired"
     let findings = check world name
     Expect.isNonEmpty findings "damage"

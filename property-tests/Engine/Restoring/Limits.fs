@@ -446,6 +446,7 @@ let tests =
         Timelines.tests
         Standbys.tests
         Repairs.tests
+        Archives.tests
         RunningClients.tests
         LostCommits.tests
         yield! erasing @ keeping @ copying

@@ -16,7 +16,7 @@ let private storesOf (world: World) name =
     DataStoreCheck((fun options -> world.Open.Invoke(world.Url name, options, none)), null, StorePatience.None)
 
 /// Repairs as `tansu check --repair` does, and returns the last plan.
-let rec private repair (world: World) name (copies: string list) : Finding list =
+let rec repair (world: World) name (copies: string list) : Finding list =
     let work = new CopyRepair(world.Place name, storesOf world name, StorePatience.None)
 
     let plan =

@@ -132,6 +132,10 @@ let private batchesIn (bytes: ReadOnlyMemory<byte>) =
 
     List.ofSeq found
 
+type private EagerArchive() =
+    inherit Tuning()
+    override _.Archive limits = { limits with MinBytes = 1L; MinGroupBytes = 1L; MinAborted = 1 }
+
 /// A broker without sockets and cache. To dispose it is to kill it.
 type Broker
     (
@@ -143,7 +147,8 @@ type Broker
         ?standby: string,
         ?isLinked: bool,
         ?timeline: int64,
-        ?before: Rollbacks.ViewBeforeRollback
+        ?before: Rollbacks.ViewBeforeRollback,
+        ?archivesAll: bool
     ) =
     let store =
         wait (world.Open.Invoke(world.Url name, StoreOptions.Default, none))
@@ -161,6 +166,11 @@ type Broker
     let options =
         ClusterOptions(
             Links = links,
+            Tuning =
+                (if defaultArg archivesAll false then
+                     EagerArchive() :> Tuning
+                 else
+                     Tuning()),
             AdvertisedHost = name,
             AdvertisedPort = 9092,
             ShardCount = 3,
@@ -312,6 +322,9 @@ type Broker
     member this.Read(topic: Topic, number: int) =
         let partition, reader =
             this.Partition(topic, number), cluster.ShardOf(topic, number).Reader
+
+        let partition =
+            wait (reader.Index.WithAbortedAsync(partition, 0L, Int64.MaxValue, none).AsTask())
 
         let isAborted (one: Found) =
             Partition.abortedBetween one.Offset (one.Offset + 1L) partition

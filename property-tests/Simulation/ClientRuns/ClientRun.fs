@@ -6,6 +6,8 @@ open Tansu.PropertyTests.Simulation
 
 let firstSeed = 1_100_000_000
 
+let firstTinySeed = 1_300_000_000
+
 let hasSeed seed =
     seed >= firstSeed && seed < 1_400_000_000
 
@@ -62,7 +64,13 @@ let private isBug (thrown: exn) =
     && not (System.Environment.StackTrace.Contains "S3Entries.CheckRange")
 
 let run (isTold: bool) (trial: Trial) =
-    let plan, parts, random = Trial.plan Planner.draw Plan.parts trial
+    let draw =
+        if trial.Seed < firstTinySeed then
+            Planner.draw
+        else
+            Planner.drawWithTinyState
+
+    let plan, parts, random = Trial.plan draw Plan.parts trial
     let scheduler = Scheduler(random, 1_000_000)
     let findings = Findings((fun () -> scheduler.Now), isTold)
 

@@ -20,6 +20,12 @@ type internal NodeTuning(bed: Testbed) =
     override _.Replicas options =
         Determinism.set options [ (nameof options.SnapshotLeastShareOfState, 0.0) ]
 
+    override _.Archive limits =
+        if bed.Plan.Has TinyState then
+            { limits with IdleMs = 0L; EndedMs = 0L; MinBytes = 1L; MinGroupBytes = 1L; MinAborted = 1 }
+        else
+            limits
+
     override _.Rules rules =
         let inner =
             if bed.Has AnyFirstSequence then
@@ -32,6 +38,14 @@ type internal NodeTuning(bed: Testbed) =
 
             if decision.Events |> Array.exists _.IsProducersExpired then
                 bed.Findings.Count "expired producers"
+
+            for event in decision.Events do
+                match event with
+                | ArchiveChanged change when change.Names.Length + change.Producers.Length > 0 ->
+                    bed.Findings.Count $"archived {change.Kind}"
+                | ArchiveChanged _ -> bed.Findings.Count "merged or expired runs"
+                | AbortedArchived _ -> bed.Findings.Count "archived aborted transactions"
+                | _ -> ()
 
             decision
 
@@ -134,6 +148,8 @@ type internal Node(bed: Testbed, number: int) =
                 nameof options.NewClusterLevel, box 3
             if has LoadBalancer then
                 nameof options.AdvertisedHost, box "brokers"
+            if has TinyState then
+                nameof options.StateBytes, box (1L <<< 20)
             if has NoCache then
                 nameof options.CacheBytes, box 0L
         ]
@@ -148,6 +164,13 @@ type internal Node(bed: Testbed, number: int) =
             let options = clusterOptions clock before
             let! store = options.Patience.RunAsync((fun () -> openStore clock), none)
             let! engine = Tansu.Engine.Cluster.OpenAsync(store, options, none)
+
+            if has TinyState then
+                engine.StateBudget.Add(StateSize.Lasting(options.StateBytes / 2L))
+
+            if bed.Has ArchiveIgnored then
+                engine.Shards |> Seq.iter (fun shard -> shard.Replica.LoadWith null)
+
             stack.Serve engine
             note "serves clients"
 

@@ -26,6 +26,8 @@ type ClusterFeature =
     | ClockSkew
     /// The memory budgets of requests and fetches hold only a few at a time.
     | SmallMemory
+    /// The memory for the state is always short, so clients move to the archive between their requests.
+    | TinyState
 
 type Role =
     | Produces of Delivery

@@ -10,7 +10,8 @@ let casesOf<'Union> () = [
     for case in FSharpType.GetUnionCases typeof<'Union> -> FSharpValue.MakeUnion(case, [||]) :?> 'Union
 ]
 
-let features = casesOf<ClusterFeature>()
+/// `TinyState` has seeds of its own.
+let features = casesOf<ClusterFeature>() |> List.except [ TinyState ]
 let faultKinds = casesOf<FaultKind>()
 
 let private producers =
@@ -105,3 +106,7 @@ let draw (random: Random) =
         List.randomChoiceWith random Scenarios.all random plan
     else
         plan
+
+let drawWithTinyState (random: Random) =
+    let plan = draw random
+    { plan with Enabled = plan.Enabled.Add(TinyState).Remove Level3 }

@@ -24,6 +24,8 @@ type Regression =
     | AppendTimeOnArrival
     /// The bucket rolls back without an outage, which docs/guarantees.md rules out.
     | InstantRollback
+    /// Decisions do not read the archive, as if idle clients were dropped.
+    | ArchiveIgnored
 
 [<RequireQualifiedAccess>]
 module internal Regressions =

@@ -68,6 +68,19 @@ let private withdraws () =
     expectSound outcomes
     Expect.exists outcomes hasWithdrawn "a withdrawn entry"
 
+let private archived = [
+    for kind in [ "Producers"; "Transactions"; "Groups"; "aborted transactions" ] do
+        $"archived {kind}"
+    "merged or expired runs"
+]
+
+let private needsArchive () =
+    let isFound (outcome: RunOutcome) =
+        outcome.Violations |> List.exists _.Contains("Duplicate")
+
+    let seeds = Seq.init 600 ((+) ClientRun.firstTinySeed)
+    Expect.exists (Workers.runSeeds (isFound >> not) $"{ArchiveIgnored}" seeds) isFound "a duplicate"
+
 let private slow name body = Layer.slow (testCase name body)
 
 let tests =
@@ -101,6 +114,8 @@ let tests =
                 |> Workers.runSeeds _.Violations.IsEmpty "Sound"
                 |> expectSound)
 
+            slow "see no anomaly with tiny memory" (expectCovered archived ClientRun.firstTinySeed 40)
+            slow "notice duplicates with tiny memory if the archive is ignored" needsArchive
             slow "a failed seed shrinks to its cause" shrinks
 
             for bug in KnownBugs.all do
