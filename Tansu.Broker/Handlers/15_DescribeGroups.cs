@@ -19,8 +19,12 @@ internal sealed class DescribeGroupsHandler(GroupAccess broker) : Handler<Descri
         DescribeGroupsRequest request)
     {
         var (find, error) = await broker.ReadGroupsAsync(context, request.Groups);
-        await broker.Messages.HoldResponseAsync(context, request.Groups.Select(groupId => BytesOf(Describe(context, request, groupId, find(groupId), error))));
-        return new DescribeGroupsResponse { Groups = Array.ConvertAll(request.Groups, groupId => Describe(context, request, groupId, find(groupId), error)) };
+        await broker.Messages.HoldResponseAsync(
+            context, request.Groups.Select(id => BytesOf(Describe(context, request, id, find(id), error))));
+        return new DescribeGroupsResponse
+        {
+            Groups = Array.ConvertAll(request.Groups, id => Describe(context, request, id, find(id), error)),
+        };
     }
 
     private static long BytesOf(DescribeGroupsResponse.DescribedGroup group) =>

@@ -19,8 +19,12 @@ internal sealed class ConsumerGroupDescribeHandler(GroupAccess groupAccess, Topi
         ConsumerGroupDescribeRequest request)
     {
         var (find, error) = await groupAccess.ReadGroupsAsync(context, request.GroupIds);
-        await groupAccess.Messages.HoldResponseAsync(context, request.GroupIds.SelectMany(groupId => BytesOf(find(groupId) ?? GroupModule.initial)));
-        return new ConsumerGroupDescribeResponse { Groups = Array.ConvertAll(request.GroupIds, groupId => Describe(context, request, groupId, find(groupId), error)) };
+        await groupAccess.Messages.HoldResponseAsync(
+            context, request.GroupIds.SelectMany(id => BytesOf(find(id) ?? GroupModule.initial)));
+        return new ConsumerGroupDescribeResponse
+        {
+            Groups = Array.ConvertAll(request.GroupIds, id => Describe(context, request, id, find(id), error)),
+        };
     }
 
     private static DescribedGroup Refuse(string groupId, ErrorCode error, string? message = null) =>

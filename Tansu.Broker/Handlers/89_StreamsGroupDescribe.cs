@@ -27,8 +27,12 @@ internal sealed class StreamsGroupDescribeHandler(GroupAccess groupAccess, Topic
         StreamsGroupDescribeRequest request)
     {
         var (find, error) = await groupAccess.ReadGroupsAsync(context, request.GroupIds);
-        await groupAccess.Messages.HoldResponseAsync(context, request.GroupIds.Select(groupId => BytesOf(request, find(groupId) ?? GroupModule.initial)));
-        return new StreamsGroupDescribeResponse { Groups = Array.ConvertAll(request.GroupIds, groupId => Describe(context, request, groupId, find(groupId), error)) };
+        await groupAccess.Messages.HoldResponseAsync(
+            context, request.GroupIds.Select(id => BytesOf(request, find(id) ?? GroupModule.initial)));
+        return new StreamsGroupDescribeResponse
+        {
+            Groups = Array.ConvertAll(request.GroupIds, id => Describe(context, request, id, find(id), error)),
+        };
     }
 
     private static DescribedGroup Refuse(string groupId, ErrorCode error, string? message = null) =>

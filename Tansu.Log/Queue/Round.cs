@@ -120,14 +120,16 @@ internal sealed class Round<TState, TCommand, TEvent, TReply>(
             var isPlaced = pending.IsPlaced;
             var loaded = _loaded?.GetValueOrDefault(pending) ?? [];
             var whole = loaded.Length == 0 ? State : decider.Evolve(State, loaded, here).Item1;
-            var decision = decider.Decide(whole, pending.Command, new DecideContext(nowMs, pending.DataObject?.Name, pending.Positions));
+            var decision = decider.Decide(
+                whole, pending.Command, new DecideContext(nowMs, pending.DataObject?.Name, pending.Positions));
             if (loaded.Length > 0 && decision.Events.Length > 0)
             {
                 decision = new([.. loaded, .. decision.Events], decision.Reply);
             }
 
             var (after, growth) = decider.Evolve(State, decision.Events, here);
-            if (!budget.IsAmpleFor(Growth + growth) && budget.Judge(decider.PrecedenceOf(whole, pending.Command), growth, Growth) is { } refusal)
+            if (!budget.IsAmpleFor(Growth + growth)
+                && budget.Judge(decider.PrecedenceOf(whole, pending.Command), growth, Growth) is { } refusal)
             {
                 pending.Refuse(refusal);
                 isAnyRefused = true;

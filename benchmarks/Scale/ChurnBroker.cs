@@ -74,7 +74,7 @@ internal sealed class ChurnBroker(int partitions) : IAsyncDisposable
         return writer.Length;
     }
 
-    /// <summary>Commits a transaction with a new id for each subtask. Returns the time of the produce requests.</summary>
+    /// <summary>Commits a transaction with a new id for each subtask. Returns the time to produce.</summary>
     public async Task<TimeSpan> CheckpointAsync()
     {
         _hasTransactions = true;
@@ -83,8 +83,8 @@ internal sealed class ChurnBroker(int partitions) : IAsyncDisposable
         var ids = await Task.WhenAll(Enumerable.Range(0, Subtasks).Select(async subtask =>
         {
             var name = NameOf(subtask, step);
-            var id = ((TransactionReply.ProducerReady)await coordinator.InitializeAsync(name, 600_000, -1, -1, Patience))
-                .producerId;
+            var ready = await coordinator.InitializeAsync(name, 600_000, -1, -1, Patience);
+            var id = ((TransactionReply.ProducerReady)ready).producerId;
             var addition = new TransactionAddition(id, 0, Array.ConvertAll(keys, static key => (key, 0)), [], false);
             Require((await coordinator.AddAsync(name, addition, Patience)).IsInTransaction, "AddPartitionsToTxn");
             return id;
@@ -106,7 +106,7 @@ internal sealed class ChurnBroker(int partitions) : IAsyncDisposable
         return await StepAsync(ids, PartitionsOf);
     }
 
-    /// <summary>Repeats a commit of six days ago, as a restore of a savepoint does, or a batch of 23 hours ago.</summary>
+    /// <summary>Repeats a commit of six days ago, as a restored savepoint does, or a batch of 23 hours ago.</summary>
     public async Task RetryOldClientAsync()
     {
         var step = Math.Max(0, _firstIds.Count - (_hasTransactions ? 6 * StepsPerDay : StepsPerDay / 24 * 23));
@@ -157,7 +157,8 @@ internal sealed class ChurnBroker(int partitions) : IAsyncDisposable
         ReadOnlyMemory<byte> bytes = builder.Build();
         var batches = Array.ConvertAll(
             keys, key => new BatchToAppend(key, bytes.Length, 0, nowMs, id, 0, 0, _hasTransactions ? 1 : 0, false));
-        var payload = new Payload(Array.ConvertAll(keys, _ => bytes), Array.ConvertAll(keys, static key => key.Partition));
+        var payload = new Payload(
+            Array.ConvertAll(keys, _ => bytes), Array.ConvertAll(keys, static key => key.Partition));
         var reply = await _cluster.Shards[0].Replica
             .SubmitAsync(ShardCommand.NewAppendBatches(batches), payload, Patience);
         Require(((ShardReply.BatchesJudged)reply).replies.All(static one => one.IsAppended), "Produce");
