@@ -91,13 +91,16 @@ module Registry =
         Message = $"Subject '{subject}' not found."
     }
 
-    /// Finds a version by its number, or the latest.
+    /// Finds a version by its number, or the latest. As in Confluent's registry, a deleted version is never the latest.
     let version (subject: string) (number: int) (withDeleted: bool) (state: RegistryState) =
         let all = allVersions subject state
         let counts (one: SubjectVersion) = withDeleted || not one.IsDeleted
 
         let isWanted (one: SubjectVersion) =
-            counts one && (number = Latest || one.Number = number)
+            if number = Latest then
+                not one.IsDeleted
+            else
+                counts one && one.Number = number
 
         match Array.tryFindBack isWanted all with
         | Some found -> Ok found

@@ -156,7 +156,7 @@ module RegistryRules =
                 (RegistryChanged numbers)
 
     let private deleteVersion (state: RegistryState) (subject: string) (number: int) (isPermanent: bool) =
-        match Registry.version subject number (isPermanent || number <> Registry.Latest) state with
+        match Registry.version subject number true state with
         | Error refusal -> decided [||] (RegistryRefused refusal)
         | Ok found when found.IsDeleted && not isPermanent ->
             refuse

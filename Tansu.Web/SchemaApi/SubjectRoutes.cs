@@ -66,7 +66,7 @@ internal sealed class SubjectRoutes(RegistryRequest asked)
     /// <summary>Finds a version that the client may read only because one of its schemas refers to it.</summary>
     private SubjectVersion? ImportedVersion(RegistryState state, string subject, int number) =>
         !asked.Access.MayRead(subject)
-        && Registry.version(subject, number, number != Registry.Latest, state) is { IsOk: true } found
+        && Registry.version(subject, number, withDeleted: true, state) is { IsOk: true } found
         && IsImported(state, subject, found.ResultValue)
             ? found.ResultValue
             : null;
@@ -156,7 +156,7 @@ internal sealed class SubjectRoutes(RegistryRequest asked)
 
         var subject = SubjectOf(state, name, Operation.Describe);
         var (request, withDeleted) = (ReadSchema(state, subject), asked.Call.Is("deleted"));
-        bool Exists(string one) => Registry.version(one, Registry.Latest, withDeleted, state).IsOk;
+        bool Exists(string one) => Registry.versions(one, withDeleted, state).Length > 0;
         bool MayRefer(string one) =>
             Array.TrueForAll(request.References, used => asked.Access.MayRead(SubjectName.ofReference(one, used)));
         foreach (var one in Namesakes(state, subject).Where(MayRefer).Prepend(subject).Where(Exists))

@@ -165,6 +165,20 @@ let tests =
             api.Fails("GET /schemas/ids/2", 40403)
             api.Adds("s", ab, 3, 1))
 
+        apiTest "a deleted version is never the latest" (fun api ->
+            api.Adds("inner", a, 1, 1)
+            api.Adds("outer", referring 1, 2, 1)
+            api.Adds("inner", ab, 3, 2)
+            api.Is("DELETE /subjects/inner/versions/2", "2")
+            api.Is("GET /subjects/inner/versions/latest/schema?deleted=true", record [ "a" ])
+            api.Is("GET /subjects/inner/versions/2/schema?deleted=true", record [ "a"; "b?" ])
+            api.Is("GET /subjects/inner/versions/latest/referencedby", "[2]")
+            api.Fails("DELETE /subjects/inner/versions/latest?permanent=true", 40407)
+            api.Is("DELETE /subjects/outer", "[1]")
+            api.Fails("GET /subjects/outer/versions/latest", 40401)
+            api.Fails("GET /subjects/outer/versions/latest?deleted=true", 40402)
+            api.Fails("DELETE /subjects/outer/versions/latest", 40402))
+
         apiTest "a version stays while a schema refers to it" (fun api ->
             api.Fails("POST /subjects/outer/versions", 42201, referring 1)
             api.Adds("inner", a, 1, 1)
