@@ -77,6 +77,8 @@ internal sealed class CreateTopicsHandler(TopicAccess topicAccess, ClusterAccess
         CreateTopicsResponse.CreatableTopicResult[] results)
     {
         var command = CatalogCommand.NewCreateTopics([.. sound.Select(static item => item.Topic)], request.ValidateOnly);
+        command = Assignments.AddTo(command, request.ValidateOnly, sound.Select(item =>
+            request.Topics[item.Index].Assignments.Select(static one => (one.PartitionIndex, one.BrokerIds))));
         var outcomes = await topicAccess.JudgeTopicsAsync(context, command, sound.Count, request.TimeoutMs);
         for (var place = 0; place < sound.Count; place++)
         {

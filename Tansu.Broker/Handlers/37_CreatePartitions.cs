@@ -67,6 +67,8 @@ internal sealed class CreatePartitionsHandler(TopicAccess topicAccess, ClusterAc
         CreatePartitionsResponse.CreatePartitionsTopicResult[] results)
     {
         var command = CatalogCommand.NewCreatePartitions([.. sound.Select(static item => item.Wanted)], request.ValidateOnly);
+        command = Assignments.AddTo(
+            command, request.ValidateOnly, sound.Select(item => AssignedIn(request.Topics[item.Index])));
         var outcomes = await topicAccess.JudgeTopicsAsync(context, command, sound.Count, request.TimeoutMs);
         for (var place = 0; place < sound.Count; place++)
         {
@@ -74,6 +76,11 @@ internal sealed class CreatePartitionsHandler(TopicAccess topicAccess, ClusterAc
             results[sound[place].Index].ErrorMessage = outcomes[place].Message;
         }
     }
+
+    private static IEnumerable<(int, int[])> AssignedIn(CreatePartitionsRequest.CreatePartitionsTopic wanted) =>
+        wanted.Assignments is { } all
+            ? all.Select((one, index) => (wanted.Count - all.Length + index, one.BrokerIds))
+            : [];
 
     /// <summary>
     /// Checks the assignments; null if they are valid. An unknown topic or a bad count also gives null, since the

@@ -9,8 +9,8 @@ namespace Tansu.Broker.Handlers;
 
 /// <summary>
 /// AlterPartitionReassignments (API key 45, KIP-455). Version 1 brought AllowReplicationFactorChange (KIP-860). Every
-/// broker may serve every partition, so a reassignment is complete at once and cannot be cancelled. Only the number of
-/// replicas is stored, for the whole topic.
+/// broker may serve every partition, so a reassignment is complete at once and cannot be cancelled. The number of
+/// replicas applies to the whole topic.
 /// </summary>
 internal sealed class AlterPartitionReassignmentsHandler(ClusterAccess access)
     : Handler<AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse>
@@ -56,7 +56,7 @@ internal sealed class AlterPartitionReassignmentsHandler(ClusterAccess access)
                 };
             }),
         });
-        await ChangeReplicationFactorsAsync(context, request, responses);
+        await ReassignAsync(context, request, responses);
         return new AlterPartitionReassignmentsResponse
         {
             AllowReplicationFactorChange = request.AllowReplicationFactorChange,
@@ -96,8 +96,8 @@ internal sealed class AlterPartitionReassignmentsHandler(ClusterAccess access)
                 $"The replication factor is changed from {topic.ReplicationFactor} to {partition.Replicas.Length}");
     }
 
-    /// <summary>Sets each topic's replication factor to the number of replicas in its last valid assignment.</summary>
-    private async ValueTask ChangeReplicationFactorsAsync(
+    /// <summary>Stores the valid assignments. The last one of each topic sets its replication factor.</summary>
+    private async ValueTask ReassignAsync(
         RequestContext context,
         AlterPartitionReassignmentsRequest request,
         AlterPartitionReassignmentsResponse.ReassignableTopicResponse[] responses)
@@ -113,6 +113,9 @@ internal sealed class AlterPartitionReassignmentsHandler(ClusterAccess access)
         }
 
         var command = CatalogCommand.NewChangeReplicationFactors([.. changed.Select(static item => item.Change)]);
+        command = Assignments.AddTo(command, validateOnly: false, changed.Select(item => request.Topics[item.Index]
+            .Partitions.Where((_, place) => responses[item.Index].Partitions[place].ErrorCode == ErrorCode.None)
+            .Select(static one => (one.PartitionIndex, one.Replicas!))));
         var outcomes = await access.JudgeTopicsAsync(context, command, changed.Count, request.TimeoutMs);
         for (var place = 0; place < changed.Count; place++)
         {

@@ -1,14 +1,25 @@
+using Microsoft.FSharp.Collections;
 using Tansu.Domain;
 using Tansu.Engine.Nodes;
 
 namespace Tansu.Broker.Handlers;
 
-/// <summary>
-/// Manual assignments of replicas to nodes. Only the number of replicas is stored: the store has all records, so the
-/// named nodes have no effect.
-/// </summary>
+/// <summary>Manual assignments of replicas to nodes. They decide only the nodes that Metadata reports.</summary>
 internal static class Assignments
 {
+    /// <summary>Adds assignments to a command about topics, if there are any to store.</summary>
+    /// <param name="command">The command.</param>
+    /// <param name="validateOnly">Whether the command changes nothing.</param>
+    /// <param name="topics">The assigned partitions for each item of the command.</param>
+    public static CatalogCommand AddTo(
+        CatalogCommand command, bool validateOnly, IEnumerable<IEnumerable<(int Partition, int[] NodeIds)>> topics)
+    {
+        var maps = topics.Select(static topic => MapModule.OfSeq(topic.Select(static one => one.ToTuple()))).ToArray();
+        return validateOnly || Array.TrueForAll(maps, static map => map.IsEmpty)
+            ? command
+            : CatalogCommand.NewWithReplicas(maps, command);
+    }
+
     /// <summary>Checks the replicas assigned to one partition; null if they are valid.</summary>
     /// <param name="nodes">The live nodes.</param>
     /// <param name="brokerIds">The nodes named for the replicas.</param>

@@ -5,8 +5,8 @@ using Tansu.Engine.Nodes;
 namespace Tansu.Broker.Handlers;
 
 /// <summary>
-/// The leader and replicas of each partition, for one response. Placement picks them among the nodes that were live
-/// when the request came.
+/// The leader and replicas of each partition, for one response. A manual assignment, or else placement, picks them
+/// among the nodes that were live when the request came.
 /// </summary>
 internal sealed class PartitionLeaders(TopicAccess broker, LiveNodes nodes)
 {
@@ -19,16 +19,23 @@ internal sealed class PartitionLeaders(TopicAccess broker, LiveNodes nodes)
     public int Epoch { get; } = broker.LeaderEpoch;
 
     /// <summary>The leader's id.</summary>
-    public int Of(Topic topic, int partition) =>
-        nodes.Candidates is [var only] ? only : LeadersIn(nodes, topic)[partition];
+    public int Of(Topic topic, int partition) => nodes.Candidates is [var only] ? only
+        : PreferredOf(topic, partition) is [var preferred, ..] ? preferred
+        : LeadersIn(nodes, topic)[partition];
 
     /// <summary>
     /// The replicas, all in sync and the leader first. Their number is the topic's replication factor, since tools
     /// compare it with what they asked for. But each zone has a replica, because Java's consumer fetches only from
-    /// listed replicas (KIP-392). The array is shared and must not be changed.
+    /// listed replicas (KIP-392). A manual assignment gets no such replicas.
+    /// The array is shared and must not be changed.
     /// </summary>
     public int[] ReplicasOf(Topic topic, int partition)
     {
+        if (PreferredOf(topic, partition) is [_, ..] preferred)
+        {
+            return Fill(preferred, topic.ReplicationFactor);
+        }
+
         var leader = Of(topic, partition);
         if (_zones.Length > 0 && nodes.Zone is null)
         {
@@ -64,6 +71,9 @@ internal sealed class PartitionLeaders(TopicAccess broker, LiveNodes nodes)
         int[] distinct = [.. first.Union(_ids[leader..]).Union(_ids)];
         return [.. Enumerable.Range(0, replicationFactor).Select(index => distinct[index % distinct.Length])];
     }
+
+    private int[] PreferredOf(Topic topic, int partition) =>
+        PreferredReplicas.among(_ids, nodes.Candidates, topic, partition);
 
     private int[] LeadersIn(LiveNodes among, Topic topic)
     {

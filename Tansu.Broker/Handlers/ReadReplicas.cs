@@ -11,6 +11,9 @@ namespace Tansu.Broker.Handlers;
 /// <summary>Sends a consumer that has a <c>client.rack</c> to the replicas in its rack (KIP-392).</summary>
 internal sealed class ReadReplicas(ClusterAccess clusterAccess, TopicAccess topicAccess)
 {
+    /// <summary>The preferred read replica of a partition whose manual assignment has none in the rack.</summary>
+    private const int NoReplica = -1;
+
     /// <summary>
     /// The least time between two looks for replicas on one connection. A consumer that does not follow the advice gets
     /// its records in between.
@@ -49,8 +52,16 @@ internal sealed class ReadReplicas(ClusterAccess clusterAccess, TopicAccess topi
         }
 
         var leaders = new PartitionLeaders(topicAccess, nodes);
+        var replicas = scope.Partitions.ConvertAll(partition => leaders
+            .ReplicasOf(partition.Topic!, partition.Key.Partition)
+            .FirstOrDefault(id => nodes.RackOf(id) == rack, NoReplica));
+        if (replicas.TrueForAll(static id => id == NoReplica))
+        {
+            return null;
+        }
+
         var answer = new FetchAnswer(scope);
-        foreach (var (partition, state) in scope.Partitions.Zip(states))
+        foreach (var (partition, state, replica) in scope.Partitions.Zip(states, replicas))
         {
             // A session leaves out partitions whose offsets the consumer knows.
             partition.SentHighWatermark = -1;
@@ -60,8 +71,7 @@ internal sealed class ReadReplicas(ClusterAccess clusterAccess, TopicAccess topi
                 HighWatermark = state.HighWatermark,
                 LastStableOffset = PartitionModule.lastStableOffset(state),
                 LogStartOffset = state.LogStartOffset,
-                PreferredReadReplica =
-                    leaders.ReplicasOf(partition.Topic!, partition.Key.Partition).First(id => nodes.RackOf(id) == rack),
+                PreferredReadReplica = replica,
                 Records = RecordBytes.Empty,
             });
         }

@@ -76,6 +76,11 @@ module Catalog =
                 for topic in state.TopicsById.Values |> Seq.sortBy _.Name do
                     for spread in topic.Spreads -> PartitionsSpread(topic.Id, spread)
 
+            let assigned = state.TopicsById.Values |> Seq.filter (_.AssignedReplicas.IsEmpty >> not)
+
+            for topic in Seq.sortBy (fun (topic: Topic) -> topic.Name) assigned do
+                yield! PreferredReplicas.events state.Level topic.Id topic.AssignedReplicas
+
             for dataStore in ValueOption.toList state.DataStore -> DataStoreAttached dataStore
 
             if state.HasSchemaLog then
@@ -112,6 +117,9 @@ module Catalog =
             Spreads = Array.append topic.Spreads [| spread |]
     }
 
+    /// A topic without the parts that have events of their own.
+    let private bare (topic: Topic) = { topic with Spreads = [||]; AssignedReplicas = Map.empty }
+
     let private withTopic (topic: Topic) (state: CatalogState) = {
         state with
             TopicsByName = state.TopicsByName.SetItem(topic.Name, topic)
@@ -126,7 +134,7 @@ module Catalog =
             NamesByCollisionKey = state.NamesByCollisionKey.Remove(TopicName.collisionKey topic.Name)
             Lake = LakeRules.forgetTopic topic.Id state.Lake
             // Every shard drops the topic, so its spreads are not needed.
-            TopicsBeingRemoved = state.TopicsBeingRemoved.SetItem(topic.Id, { topic with Spreads = [||] })
+            TopicsBeingRemoved = state.TopicsBeingRemoved.SetItem(topic.Id, bare topic)
     }
 
     let private changeTopic topicId change (state: CatalogState) =
@@ -154,6 +162,7 @@ module Catalog =
                     Configs = Map.empty
                     CreatedAtMs = 0L
                     Spreads = [||]
+                    AssignedReplicas = Map.empty
                 }
 
                 state.TopicsBeingRemoved.SetItem(topicId, nameless)
@@ -202,6 +211,10 @@ module Catalog =
             | None -> state
         | ReplicationFactorChanged(topicId, factor) ->
             changeTopic topicId (fun topic -> { topic with ReplicationFactor = factor }) state
+        | ReplicasAssigned(topicId, replicas) ->
+            let assign topic = { topic with AssignedReplicas = Map.foldBack Map.add replicas topic.AssignedReplicas }
+
+            changeTopic topicId assign state
         | ListenersChanged(nodeId, listeners) -> { state with Listeners = withConfigs nodeId listeners state.Listeners }
         | SecurityChanged event -> { state with Security = Security.evolve state.Security event }
         | ClusterLevelRaised level -> { state with Level = level }
@@ -293,6 +306,7 @@ module Catalog =
                     Configs = configs
                     CreatedAtMs = nowMs
                     Spreads = [||]
+                    AssignedReplicas = Map.empty
                 }
 
                 growing settings state 0 (fun _ -> created.FirstShard) (TopicCreated created) created
@@ -342,7 +356,8 @@ module Catalog =
     let private finishRestore settings (state: CatalogState) (topic: Topic) sourceId origins lakeUrl =
         if state.History.PendingRestores.ContainsKey topic.Id.Value then
             judgeRestored settings state topic [
-                TopicCreated { topic with Spreads = [||] }
+                TopicCreated(bare topic)
+                yield! PreferredReplicas.events state.Level topic.Id topic.AssignedReplicas
                 for spread in topic.Spreads do
                     PartitionsSpread(topic.Id, spread)
                 yield! List.map LakeChanged (LakeRules.ofRestored state.Level topic.Id origins lakeUrl)
@@ -628,6 +643,9 @@ module Catalog =
         | CreatePartitions(requests, validateOnly) ->
             judgeEach settings state (judgeNewPartitions settings) validateOnly requests
         | ChangeReplicationFactors requests -> judgeEach settings state judgeReplicationFactor false requests
+        | WithReplicas(assignments, command) ->
+            decide settings state command context
+            |> PreferredReplicas.assign state.Level assignments
         | AlterTopicConfigs(requests, validateOnly) ->
             judgeEach settings state judgeConfigChanges validateOnly requests
             |> Protection.withEpoch state context.NowMs

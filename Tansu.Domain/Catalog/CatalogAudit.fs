@@ -118,6 +118,7 @@ let describe (before: CatalogState) (event: CatalogEvent) : AuditedChange list =
             change AuditArea.Topics "create topic" topic.Name (details.TrimEnd(',', ' '))
         ]
     | ReplicationFactorChanged(topicId, factor) -> ofFactor topicId factor
+    | ReplicasAssigned(topicId, replicas) -> ofTopic topicId "assign replicas" (fun _ -> $"partitions={replicas.Count}")
     | TopicDeleted topicId -> ofTopic topicId "delete topic" (fun _ -> "")
     | PartitionsAdded(topicId, count) ->
         ofTopic topicId "add partitions" (fun topic -> $"{count} (was {topic.PartitionCount})")

@@ -18,6 +18,9 @@ let private ofTable (topic: Topic) =
     else
         0L
 
+let private ofReplicas (nodes: int[]) =
+    HeapBytes.MapEntry + 24L + 4L * int64 nodes.Length
+
 let private ofTopic (topic: Topic) =
     3L * HeapBytes.MapEntry
     + 80L
@@ -25,6 +28,7 @@ let private ofTopic (topic: Topic) =
     + 2L * HeapBytes.ofText topic.Name
     + ofConfigs topic.Configs
     + ofTable topic
+    + Seq.sumBy ofReplicas topic.AssignedReplicas.Values
     + int64 topic.PartitionCount * ofPartition topic
 
 let private ofOrigins (state: CatalogState) (topicId: TopicId) =
@@ -112,6 +116,7 @@ let growth (event: CatalogEvent) (before: CatalogState) (after: CatalogState) =
     | PartitionsAdded(topicId, _)
     | PartitionsSpread(topicId, _)
     | ReplicationFactorChanged(topicId, _)
+    | ReplicasAssigned(topicId, _)
     | LakeChanged(OriginsNoted(topicId, _))
     | TopicConfigsChanged(topicId, _) ->
         HeapBytes.ofFound ofTopic (after.TopicsById.TryGetValue topicId)
@@ -139,6 +144,7 @@ let growth (event: CatalogEvent) (before: CatalogState) (after: CatalogState) =
 /// The precedence of a command when memory is short.
 let rec precedence (command: CatalogCommand) =
     match command with
+    | WithReplicas(_, command)
     | Audited(_, command) -> precedence command
     | CreateTopics _
     | BeginRestore _

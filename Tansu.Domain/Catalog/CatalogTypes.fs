@@ -40,6 +40,8 @@ type Topic = {
     CreatedAtMs: int64
     /// The shards of later partitions, in the order of the partitions. Empty in a cluster without added shards.
     Spreads: ShardSpread[]
+    /// The nodes that clients have assigned to partitions, the leader first. See `PreferredReplicas`.
+    AssignedReplicas: Map<int, int[]>
 } with
 
     /// Whether the topic has a partition of this number.
@@ -218,6 +220,9 @@ type CatalogCommand =
     | CreatePartitions of requests: PartitionsToAdd[] * validateOnly: bool
     /// Change replication factors; each topic succeeds or fails by itself.
     | ChangeReplicationFactors of requests: ReplicationFactorChange[]
+    /// Decide a command about topics, and assign replicas by partition for each item that succeeds. The assignments are
+    /// in the order of the items. The command must not be `validateOnly`.
+    | WithReplicas of assignments: Map<int, int[]>[] * command: CatalogCommand
     /// Change topics' configurations; each topic succeeds or fails by itself.
     | AlterTopicConfigs of requests: TopicConfigChanges[] * validateOnly: bool
     /// Change the configurations of an owner other than a topic.
@@ -287,6 +292,8 @@ type CatalogEvent =
     | NodeLeaseCut of nodeId: int * leaseUntilMs: int64
     /// A topic has another replication factor.
     | ReplicationFactorChanged of topicId: TopicId * replicationFactor: int
+    /// Partitions have new preferred replicas. The topic's other partitions keep theirs.
+    | ReplicasAssigned of topicId: TopicId * replicas: Map<int, int[]>
     /// The further listeners of a node changed; `listeners` holds all of them.
     | ListenersChanged of nodeId: int * listeners: Map<string, struct (string * int)>
     /// ACLs, users or quotas changed.

@@ -10,7 +10,7 @@ open Tansu.Domain.Schemas
 type TopicPart =
     /// Records with their offsets, aborted transactions, and the progress of compaction.
     | Records
-    /// Configurations, the number of partitions, and the replication factor.
+    /// Configurations, the number of partitions, the replication factor, and assigned replicas.
     | Configs
     /// The sequences of idempotent producers.
     | Producers

@@ -98,5 +98,6 @@ public sealed class InternalTopics
             Tuple.Create("segment.bytes", "104857600"),
         ]),
         createdAtMs: 0,
-        spreads: []);
+        spreads: [],
+        assignedReplicas: MapModule.Empty<int, int[]>());
 }

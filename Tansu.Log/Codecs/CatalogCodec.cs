@@ -44,6 +44,7 @@ public sealed class CatalogCodec(CatalogSettings settings) : ILogCodec<CatalogSt
         EpochStarted = 108,
         OriginsNoted = 112,
         StoreTimelineNoted = 113,
+        ReplicasAssigned = 114,
     }
 
     /// <inheritdoc/>
@@ -102,6 +103,14 @@ public sealed class CatalogCodec(CatalogSettings settings) : ILogCodec<CatalogSt
                 {
                     NodeId = broker.nodeId,
                     Configs = Maps.ToArray(changed.configs, static (name, text) => new BrokerConfigsChangedEvent.Config { Name = name, Value = text }),
+                });
+                break;
+            case CatalogEvent.ReplicasAssigned assigned:
+                EventFrame.Write(writer, level, (sbyte)EventType.ReplicasAssigned, new ReplicasAssignedEvent
+                {
+                    TopicId = assigned.topicId.Value,
+                    Partitions = Maps.ToArray(assigned.replicas, static (index, nodeIds) =>
+                        new ReplicasAssignedEvent.Partition { Index = index, NodeIds = nodeIds }),
                 });
                 break;
             case CatalogEvent.ReplicationFactorChanged changed:
@@ -230,7 +239,8 @@ public sealed class CatalogCodec(CatalogSettings settings) : ILogCodec<CatalogSt
                     factor,
                     ToMap(created.Configs, static config => (config.Name, config.Value)),
                     created.CreatedAtMs,
-                    spreads: []));
+                    spreads: [],
+                    assignedReplicas: MapModule.Empty<int, int[]>()));
             case EventType.TopicDeleted:
                 return CatalogEvent.NewTopicDeleted(TopicId.NewTopicId(EventFrame.Read<TopicDeletedEvent>(ref reader).TopicId));
             case EventType.TopicRemovalConfirmed:
@@ -251,6 +261,11 @@ public sealed class CatalogCodec(CatalogSettings settings) : ILogCodec<CatalogSt
                 return CatalogEvent.NewOwnerConfigsChanged(
                     ConfigOwner.NewOneBroker(broker.NodeId),
                     ToMap(broker.Configs, static config => (config.Name, config.Value)));
+            case EventType.ReplicasAssigned:
+                var assigned = EventFrame.Read<ReplicasAssignedEvent>(ref reader);
+                return CatalogEvent.NewReplicasAssigned(
+                    TopicId.NewTopicId(assigned.TopicId),
+                    Maps.Of(assigned.Partitions.Select(static one => (one.Index, one.NodeIds))));
             case EventType.ReplicationFactorChanged:
                 var replicated = EventFrame.Read<ReplicationFactorChangedEvent>(ref reader);
                 return CatalogEvent.NewReplicationFactorChanged(TopicId.NewTopicId(replicated.TopicId), replicated.ReplicationFactor);
@@ -381,7 +396,8 @@ public sealed class CatalogCodec(CatalogSettings settings) : ILogCodec<CatalogSt
                 factor,
                 ToMap(topic.Configs, static config => (config.Name, config.Value)),
                 topic.CreatedAtMs,
-                spreads: []);
+                spreads: [],
+                assignedReplicas: MapModule.Empty<int, int[]>());
             state = topic.BeingRemoved
                 ? Catalog.restoreTopicBeingRemoved(created, state)
                 : Catalog.evolve(settings, state, CatalogEvent.NewTopicCreated(created));

@@ -21,6 +21,7 @@ internal static class StoredEvents
         CatalogCodec.EventType.OwnerConfigsChanged => WithoutKeys(Read<OwnerConfigsChangedEvent>(ref reader)),
         CatalogCodec.EventType.FormatLevelRaised => Read<FormatLevelRaisedEvent>(ref reader),
         CatalogCodec.EventType.RetentionEpochRaised => Read<RetentionEpochRaisedEvent>(ref reader),
+        CatalogCodec.EventType.ReplicasAssigned => Read<ReplicasAssignedEvent>(ref reader),
         CatalogCodec.EventType.ReplicationFactorChanged => Read<ReplicationFactorChangedEvent>(ref reader),
         CatalogCodec.EventType.BrokerConfigsChanged => Read<BrokerConfigsChangedEvent>(ref reader),
         CatalogCodec.EventType.ListenersChanged => Read<ListenersChangedEvent>(ref reader),

@@ -37,7 +37,9 @@ internal sealed class LargeState
         for (var topic = 0; topic < partitions / PartitionsInTopic; topic++)
         {
             var created = CatalogEvent.NewTopicCreated(
-                new Topic(IdOf(topic), TopicName(topic), PartitionsInTopic, 0, 1, MapModule.Empty<string, string>(), TimeMs, []));
+                new Topic(
+                    IdOf(topic), TopicName(topic), PartitionsInTopic, 0, 1, MapModule.Empty<string, string>(), TimeMs,
+                    [], MapModule.Empty<int, int[]>()));
             catalog = Catalog.evolve(Settings, catalog, created);
         }
 

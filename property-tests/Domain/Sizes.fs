@@ -211,6 +211,7 @@ let tests =
                             Configs = Map.empty
                             CreatedAtMs = 0L
                             Spreads = [||]
+                            AssignedReplicas = Map.empty
                         }
                 ]
 

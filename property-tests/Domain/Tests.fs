@@ -22,6 +22,7 @@ let tests =
         Writers.tests
         Laws.tests
         Compacting.tests
+        ReplicaAssignments.tests
         Lakes.tests
         TableSchedules.tests
         GroupJoins.tests

@@ -212,6 +212,7 @@ let private catalogEvents: CatalogEvent list =
         Configs = Map [ "retention.ms", "5" ]
         CreatedAtMs = 17L
         Spreads = [||]
+        AssignedReplicas = Map.empty
     }
 
     [

@@ -367,6 +367,68 @@ let private together =
                         Expect.equal partition.IsrNodes partition.ReplicaNodes "in sync"
             })
 
+        twoTest "report assigned replicas while their nodes are live" (fun space time one other ->
+            task {
+                let expect (desk: Desk) expected situation =
+                    task {
+                        let! response = metadata desk
+                        let topic = response.Topics |> Array.find (fun topic -> topic.Name = "assigned")
+                        let shown = [ for one in topic.Partitions -> one.LeaderId, one.ReplicaNodes ]
+                        Expect.equal shown [ for node in expected -> node, [| node |] ] situation
+                    }
+
+                let created =
+                    CreateTopicsRequest.CreatableTopic(
+                        Name = "assigned",
+                        NumPartitions = -1,
+                        ReplicationFactor = -1s,
+                        Assignments = [|
+                            for index, node in [ 2, 1; 0, 2; 1, 2 ] ->
+                                CreateTopicsRequest.CreatableReplicaAssignment(PartitionIndex = index, BrokerIds = [| node |])
+                        |]
+                    )
+
+                do! drive time (one.Ask<_, CreateTopicsResponse>(CreateTopicsRequest(Topics = [| created |]), 7))
+                do! expect one [ 2; 2; 1 ] "created"
+
+                let add validateOnly count nodes =
+                    let assignments = [|
+                        for node in nodes -> CreatePartitionsRequest.CreatePartitionsAssignment(BrokerIds = [| node |])
+                    |]
+
+                    let topic = CreatePartitionsRequest.CreatePartitionsTopic(Name = "assigned", Count = count, Assignments = assignments)
+                    let request = CreatePartitionsRequest(Topics = [| topic |], ValidateOnly = validateOnly)
+                    drive time (one.Ask<_, CreatePartitionsResponse>(request, 3))
+
+                do! add false 6 [ 2; 2; 2 ]
+                do! add false 6 [ 1; 1; 1 ]
+                do! add true 7 [ 1 ]
+                do! expect one [ 2; 2; 1; 2; 2; 2 ] "added, and unchanged by a rejected request"
+                Expect.equal one.Broker.Cluster.Catalog.TopicsByName["assigned"].AssignedReplicas.Count 6 "only validated"
+
+                let moved =
+                    AlterPartitionReassignmentsRequest.ReassignableTopic(
+                        Name = "assigned",
+                        Partitions = [|
+                            for index, node in [ 0, 1; 1, 99 ] ->
+                                AlterPartitionReassignmentsRequest.ReassignablePartition(PartitionIndex = index, Replicas = [| node |])
+                        |]
+                    )
+
+                let request = AlterPartitionReassignmentsRequest(Topics = [| moved |])
+                do! drive time (one.Ask<_, AlterPartitionReassignmentsResponse>(request, 1))
+                do! look time other
+                do! expect other [ 1; 2; 1; 2; 2; 2 ] "reassigned, except to an unknown node"
+                let port = one.Broker.Cluster.Catalog.Nodes[2].Port
+                do! kill other
+                do! pass time (lease * 3.0) [ one ]
+                do! expect one (List.replicate 6 1) "without node 2"
+                let! back = join space time port
+                do! pass time lease [ one; back ]
+                do! expect back [ 1; 2; 1; 2; 2; 2 ] "with node 2 again"
+                do! kill back
+            })
+
         twoTest "take assignments that name either of them, or both" (fun _ _ one _ ->
             task {
                 for brokers, expected in

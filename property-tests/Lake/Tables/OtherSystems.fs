@@ -143,6 +143,7 @@ let private catalogs = [
             Configs = Map [ "tansu.lake", "iceberg" ]
             CreatedAtMs = 0L
             Spreads = [||]
+            AssignedReplicas = Map.empty
         }
 
         let config = Tansu.Domain.LakeRules.configOf topic.Configs

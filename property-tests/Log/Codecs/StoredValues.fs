@@ -33,8 +33,8 @@ let private withObjects (shard: ShardState) =
 
     { shard with Objects = shard.Objects.SetItems(dict (List.countBy id names)) }
 
-/// Spreads are stored as events of their own.
-let private withoutSpreads (topic: Topic) = { topic with Spreads = [||] }
+/// Spreads and assigned replicas are stored as events of their own.
+let private bareTopic (topic: Topic) = { topic with Spreads = [||]; AssignedReplicas = Map.empty }
 
 let private withIndexes (catalog: CatalogState) =
     let topics = Array.ofSeq catalog.TopicsById.Values
@@ -47,7 +47,7 @@ let private withIndexes (catalog: CatalogState) =
                 Collect.Dictionary [| for topic in topics -> TopicName.collisionKey topic.Name, topic.Name |]
             TopicsBeingRemoved =
                 Collect.Dictionary [|
-                    for topic in catalog.TopicsBeingRemoved.Values -> topic.Id, withoutSpreads topic
+                    for topic in catalog.TopicsBeingRemoved.Values -> topic.Id, bareTopic topic
                 |]
             Trail = Seq.fold (fun trail record -> Audit.add record trail) Map.empty (Seq.concat catalog.Trail.Values)
             Nodes = Map [ for node in catalog.Nodes.Values -> node.Id, node ]
@@ -74,7 +74,7 @@ let private catalogAt (level: int) (catalog: CatalogState) =
                 Lake = { catalog.Lake with RecordOrigins = Map.empty }
         }
     else
-        let topics = [| for topic in catalog.TopicsById.Values -> topic.Id, withoutSpreads topic |]
+        let topics = [| for topic in catalog.TopicsById.Values -> topic.Id, bareTopic topic |]
 
         withIndexes {
             catalog with
@@ -131,12 +131,13 @@ let private mend (level: int) (value: obj) : obj =
             topic with
                 FirstShard = topic.FirstShard % shardCount
                 ReplicationFactor = 1 + topic.ReplicationFactor % Catalog.MaxReplicationFactor
+                AssignedReplicas = topic.AssignedReplicas |> Map.filter (fun _ _ -> level >= PreferredReplicas.Level)
         }
     | :? QuotaEntity as entity when entity = ClientQuota.nobody -> box { entity with Ip = ValueSome DefaultName }
     | :? CatalogEvent as event when event.IsClusterLevelRaised -> ClusterLevelRaised FormatLevel.Highest
     | :? CatalogEvent as event ->
         match event with
-        | TopicCreated topic -> TopicCreated(withoutSpreads topic)
+        | TopicCreated topic -> TopicCreated(bareTopic topic)
         | _ -> value
     | :? ShardEvent as event when event.IsShardLevelRaised -> ShardLevelRaised FormatLevel.Highest
     | :? ChunksReplaced as replaced ->
@@ -389,7 +390,7 @@ let tests =
             expectEventsKept catalogCodec 2 (catalogEvents @ catalogEventsOfLevel2)
             let ofLevel3 = catalogEvents @ catalogEventsOfLevel2 @ catalogEventsOfLevel3
             expectEventsKept catalogCodec 3 ofLevel3
-            expectEventsKept catalogCodec 4 (ofLevel3 @ [ 113, "StoreTimelineNoted" ])
+            expectEventsKept catalogCodec 4 (ofLevel3 @ [ 113, "StoreTimelineNoted"; 114, "ReplicasAssigned" ])
 
         testCase "phases of groups and states of transactions keep their numbers"
         <| fun () ->
