@@ -142,6 +142,7 @@ internal sealed class Broker(BrokerCore core, IStore stores, Task completion) : 
         {
             Clock = new StoreClock(timeProvider),
             EndsAtFailover = true,
+            MemoryCapacityBytes = memory.MemoryStoreBytes,
             MinTimeline = beforeRollback?.NewTimeline ?? 0,
         };
         var store = await patience.RunAsync(
@@ -160,7 +161,8 @@ internal sealed class Broker(BrokerCore core, IStore stores, Task completion) : 
 
             // A store that the caller has opened is that of a test, which is alone.
             links = openStore is null && !isReadOnly ? LinkPort.Open(options, listeners[0].Address, stores, log) : null;
-            var clusterOptions = BrokerWiring.ClusterOf(settings, memory, (store as FileStore)?.Room) with
+            var room = (store as FileStore)?.Room ?? (store as MemoryStore)?.Room;
+            var clusterOptions = BrokerWiring.ClusterOf(settings, memory, room) with
             {
                 Lake = lake,
                 Disruptions = disruptions,

@@ -113,7 +113,7 @@ public static class BrokerCommand
             var broker = started.Core;
             _ = formerHolder is { } former ? broker.Cluster.VacateSharesAsync(former) : null;
             formerHolder = broker.Cluster.Shares.HolderId;
-            outOfMemory.OnStarted();
+            outOfMemory.OnStarted(isDurable: options.Get(BrokerFlags.StorageEngine) is not ("memory://" or "null://"));
             WarnIfOpen(broker, options, log);
             await BrokerWiring.PrepareLoginsAsync(broker).ConfigureAwait(false);
 

@@ -38,6 +38,9 @@ public sealed record StoreOptions
     /// <summary>Whether a File store keeps room for deleting (<see cref="DiskRoom"/>), as a broker's does.</summary>
     public bool KeepsRoom { get; init; }
 
+    /// <summary>Memory store: the size at which it acts like a full disk; null for no limit.</summary>
+    public long? MemoryCapacityBytes { get; init; }
+
     /// <summary>
     /// Whether the caller is a broker, which reloads after <see cref="StoreRolledBackException"/>. S3 and Azure then
     /// look for rollbacks. PostgreSQL then reports every failover, since a broker relies on its peers' commits too.

@@ -50,6 +50,9 @@ internal sealed record MemoryPlan
     /// </summary>
     public long StandbyBytes { get; init; }
 
+    /// <summary>The capacity of a <c>memory://</c> store.</summary>
+    public required long MemoryStoreBytes { get; init; }
+
     /// <summary>Rows and files of tables (<c>--lake-url</c>).</summary>
     public required long LakeBytes { get; init; }
 
@@ -112,6 +115,7 @@ internal sealed record MemoryPlan
             StandbyBytes = Math.Min(128 * MiB, heapBytes / 16) * (copies - 1),
             CompactionBytes = options.Get(BrokerFlags.CompactionMemory)
                 ?? Math.Min(UsualCompactionBytes, heapBytes / 8),
+            MemoryStoreBytes = heapBytes / 2,
             LakeBytes = Math.Min(Math.Clamp(heapBytes / 8, 64 * MiB, 128 * MiB), heapBytes / 4),
             SmallRequestBytes = Math.Min(128 * MiB, heapBytes / 16),
             BeginningBytes = Math.Min(32 * MiB, heapBytes / 32),

@@ -7,8 +7,8 @@ namespace Tansu.Host.Memory;
 
 /// <summary>
 /// Ends the process with exit code 1 when any thread runs out of memory, before any code can catch the exception. An
-/// allocation may fail in the middle of any change, so a broker that went on could be half dead. The store has all
-/// that was acknowledged.
+/// allocation may fail in the middle of any change, so a broker that went on could be half dead. A durable store has
+/// all that was acknowledged.
 /// </summary>
 internal sealed class OutOfMemoryExit : IDisposable
 {
@@ -28,8 +28,11 @@ internal sealed class OutOfMemoryExit : IDisposable
     }
 
     /// <summary>Notes that the broker has read its state.</summary>
-    public void OnStarted() => _line = Encoding.UTF8.GetBytes(
-        $"FTL The broker ran out of memory, with a heap of {_heapMiB} MiB, and ends. No acknowledged record is lost. If this happens again, {Remedy}\n");
+    /// <param name="isDurable">Whether the store outlasts the process.</param>
+    public void OnStarted(bool isDurable) => _line = Encoding.UTF8.GetBytes(
+        $"FTL The broker ran out of memory, with a heap of {_heapMiB} MiB, and ends. "
+        + (isDurable ? "No acknowledged record is lost." : "Its store is not durable, so all records are lost.")
+        + $" If this happens again, {Remedy}\n");
 
     public void Dispose() => AppDomain.CurrentDomain.FirstChanceException -= OnThrown;
 

@@ -35,7 +35,10 @@ internal sealed class RunningBroker(Host.Broker broker, KafkaListeners listeners
     public static async Task<RunningBroker> StartAsync(BrokerSetup setup, Endpoint relay)
     {
         var options = setup.Options;
-        var memory = MemoryPlan.For(options, HeapBytes);
+
+        // The store shares the process with the tests, and with their other brokers.
+        var storeBytes = GC.GetGCMemoryInfo().TotalAvailableMemoryBytes / 4;
+        var memory = MemoryPlan.For(options, HeapBytes) with { MemoryStoreBytes = storeBytes };
 
         // Receiver threads would cost each broker a thread for each processor.
         var listeners = new SocketListeners(BrokerWiring.NetworkOf(options, memory) with { HasReceiverThreads = false }, setup.Log);

@@ -4,15 +4,18 @@ using System.Runtime.CompilerServices;
 namespace Tansu.Adapters.Stores;
 
 /// <summary>The objects of a <see cref="MemorySpace"/>, as one broker uses them.</summary>
-internal sealed class MemoryBlobs(MemoryBlobs.Content objects, TimeProvider timeProvider) : IBlobStore
+internal sealed class MemoryBlobs(
+    MemoryBlobs.Content objects, MemoryUsage usage, DiskRoom? room, TimeProvider timeProvider) : IBlobStore
 {
     public ValueTask PutAsync(string name, ReadOnlySequence<byte> content, CancellationToken cancellationToken)
     {
         StoreNames.CheckBlob(name);
         cancellationToken.ThrowIfCancellationRequested();
-        var blob = new Blob(content.ToArray(), timeProvider.GetUtcNow());
+        room?.RequireForObject(content.Length);
+        var blob = new Blob(usage.Add(content.ToArray()), timeProvider.GetUtcNow());
         lock (objects.Gate)
         {
+            usage.Remove(objects.Blobs.GetValueOrDefault(name).Bytes);
             objects.Blobs[name] = blob;
         }
 
@@ -54,7 +57,8 @@ internal sealed class MemoryBlobs(MemoryBlobs.Content objects, TimeProvider time
         {
             for (var i = 0; i < names.Count; i++)
             {
-                objects.Blobs.Remove(names[i]);
+                objects.Blobs.Remove(names[i], out var removed);
+                usage.Remove(removed.Bytes);
             }
         }
 

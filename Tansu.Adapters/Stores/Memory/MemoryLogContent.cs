@@ -6,7 +6,7 @@ namespace Tansu.Adapters.Stores;
 /// The entries and snapshots of one log in memory. Every member takes the lock: tests have few entries, so simplicity
 /// matters more than speed.
 /// </summary>
-internal sealed class MemoryLogContent(string name)
+internal sealed class MemoryLogContent(string name, MemoryUsage usage)
 {
     private const int SnapshotsKept = 2;
 
@@ -28,7 +28,7 @@ internal sealed class MemoryLogContent(string name)
                 return AppendOutcome.Conflict;
             }
 
-            _entries.Add(new Entry(head.ToArray(), payload.ToArray()));
+            _entries.Add(new Entry(usage.Add(head.ToArray()), usage.Add(payload.ToArray())));
             return AppendOutcome.Appended;
         }
     }
@@ -83,9 +83,11 @@ internal sealed class MemoryLogContent(string name)
         {
             ArgumentOutOfRangeException.ThrowIfLessThan(number, 1);
             ArgumentOutOfRangeException.ThrowIfGreaterThanOrEqual(number, _first + _entries.Count);
-            _snapshots[number] = content.ToArray();
+            usage.Remove(_snapshots.GetValueOrDefault(number));
+            _snapshots[number] = usage.Add(content.ToArray());
             if (_snapshots.Count > SnapshotsKept)
             {
+                usage.Remove(_snapshots.GetValueAtIndex(0));
                 _snapshots.RemoveAt(0);
             }
         }
@@ -112,6 +114,12 @@ internal sealed class MemoryLogContent(string name)
         lock (_gate)
         {
             var count = (int)Math.Clamp(below - _first, 0, _entries.Count);
+            foreach (var entry in _entries.Take(count))
+            {
+                usage.Remove(entry.Head);
+                usage.Remove(entry.Payload);
+            }
+
             _entries.RemoveRange(0, count);
             _first += count;
         }

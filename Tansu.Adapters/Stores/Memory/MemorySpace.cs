@@ -14,9 +14,11 @@ public sealed class MemorySpace
 
     internal MemoryBlobs.Content Blobs { get; } = new();
 
+    internal MemoryUsage Usage { get; } = new();
+
     internal byte[]? Cluster => Volatile.Read(ref _cluster);
 
-    internal MemoryLogContent Log(string name) => _logs.GetOrAdd(name, static key => new MemoryLogContent(key));
+    internal MemoryLogContent Log(string name) => _logs.GetOrAdd(name, key => new MemoryLogContent(key, Usage));
 
     internal ReadOnlyMemory<byte> GetOrCreateCluster(ReadOnlyMemory<byte> proposed) =>
         Volatile.Read(ref _cluster) ?? Interlocked.CompareExchange(ref _cluster, proposed.ToArray(), null) ?? _cluster;

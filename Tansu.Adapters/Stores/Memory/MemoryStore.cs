@@ -15,11 +15,12 @@ public sealed class MemoryStore : IStore
 
     /// <summary>Opens a store on <paramref name="space"/>.</summary>
     /// <param name="space">The store's content, shared with other stores on the same space.</param>
-    /// <param name="options">The store's options. Only the clock matters here.</param>
+    /// <param name="options">The store's options.</param>
     public MemoryStore(MemorySpace space, StoreOptions options)
     {
         _space = space;
-        Blobs = new MemoryBlobs(space.Blobs, options.TimeProvider);
+        Room = options.MemoryCapacityBytes is { } bytes ? DiskRoom.Of(new MemoryVolume(space, bytes), options) : null;
+        Blobs = new MemoryBlobs(space.Blobs, space.Usage, Room, options.TimeProvider);
     }
 
     /// <summary>Opens a store on a space of its own.</summary>
@@ -27,6 +28,9 @@ public sealed class MemoryStore : IStore
         : this(new MemorySpace(), StoreOptions.Default)
     {
     }
+
+    /// <summary>The free space; null without <see cref="StoreOptions.MemoryCapacityBytes"/>.</summary>
+    public DiskRoom? Room { get; }
 
     /// <inheritdoc/>
     public string Description => "memory (nothing is kept)";

@@ -7,10 +7,11 @@ open Expecto
 open Tansu.Codec
 open Tansu.Codec.Messages
 open Tansu.Codec.Records
+open Tansu.PropertyTests
 open Tansu.PropertyTests.EndToEnd.RawClients
 open Tansu.PropertyTests.EndToEnd.RealBroker
 
-let private startWith (scratch: Scratch) store =
+let private startWith (scratch: Scratch) store (flags: string list) =
     RealBroker.Start(
         scratch.Path,
         [
@@ -20,6 +21,7 @@ let private startWith (scratch: Scratch) store =
             store
             "--memory-limit"
             "256MiB"
+            yield! flags
         ]
     )
 
@@ -73,12 +75,12 @@ let private survives partitions width (rounds: int64) =
                 let frames =
                     [| 0 .. partitions - 1 |] |> Array.chunkBySize width |> Array.map wideFrame
 
-                use first = startWith scratch scratch.Store
+                use first = startWith scratch scratch.Store []
                 use admin = new RawClient(first.Bootstrap)
                 do! create admin partitions
                 do! write first frames [ 0L .. rounds - 1L ]
                 first.Kill()
-                use second = startWith scratch scratch.Store
+                use second = startWith scratch scratch.Store []
                 do! write second frames [ rounds; rounds + 1L ]
                 use reader = new RawClient(second.Bootstrap)
                 let mutable offset = 0L
@@ -91,12 +93,11 @@ let private survives partitions width (rounds: int64) =
                     offset <- next
             })
 
-/// Fills the heap, and returns the broker's exit code and log. The memory store keeps its records outside of every
-/// budget.
+/// Fills the heap, and returns the broker's exit code and log. The record cache may grow beyond the heap.
 let private fillHeap () =
     task {
         use scratch = new Scratch()
-        use broker = startWith scratch "memory://"
+        use broker = startWith scratch scratch.Store [ "--cache-bytes"; "1GiB" ]
         use client = new RawClient(broker.Bootstrap)
         do! create client 1
 
@@ -124,5 +125,40 @@ let private endsWithoutMemory =
 
         run 6)
 
+let private fullMemoryStore =
+    testCaseTask "a full memory:// store rejects records, serves those that it has, and recovers by a deletion" (fun () ->
+        task {
+            use scratch = new Scratch()
+            use broker = startWith scratch "memory://" []
+            use client = new RawClient(broker.Bootstrap)
+
+            let produce () =
+                task {
+                    do! client.Send(produceFrame "t" 0 900_000)
+                    let! response = client.Receive<ProduceResponse> produceVersion
+                    return response.Responses[0].PartitionResponses[0].ErrorCode
+                }
+
+            let rec fill stored =
+                task {
+                    match! produce () with
+                    | ErrorCode.None -> return! fill (stored + 1L)
+                    | error -> return stored, error
+                }
+
+            do! create client 1
+            let! stored, error = fill 0L
+            Expect.equal error ErrorCode.KafkaStorageError broker.Log
+            Expect.isGreaterThan stored 50L $"most of 64 MiB is used: {broker.Log}"
+            Expect.equal (int64 (Clients.readAll broker.Bootstrap "t" 0).Length) stored "the acknowledged records"
+            do! client.Send(frame (DeleteTopicsRequest(TopicNames = [| "t" |], TimeoutMs = 60_000)) 5)
+            let! deleted = client.Receive<DeleteTopicsResponse> 5
+            Expect.equal deleted.Responses[0].ErrorCode ErrorCode.None "deleted"
+            do! create client 1
+
+            for _ in 1..40 do
+                Waiting.until "the store has room again" (fun () -> produce().Result = ErrorCode.None)
+        })
+
 let tests =
-    testList "with 256 MiB" [ survives 1000 500 2000L; survives 50_000 50_000 12L; endsWithoutMemory ]
+    testList "with 256 MiB" [ survives 1000 500 2000L; survives 50_000 50_000 12L; endsWithoutMemory; fullMemoryStore ]

@@ -51,7 +51,7 @@ internal sealed class DirectoryLock : IDisposable
             if (!context.Options.IsReadOnly)
             {
                 // The claim is the first write, and a broker must be able to start on a full disk.
-                context.Room = context.Options.KeepsRoom ? DiskRoom.Of(context) : null;
+                context.Room = context.Options.KeepsRoom ? DiskRoom.Of(new DiskVolume(context), context.Options) : null;
                 var isLocal = context.Disk.IsLocal(handle, directory);
                 context.Write(() => owner = DirectoryOwner.Claim(directory, isLocal, context.Options.TimeProvider));
             }

@@ -570,7 +570,7 @@ let private reserving =
 
             let hasReserveAfter (recordBytes: int64) =
                 store.Room.Admit recordBytes |> ignore
-                File.Exists(Path.Combine(root.Path, DiskRoom.ReserveFile))
+                File.Exists(Path.Combine(root.Path, DiskVolume.ReserveFile))
 
             Expect.equal (List.map hasReserveAfter [ 0L; 100L ]) [ false; true ] "after a new topic, and a record"
         })

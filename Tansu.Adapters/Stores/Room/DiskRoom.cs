@@ -1,16 +1,11 @@
-using Tansu.Codec.Platform;
-
 namespace Tansu.Adapters.Stores;
 
 /// <summary>
-/// Watches the room on the disk of a broker's directory, by the rules of <see cref="RoomPlan"/>. Keeps the reserve: a
-/// file that gives way to the writes of a deletion. Safe to use from any thread.
+/// Watches the room of a store in a directory or in memory, by the rules of <see cref="RoomPlan"/>. Keeps the reserve:
+/// a file that gives way to the writes of a deletion. Safe to use from any thread.
 /// </summary>
 public sealed class DiskRoom
 {
-    /// <summary>The name of the reserve in the store's directory.</summary>
-    internal const string ReserveFile = "room.reserve";
-
     /// <summary>Smaller objects are notes, such as those of holds, which a deletion may need.</summary>
     private const int SmallObjectBytes = 64 * 1024;
 
@@ -21,10 +16,10 @@ public sealed class DiskRoom
     private static readonly TimeSpan StartDelay = TimeSpan.FromSeconds(10);
 
     private readonly Lock _gate = new();
-    private readonly FileStoreContext _context;
+    private readonly IVolume _volume;
     private readonly TimeProvider _clock;
     private readonly TroubleNotice _shortage;
-    private readonly string _path;
+    private readonly Action<string> _notice;
     private readonly long _startedAt;
     private long _measuredAt;
     private long _totalBytes;
@@ -35,12 +30,12 @@ public sealed class DiskRoom
     private volatile RoomLevel _level;
     private volatile bool _isRefusing;
 
-    private DiskRoom(FileStoreContext context, long totalBytes)
+    private DiskRoom(IVolume volume, StoreOptions options, long totalBytes)
     {
-        (_context, _clock, _totalBytes) = (context, context.Options.TimeProvider, totalBytes);
-        _shortage = new TroubleNotice(context.Notice, _clock) { Counted = "shortages" };
-        _path = Path.Combine(context.Directory, ReserveFile);
-        _reserveBytes = new FileInfo(_path) is { Exists: true } reserve ? reserve.Length : null;
+        (_volume, _clock, _totalBytes) = (volume, options.TimeProvider, totalBytes);
+        _notice = options.OnNotice ?? delegate { };
+        _shortage = new TroubleNotice(_notice, _clock) { Counted = "shortages" };
+        _reserveBytes = volume.FindReserve();
         _startedAt = _clock.GetTimestamp();
         WorkingBytes = RoomPlan.WorkingBytes(totalBytes);
         FileBytes = RoomPlan.FileBytes(totalBytes);
@@ -72,11 +67,13 @@ public sealed class DiskRoom
 
     /// <summary>The reason for a refused write.</summary>
     internal StoreUnavailableException Refusal => new(
-        $"the disk of {_context.Directory} is full ({_freeBytes >> 20} MiB are left, for deleting). Delete topics or "
-        + "records, lower a retention, shorten the history (`tansu cluster set-history 0`), or enlarge the disk.")
+        $"{_volume.Name} is full ({FreeMiB} MiB are left, for deleting). Delete topics or "
+        + $"records, lower a retention, shorten the history (`tansu cluster set-history 0`), or {_volume.Remedy}.")
     {
         IsFull = true,
     };
+
+    private long FreeMiB => Math.Max(0, _freeBytes) >> 20;
 
     /// <summary>Waits until the broker has made room or has failed to, or the time is up. Never fails.</summary>
     public async Task WaitAsync(TimeSpan atMost, CancellationToken stopping)
@@ -88,9 +85,9 @@ public sealed class DiskRoom
         }
     }
 
-    /// <summary>Begins to watch a directory's disk; null if its file system tells no size.</summary>
-    internal static DiskRoom? Of(FileStoreContext context) =>
-        DiskCalls.MeasureDisk(context.Directory) is var (totalBytes, _) ? new DiskRoom(context, totalBytes) : null;
+    /// <summary>Begins to watch a volume; null if its size is unknown.</summary>
+    internal static DiskRoom? Of(IVolume volume, StoreOptions options) =>
+        volume.Measure() is var (totalBytes, _) ? new DiskRoom(volume, options, totalBytes) : null;
 
     /// <summary>Measures the disk, and returns its level.</summary>
     internal RoomLevel Look() => Measure(recordBytes: 0);
@@ -133,7 +130,7 @@ public sealed class DiskRoom
     /// <summary>Waits until deleted files have given their space back, and measures the disk.</summary>
     internal async Task SettleAsync()
     {
-        await _context.FreedSpace.WaitAsync().ConfigureAwait(false);
+        await _volume.SettleAsync().ConfigureAwait(false);
         Look();
     }
 
@@ -145,7 +142,7 @@ public sealed class DiskRoom
             if (_level >= RoomLevel.Full && !_isRefusing)
             {
                 _isRefusing = true;
-                _context.Notice($"the store is full, and producers are told so until there is room: {Refusal.Message}");
+                _notice($"the store is full, and producers are told so until there is room: {Refusal.Message}");
             }
         }
     }
@@ -160,7 +157,7 @@ public sealed class DiskRoom
         lock (_gate)
         {
             _measuredAt = 0;
-            var wanted = RoomPlan.ReserveBytes(_totalBytes);
+            var wanted = _volume.WantedReserve(_totalBytes);
             var least = isForObject ? wanted / 2 : 0;
             if (_reserveBytes is not { } length || length <= least || bytes > 2 * wanted
                 || (isForObject && !IsMakingRoom))
@@ -179,9 +176,9 @@ public sealed class DiskRoom
         lock (_gate)
         {
             // Keep the last sizes while the file system does not answer.
-            (_totalBytes, _freeBytes) = DiskCalls.MeasureDisk(_context.Directory) ?? (_totalBytes, _freeBytes);
+            (_totalBytes, _freeBytes) = _volume.Measure() ?? (_totalBytes, _freeBytes);
             _measuredAt = _clock.GetTimestamp();
-            var wanted = RoomPlan.ReserveBytes(_totalBytes);
+            var wanted = _volume.WantedReserve(_totalBytes);
             var missing = wanted - (_reserveBytes ?? 0);
             var isDue = _reserveBytes is not null || recordBytes > 0 || _clock.GetElapsedTime(_startedAt) > StartDelay;
             if (missing > 0 && isDue && _freeBytes >= missing + wanted)
@@ -191,21 +188,24 @@ public sealed class DiskRoom
             }
 
             before = _level;
-            _level = level = RoomPlan.Level(_totalBytes, _freeBytes, isReserveUsed: _reserveBytes < wanted);
+
+            // A store in memory has no reserve, and exceeds its capacity instead.
+            var isReserveUsed = _reserveBytes < wanted || _freeBytes < 0;
+            _level = level = RoomPlan.Level(_totalBytes, _freeBytes, isReserveUsed);
             if (level < RoomLevel.Full && _isRefusing)
             {
                 _isRefusing = false;
-                _context.Notice("the store has room again");
+                _notice("the store has room again");
             }
         }
 
         if (level > before && before == RoomLevel.Ample)
         {
             _shortage.Tell(
-                $"room is short on the disk of {_context.Directory}: {_freeBytes >> 20} of {_totalBytes >> 20} MiB are "
+                $"room is short on {_volume.Name}: {FreeMiB} of {_totalBytes >> 20} MiB are "
                 + "free. Unless `tansu cluster set-history` has set a history, the past is given up, "
                 + $"and deleted topics cannot come back. Below {WorkingBytes >> 20} MiB producers are refused.");
-            _context.TellFull();
+            _volume.ReleaseSpare();
             OnShort?.Invoke();
         }
 
@@ -213,39 +213,5 @@ public sealed class DiskRoom
     }
 
     /// <summary>Changes the length of the reserve, as far as the disk allows.</summary>
-    private void Resize(long bytes)
-    {
-        try
-        {
-            using var handle = PrivateFiles.Open(_path, FileMode.OpenOrCreate, FileAccess.Write, SharedFiles.WithAll);
-            try
-            {
-                var length = RandomAccess.GetLength(handle);
-                if (length > bytes)
-                {
-                    RandomAccess.SetLength(handle, bytes);
-
-                    // A file system with a journal uses freed blocks only after its next commit.
-                    DiskSync.SyncData(handle);
-                    return;
-                }
-
-                // Random bytes take their space also where the file system compresses.
-                var block = new byte[SmallObjectBytes];
-                for (; length < bytes; length += block.Length)
-                {
-                    Random.Shared.NextBytes(block);
-                    RandomAccess.Write(handle, block.AsSpan(0, (int)Math.Min(block.Length, bytes - length)), length);
-                }
-            }
-            finally
-            {
-                _reserveBytes = RandomAccess.GetLength(handle);
-            }
-        }
-        catch (Exception error) when (error is IOException or UnauthorizedAccessException)
-        {
-            // A quota may end before the disk does. The next measurement tries again.
-        }
-    }
+    private void Resize(long bytes) => _reserveBytes = _volume.ResizeReserve(bytes) ?? _reserveBytes;
 }
