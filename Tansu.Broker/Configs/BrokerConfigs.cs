@@ -93,7 +93,7 @@ internal sealed class BrokerConfigs(Cluster cluster, BrokerSettings settings, st
         yield return Row("log.retention.check.interval.ms", ConfigType.Long, Text(settings.Milliseconds(BrokerFlags.CompactionInterval)), "300000", "How often retention is applied (--compaction-interval).");
         yield return Row("log.retention.hours", ConfigType.Int, "168", "168", "How long records are kept where log.retention.ms is not set.");
         yield return Row("log.retention.minutes", ConfigType.Int, null, null, "Use log.retention.ms.");
-        yield return Row("log.roll.hours", ConfigType.Int, "168", "168", "Segments are shared by many partitions.");
+        yield return Row("log.roll.hours", ConfigType.Int, "168", "168", "The default of segment.ms, in hours.");
         yield return Row("log.roll.jitter.hours", ConfigType.Int, "0", "0", "Segments are shared by many partitions.");
         yield return Row("max.incremental.fetch.session.cache.slots", ConfigType.Int, Text(settings.MaxFetchSessions), "1000", "How many fetch sessions are kept.");
         yield return Row("remote.log.storage.system.enable", ConfigType.Boolean, "false", "false", "There is no tier between brokers and the store.");

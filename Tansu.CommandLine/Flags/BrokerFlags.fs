@@ -589,7 +589,8 @@ let EraseWithin =
         (Default "86400000")
         "The time within which the bytes of deleted topics and records leave the store. Keep it at least three times \
          --gc-grace, or it takes longer. `tansu erase` erases them at once. If given, it limits the history and \
-         forks to a little under a quarter of it. If not, the time counts from their end."
+         forks to a little under a quarter of it. If not, the time counts from their end, and replaced values of \
+         compacted topics may stay for segment.ms longer."
 
 let private groups = "Consumer groups"
 

@@ -76,7 +76,8 @@ module Catalog =
                 for topic in state.TopicsById.Values |> Seq.sortBy _.Name do
                     for spread in topic.Spreads -> PartitionsSpread(topic.Id, spread)
 
-            let assigned = state.TopicsById.Values |> Seq.filter (_.AssignedReplicas.IsEmpty >> not)
+            let assigned =
+                state.TopicsById.Values |> Seq.filter (_.AssignedReplicas.IsEmpty >> not)
 
             for topic in Seq.sortBy (fun (topic: Topic) -> topic.Name) assigned do
                 yield! PreferredReplicas.events state.Level topic.Id topic.AssignedReplicas

@@ -21,6 +21,8 @@ let private keepsMore (before: Cleanup) (after: Cleanup) =
     || isWider before.RetentionMs after.RetentionMs
     || isWider before.RetentionBytes after.RetentionBytes
     || after.DeleteRetentionMs > before.DeleteRetentionMs
+    || after.SegmentMs > before.SegmentMs
+    || after.SegmentBytes > before.SegmentBytes
     || after.MinCompactionLagMs > before.MinCompactionLagMs
     || after.MaxCompactionLagMs > before.MaxCompactionLagMs
     || after.MinCleanableDirtyRatio > before.MinCleanableDirtyRatio

@@ -417,7 +417,7 @@ module TopicConfig =
             "1073741824"
             "log.segment.bytes"
             (AtLeast 1048576.0)
-            "Accepted for compatibility; segments are shared by many partitions and have a size of their own."
+            "The most bytes of a partition's newest records that compaction leaves alone."
         define
             "segment.index.bytes"
             ConfigType.Int
@@ -439,7 +439,7 @@ module TopicConfig =
             "604800000"
             "log.roll.ms"
             (AtLeast 1.0)
-            "The longest time for which a record stays after retention.ms, in milliseconds."
+            "The longest time for which compaction leaves new records alone, or a record stays after retention.ms, in milliseconds."
         |> withOlder ("log.roll.hours", "168")
         define
             "unclean.leader.election.enable"

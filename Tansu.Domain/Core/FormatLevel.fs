@@ -63,6 +63,7 @@ module FormatLevel =
             FirstVersion = "0.4.0"
             Brings = [|
                 "log entries that identify their predecessor, so that two histories of a log are never mixed"
+                "compaction that keeps replaced values for up to segment.ms (7 days) as Kafka does, and so erases them later"
                 "manual replica assignments, which Metadata reports while their brokers are alive"
                 "a new leader epoch after a database failover, so that consumers and tables notice lost records"
                 "a LogAppendTime that never goes backwards, even if several brokers write to one partition"

@@ -16,8 +16,24 @@ module RepairRules =
         min (forkOf own copy) (forkOf copy own)
 
     /// Whether batches that do not add up to a chunk or page may still replace a part of it. After compaction by key,
-    /// an older copy could bring back a value whose tombstone is gone.
-    let acceptsPart (own: Partition) (firstOffset: int64) (indexed: BatchTotals) (found: BatchTotals) =
-        own.CleanedToOffset <= firstOffset
+    /// an older copy could bring back a value whose tombstone is gone. Erasure also removes deleted keys from the active
+    /// segment, which lies after `CleanedToOffset`.
+    let acceptsPart
+        (catalog: CatalogState)
+        (own: ShardState)
+        (key: TopicPartition)
+        (firstOffset: int64)
+        (indexed: BatchTotals)
+        (found: BatchTotals)
+        =
+        let hasActiveSegment =
+            match catalog.TopicsById.TryGetValue key.TopicId with
+            | true, topic ->
+                catalog.Level >= SegmentRolls.Level
+                && (Cleanup.ofConfigs (Catalog.configsOf catalog topic)).Compacts
+            | _ -> false
+
+        not hasActiveSegment
+        && (Shard.partition key own).CleanedToOffset <= firstOffset
         && found.TotalBytes < indexed.TotalBytes
         && found.LatestTimestampMs <= indexed.LatestTimestampMs

@@ -163,7 +163,12 @@ let behindMs (state: CatalogState) (nowMs: int64) (topic: Topic) =
 /// The rules for a topic's old records, from all its configurations. Records that its table lacks stay, until the table
 /// has been behind for `retention.ms` and `tansu.lake.wait.ms` together.
 let cleanupOf (state: CatalogState) (nowMs: int64) (topic: Topic) (configs: Map<string, string>) =
-    let cleanup = Cleanup.ofConfigs configs
+    let cleanup =
+        if state.Level >= SegmentRolls.Level then
+            { Cleanup.ofConfigs configs with SegmentsSinceMs = ValueSome topic.CreatedAtMs }
+        else
+            Cleanup.ofConfigs configs
+
     let keptMs = if cleanup.Deletes then max 0L cleanup.RetentionMs else 0L
 
     if

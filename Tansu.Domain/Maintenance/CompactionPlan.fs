@@ -16,6 +16,10 @@ type Cleanup = {
     RetentionBytes: int64
     /// `segment.ms`.
     SegmentMs: int64
+    /// `segment.bytes`.
+    SegmentBytes: int64
+    /// The creation time of the topic, in milliseconds since 1970, if compaction leaves the `ActiveSegment` alone.
+    SegmentsSinceMs: int64 voption
     /// `delete.retention.ms`.
     DeleteRetentionMs: int64
     /// `min.compaction.lag.ms`.
@@ -120,6 +124,8 @@ module Cleanup =
             RetentionMs = number "retention.ms" configs
             RetentionBytes = number "retention.bytes" configs
             SegmentMs = number "segment.ms" configs
+            SegmentBytes = number "segment.bytes" configs
+            SegmentsSinceMs = ValueNone
             DeleteRetentionMs = number "delete.retention.ms" configs
             MinCompactionLagMs = number "min.compaction.lag.ms" configs
             MaxCompactionLagMs = number "max.compaction.lag.ms" configs
@@ -660,9 +666,17 @@ module CompactionPlan =
 
         rewriteJobs budgetBytes (HashSet<string>(Seq.filter isSparse needed.Keys)) state
 
-    let private cleaningIf isForced (cleanup: Cleanup) (nowMs: int64) (key: TopicPartition) (partition: Partition) =
+    let private cleaningIf
+        isForced
+        (beforeOffset: int64)
+        (cleanup: Cleanup)
+        (nowMs: int64)
+        (key: TopicPartition)
+        (partition: Partition)
+        =
         let stableOffset =
-            Partition.lastStableOffset partition |> Cleanup.limit (ValueSome cleanup) key
+            min beforeOffset (Partition.lastStableOffset partition)
+            |> Cleanup.limit (ValueSome cleanup) key
 
         let isOld maxTimestampMs =
             cleanup.MinCompactionLagMs = 0L
@@ -670,7 +684,7 @@ module CompactionPlan =
 
         let pages =
             partition.Pages
-            |> Seq.takeWhile (fun page -> isOld page.MaxTimestampMs)
+            |> Seq.takeWhile (fun page -> page.BaseOffset < beforeOffset && isOld page.MaxTimestampMs)
             |> Seq.toArray
 
         let isSettled (chunk: Chunk) =
@@ -728,21 +742,16 @@ module CompactionPlan =
     /// `min.cleanable.dirty.ratio` of the bytes are new, or a new chunk is older than `max.compaction.lag.ms`. Records
     /// younger than `min.compaction.lag.ms` are left out.
     let cleaning (cleanup: Cleanup) (nowMs: int64) (key: TopicPartition) (partition: Partition) : Cleaning voption =
-        cleaningIf false cleanup nowMs key partition
+        cleaningIf false Int64.MaxValue cleanup nowMs key partition
+
+    /// Like `cleaning`, for the records before an offset. An overdue partition is due if any of them is new.
+    let cleaningBefore (offset: int64) (isOverdue: bool) (cleanup: Cleanup) (nowMs: int64) key partition =
+        cleaningIf isOverdue offset cleanup nowMs key partition
+        |> ValueOption.filter (fun found -> found.DirtyFromOffset < found.EndOffset)
 
     /// The part of a partition that may be compacted by key, however little of it is new.
     let cleanable (cleanup: Cleanup) (nowMs: int64) (key: TopicPartition) (partition: Partition) : Cleaning voption =
-        cleaningIf true cleanup nowMs key partition
-
-    /// The partitions that are due for compaction by key.
-    let cleanings (cleanup: TopicId -> Cleanup voption) (nowMs: int64) (state: ShardState) = [|
-        for KeyValue(key, partition) in state.Partitions do
-            match cleanup key.TopicId with
-            | ValueSome cleanup when cleanup.Compacts ->
-                if (cleaning cleanup nowMs key partition).IsSome then
-                    key
-            | _ -> ()
-    |]
+        cleaningIf true Int64.MaxValue cleanup nowMs key partition
 
     /// The oldest chunks of a partition, if it has so many that an index page should list them.
     let toPage (limits: CompactionLimits) (key: TopicPartition) (partition: Partition) : ChunkRange voption =

@@ -45,7 +45,7 @@ internal sealed class RecordRecovery(
         IsExact = false;
         UsesCopy = false;
         await MeasureAsync(token);
-        return UsesCopy && RepairRules.acceptsPart(Shard.partition(key, own.State), offsets.First, indexed, Found);
+        return UsesCopy && RepairRules.acceptsPart(own.Catalog, own.State, key, offsets.First, indexed, Found);
     }
 
     /// <summary>Enumerates the runs in order. Gaps in an exact result come from compaction, and are omitted.</summary>

@@ -128,7 +128,8 @@ public sealed record ClusterOptions : CommonOptions
     public TimeSpan EraseWithin { get; init; } = TimeSpan.FromDays(1);
 
     /// <summary>
-    /// Whether <see cref="EraseWithin"/> limits the history and forks. Otherwise it counts from their end.
+    /// Whether <see cref="EraseWithin"/> limits the history, forks and active segments. Otherwise it counts from their
+    /// end.
     /// </summary>
     public bool EraseLimitsHistory { get; init; }
 

@@ -245,7 +245,8 @@ public sealed class Compactor
     private async Task CompactAsync(CompactionScope scope)
     {
         var cleanup = scope.Cleanups();
-        if (!IsDue(scope, cleanup) || !await scope.Claim.TakeAsync())
+        var isDue = IsDue(scope, cleanup) || (await _keys.FindDueAsync(scope, cleanup)).Count > 0;
+        if (!isDue || !await scope.Claim.TakeAsync())
         {
             return;
         }
@@ -271,7 +272,6 @@ public sealed class Compactor
         var (state, lasting) = (scope.State, scope.LastingState());
         return CompactionPlan.hasFreshJobs(_options.Limits, lasting)
             || CompactionPlan.expired(cleanup, scope.NowMs, state).Length > 0
-            || CompactionPlan.cleanings(cleanup, scope.NowMs, state).Length > 0
             || CompactionPlan.mergeJobs(_options.Limits, _options.JobBytes, lasting).Length > 0
             || ShelvingPlan.toRegroup(_options.Shelving, cleanup, state).Length > 0
             || IndexPager.IsDue(_options.Limits, state);
@@ -307,12 +307,12 @@ public sealed class Compactor
     {
         if (_options.Disk is not { } disk)
         {
-            return await _eraser.EraseAsync(scope);
+            return await _eraser.EraseAsync(scope, isRequested: true);
         }
 
         try
         {
-            if (disk.Look() == RoomLevel.Ample && await _eraser.EraseAsync(scope))
+            if (disk.Look() == RoomLevel.Ample && await _eraser.EraseAsync(scope, isRequested: true))
             {
                 return true;
             }
@@ -328,6 +328,6 @@ public sealed class Compactor
         }
 
         await _roomMaker.MakeAsync(scope, disk, isErasing: true);
-        return await _eraser.EraseAsync(scope);
+        return await _eraser.EraseAsync(scope, isRequested: true);
     }
 }

@@ -50,6 +50,9 @@ public sealed record CompactorOptions
     /// <summary>The time between two erasures of deleted records; null for none.</summary>
     public TimeSpan? ErasePeriod { get; init; }
 
+    /// <summary>Whether those erasures also remove replaced values from active segments.</summary>
+    public bool ErasesActiveSegments { get; init; }
+
     /// <summary>The time between the trim of an entry and its deletion in the store.</summary>
     public TimeSpan TrimGrace { get; init; } = TimeSpan.FromHours(1);
 

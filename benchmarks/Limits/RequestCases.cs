@@ -45,7 +45,8 @@ internal static class RequestCases
         {
             PrepareAsync = Blocking(run =>
             {
-                run.CreateTopics([Topic], partitions: 1, ("cleanup.policy", "compact"), ("max.message.bytes", "8000000"));
+                run.CreateTopics(
+                    [Topic], 1, ("cleanup.policy", "compact"), ("segment.ms", "1"), ("max.message.bytes", "8000000"));
                 frames = [.. codecs.Select(codec => CompressedProduce(codec, run.Size))];
             }),
         };

@@ -122,7 +122,8 @@ internal static class RetainedBenchmark
     }
 
     private static FSharpValueOption<Cleanup> Retention(long keptBytes) =>
-        FSharpValueOption<Cleanup>.NewValueSome(new Cleanup(true, false, -1, keptBytes, long.MaxValue, 0, 0, long.MaxValue, 0.5, default));
+        FSharpValueOption<Cleanup>.NewValueSome(
+            new Cleanup(true, false, -1, keptBytes, long.MaxValue, 0, default, 0, 0, long.MaxValue, 0.5, default));
 
     private static TimeSpan ProcessorTime() => Environment.CpuUsage.TotalTime;
 

@@ -157,6 +157,15 @@ let tests =
             Expect.equal (deletedAt 10_100L (after (backlog 6L 10_000L) behind)) 6L "the oldest backlog counts"
             Expect.equal (deletedAt 10_100L (after (report "s3://one" [| 4L |]) behind)) 4L "the table has passed it"
 
+        testCase "from level 4 on a compacted topic has an active segment, where a repair accepts only exact copies"
+        <| fun () ->
+            for level, expected in [ 3, false; 4, true ] do
+                let state = { withTable [ "cleanup.policy", "compact" ] with Level = level }
+                let key: TopicPartition = { TopicId = (topicOf state).Id; Partition = 0 }
+                let totals bytes = { TotalBytes = bytes; LatestTimestampMs = 1L }
+                Expect.equal (cleanupAt 9L state).SegmentsSinceMs.IsSome expected "an active segment"
+                Expect.notEqual (RepairRules.acceptsPart state records key 0L (totals 2L) (totals 1L)) expected "a part"
+
         testCase "compaction by key and merging respect the table too"
         <| fun () ->
             let state =

@@ -167,7 +167,8 @@ let private retention =
 
 let private compacted = [
     "cleanup.policy", "compact"
-    "min.cleanable.dirty.ratio", "0.01"
+    "segment.ms", "100"
+    "min.cleanable.dirty.ratio", "0"
     "delete.retention.ms", "86400000"
 ]
 
@@ -267,6 +268,7 @@ let private tombstones =
             do!
                 createTopic broker "deleted" [
                     "cleanup.policy", "compact"
+                    "segment.ms", "100"
                     "min.cleanable.dirty.ratio", "0"
                     "delete.retention.ms", "300"
                 ]
@@ -325,7 +327,12 @@ let private idempotent =
             use scratch = new Scratch()
             use broker = startEager scratch
 
-            do! createTopic broker "goes-on" [ "cleanup.policy", "compact"; "min.cleanable.dirty.ratio", "0" ]
+            do!
+                createTopic broker "goes-on" [
+                    "cleanup.policy", "compact"
+                    "segment.ms", "100"
+                    "min.cleanable.dirty.ratio", "0"
+                ]
 
             use producer = producerOf broker CompressionType.Lz4
             let mutable written = 0L
@@ -365,7 +372,14 @@ let highlyCompressed =
         task {
             use scratch = new Scratch()
             use broker = startEagerWith [ "--memory-limit"; "256MiB" ] scratch
-            do! createTopic broker "zeros" [ "cleanup.policy", "compact"; "min.cleanable.dirty.ratio", "0" ]
+
+            do!
+                createTopic broker "zeros" [
+                    "cleanup.policy", "compact"
+                    "segment.ms", "100"
+                    "min.cleanable.dirty.ratio", "0"
+                ]
+
             do! createTopic broker "searched" []
             let nowMs = DateTimeOffset.UtcNow.ToUnixTimeMilliseconds() - 1000L
 

@@ -37,6 +37,7 @@ let tests =
         WithoutPower.tests
         GarbageGrace.tests
         Erasing.tests
+        ActiveSegments.tests
         Shelving.tests
         ProducerIds.tests
         CompactingTransactions.tests

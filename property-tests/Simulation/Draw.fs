@@ -228,6 +228,7 @@ let private emphasised settings =
     let compacted =
         Map [
             "cleanup.policy", "compact"
+            "segment.ms", "1"
             "delete.retention.ms", "0"
             "min.cleanable.dirty.ratio", "0"
         ]

@@ -155,4 +155,5 @@ module Topics =
             "delete.retention.ms", upTo 40_000
             "min.compaction.lag.ms", either "0" (either "0" (upTo 10_000))
             "min.cleanable.dirty.ratio", either "0" "0.5"
+            "segment.ms", either "1" (either "5000" "604800000")
         ]

@@ -57,7 +57,7 @@ let private first (program: Program) =
         do!
             admin
                 real
-                "topic create latest --partitions 1 --config cleanup.policy=compact --config min.cleanable.dirty.ratio=0 --config delete.retention.ms=0"
+                "topic create latest --partitions 1 --config cleanup.policy=compact --config segment.ms=1 --config min.cleanable.dirty.ratio=0 --config delete.retention.ms=0"
 
         do! admin real "topic create doomed --partitions 3"
         do! records broker

@@ -57,7 +57,7 @@ let tests =
             Expect.equal (values kafka) [ "cake" ] "after the abort"
             Expect.throws (fun () -> producer.CommitTransaction patience) "the commit"
 
-        for policy, limit, left in [ "delete", "retention.ms", []; "compact", "min.compaction.lag.ms", [ "cake" ] ] do
+        for policy, limit, left in [ "delete", "retention.ms", []; "compact", "segment.ms", [ "cake" ] ] do
             testCase $"old records go by the policy {policy}, also across a restart"
             <| fun () ->
                 withBroker null (fun kafka ->

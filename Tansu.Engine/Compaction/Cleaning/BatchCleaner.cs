@@ -56,6 +56,7 @@ public sealed class BatchCleaner
             if (record.HasKey
                 && record.Offset >= rule.FirstDirtyOffset
                 && record.Offset < rule.EndOffset
+                && (record.Offset < rule.ActiveOffset || !record.HasValue)
                 && !newestOffsets.TryAdd(record.KeyIdentity, record.Offset))
             {
                 indexedTo = record.Offset;
@@ -159,7 +160,12 @@ public sealed class BatchCleaner
         }
 
         // Drop records without a key, from before the topic was compacted: no later record could ever replace them.
-        if (isAborted || !record.HasKey)
+        if (!record.HasKey)
+        {
+            return record.Offset < rule.ActiveOffset ? Verdict.Drop : Verdict.Keep;
+        }
+
+        if (isAborted && record.Offset < rule.ActiveOffset)
         {
             return Verdict.Drop;
         }

@@ -41,6 +41,11 @@ public sealed record CleaningRule
     public long EndOffset { get; init; } = long.MaxValue;
 
     /// <summary>
+    /// The first offset of the active segment. From there on only tombstones are indexed, and only deleted keys go.
+    /// </summary>
+    public long ActiveOffset { get; init; } = long.MaxValue;
+
+    /// <summary>
     /// Offset of a record that always stays, with its batch: the last one of the partition, so that the partition's end
     /// is not lost. <see cref="NoOffset"/> for none.
     /// </summary>

@@ -14,30 +14,55 @@ internal sealed class KeyCompaction(Pace pace)
     /// </summary>
     private readonly Dictionary<TopicPartition, DateTimeOffset> _leftAlone = [];
 
-    /// <summary>For compacted partitions: the end of the compacted part, and when its next tombstone may go.</summary>
-    private readonly Dictionary<TopicPartition, (long CleanedToOffset, long AtMs)> _horizons = [];
+    /// <summary>For compacted partitions: the end of the compacted part, and the last erasure's progress.</summary>
+    private readonly Dictionary<TopicPartition, (long CleanedToOffset, CleaningProgress Progress)> _erased = [];
 
-    /// <summary>Compacts the partitions that are due by their settings.</summary>
-    public async Task CleanDueAsync(CompactionScope scope, Cleanups cleanup)
+    private readonly ActiveSegments _active = new();
+
+    /// <summary>Finds the partitions that are due by their settings. Writes nothing.</summary>
+    public async Task<List<TopicPartition>> FindDueAsync(CompactionScope scope, Cleanups cleanup)
     {
         var now = scope.Now;
-        var nowMs = now.ToUnixTimeMilliseconds();
         foreach (var (key, _) in _leftAlone.Where(item => now >= item.Value))
         {
             _leftAlone.Remove(key);
         }
 
+        _active.ForgetRemoved(scope.State);
+        var due = new List<TopicPartition>();
+        foreach (var key in Compacted(scope, cleanup).Where(key => !_leftAlone.ContainsKey(key)))
+        {
+            if (!await scope.Guard.TryIntactAsync(key, () => CheckAsync(key, cleanup.Invoke(key.TopicId).Value)))
+            {
+                _leftAlone[key] = now + (scope.Options.Grace / 4);
+            }
+        }
+
+        return due;
+
+        async Task<bool> CheckAsync(TopicPartition key, Cleanup rules)
+        {
+            var active = await _active.FindAsync(scope, key, rules);
+            if (SegmentRolls.cleaning(rules, scope.NowMs, key, scope.PartitionOf(key), active).IsSome)
+            {
+                due.Add(key);
+            }
+
+            return true;
+        }
+    }
+
+    /// <summary>Compacts the partitions that are due by their settings.</summary>
+    public async Task CleanDueAsync(CompactionScope scope, Cleanups cleanup)
+    {
+        var all = await FindDueAsync(scope, cleanup);
+        var now = scope.Now;
+        var nowMs = now.ToUnixTimeMilliseconds();
         var cleaner = new PartitionCleaner(scope, cleanup);
-        var all = CompactionPlan.cleanings(cleanup, nowMs, scope.State);
         foreach (var (index, key) in all.Index())
         {
             await scope.GiveWayAsync();
-            if (_leftAlone.ContainsKey(key))
-            {
-                continue;
-            }
-
-            await pace.RunAsync(scope, all.Length - index, async () =>
+            await pace.RunAsync(scope, all.Count - index, async () =>
             {
                 if (!await scope.Guard.TryAsync(() => CleanAsync(key, cleanup.Invoke(key.TopicId).Value)))
                 {
@@ -50,8 +75,10 @@ internal sealed class KeyCompaction(Pace pace)
         {
             try
             {
+                var active = await _active.FindAsync(scope, key, rules);
+
                 // If the keys do not fit into memory, the partition takes several passes.
-                while (CompactionPlan.cleaning(rules, nowMs, key, scope.PartitionOf(key)).TryGet(out var due)
+                while (SegmentRolls.cleaning(rules, nowMs, key, scope.PartitionOf(key), active).TryGet(out var due)
                     && await scope.Claim.TakeAsync()
                     && await cleaner.CleanAsync(due))
                 {
@@ -68,15 +95,14 @@ internal sealed class KeyCompaction(Pace pace)
     /// Compacts wherever a record is new or a tombstone may go, whatever <c>min.cleanable.dirty.ratio</c> says. Returns
     /// whether it has reached all partitions.
     /// </summary>
-    public async Task<bool> CleanAllAsync(CompactionScope scope)
+    /// <param name="scope">The pass.</param>
+    /// <param name="includesActive">Whether active segments lose replaced values, and not only deleted keys.</param>
+    public async Task<bool> CleanAllAsync(CompactionScope scope, bool includesActive)
     {
-        _horizons.ForgetRemoved(scope.State);
+        _erased.ForgetRemoved(scope.State);
         var cleanup = scope.Cleanups();
         var cleaner = new PartitionCleaner(scope, cleanup);
-        var all = scope.State.Partitions
-            .Select(static item => item.Key)
-            .Where(key => cleanup.Invoke(key.TopicId).TryGet(out var rules) && rules.Compacts)
-            .ToArray();
+        var all = Compacted(scope, cleanup);
         var isComplete = true;
         foreach (var (index, key) in all.Index())
         {
@@ -89,28 +115,42 @@ internal sealed class KeyCompaction(Pace pace)
 
         async Task<bool> CleanAsync(TopicPartition key, Cleanup rules)
         {
+            var active = includesActive ? null : await _active.FindAsync(scope, key, rules);
+            var activeOffset = active?.BaseOffset ?? long.MaxValue;
+
             // Leave out records that come meanwhile, or a busy partition would never be done.
             var (endOffset, isNew) = (long.MaxValue, true);
             while (isNew
                 && CompactionPlan.cleanable(rules, scope.NowMs, key, scope.PartitionOf(key)).TryGet(out var part))
             {
                 endOffset = Math.Min(endOffset, part.EndOffset);
-                isNew = part.DirtyFromOffset < endOffset;
-                var (knownOffset, horizonMs) = _horizons.GetValueOrDefault(key);
-                if (!isNew && knownOffset == scope.PartitionOf(key).CleanedToOffset && horizonMs > scope.NowMs)
+                var (knownOffset, progress) = _erased.GetValueOrDefault(key);
+                var known = knownOffset == scope.PartitionOf(key).CleanedToOffset ? progress : default;
+                isNew = PartitionCleaner.FirstNewOffset(part, activeOffset, known) < endOffset;
+                if (!isNew && known.NextHorizonMs > scope.NowMs)
                 {
                     break;
                 }
 
-                if ((isNew && !await scope.Claim.TakeAsync()) || !await cleaner.CleanAsync(part))
+                // A claim is a write, and a search for tombstones in the active segment often leads to no other.
+                var needsClaim = isNew && part.DirtyFromOffset < activeOffset;
+                if ((needsClaim && !await scope.Claim.TakeAsync())
+                    || !await cleaner.CleanAsync(part, activeOffset, known))
                 {
                     return false;
                 }
 
-                _horizons[key] = (scope.PartitionOf(key).CleanedToOffset, cleaner.NextHorizonMs);
+                _erased[key] = (scope.PartitionOf(key).CleanedToOffset, cleaner.Progress);
             }
 
             return true;
         }
     }
+
+    private static TopicPartition[] Compacted(CompactionScope scope, Cleanups cleanup) =>
+    [
+        .. scope.State.Partitions
+            .Select(static item => item.Key)
+            .Where(key => cleanup.Invoke(key.TopicId).TryGet(out var rules) && rules.Compacts),
+    ];
 }

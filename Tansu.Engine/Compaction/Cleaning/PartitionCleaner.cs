@@ -20,19 +20,27 @@ internal sealed class PartitionCleaner(CompactionScope scope, Cleanups planned)
 
     private readonly PageRewriter _pages = new(scope);
 
-    /// <summary>
-    /// The earliest time at which a tombstone that the last pass has kept may go, in milliseconds since 1970.
-    /// </summary>
-    public long NextHorizonMs { get; private set; }
+    /// <summary>The result of the last pass that succeeded.</summary>
+    public CleaningProgress Progress { get; private set; }
+
+    /// <summary>The offset from which records have yet to be indexed.</summary>
+    public static long FirstNewOffset(Cleaning cleaning, long activeOffset, CleaningProgress known) =>
+        cleaning.DirtyFromOffset < activeOffset
+            ? cleaning.DirtyFromOffset
+            : Math.Max(cleaning.DirtyFromOffset, known.IndexedToOffset);
 
     /// <summary>Runs one pass over a partition; false if it or its settings have changed meanwhile.</summary>
+    /// <param name="cleaning">The part to read.</param>
+    /// <param name="activeOffset">See <see cref="CleaningRule.ActiveOffset"/>.</param>
+    /// <param name="known">The result of the partition's previous pass, if that is known.</param>
     /// <exception cref="RecordFormatException">The partition's records are damaged.</exception>
-    public async Task<bool> CleanAsync(Cleaning cleaning)
+    public async Task<bool> CleanAsync(
+        Cleaning cleaning, long activeOffset = long.MaxValue, CleaningProgress known = default)
     {
         scope.MayDrop = () => planned.StillAllow(cleaning.Partition.TopicId);
         try
         {
-            return await DropAsync(cleaning, planned.Invoke(cleaning.Partition.TopicId).Value);
+            return await DropAsync(cleaning, planned.Invoke(cleaning.Partition.TopicId).Value, activeOffset, known);
         }
         finally
         {
@@ -40,27 +48,39 @@ internal sealed class PartitionCleaner(CompactionScope scope, Cleanups planned)
         }
     }
 
-    private async Task<bool> DropAsync(Cleaning cleaning, Cleanup cleanup)
+    private async Task<bool> DropAsync(Cleaning cleaning, Cleanup cleanup, long activeOffset, CleaningProgress known)
     {
         var rule = new CleaningRule
         {
             NowMs = scope.NowMs,
             DeleteRetentionMs = cleanup.DeleteRetentionMs,
-            FirstDirtyOffset = cleaning.DirtyFromOffset,
+            FirstDirtyOffset = FirstNewOffset(cleaning, activeOffset, known),
+            ActiveOffset = activeOffset,
             EndOffset = cleaning.EndOffset,
             AlwaysKeepOffset = cleaning.LastOffset,
             IsAborted = new AbortedRanges(cleaning.Aborted).Contains,
         };
-        NextHorizonMs = long.MaxValue;
         var endOffset = await IndexAsync(cleaning, rule);
         Invariant.Require(endOffset <= cleaning.EndOffset, "compaction stops before records that are not cleanable");
+
+        // New records in the active segment remove nothing unless they are tombstones.
+        if (rule.FirstDirtyOffset >= activeOffset
+            && _keys.Value.Count == 0
+            && known.NextHorizonMs > rule.NowMs
+            && !known.EndsWithTombstone)
+        {
+            Progress = known with { IndexedToOffset = endOffset };
+            return true;
+        }
+
+        Progress = new(endOffset, NextHorizonMs: long.MaxValue, EndsWithTombstone: false);
 
         // Markers of ended transactions can go as soon as the records that they abort are gone.
         rule = rule with
         {
             LatestMs = scope.LatestMs,
             EndOffset = endOffset,
-            DropsControlBatch = header => header.BaseOffset < endOffset,
+            DropsControlBatch = header => header.BaseOffset < Math.Min(endOffset, activeOffset),
         };
         Task<Chunk[]?> Rewrite(Chunk chunk) => RewriteAsync(chunk, rule);
         var markersBelow = MarkersRemovedBelow(rule);
@@ -88,7 +108,7 @@ internal sealed class PartitionCleaner(CompactionScope scope, Cleanups planned)
     private async Task<long> IndexAsync(Cleaning cleaning, CleaningRule rule)
     {
         _keys.Value.Clear();
-        bool IsDirty(IndexPage page) => page.LastOffset >= cleaning.DirtyFromOffset;
+        bool IsDirty(IndexPage page) => page.LastOffset >= rule.FirstDirtyOffset;
         await foreach (var page in scope.Reader.Index.WalkAsync(cleaning.Pages, IsDirty, scope.Token))
         {
             if (await IndexAsync(await scope.Reader.Index.ListAsync(page, scope.Token), rule) is { } full)
@@ -152,7 +172,8 @@ internal sealed class PartitionCleaner(CompactionScope scope, Cleanups planned)
             }
         }
 
-        var cleanedTo = rule.EndOffset > cleaning.DirtyFromOffset ? rule.EndOffset : 0;
+        var cleanEnd = Math.Min(rule.EndOffset, rule.ActiveOffset);
+        var cleanedTo = cleanEnd > cleaning.DirtyFromOffset ? cleanEnd : 0;
         return await ReplaceAsync(cleaning.Partition, old, made, rule, cleanedTo);
     }
 
@@ -181,8 +202,10 @@ internal sealed class PartitionCleaner(CompactionScope scope, Cleanups planned)
 
     /// <summary>
     /// The offset below which all markers are removed. A marker that is the partition's last batch stays.
+    /// Erasure recognizes dropped records by a value above 0. No marker at offset 0 has aborted any, so 1 is safe.
     /// </summary>
-    private static long MarkersRemovedBelow(CleaningRule rule) => Math.Min(rule.EndOffset, rule.AlwaysKeepOffset);
+    private static long MarkersRemovedBelow(CleaningRule rule) =>
+        Math.Min(Math.Min(rule.EndOffset, rule.AlwaysKeepOffset), Math.Max(1, rule.ActiveOffset));
 
     /// <summary>
     /// Writes the remaining records of a chunk; null if all of them stay, so that nothing is written.
@@ -206,7 +229,11 @@ internal sealed class PartitionCleaner(CompactionScope scope, Cleanups planned)
                 length += cleaned.Bytes.Length;
                 if (header.HasDeleteHorizon && (header.BaseTimestamp > rule.NowMs || !batch.Header.HasDeleteHorizon))
                 {
-                    NextHorizonMs = Math.Min(NextHorizonMs, header.BaseTimestamp);
+                    Progress = Progress with { NextHorizonMs = Math.Min(Progress.NextHorizonMs, header.BaseTimestamp) };
+                }
+                else if (header.HasDeleteHorizon && header.LastOffset >= rule.AlwaysKeepOffset)
+                {
+                    Progress = Progress with { EndsWithTombstone = true };
                 }
             }
 

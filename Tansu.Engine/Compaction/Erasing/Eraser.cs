@@ -36,7 +36,7 @@ internal sealed class Eraser(
         }
 
         _triedAt = now;
-        if (!await EraseAsync(scope) && !scope.Claim.IsLost)
+        if (!await EraseAsync(scope, isRequested: false) && !scope.Claim.IsLost)
         {
             scope.Options.OnNotice?.Invoke(
                 $"log {scope.Log.Name}: some deleted records are not erased yet; if this repeats, run tansu check");
@@ -47,13 +47,15 @@ internal sealed class Eraser(
     /// Makes garbage of all objects with deleted records, and trims all entries with payloads. Writes nothing unless
     /// something is due or was deleted. Returns whether it has reached all records that were deleted at its start.
     /// </summary>
-    public async Task<bool> EraseAsync(CompactionScope scope)
+    /// <param name="scope">The pass.</param>
+    /// <param name="isRequested">Whether an operator has asked for the erasure (<c>tansu erase</c>).</param>
+    public async Task<bool> EraseAsync(CompactionScope scope, bool isRequested)
     {
         var begun = scope.Now;
         await retention.ExpireAsync(scope, scope.Cleanups());
         var isComplete = await retention.ExpireInsideAsync(scope, isExact: true);
         isComplete &= await merger.MoveFreshAsync(scope, () => scope.State);
-        isComplete &= await keys.CleanAllAsync(scope);
+        isComplete &= await keys.CleanAllAsync(scope, includesActive: isRequested || scope.Options.ErasesActiveSegments);
 
         var deletions = tally.Deletions;
         if (deletions != _erasedDeletions)

@@ -384,7 +384,10 @@ let private together =
                         ReplicationFactor = -1s,
                         Assignments = [|
                             for index, node in [ 2, 1; 0, 2; 1, 2 ] ->
-                                CreateTopicsRequest.CreatableReplicaAssignment(PartitionIndex = index, BrokerIds = [| node |])
+                                CreateTopicsRequest.CreatableReplicaAssignment(
+                                    PartitionIndex = index,
+                                    BrokerIds = [| node |]
+                                )
                         |]
                     )
 
@@ -396,22 +399,37 @@ let private together =
                         for node in nodes -> CreatePartitionsRequest.CreatePartitionsAssignment(BrokerIds = [| node |])
                     |]
 
-                    let topic = CreatePartitionsRequest.CreatePartitionsTopic(Name = "assigned", Count = count, Assignments = assignments)
-                    let request = CreatePartitionsRequest(Topics = [| topic |], ValidateOnly = validateOnly)
+                    let topic =
+                        CreatePartitionsRequest.CreatePartitionsTopic(
+                            Name = "assigned",
+                            Count = count,
+                            Assignments = assignments
+                        )
+
+                    let request =
+                        CreatePartitionsRequest(Topics = [| topic |], ValidateOnly = validateOnly)
+
                     drive time (one.Ask<_, CreatePartitionsResponse>(request, 3))
 
                 do! add false 6 [ 2; 2; 2 ]
                 do! add false 6 [ 1; 1; 1 ]
                 do! add true 7 [ 1 ]
                 do! expect one [ 2; 2; 1; 2; 2; 2 ] "added, and unchanged by a rejected request"
-                Expect.equal one.Broker.Cluster.Catalog.TopicsByName["assigned"].AssignedReplicas.Count 6 "only validated"
+
+                Expect.equal
+                    one.Broker.Cluster.Catalog.TopicsByName["assigned"].AssignedReplicas.Count
+                    6
+                    "only validated"
 
                 let moved =
                     AlterPartitionReassignmentsRequest.ReassignableTopic(
                         Name = "assigned",
                         Partitions = [|
                             for index, node in [ 0, 1; 1, 99 ] ->
-                                AlterPartitionReassignmentsRequest.ReassignablePartition(PartitionIndex = index, Replicas = [| node |])
+                                AlterPartitionReassignmentsRequest.ReassignablePartition(
+                                    PartitionIndex = index,
+                                    Replicas = [| node |]
+                                )
                         |]
                     )
 

@@ -126,39 +126,46 @@ let private endsWithoutMemory =
         run 6)
 
 let private fullMemoryStore =
-    testCaseTask "a full memory:// store rejects records, serves those that it has, and recovers by a deletion" (fun () ->
-        task {
-            use scratch = new Scratch()
-            use broker = startWith scratch "memory://" []
-            use client = new RawClient(broker.Bootstrap)
+    testCaseTask
+        "a full memory:// store rejects records, serves those that it has, and recovers by a deletion"
+        (fun () ->
+            task {
+                use scratch = new Scratch()
+                use broker = startWith scratch "memory://" []
+                use client = new RawClient(broker.Bootstrap)
 
-            let produce () =
-                task {
-                    do! client.Send(produceFrame "t" 0 900_000)
-                    let! response = client.Receive<ProduceResponse> produceVersion
-                    return response.Responses[0].PartitionResponses[0].ErrorCode
-                }
+                let produce () =
+                    task {
+                        do! client.Send(produceFrame "t" 0 900_000)
+                        let! response = client.Receive<ProduceResponse> produceVersion
+                        return response.Responses[0].PartitionResponses[0].ErrorCode
+                    }
 
-            let rec fill stored =
-                task {
-                    match! produce () with
-                    | ErrorCode.None -> return! fill (stored + 1L)
-                    | error -> return stored, error
-                }
+                let rec fill stored =
+                    task {
+                        match! produce () with
+                        | ErrorCode.None -> return! fill (stored + 1L)
+                        | error -> return stored, error
+                    }
 
-            do! create client 1
-            let! stored, error = fill 0L
-            Expect.equal error ErrorCode.KafkaStorageError broker.Log
-            Expect.isGreaterThan stored 50L $"most of 64 MiB is used: {broker.Log}"
-            Expect.equal (int64 (Clients.readAll broker.Bootstrap "t" 0).Length) stored "the acknowledged records"
-            do! client.Send(frame (DeleteTopicsRequest(TopicNames = [| "t" |], TimeoutMs = 60_000)) 5)
-            let! deleted = client.Receive<DeleteTopicsResponse> 5
-            Expect.equal deleted.Responses[0].ErrorCode ErrorCode.None "deleted"
-            do! create client 1
+                do! create client 1
+                let! stored, error = fill 0L
+                Expect.equal error ErrorCode.KafkaStorageError broker.Log
+                Expect.isGreaterThan stored 50L $"most of 64 MiB is used: {broker.Log}"
+                Expect.equal (int64 (Clients.readAll broker.Bootstrap "t" 0).Length) stored "the acknowledged records"
+                do! client.Send(frame (DeleteTopicsRequest(TopicNames = [| "t" |], TimeoutMs = 60_000)) 5)
+                let! deleted = client.Receive<DeleteTopicsResponse> 5
+                Expect.equal deleted.Responses[0].ErrorCode ErrorCode.None "deleted"
+                do! create client 1
 
-            for _ in 1..40 do
-                Waiting.until "the store has room again" (fun () -> produce().Result = ErrorCode.None)
-        })
+                for _ in 1..40 do
+                    Waiting.until "the store has room again" (fun () -> produce().Result = ErrorCode.None)
+            })
 
 let tests =
-    testList "with 256 MiB" [ survives 1000 500 2000L; survives 50_000 50_000 12L; endsWithoutMemory; fullMemoryStore ]
+    testList "with 256 MiB" [
+        survives 1000 500 2000L
+        survives 50_000 50_000 12L
+        endsWithoutMemory
+        fullMemoryStore
+    ]

@@ -152,6 +152,7 @@ let private compacted =
                 do!
                     create broker.Bootstrap "a" 2 [
                         "cleanup.policy", "compact"
+                        "segment.ms", "100"
                         "min.cleanable.dirty.ratio", "0"
                         "delete.retention.ms", "0"
                     ]

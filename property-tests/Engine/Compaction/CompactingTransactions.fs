@@ -7,6 +7,7 @@ open System.Threading
 open System.Threading.Tasks
 open Expecto
 open Tansu.Log
+open Tansu.Engine.Compaction
 open Tansu.Engine.Transactions
 open Tansu.Codec.Records
 open Tansu.Domain
@@ -50,7 +51,10 @@ let tests =
         testCaseTask "keeps the committed record until another one of its key has committed" (fun () ->
             task {
                 let! one = openMember (Tansu.Adapters.Stores.MemorySpace())
-                let compactor = Compacting.compactor { Compacting.kept with Compacts = true } one
+                let unclaimed = CompactorOptions(Grace = TimeSpan.Zero, ClaimLease = TimeSpan.Zero)
+
+                let compactor =
+                    Compacting.compactorWith unclaimed { Compacting.kept with Compacts = true } one
 
                 let coordinator =
                     TransactionCoordinator(
@@ -83,6 +87,17 @@ let tests =
                 do! begun 2
                 let! _ = ended 2 false
                 do! begun 3
+
+                let rules = { Compacting.kept with Compacts = true; SegmentsSinceMs = ValueSome Int64.MaxValue }
+
+                let options =
+                    CompactorOptions(ErasePeriod = TimeSpan.Zero, ClaimLease = TimeSpan.Zero)
+
+                let! counts =
+                    (Compacting.compactorWith options rules one).PassAsync(CancellationToken.None).WaitAsync patience
+
+                let! left = offsets one
+                Expect.equal (counts.PartitionsCleaned, left) (1L, [ 0L .. 4L ]) "an erasure leaves the active segment"
                 let! _ = compactor.PassAsync(CancellationToken.None).WaitAsync patience
                 let! left = offsets one
                 // The segment also holds records of an open transaction, so none of its records is removed yet.

@@ -19,7 +19,7 @@ open Tansu.PropertyTests.Stores
 open Tansu.PropertyTests.Stores.Helpers
 
 let private patience = Rig.patience * 3.0
-let private hours (count: float) = TimeSpan.FromHours count
+let hours (count: float) = TimeSpan.FromHours count
 
 /// Clock whose date the test moves. Timers run in real time, but the pause before the first pass never ends, so only
 /// the test begins passes.
@@ -40,12 +40,12 @@ type private NoFirstPass() =
         )
 
 /// A store, and a search through all of its bytes.
-type private Place = { Open: unit -> Task<IStore>; Holds: byte array -> Task<bool>; Cleanup: unit -> unit }
+type Place = { Open: unit -> Task<IStore>; Holds: byte array -> Task<bool>; Cleanup: unit -> unit }
 
 let private contains (wanted: byte array) (bytes: byte array) =
     ReadOnlySpan(bytes).IndexOf(ReadOnlySpan wanted) >= 0
 
-let private directory () =
+let directory () =
     let root = new TemporaryDirectory(false)
 
     let read (path: string) =
@@ -111,12 +111,19 @@ let private recordsIn (batches: byte array) =
     List.ofSeq found
 
 /// A broker with the default deadline of a day, whose time passes as the test says.
-type private Scene(place: Place) =
+type Scene(place: Place) =
     let time = NoFirstPass()
     let mutable store: IStore = null
     let mutable cluster: Cluster = null
 
     member val Notices = ConcurrentQueue<string>()
+
+    /// Whether the next start has an explicit `--erase-within`.
+    member val HasDeadline = false with get, set
+
+    /// The `--compaction-memory` of the next start.
+    member val MemoryBytes = 32L <<< 20 with get, set
+
     member _.Cluster = cluster
     member _.Store = store
     member _.Place = place
@@ -142,6 +149,8 @@ type private Scene(place: Place) =
                     AdvertisedHost = "localhost",
                     AdvertisedPort = 9092,
                     CommitInterval = TimeSpan.Zero,
+                    EraseLimitsHistory = this.HasDeadline,
+                    CompactionMemoryBytes = this.MemoryBytes,
                     TimeProvider = time,
                     OnNotice = (fun text -> this.Notices.Enqueue text)
                 )
@@ -238,7 +247,7 @@ type private Scene(place: Place) =
     member _.Erase() =
         cluster.Erasures.Start().Completion.WaitAsync patience
 
-let private on (make: unit -> Task<Place>) name (body: Scene -> Task<unit>) =
+let on (make: unit -> Task<Place>) name (body: Scene -> Task<unit>) =
     testCaseTask name (fun () ->
         task {
             let! place = make ()
@@ -270,7 +279,7 @@ let private deleteInEveryWay (scene: Scene) =
         let! expiring = scene.Topic("expiring", [ "retention.ms", "8640000000" ])
 
         let! keyed =
-            scene.Topic("keyed", [ "cleanup.policy", "compact"; "delete.retention.ms", "0" ])
+            scene.Topic("keyed", [ "cleanup.policy", "compact"; "delete.retention.ms", "0"; "segment.ms", "1" ])
 
         do! scene.Write(gone, [ "k", "in a shared segment" ])
         do! scene.Write(cut, [ "k", "inside a chunk" ])
@@ -325,7 +334,7 @@ let private deleteInEveryWay (scene: Scene) =
         return texts, expectRest
     }
 
-let private entries (scene: Scene) = scene.Shard.Replica.Current.EntryNumber
+let entries (scene: Scene) = scene.Shard.Replica.Current.EntryNumber
 
 let private onEveryStore = [
     for name, make in [ "a directory", directory; "S3", bucket; "PostgreSQL", database ] do
@@ -466,7 +475,7 @@ let private special = [
 ]
 
 /// Lists all chunks but the last in index pages, as a broker that is short of memory does.
-let private writePaged (scene: Scene) (write: int -> Task<unit>) =
+let writePaged (scene: Scene) (write: int -> Task<unit>) =
     task {
         let limits = { CompactionLimits.Default with LargeChunkBytes = 1; PagedAtChunks = 2; UnpagedChunks = 1 }
         let! log = scene.Store.OpenLogAsync(logName, none)

@@ -227,6 +227,10 @@ let private ofPasses = [
         testCase $"{case.Name}: the shard refuses a plan from before the change" (fun () ->
             atEachAppend 3 ignore pass case)
 
+    testCase "segment.ms: the shard refuses a plan from before the change" (fun () ->
+        let prepare = aged (("segment.ms", string minute) :: compacting) [ 1; 1; 1 ]
+        atEachAppend 4 ignore pass (ofRecords "segment.ms" prepare (setting "segment.ms" (string day))))
+
     for case in [ cases[0]; cases[4] ] do
         testCase $"{case.Name}: the shard refuses an erasure's plan from before the change" (fun () ->
             atEachAppend 3 ignore erase case)

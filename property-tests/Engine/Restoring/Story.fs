@@ -258,7 +258,11 @@ type Story(world: World, random: Random, skewsMs: int64[]) =
             else
                 "compact"
 
-        broker.Create($"topic-{serial}", random.Next(1, 5), [ "cleanup.policy", policy; "retention.ms", "-1" ])
+        broker.Create(
+            $"topic-{serial}",
+            random.Next(1, 5),
+            [ "cleanup.policy", policy; "retention.ms", "-1"; "segment.ms", "1" ]
+        )
 
     member _.Broker = broker
 

@@ -131,7 +131,9 @@ let private mend (level: int) (value: obj) : obj =
             topic with
                 FirstShard = topic.FirstShard % shardCount
                 ReplicationFactor = 1 + topic.ReplicationFactor % Catalog.MaxReplicationFactor
-                AssignedReplicas = topic.AssignedReplicas |> Map.filter (fun _ _ -> level >= PreferredReplicas.Level)
+                AssignedReplicas =
+                    topic.AssignedReplicas
+                    |> Map.filter (fun _ _ -> level >= PreferredReplicas.Level)
         }
     | :? QuotaEntity as entity when entity = ClientQuota.nobody -> box { entity with Ip = ValueSome DefaultName }
     | :? CatalogEvent as event when event.IsClusterLevelRaised -> ClusterLevelRaised FormatLevel.Highest

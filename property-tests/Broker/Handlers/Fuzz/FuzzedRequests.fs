@@ -192,7 +192,12 @@ let private batches =
         task {
             let topics = [
                 "plain", []
-                "compacted", [ "cleanup.policy", "compact"; "min.cleanable.dirty.ratio", "0" ]
+                "compacted",
+                [
+                    "cleanup.policy", "compact"
+                    "segment.ms", "1"
+                    "min.cleanable.dirty.ratio", "0"
+                ]
                 "recompressed",
                 [
                     "compression.type", Mutations.pick random [ "uncompressed"; "gzip"; "snappy"; "lz4"; "zstd" ]
