@@ -11,7 +11,7 @@ open Tansu.PropertyTests
 open Tansu.PropertyTests.EndToEnd.RawClients
 open Tansu.PropertyTests.EndToEnd.RealBroker
 
-let private startWith (scratch: Scratch) store (flags: string list) =
+let private startWith (scratch: Scratch) (store: string) (flags: string list) =
     RealBroker.Start(
         scratch.Path,
         [

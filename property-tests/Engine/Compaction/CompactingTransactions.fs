@@ -88,7 +88,12 @@ let tests =
                 let! _ = ended 2 false
                 do! begun 3
 
-                let rules = { Compacting.kept with Compacts = true; SegmentsSinceMs = ValueSome Int64.MaxValue }
+                let rules = {
+                    Compacting.kept with
+                        Compacts = true
+                        SegmentMs = Int64.MaxValue
+                        SegmentsSinceMs = ValueSome 0L
+                }
 
                 let options =
                     CompactorOptions(ErasePeriod = TimeSpan.Zero, ClaimLease = TimeSpan.Zero)
