@@ -16,8 +16,8 @@ module RepairRules =
         min (forkOf own copy) (forkOf copy own)
 
     /// Whether batches that do not add up to a chunk or page may still replace a part of it. After compaction by key,
-    /// an older copy could bring back a value whose tombstone is gone. Erasure also removes deleted keys from the active
-    /// segment, which lies after `CleanedToOffset`.
+    /// an older copy could bring back a value whose tombstone is gone. Erasure also removes deleted keys from the
+    /// active segment, which lies after `CleanedToOffset`.
     let acceptsPart
         (catalog: CatalogState)
         (own: ShardState)

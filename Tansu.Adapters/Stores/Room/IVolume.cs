@@ -15,7 +15,7 @@ internal interface IVolume
     /// <summary>The length that the reserve should have on a volume of this size.</summary>
     long WantedReserve(long totalBytes);
 
-    /// <summary>Changes the length of the reserve as far as possible. Returns the new length; null if unknown.</summary>
+    /// <summary>Resizes the reserve as far as possible. Returns the new length; null if unknown.</summary>
     long? ResizeReserve(long bytes);
 
     /// <summary>Returns the size and the free space; null if they are unknown.</summary>

@@ -55,7 +55,7 @@ internal sealed class Eraser(
         await retention.ExpireAsync(scope, scope.Cleanups());
         var isComplete = await retention.ExpireInsideAsync(scope, isExact: true);
         isComplete &= await merger.MoveFreshAsync(scope, () => scope.State);
-        isComplete &= await keys.CleanAllAsync(scope, includesActive: isRequested || scope.Options.ErasesActiveSegments);
+        isComplete &= await keys.CleanAllAsync(scope, isRequested || scope.Options.ErasesActiveSegments);
 
         var deletions = tally.Deletions;
         if (deletions != _erasedDeletions)
