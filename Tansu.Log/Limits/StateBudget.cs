@@ -35,9 +35,6 @@ public sealed class StateBudget(long capacityBytes, TimeProvider timeProvider, A
     /// <summary>The number of produce requests that have waited for compaction.</summary>
     public long WaitCount => Volatile.Read(ref _waitCount);
 
-    /// <summary>Whether the states are close to the size at which new topics and groups are refused.</summary>
-    public bool IsFilling => Size.LastingBytes > capacityBytes / 2;
-
     /// <summary>The number of refused commands.</summary>
     public long RefusalCount => Volatile.Read(ref _refusalCount);
 
@@ -53,7 +50,7 @@ public sealed class StateBudget(long capacityBytes, TimeProvider timeProvider, A
     internal Action? OnIndexLarge { get; set; }
 
     /// <summary>Whether idle clients have to move to the archive now, before new ones are refused.</summary>
-    internal bool IsLastingLarge => Size.LastingBytes > capacityBytes / 2;
+    public bool IsLastingLarge => Size.LastingBytes > capacityBytes / 2;
 
     /// <summary>Called after each change or refusal while the lasting part is large. Must not block or throw.</summary>
     internal Action? OnLastingLarge { get; set; }

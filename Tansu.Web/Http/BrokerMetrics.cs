@@ -126,7 +126,7 @@ internal sealed class BrokerMetrics(string version, DateTimeOffset startedAt, IR
             WriteState(text, opened.Broker.Cluster.StateBudget);
             WriteProblems(text, opened.Broker.Problems);
             UsageMetrics.Write(text, opened.Broker.Usage);
-            UsageMetrics.WriteCreators(text, opened.Broker.Usage, opened.Broker.Cluster.StateBudget.IsFilling);
+            UsageMetrics.WriteCreators(text, opened.Broker.Usage, opened.Broker.Cluster.StateBudget.IsLastingLarge);
             ContentMetrics.Write(text, opened.Broker.Cluster, opened.Broker.Topics);
             TableMetrics.Write(text, opened.Broker.Cluster, opened.Broker.TimeProvider.NowMs());
             StandbyMetrics.Write(text, opened.Broker.Cluster.Standby);

@@ -108,7 +108,7 @@ internal sealed class KnownProblems
             "memory",
             "Raise --memory-limit on all brokers, or delete topics and groups.",
             () => hasRefused() ? "The state has filled its memory: changes were refused in the last five minutes."
-                : state.IsFilling ? "The state will soon have filled its memory."
+                : state.IsLastingLarge ? "The state will soon have filled its memory."
                 : null);
         problems.Add(
             "jobs",

@@ -30,7 +30,7 @@ internal sealed class LocalReports(
             SurveyQuestion.Problems => new()
             {
                 Problems = [.. problems],
-                SlowClients = [.. state.IsFilling ? MemoryFillers() : [], .. advice.Current()],
+                SlowClients = [.. state.IsLastingLarge ? MemoryFillers() : [], .. advice.Current()],
             },
             SurveyQuestion.Top top => new()
             {

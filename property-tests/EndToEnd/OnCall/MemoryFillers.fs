@@ -11,7 +11,7 @@ open Tansu.PropertyTests
 open Tansu.PropertyTests.CommandLine.Running
 open Tansu.PropertyTests.EndToEnd.FlagRig
 
-/// Creates a group whose offsets take about 100 kB of the state.
+/// Creates a group whose offsets take about 100 kB of the state. Their own retention time keeps them in memory.
 let private createGroup (caller: Caller) (groupId: string) =
     let offsets = [|
         for partition in 0..11 ->
@@ -24,8 +24,10 @@ let private createGroup (caller: Caller) (groupId: string) =
     let topic =
         OffsetCommitRequest.OffsetCommitRequestTopic(Name = "t", Partitions = offsets)
 
-    let request = OffsetCommitRequest(GroupId = groupId, Topics = [| topic |])
-    let response = caller.Ask<OffsetCommitResponse>(RawClients.frame request 8)
+    let request =
+        OffsetCommitRequest(GroupId = groupId, RetentionTimeMs = 3_600_000L, Topics = [| topic |])
+
+    let response = caller.Ask<OffsetCommitResponse>(RawClients.frame request 2)
     Expect.equal response.Topics[0].Partitions[0].ErrorCode ErrorCode.None groupId
 
 let private namesTheClient () =
