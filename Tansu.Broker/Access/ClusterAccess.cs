@@ -28,6 +28,19 @@ internal sealed class ClusterAccess(
     /// <inheritdoc cref="IAuthorizer.IsOpenToAll"/>
     public bool IsOpenToAll => Authorizer.IsOpenToAll;
 
+    /// <inheritdoc cref="IAuthorizer.WouldLockOut"/>
+    public async Task<bool> WouldLockOutAsync(RequestContext context, SecurityCommand[] changes)
+    {
+        if (changes.Length == 0 || !Authorizer.WouldLockOut(context, changes))
+        {
+            return false;
+        }
+
+        // Another broker may just have stored an administrator's ACL.
+        await CatchUpCatalogAsync();
+        return Authorizer.WouldLockOut(context, changes);
+    }
+
     /// <inheritdoc cref="ClosedCluster.SettleAsync"/>
     public Task SettleClosedClusterAsync(RequestContext context)
     {

@@ -43,7 +43,7 @@ internal static class ClientFamilies
     public static ClientFamily Of(RequestContext context)
     {
         var (software, clientId) = (context.Connection.Software, context.ClientId ?? "");
-        if (software.StartsWith("tansu ", StringComparison.Ordinal))
+        if (context.Connection.IsOwnTool)
         {
             return ClientFamily.Tansu;
         }

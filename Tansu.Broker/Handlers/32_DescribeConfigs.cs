@@ -89,7 +89,16 @@ internal sealed class DescribeConfigsHandler(
         }
 
         var (topic, error) = topicAccess.FindTopic(context, Operation.DescribeConfigs, resource.ResourceName);
-        return topic is null ? Failed(error, null) : Select(request, resource, topicAccess.DescribeConfigs(topic));
+        if (topic is null)
+        {
+            return Failed(error, null);
+        }
+
+        // MirrorMaker skips read-only configurations. If it copied Tansu's own, Kafka would reject the whole topic.
+        return Select(request, resource, topicAccess.DescribeConfigs(topic).Select(config =>
+            TopicConfig.unknownToKafka.Contains(config.Name) && !context.Connection.IsOwnTool
+                ? config with { IsReadOnly = true }
+                : config));
     }
 
     private DescribeConfigsResponse.DescribeConfigsResult DescribeGroup(

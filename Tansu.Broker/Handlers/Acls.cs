@@ -19,6 +19,12 @@ internal static class Acls
     /// <summary>The number of "match" in a filter: every kind of pattern that covers the resource.</summary>
     private const sbyte Match = 2;
 
+    /// <summary>Kafka without an authorizer rejects ACLs with this code, and MirrorMaker continues after it.</summary>
+    private static readonly AlteredResult LockoutResult = new(
+        ErrorCode.SecurityDisabled,
+        "No ACL was changed, because nobody could administer the cluster afterwards. Set SUPER_USERS, or first allow "
+        + "Alter on the cluster to a user who can connect (User:ANONYMOUS without authentication).");
+
     /// <summary>Reads a filter. An error names the field that this broker does not know.</summary>
     public static (AclFilter? Filter, string? Problem) FilterOf(
         sbyte type, string? name, sbyte pattern, string? principal, string? host, sbyte operation, sbyte permission)
@@ -46,7 +52,7 @@ internal static class Acls
 
     /// <summary>
     /// Submits changes side by side, so that they share a commit. Warns in the log if the client may change no more
-    /// permissions afterwards.
+    /// permissions afterwards. Rejects all changes if no client could.
     /// </summary>
     /// <returns>The results by resource pattern.</returns>
     public static async Task<Dictionary<ResourcePattern, AlteredResult>> ChangeAsync(
@@ -56,8 +62,15 @@ internal static class Acls
         Func<ResourcePattern, AclEntry[], SecurityCommand> toCommand)
     {
         var patterns = acls.GroupBy(static acl => acl.Resource).ToArray();
-        var results = await SideBySide.RunAsync(patterns, pattern => access.AlterAsync(
-            context, CatalogCommand.NewAlterSecurity(toCommand(pattern.Key, [.. pattern.Select(static acl => acl.Entry)]), false)));
+        var changes = Array.ConvertAll(
+            patterns, pattern => toCommand(pattern.Key, [.. pattern.Select(static acl => acl.Entry)]));
+        if (await access.WouldLockOutAsync(context, changes))
+        {
+            return patterns.ToDictionary(static pattern => pattern.Key, static _ => LockoutResult);
+        }
+
+        var results = await SideBySide.RunAsync(
+            changes, change => access.AlterAsync(context, CatalogCommand.NewAlterSecurity(change, false)));
         if (acls.Length > 0 && access.Check(context, Operation.Alter, ResourceType.Cluster, name: null) != ErrorCode.None)
         {
             access.Log.Warning(

@@ -18,6 +18,9 @@ internal sealed record AclSettings
     /// <summary>Whether clients log in at one of the broker's listeners.</summary>
     public bool HasLogin { get; init; }
 
+    /// <summary>Whether a client can authenticate with a certificate.</summary>
+    public bool AcceptsCertificates { get; init; }
+
     /// <summary>Whether no client gets in without a certificate.</summary>
     public bool RequiresCertificates { get; init; }
 
@@ -36,6 +39,10 @@ internal sealed record AclSettings
     /// Whether everybody may do everything as long as the cluster has no permission: nobody has begun to close it.
     /// </summary>
     public bool IsOpenWithoutAcls => AllowsWithoutAcl ?? (!HasLogin && SuperUsers.IsEmpty);
+
+    /// <summary>The settings in force. A broker that lacks those which closed the cluster does not open it.</summary>
+    public AclSettings Within(SecurityState security) =>
+        Security.isClosed(security) && !ClosesCluster && !OpensCluster ? this with { AllowsWithoutAcl = false } : this;
 }
 
 /// <summary>
@@ -56,6 +63,24 @@ internal sealed class AclAuthorizer(AclSettings settings, Func<CatalogState> cat
 
     /// <summary>Whether nobody may do anything, since there are no super users and no permissions.</summary>
     public bool IsClosedToAll => settings.SuperUsers.IsEmpty && Current() is { IsOpen: false, HasAcls: false };
+
+    public bool WouldLockOut(RequestContext context, SecurityCommand[] changes)
+    {
+        // The tool and the console warn the operator before the ACL that closes an open cluster.
+        if (context.Connection.IsOwnTool && IsOpenToAll && settings.AllowsWithoutAcl is null)
+        {
+            return false;
+        }
+
+        var after = Lockout.after(catalog().Security, changes);
+        var inForce = settings.Within(after);
+        var policy = new AclPolicy(
+            inForce.SuperUsers, after.Acls.IsEmpty ? inForce.IsOpenWithoutAcls : inForce.AllowsWithoutAcl ?? false);
+
+        // In a closed cluster, other brokers may have the listeners for authentication.
+        var canAuthenticate = settings.HasLogin || settings.AcceptsCertificates || Security.isClosed(after);
+        return !Lockout.hasAdministrator(policy, canAuthenticate, after);
+    }
 
     public bool Allows(RequestContext context, Operation operation, ResourceType type, string? name)
     {

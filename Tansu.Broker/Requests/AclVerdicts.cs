@@ -54,12 +54,7 @@ internal sealed class AclVerdicts
     /// <param name="previous">The verdicts so far. Their index stays if the ACLs are the same.</param>
     public static AclVerdicts By(AclSettings settings, SecurityState security, AclVerdicts? previous)
     {
-        if (Security.isClosed(security) && !settings.ClosesCluster && !settings.OpensCluster)
-        {
-            // The broker lacks the settings that have closed the cluster.
-            settings = settings with { AllowsWithoutAcl = false };
-        }
-
+        settings = settings.Within(security);
         var index = previous is not null && previous.AreBy(security)
             ? previous._index
             : new AclIndex(new AclPolicy(settings.SuperUsers, settings.AllowsWithoutAcl ?? false), Security.acls(security));

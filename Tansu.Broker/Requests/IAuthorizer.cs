@@ -9,6 +9,9 @@ internal interface IAuthorizer
     /// <summary>Whether everybody may do everything, since nobody has begun to close the cluster.</summary>
     bool IsOpenToAll => false;
 
+    /// <summary>Whether these changes would leave no client that may change ACLs, without a warning before.</summary>
+    bool WouldLockOut(RequestContext context, Domain.SecurityCommand[] changes) => false;
+
     /// <summary>Whether the client that sent a request may do this.</summary>
     /// <param name="context">The request.</param>
     /// <param name="operation">Kafka's operation for the request's API.</param>

@@ -166,6 +166,7 @@ internal sealed record BrokerSettings
                 // The first user of a cluster gives the others their permissions.
                 SuperUsers = hasLogin && admin is not null ? superUsers.Add($"User:{admin}") : superUsers,
                 HasLogin = hasLogin,
+                AcceptsCertificates = options.Tls.ClientAuth != TlsClientAuth.None,
                 RequiresCertificates = options.Tls.ClientAuth == TlsClientAuth.Required && listeners.All(static one => one.Encrypts),
                 OpensCluster = options.Get(BrokerFlags.OpenCluster),
                 VerdictBytes = memory.VerdictBytes,

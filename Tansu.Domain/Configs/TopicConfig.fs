@@ -453,6 +453,10 @@ module TopicConfig =
     /// The definitions, ordered by name.
     let definitions = Array.concat [ ofKafka; ofSchemas; ofLake ] |> Array.sortBy _.Name
 
+    /// The names of the configurations that Apache Kafka rejects.
+    let unknownToKafka =
+        Array.append ofSchemas ofLake |> Array.map _.Name |> Set.ofArray
+
     /// Refuses schema validation and tables while older brokers may run. These would store every record, and delete
     /// records that a table lacks.
     let requireLevel (level: int) (configs: Map<string, string>) =

@@ -80,6 +80,10 @@ let private metadataOf (desk: Desk) (name: string) =
         return metadata.Topics[0].ErrorCode
     }
 
+/// Makes the connection one of Tansu's own tool.
+let becomeTool (desk: Desk) =
+    desk.Ask<_, ApiVersionsResponse>(ApiVersionsRequest(ClientSoftwareName = "tansu", ClientSoftwareVersion = "1"), 3)
+
 let private asked =
     testCaseTask "permissions are created, listed and deleted, with Kafka's errors for those that cannot be" (fun () ->
         task {
@@ -168,12 +172,89 @@ let private first =
 
                 let! error = metadataOf desk "shop"
                 Expect.equal error ErrorCode.None "open again"
+                let! _ = becomeTool desk
                 let! _ = create desk [ creation "User:eve" Operation.Read ResourceType.Topic "shop" ]
                 let! error = metadataOf desk "shop"
                 Expect.equal error ErrorCode.TopicAuthorizationFailed "locked out"
                 Expect.isTrue (isWarned ()) "the warning"
                 do! (desk :> IAsyncDisposable).DisposeAsync()
             })
+
+let private lockouts =
+    let anonymous = "User:ANONYMOUS"
+    let reader = creation "User:eve" Operation.Read ResourceType.Topic "shop"
+
+    let onCluster principal operation =
+        creation principal operation ResourceType.Cluster Acl.ClusterName
+
+    let admin principal = onCluster principal Operation.Alter
+
+    let denial principal host =
+        let denied = onCluster principal Operation.All
+        denied.PermissionType <- sbyte PermissionType.Deny
+        denied.Host <- host
+        denied
+
+    let plain = AclSettings()
+    let lenient = AclSettings(AllowsWithoutAcl = true)
+    let certified = AclSettings(AcceptsCertificates = true)
+
+    let requests = [
+        "a mirrored topic ACL", plain, [ reader ], false
+        "a topic ACL with an administrator", plain, [ reader; admin anonymous ], true
+        "everybody as administrator", plain, [ admin "User:*" ], true
+        "an administrator who cannot authenticate", plain, [ admin root ], false
+        "an administrator with a certificate", certified, [ admin root ], true
+        "a topic ACL where clients have certificates", certified, [ reader ], false
+        "only Describe on the cluster", plain, [ onCluster anonymous Operation.Describe ], false
+        "a denial for everybody", certified, [ admin root; denial "User:*" "*" ], false
+        "a denial for the only user", plain, [ admin "User:*"; denial anonymous "*" ], false
+        "a denial for one host", plain, [ admin anonymous; denial anonymous "10.0.0.1" ], true
+        "a topic ACL where other resources stay open", lenient, [ reader ], true
+        "a cluster ACL where other resources stay open", lenient, [ onCluster root Operation.Describe ], false
+        "a denial beside a super user", AclSettings(SuperUsers = set [ anonymous ]), [ denial "User:*" "*" ], true
+    ]
+
+    testList "lockouts" [
+        for name, settings, acls, isAccepted in requests do
+            let expected =
+                if isAccepted then
+                    ErrorCode.None
+                else
+                    ErrorCode.SecurityDisabled
+
+            testCaseTask $"{name}: {expected}" (fun () ->
+                task {
+                    use! desk = Desk.Open(acls = settings)
+                    let! created = create desk acls
+                    Expect.allEqual (List.map fst created) expected "errors"
+                    let stored = Security.acls desk.Broker.Cluster.Catalog.Security
+                    Expect.equal stored.Length (if isAccepted then acls.Length else 0) "stored ACLs"
+                })
+
+        testCaseTask "the last administrator's ACL is deleted only with all others, even by the tool" (fun () ->
+            task {
+                use! desk = Desk.Open(acls = plain)
+                let! _ = becomeTool desk
+                let! _ = create desk [ reader; admin anonymous ]
+
+                let own =
+                    DeleteAclsRequest.DeleteAclsFilter(ResourceTypeFilter = 4y, Operation = 1y, PermissionType = 1y)
+
+                for filter, expected in
+                    [
+                        own, [ ErrorCode.SecurityDisabled ]
+                        anyAcl, [ ErrorCode.None; ErrorCode.None ]
+                    ] do
+                    let! deleted =
+                        desk.Ask<_, DeleteAclsResponse>(DeleteAclsRequest(Filters = [| filter |]), 3)
+
+                    Expect.equal
+                        [ for acl in deleted.FilterResults[0].MatchingAcls -> acl.ErrorCode ]
+                        expected
+                        "errors"
+            })
+    ]
 
 let private alternatives =
     testCaseTask "a wider permission serves as well where Kafka says so" (fun () ->
@@ -563,6 +644,7 @@ let tests =
     testList "permissions in use" [
         asked
         first
+        lockouts
         alternatives
         polls
         sessions

@@ -186,4 +186,30 @@ let private groups =
             })
     ]
 
-let tests = testList "configurations beyond topics" [ defaults; groups ]
+let private extensions =
+    deskTest "those that Kafka lacks are read-only to MirrorMaker, keep their source, and can be changed" (fun desk ->
+        task {
+            let lake, schemas = "tansu.lake.commit.ms", "confluent.value.schema.validation"
+
+            let! _ =
+                desk.Create("a", 1, [ lake, "60000"; schemas, "false"; "retention.ms", "5" ])
+
+            let! error = change desk topicResource "a" [ lake, 0y, "70000" ]
+            Expect.equal error ErrorCode.None "changed"
+            let! described = describe desk topicResource "a" null
+
+            Expect.equal
+                [
+                    for one in described.Configs do
+                        if one.ConfigSource = 1y then
+                            one.Name, one.Value, one.ReadOnly
+                ]
+                [ schemas, "false", true; "retention.ms", "5", false; lake, "70000", true ]
+                "set on the topic"
+
+            let! _ = AclRequests.becomeTool desk
+            let! forTool = describe desk topicResource "a" null
+            Expect.all forTool.Configs (fun one -> not one.ReadOnly) "the console offers to change all"
+        })
+
+let tests = testList "configurations beyond topics" [ defaults; groups; extensions ]
