@@ -66,6 +66,7 @@ let tests =
             GroupFeatures.tests
             GroupMixing.tests
             JavaClients.tests
+            testList "real applications" [ ConnectWorkers.tests; MirrorMakers.tests; FlinkJobs.tests ]
             Lane.clients Transactions.tests
             Lane.clients TransactionReaders.tests
             Pipeline.tests

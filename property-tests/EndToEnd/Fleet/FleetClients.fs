@@ -28,24 +28,26 @@ type Flow = {
 let librdkafkaTopics = [ input; output ]
 let javaTopics = [ "java-input"; "java-output" ]
 
+/// Writes numbered records to the input topic until it is stopped. Returns their number once all are acknowledged.
+let feed (bootstrap: string) (stop: CancellationToken) =
+    Clients.onOwnThread (fun () ->
+        use producer = Clients.producer (ManyBrokers.producerConfig bootstrap)
+        let deliveries = ResizeArray<Task>()
+
+        while not (stop.WaitHandle.WaitOne 10) do
+            let number = deliveries.Count
+
+            let message =
+                Message<byte array, byte array>(Value = Encoding.ASCII.GetBytes(string number))
+
+            deliveries.Add(producer.ProduceAsync(TopicPartition(input, Partition(number % partitions)), message))
+
+        Task.WhenAll(deliveries).WaitAsync(patience).Wait()
+        deliveries.Count)
+
 let librdkafka (bootstrap: string) =
     let stop = new CancellationTokenSource()
-
-    let producing =
-        Clients.onOwnThread (fun () ->
-            use producer = Clients.producer (ManyBrokers.producerConfig bootstrap)
-            let deliveries = ResizeArray<Task>()
-
-            while not (stop.Token.WaitHandle.WaitOne 10) do
-                let number = deliveries.Count
-
-                let message =
-                    Message<byte array, byte array>(Value = Encoding.ASCII.GetBytes(string number))
-
-                deliveries.Add(producer.ProduceAsync(TopicPartition(input, Partition(number % partitions)), message))
-
-            Task.WhenAll(deliveries).WaitAsync(patience).Wait()
-            deliveries.Count)
+    let producing = feed bootstrap stop.Token
 
     let start number =
         new Worker(bootstrap, $"copier-{number}", Some $"instance-{number}", 200, number)
