@@ -160,7 +160,8 @@ internal class DeltaLog(TableFolder folder, string below = "_delta_log", string 
         long Net(Func<DataFile, long> amount) => change.Added.Sum(amount) - change.Removed.Sum(amount);
     }
 
-    public override async Task<bool> ExpireAsync(DateTimeOffset before, DateTimeOffset now, CancellationToken token)
+    public override async Task<bool> ExpireAsync(
+        DateTimeOffset before, DateTimeOffset now, bool isUpsert, CancellationToken token)
     {
         await Actions.ExpireAsync(before, now - new DeltaRetention(_metadata?["configuration"]).Log, token);
 

@@ -40,6 +40,8 @@ internal sealed class IcebergLog(TableFolder folder, IIcebergHome home) : TableL
             ? UnsweptLists().Min(TableFolder.EpochOf) ?? Epoch
             : 0;
 
+    public override bool NeedsEmptyAppend => new IcebergRetention(_metadata!).HasRemovalAfterAppend;
+
     /// <summary>The buckets of some catalogs refuse names that Iceberg does not use.</summary>
     public override (string Folder, string Extension) Work =>
         home is IcebergFiles ? base.Work : ("data", "work.parquet");
@@ -180,11 +182,12 @@ internal sealed class IcebergLog(TableFolder folder, IIcebergHome home) : TableL
         return true;
     }
 
-    public override async Task<bool> ExpireAsync(DateTimeOffset before, DateTimeOffset now, CancellationToken token)
+    public override async Task<bool> ExpireAsync(
+        DateTimeOffset before, DateTimeOffset now, bool isUpsert, CancellationToken token)
     {
         var metadata = _metadata!;
         var retention = new IcebergRetention(metadata);
-        if (retention.Expired(before, now) is { Count: > 0 } expired)
+        if (retention.Expired(before, now, isUpsert) is { Count: > 0 } expired)
         {
             var requirements = metadata.Requirements();
             metadata.RemoveSnapshots(expired);

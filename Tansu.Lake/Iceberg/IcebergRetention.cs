@@ -21,8 +21,12 @@ internal sealed class IcebergRetention(IcebergMetadata metadata)
         ? NumberOf("write.metadata.previous-versions-max")
         : long.MaxValue;
 
-    /// <summary>The ids of the snapshots that were replaced before a time, and that no branch or tag keeps.</summary>
-    public HashSet<long> Expired(DateTimeOffset before, DateTimeOffset now)
+    /// <summary>Whether rows were removed after the last append, which is the position of a caught-up stream.</summary>
+    public bool HasRemovalAfterAppend => metadata.AncestorsOf(metadata.SnapshotId).Select(OperationOf)
+        .FirstOrDefault(operation => operation != "replace") is "delete" or "overwrite";
+
+    /// <summary>The ids of the snapshots replaced before a time that no branch, tag or stream needs.</summary>
+    public HashSet<long> Expired(DateTimeOffset before, DateTimeOffset now, bool isUpsert)
     {
         var snapshots = metadata.Root.Items("snapshots").OrderBy(one => one.Number("sequence-number")).ToList();
         var expired = snapshots
@@ -31,6 +35,7 @@ internal sealed class IcebergRetention(IcebergMetadata metadata)
                     || snapshots[i + 1].Number("timestamp-ms") <= before.ToUnixTimeMilliseconds()))
             .Select(snapshot => snapshot.Number("snapshot-id"))
             .ToHashSet();
+        expired.ExceptWith(StreamedSince(before, isUpsert).Select(snapshot => snapshot.Number("snapshot-id")));
         var references = metadata.Root.Members("refs");
         Keep(metadata.SnapshotId, references["main"]);
         foreach (var (_, reference) in references)
@@ -49,6 +54,18 @@ internal sealed class IcebergRetention(IcebergMetadata metadata)
                 .TakeWhile((one, i) => i < count || now.ToUnixTimeMilliseconds() - one.Number("timestamp-ms") < ageMs)
                 .Select(snapshot => snapshot.Number("snapshot-id")));
         }
+    }
+
+    private static string? OperationOf(JsonNode snapshot) => snapshot["summary"].TextOrNull("operation");
+
+    /// <summary>The snapshots that a stream needs if it was caught up at a time. Spark only stops at appends.</summary>
+    /// <remarks>No stream can follow upserts, so an append must not keep the rows that they have deleted.</remarks>
+    private List<JsonNode> StreamedSince(DateTimeOffset time, bool isUpsert)
+    {
+        var main = metadata.AncestorsOf(metadata.SnapshotId).Take(MaxVersions).ToList();
+        var position = main.FindIndex(snapshot => snapshot.Number("timestamp-ms") <= time.ToUnixTimeMilliseconds()
+            && (isUpsert ? OperationOf(snapshot) != "replace" : OperationOf(snapshot) == "append"));
+        return position >= 0 && OperationOf(main[position]) == "append" ? main[..(position + 1)] : [];
     }
 
     private bool IsOn(string name) =>

@@ -7,6 +7,10 @@ using Tansu.Schemas.Values;
 namespace Tansu.Lake.Iceberg;
 
 /// <summary>Writes the manifests and the manifest list of a new snapshot.</summary>
+/// <remarks>
+/// Spark's stream numbers the entries of a snapshot's new manifests, and stops at the count of added files. So all
+/// added data files precede the first existing one.
+/// </remarks>
 /// <param name="folder">The table's folder.</param>
 /// <param name="metadata">The table's metadata, with the snapshot's schema and specs.</param>
 /// <param name="snapshotId">The id of the new snapshot.</param>
@@ -19,6 +23,7 @@ internal sealed class ManifestWriter(TableFolder folder, IcebergMetadata metadat
 
     private readonly Dictionary<(bool IsDeletes, long SpecId, string Schema), OpenManifest> _open = [];
     private readonly Dictionary<long, DataKind> _kinds = IcebergSchema.KindsOf(metadata.Columns);
+    private readonly List<Manifest> _withoutAdded = [];
     private readonly long _sequence = metadata.Sequence + 1;
 
     /// <summary>The manifests of the new snapshot.</summary>
@@ -35,6 +40,11 @@ internal sealed class ManifestWriter(TableFolder folder, IcebergMetadata metadat
     public async Task KeepAsync(
         List<Manifest> manifests, List<DataFile> removed, bool isWidened, CancellationToken token)
     {
+        if (_open.Keys.Count(key => !key.IsDeletes) > 1)
+        {
+            await UploadOpenAsync(token);
+        }
+
         var urls = removed.Select(file => file.Url!).ToHashSet();
         var rewritten = removed.Select(file => file.Manifest!).ToHashSet();
         rewritten.UnionWith(manifests
@@ -63,17 +73,14 @@ internal sealed class ManifestWriter(TableFolder folder, IcebergMetadata metadat
     /// <summary>Uploads the rest, and returns the URL of the manifest list.</summary>
     public async Task<string> FinishAsync(CancellationToken token)
     {
-        foreach (var manifest in _open.Values)
-        {
-            await UploadAsync(manifest, token);
-        }
-
+        await UploadOpenAsync(token);
         var list = new AvroFileWriter(
             ManifestSchemas.List(),
             ("snapshot-id", Text(snapshotId)),
             ("parent-snapshot-id", metadata.SnapshotId is { } parent ? Text(parent) : "null"),
             ("sequence-number", Text(_sequence)),
             ("format-version", "2"));
+        Manifests.AddRange(_withoutAdded);
         Manifests.ForEach(manifest => list.Add(manifest.Listed));
         var path = NewPath();
         await folder.PutAsync(path, list.Finish(), token);
@@ -178,11 +185,21 @@ internal sealed class ManifestWriter(TableFolder folder, IcebergMetadata metadat
         }
     }
 
+    private async Task UploadOpenAsync(CancellationToken token)
+    {
+        foreach (var manifest in _open.Values)
+        {
+            await UploadAsync(manifest, token);
+        }
+
+        _open.Clear();
+    }
+
     private async Task UploadAsync(OpenManifest manifest, CancellationToken token)
     {
         var (path, content) = (NewPath(), manifest.File.Finish());
         await folder.PutAsync(path, content, token);
-        Manifests.Add(new(new AvroRecord
+        (manifest.Files[Manifest.Added] > 0 ? Manifests : _withoutAdded).Add(new(new AvroRecord
         {
             ["manifest_path"] = folder.UrlOf(path),
             ["manifest_length"] = content.Length,

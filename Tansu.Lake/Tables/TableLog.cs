@@ -52,6 +52,9 @@ internal abstract class TableLog(TableFolder folder)
     /// <summary>Whether the latest commits are so large that <see cref="ExpireAsync"/> should sum them up.</summary>
     public virtual bool IsSlowToRead => false;
 
+    /// <summary>Whether streams need an empty append to move past removed rows, so that those can expire.</summary>
+    public virtual bool NeedsEmptyAppend => false;
+
     /// <summary>The place of work files. Readers and Delta's VACUUM pass over a folder with such a name.</summary>
     public virtual (string Folder, string Extension) Work => ("_tansu_work", "bin");
 
@@ -113,7 +116,8 @@ internal abstract class TableLog(TableFolder folder)
     public abstract Task<bool> CommitAsync(TableChange change, CancellationToken token);
 
     /// <summary>Drops the versions that were replaced before a time. Returns false after a lost race.</summary>
-    public abstract Task<bool> ExpireAsync(DateTimeOffset before, DateTimeOffset now, CancellationToken token);
+    public abstract Task<bool> ExpireAsync(
+        DateTimeOffset before, DateTimeOffset now, bool isUpsert, CancellationToken token);
 
     /// <summary>The paths of all Parquet and Avro files that the versions since a time need.</summary>
     /// <remarks>Files from <see cref="SweptEpoch"/> on may be left out.</remarks>

@@ -41,8 +41,9 @@ internal sealed class Upkeep(
             && (log.Columns is not { } columns
                 || (await CommitAsync(await RetainAsync(columns, now, token), token)
                     && await CommitAsync(await MergeAsync(columns, now, token), token)
+                    && await AdvanceStreamsAsync(columns, token)
                     && await areSettingsCurrent(token)
-                    && await log.ExpireAsync(since, now, token)
+                    && await log.ExpireAsync(since, now, settings.IsUpsert, token)
                     && (!sweeps || await SweepAsync(since, token))));
     }
 
@@ -52,7 +53,8 @@ internal sealed class Upkeep(
         var now = clock.GetUtcNow();
         await log.Memory.ExpectAsync(log.Status.Files * MemoryClaim.ListedFileBytes, token);
         await log.Memory.EnterAsync(token);
-        return await areSettingsCurrent(token) && await log.ExpireAsync(HistoryStart(now), now, token);
+        return await areSettingsCurrent(token)
+            && await log.ExpireAsync(HistoryStart(now), now, settings.IsUpsert, token);
     }
 
     private static DateTimeOffset Before(DateTimeOffset now, TimeSpan age) =>
@@ -92,6 +94,10 @@ internal sealed class Upkeep(
         return change.Removed.Count == 0
             || ((change.IsMerge || await areSettingsCurrent(token)) && await log.CommitAsync(change, token));
     }
+
+    private async Task<bool> AdvanceStreamsAsync(TableColumns columns, CancellationToken token) =>
+        settings.IsUpsert || !log.NeedsEmptyAppend || await log.CommitAsync(
+            new(columns, log.PartitionBy(settings.PartitionBy)) { Time = clock.GetUtcNow() }, token);
 
     private async Task<TableChange> RetainAsync(TableColumns columns, DateTimeOffset now, CancellationToken token)
     {

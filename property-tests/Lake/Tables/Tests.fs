@@ -15,4 +15,5 @@ let tests =
         OtherSystems.tests
         OldVersions.tests
         Leftovers.tests
+        SparkRules.tests
     ]

@@ -1,0 +1,78 @@
+/// The expectations of Spark's streams, readers and maintenance jobs, checked without a JVM.
+module Tansu.PropertyTests.Lake.SparkRules
+
+open System
+open System.Text
+open Expecto
+open Tansu.Lake
+open Tansu.Lake.Columns
+open Tansu.Lake.Iceberg
+open Tansu.Lake.Tables
+open Tansu.PropertyTests.Lake.MemoryLake
+open Tansu.PropertyTests.Lake.OtherSystems
+open Tansu.PropertyTests.Lake.TableRig
+
+let private usual = settingsOf Iceberg false
+
+let private append (lake: Lake) kind settings (offsets: int64 list) =
+    for offset in offsets do
+        let record = order 0 offset lake.Clock.Now "k" None
+        Expect.isTrue (Writer(lake, kind, settings).Commit [ record, null ]) "the commit"
+
+let private snapshotsOf lake kind =
+    List.ofSeq ((snd (metadataOf lake kind)).Root["snapshots"].AsArray())
+
+/// Runs maintenance after some minutes, and returns the operations of the remaining snapshots.
+let private maintainAfter (minutes: float) (lake: Lake) kind settings =
+    lake.Clock.Now <- lake.Clock.Now.AddMinutes minutes
+    Writer(lake, kind, settings).Maintain()
+    [ for one in snapshotsOf lake kind -> string (one["summary"]["operation"]) ]
+
+let private forIceberg = forSome [ Iceberg; Catalog ]
+
+let tests =
+    testList "Spark" [
+        forIceberg "the last append stays until the next one is older than the history" (fun kind ->
+            let lake = Lake()
+            let after minutes = maintainAfter minutes lake kind usual
+            append lake kind usual [ 0L; 1L ]
+            Expect.equal (after 180.0) [ "append"; "replace" ] "after the merge"
+            Expect.equal (after 6000.0) [ "append"; "replace" ] "a quiet table"
+            append lake kind usual [ 2L ]
+            Expect.equal (after 14.0) [ "append"; "replace"; "append" ] "within the history"
+            Expect.equal (after 2.0) [ "append" ] "after the history")
+
+        forIceberg "an empty append moves streams past retention, so that expired rows are erased" (fun kind ->
+            let lake, hour = Lake(), TimeSpan.FromHours 1.0
+
+            let settings =
+                TableSettings("orders", usual.TopicId, usual.Format, Retention = hour)
+
+            append lake kind settings [ 0L ]
+            Expect.equal (maintainAfter 61.0 lake kind settings) [ "append"; "delete"; "append" ] "at first"
+            Expect.equal (maintainAfter 16.0 lake kind settings) [ "append" ] "after the history"
+            Expect.isEmpty (lake.Paths |> List.filter _.EndsWith(".parquet")) "the data files")
+
+        testCase "added files precede existing ones in the new manifests of two partition specs" (fun () ->
+            let lake = Lake()
+            let folder = TableFolder(lake.Files ignore, "orders")
+
+            let settings =
+                TableSettings("orders", usual.TopicId, usual.Format, PartitionBy = "region")
+
+            for offset in 0L..2L..22L do
+                Writer(lake, Iceberg, settings).Commit [
+                    order 0 offset lake.Clock.Now "k" (Some "eu"), null
+                    order 0 (offset + 1L) lake.Clock.Now "k" (Some(String('x', 300))), null
+                ]
+                |> ignore
+
+            for snapshot in snapshotsOf lake Iceberg do
+                let statuses = [
+                    for manifest in wait (Manifest.ReadListAsync(folder, string snapshot["manifest-list"], none)) do
+                        if string manifest.Listed["added_snapshot_id"] = string snapshot["snapshot-id"] then
+                            for entry in wait (manifest.ReadAsync(folder, none)) -> unbox<int> entry.Record["status"]
+                ]
+
+                Expect.equal (List.take 2 statuses) [ Manifest.Added; Manifest.Added ] "the first entries")
+    ]
