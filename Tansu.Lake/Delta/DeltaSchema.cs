@@ -34,8 +34,10 @@ internal static class DeltaSchema
         ];
         return new(columns, lastId);
 
-        Column FieldOf(JsonNode field) =>
-            ColumnOf(field.Text("name"), field.Need("type"), field.IsTrue("nullable")) with
+        Column FieldOf(JsonNode field) => field["metadata"]?["delta.invariants"] is not null
+            ? throw new LakeException(
+                $"the column {field.Text("name")} has delta.invariants, which the broker cannot enforce: remove them")
+            : ColumnOf(field.Text("name"), field.Need("type"), field.IsTrue("nullable")) with
             {
                 Comment = field["metadata"].TextOrNull("comment"),
             };

@@ -43,7 +43,10 @@ internal sealed class IcebergFiles(TableFolder folder) : IIcebergHome
         "metadata",
         1,
         version => $"v{version}.metadata.json",
-        name => name.Split('.') is [['v', .. var digits], "metadata", "json"] ? TableFolder.NumberOf(digits) : null);
+        name => name.Split('.') is [['v', .. var digits], .. var rest]
+            && rest is [.., "metadata", "json"] or ["metadata", "json", "gz"]
+                ? TableFolder.NumberOf(digits)
+                : null);
 
     public string? Location => _versions.Exists ? folder.UrlOf(_versions.PathOf(_versions.Head)) : null;
 
@@ -52,6 +55,7 @@ internal sealed class IcebergFiles(TableFolder folder) : IIcebergHome
     public async Task<JsonObject?> LoadAsync(CancellationToken token)
     {
         await _versions.OpenAsync(token);
+        RequireUncompressedHead();
         return _versions.Exists ? Json.Parse(await folder.ReadAsync(_versions.PathOf(_versions.Head), token)) : null;
     }
 
@@ -78,6 +82,7 @@ internal sealed class IcebergFiles(TableFolder folder) : IIcebergHome
             return null;
         }
 
+        RequireUncompressedHead();
         await WriteHintAsync(token);
         return Json.Parse(content);
     }
@@ -96,6 +101,20 @@ internal sealed class IcebergFiles(TableFolder folder) : IIcebergHome
 
     private static byte[] HintOf(long version) =>
         Encoding.ASCII.GetBytes(version.ToString(CultureInfo.InvariantCulture));
+
+    /// <summary>Writers exclude each other by a version's file name, and a compressed version has another.</summary>
+    private void RequireUncompressedHead()
+    {
+        var (head, own) = (_versions.Head, _versions.PathOf(_versions.Head));
+        if (_versions.Listed.Find(one => one.Version == head && one.File.Path != own).File.Path is { } other)
+        {
+            throw new LakeException(
+                $"another program has committed {folder.UrlOf(other)}, and the broker cannot safely commit after "
+                + "compressed metadata: " + (_versions.BytesOf(head) is null
+                    ? "unset the table property write.metadata.compression-codec with that program"
+                    : $"readers use {own} instead, so delete the compressed file and repeat its change uncompressed"));
+        }
+    }
 
     /// <summary>A late write may replace a newer hint, so the writer looks for a newer version afterwards.</summary>
     private async Task WriteHintAsync(CancellationToken token)

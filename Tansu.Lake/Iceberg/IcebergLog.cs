@@ -26,6 +26,7 @@ internal sealed class IcebergLog(TableFolder folder, IIcebergHome home) : TableL
     private IcebergMetadata? _metadata;
     private List<Manifest>? _manifests;
     private long _epoch;
+    private long _foreignExpiryMs;
 
     public override long Epoch => _epoch;
 
@@ -35,8 +36,9 @@ internal sealed class IcebergLog(TableFolder folder, IIcebergHome home) : TableL
 
     public override int Snapshots => (_metadata?.Root["snapshots"] as JsonArray)?.Count ?? 0;
 
-    public override long SweptEpoch =>
+    public override long SweptEpoch(DateTimeOffset since) =>
         Folder.CanDelete && home.ShowsAllSnapshots && new IcebergRetention(_metadata!).CollectsGarbage
+        && _foreignExpiryMs <= since.ToUnixTimeMilliseconds()
             ? UnsweptLists().Min(TableFolder.EpochOf) ?? Epoch
             : 0;
 
@@ -173,7 +175,7 @@ internal sealed class IcebergLog(TableFolder folder, IIcebergHome home) : TableL
         }
 
         // A catalog may answer with a later version, which is not the base that the caller assumes.
-        if (!Take(await home.CommitAsync(metadata, requirements, nowMs, token)) || _metadata!.SnapshotId != id)
+        if (!Take(await StoreAsync(metadata, requirements, nowMs, token)) || _metadata!.SnapshotId != id)
         {
             return false;
         }
@@ -191,7 +193,7 @@ internal sealed class IcebergLog(TableFolder folder, IIcebergHome home) : TableL
         {
             var requirements = metadata.Requirements();
             metadata.RemoveSnapshots(expired);
-            if (!Take(await home.CommitAsync(metadata, requirements, TimeOfNext(now), token))
+            if (!Take(await StoreAsync(metadata, requirements, TimeOfNext(now), token))
                 || _metadata!.SnapshotId != metadata.SnapshotId)
             {
                 return false;
@@ -266,6 +268,17 @@ internal sealed class IcebergLog(TableFolder folder, IIcebergHome home) : TableL
                 summary[name] = value.Value.ToString(CultureInfo.InvariantCulture);
             }
         }
+    }
+
+    private Task<JsonObject?> StoreAsync(
+        IcebergMetadata changed, JsonArray requirements, long nowMs, CancellationToken token)
+    {
+        if (home.ShowsAllSnapshots)
+        {
+            ForeignExpiry.Record(changed, _foreignExpiryMs);
+        }
+
+        return home.CommitAsync(changed, requirements, nowMs, token);
     }
 
     /// <summary>Readers refuse metadata whose times go back, as when a broker's clock is behind.</summary>
@@ -343,6 +356,7 @@ internal sealed class IcebergLog(TableFolder folder, IIcebergHome home) : TableL
         (_metadata, _manifests) = (new(root), null);
         var snapshot = _metadata.Snapshot;
         _epoch = _metadata.Sequence;
+        _foreignExpiryMs = ForeignExpiry.TimeOf(_metadata);
         Columns = _epoch == 0 && _metadata.Columns.LastId == TableColumns.Initial.LastId ? null : _metadata.Columns;
         var marks = Json.Parse(_metadata.Property(MarksProperty) ?? "{}");
         foreach (var mark in marks)

@@ -91,6 +91,11 @@ internal sealed class IcebergMetadata(JsonObject root)
 
         var id = root.Items("schemas").Max(schema => schema.Number("schema-id")) + 1;
         var added = IcebergSchema.Write(columns, id);
+        if (Schema["identifier-field-ids"] is { } identifiers)
+        {
+            added["identifier-field-ids"] = identifiers.DeepClone();
+        }
+
         Append("schemas", added);
         (root["current-schema-id"], root["last-column-id"]) = (id, columns.LastId);
         Updates.Add(new() { ["action"] = "add-schema", ["schema"] = added, ["last-column-id"] = columns.LastId });

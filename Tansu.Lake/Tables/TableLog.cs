@@ -44,7 +44,8 @@ internal abstract class TableLog(TableFolder folder)
     public virtual TimeSpan LeastHistory => TimeSpan.Zero;
 
     /// <summary>The epoch before which unused files may be deleted; 0 if the table's files must all stay.</summary>
-    public virtual long SweptEpoch => Epoch;
+    /// <param name="since">The start of the history.</param>
+    public virtual long SweptEpoch(DateTimeOffset since) => Epoch;
 
     /// <summary>The number of snapshots that the metadata in memory describes.</summary>
     public virtual int Snapshots => 0;

@@ -243,7 +243,7 @@ internal sealed class Upkeep(
 
     private async Task<bool> SweepAsync(DateTimeOffset since, CancellationToken token)
     {
-        var sweptEpoch = log.SweptEpoch;
+        var sweptEpoch = log.SweptEpoch(since);
         if (!log.Folder.CanDelete)
         {
             return true;

@@ -113,6 +113,7 @@ type Lake(url: string) =
 
             if body["requirements"].AsArray() |> Seq.forall (holds table) then
                 body["updates"].AsArray() |> Seq.iter (apply table)
+                table["last-updated-ms"] <- JsonValue.Create(clock.Now.ToUnixTimeMilliseconds())
                 tables[path] <- table.ToJsonString()
                 found path
             else

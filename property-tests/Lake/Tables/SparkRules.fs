@@ -75,4 +75,59 @@ let tests =
                 ]
 
                 Expect.equal (List.take 2 statuses) [ Manifest.Added; Manifest.Added ] "the first entries")
+
+        forIceberg "the files of snapshots that another program expired stay for the history" (fun kind ->
+            let lake = Lake()
+            append lake kind usual [ 0L; 1L ]
+            let first = (snapshotsOf lake kind).Head
+
+            let exists () =
+                lake.Paths
+                |> List.exists (fun path -> (string first["manifest-list"]).EndsWith path)
+
+            lake.Clock.Now <- lake.Clock.Now.AddHours 1.0
+            alter lake kind _.RemoveSnapshots(Collections.Generic.HashSet [ int64 (string first["snapshot-id"]) ])
+
+            for offset, expected in [ 2L, true; 3L, true; 4L, false ] do
+                maintainAfter 6.0 lake kind usual |> ignore
+                Expect.equal (exists ()) expected $"the manifest list before offset {offset}"
+                append lake kind usual [ offset ])
+
+        testCase "compressed metadata stops the table until an uncompressed version follows" (fun () ->
+            for name in [ "v2.gz.metadata.json"; "v2.metadata.json.gz" ] do
+                let lake = Lake()
+                let writer = Writer(lake, Iceberg, usual)
+                writer.Step(1, 0.0)
+                lake[$"orders/metadata/{name}"] <- [| 31uy; 139uy |]
+                Expect.isFalse (writer.Commit []) "the commit of an open table"
+                Expect.stringContains (refusalOf (fun () -> writer.Table)) "compression-codec" name
+                lake["orders/metadata/v3.metadata.json"] <- lake["orders/metadata/v1.metadata.json"]
+                Expect.isTrue (writer.Commit []) "the commit after the remedy")
+
+        testCase "a compressed version that races with a commit is reported" (fun () ->
+            let lake = Lake()
+            append lake Iceberg usual [ 0L ]
+
+            let gate (request: string) =
+                if request.StartsWith "create" then
+                    lake["orders/metadata/v2.gz.metadata.json"] <- [| 31uy; 139uy |]
+
+            let refusal = refusalOf (fun () -> Writer(lake, Iceberg, usual, gate).Commit [])
+            Expect.stringContains refusal "repeat its change" "the problem")
+
+        testCase "identifier fields survive a new column" (fun () ->
+            let lake, name = Lake(), "identifier-field-ids"
+            append lake Iceberg usual [ 0L ]
+            alter lake Iceberg (fun metadata -> metadata.Schema[name] <- Text.Json.Nodes.JsonNode.Parse "[1,2]")
+            Writer(lake, Iceberg, usual).Step(25, 0.0)
+            Expect.equal ((snd (metadataOf lake Iceberg)).Schema[name].ToJsonString()) "[1,2]" "the fields")
+
+        testCase "a Delta column with an invariant stops the table" (fun () ->
+            let schema =
+                "{'fields':[{'name':'n','type':'long','metadata':{'delta.invariants':'n > 0'}}]}"
+
+            let refusal =
+                refusalOf (fun () -> Tansu.Lake.Delta.DeltaSchema.Read(ColumnRig.quoted schema, [||]))
+
+            Expect.stringContains refusal "cannot enforce" "the problem")
     ]
