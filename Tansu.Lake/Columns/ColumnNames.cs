@@ -39,6 +39,12 @@ internal static class ColumnNames
             || folded is "_FILE" or "_POS" or "_DELETED" or "_SPEC_ID" or "_PARTITION" or "_ROW_ID" or "_CHANGE_TYPE"
                 or "_COMMIT_VERSION" or "_COMMIT_TIMESTAMP");
 
+    /// <summary>Whether a new column at the top must not get a name. Existing tables may have the extra ones.</summary>
+    public static bool IsAvoided(string name) => IsReserved(name)
+        || Folded(name).StartsWith("__DELTA_INTERNAL_", StringComparison.Ordinal)
+        || Folded(name) is "_METADATA" or "_TMP_METADATA_ROW_INDEX" or "__IS_CDC" or "_LAST_UPDATED_SEQUENCE_NUMBER"
+            or "_CHANGE_ORDINAL" or "_COMMIT_SNAPSHOT_ID";
+
     /// <summary>A name of letters, digits and underscores that begins with no digit.</summary>
     public static string Plain(string name)
     {
@@ -47,7 +53,10 @@ internal static class ColumnNames
     }
 
     /// <summary>The form in which names are equal if an engine could confuse them.</summary>
-    public static string Folded(string name) => name.ToLowerInvariant().ToUpperInvariant();
+    /// <remarks>Java also folds the Turkish forms of i, the long s and the micro sign.</remarks>
+    public static string Folded(string name) => name
+        .Replace('\u0130', 'i').Replace('\u0131', 'i').Replace('\u017F', 's').Replace('\u00B5', '\u03BC')
+        .ToLowerInvariant().ToUpperInvariant();
 
     /// <summary>The end of the name for a field's further column.</summary>
     public static string SuffixOf(DataType type) => type.Kind switch

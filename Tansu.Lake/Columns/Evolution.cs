@@ -109,10 +109,10 @@ internal sealed class Evolution
             if (position < 0)
             {
                 var plain = ColumnNames.Plain(field.Name);
-                var stem = (isTop && ColumnNames.IsReserved(plain) ? "value_" : "") + plain
+                var stem = (isTop && ColumnNames.IsAvoided(plain) ? "value_" : "") + plain
                     + (byField.Contains(origin.Field) ? ColumnNames.SuffixOf(field) : "");
                 var name = Enumerable.Range(1, int.MaxValue).Select(number => number == 1 ? stem : $"{stem}_{number}")
-                    .Select(other => isTop && ColumnNames.IsReserved(other) ? $"value_{other}" : other)
+                    .Select(other => isTop && ColumnNames.IsAvoided(other) ? $"value_{other}" : other)
                     .First(other => (other == field.Name || !siblings.Contains(other))
                         && taken.Add(ColumnNames.Folded(other)));
                 position = columns.Count;

@@ -77,6 +77,9 @@ public sealed class ParquetWriter : IDisposable
         SchemaWriter.Write(footer, 2, HasFieldIds ? _shape.Columns.All : SchemaWriter.WithoutIds(_shape.Columns.All));
         footer.Int64(3, _rows).List(4, Thrift.Struct, _groupCount).Output.Write(_groups.Output.WrittenSpan);
 
+        // Without this key, Spark 3 suspects the Julian calendar and rejects dates before 1582 and times before 1900.
+        footer.List(5, Thrift.Struct, 1).Begin().Text(1, "org.apache.spark.version").Text(2, "3.0.0").End();
+
         // Readers trust the bounds only if the writer has a version, and if the file names the order of each column.
         footer.Text(6, "tansu version 1.0.0 (build 0)").List(7, Thrift.Struct, _bounds.Length);
         Array.ForEach(_bounds, _ => footer.Begin().Begin(1).End().End());

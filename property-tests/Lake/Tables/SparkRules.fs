@@ -130,4 +130,23 @@ let tests =
                 refusalOf (fun () -> Tansu.Lake.Delta.DeltaSchema.Read(ColumnRig.quoted schema, [||]))
 
             Expect.stringContains refusal "cannot enforce" "the problem")
+
+        testCase "new columns avoid names that Spark reserves or confuses, and existing ones stay" (fun () ->
+            let namesAfter (columns: TableColumns) =
+                let rows = RecordRows(columns, Dialect.Delta, Infers = true)
+                let value = """{"_metadata":1,"__delta_internal_row_index":2,"sıra":3,"sira":4}"""
+                Expect.isNull (ColumnRig.tryAdd rows (ColumnRig.plain (Encoding.UTF8.GetBytes value))) "the reason"
+                [ for field in Seq.skip 4 (Seq.head (rows.Rows.ToJson())) -> field.Key ]
+
+            let others = [ "value___delta_internal_row_index"; "sıra"; "sira_2" ]
+            Expect.equal (namesAfter TableColumns.Initial) ("value__metadata" :: others) "a new table"
+            let old = Column(9, "_metadata", Tansu.Schemas.Values.DataKind.Long, [||])
+            let columns = TableColumns([| yield! TableColumns.Initial.All; old |], 9)
+            Expect.equal (namesAfter columns) ("_metadata" :: others) "an existing table")
+
+        testCase "a data file declares the Gregorian calendar" (fun () ->
+            let lake = Lake()
+            append lake Delta (settingsOf Delta false) [ 0L ]
+            let file = lake["orders/" + (filesOf lake Delta "orders").Head.Path]
+            Expect.isMatch (Encoding.Latin1.GetString file) "org.apache.spark.version..3.0.0" "the footer")
     ]
