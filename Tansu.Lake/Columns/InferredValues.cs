@@ -1,8 +1,6 @@
-using System.Buffers;
 using System.Globalization;
 using System.Runtime.InteropServices;
 using System.Text.Json;
-using Tansu.Codec.Text;
 using Tansu.Schemas;
 using Tansu.Schemas.Json;
 using Tansu.Schemas.Values;
@@ -18,13 +16,10 @@ internal sealed class InferredValues
     /// <summary>The column for a value that cannot be split into fields.</summary>
     public const string Unparsed = "kafka_unparsed";
 
-    /// <summary>Each element of an array may repeat a long pointer, so the rest can outgrow its record.</summary>
-    private const int MaxRestBytes = Rows.MaxRowBytes / 4;
-
     private readonly JsonColumn[] _others;
     private readonly Slot _restSlot;
     private readonly List<(string? Field, int Index)> _path = [];
-    private ArrayBufferWriter<byte>? _rest;
+    private readonly RestValues _rest = new();
 
     /// <summary>Takes rows that have the column of the rest, and the positions that the caller fills.</summary>
     public InferredValues(Rows rows, int[] own)
@@ -40,25 +35,21 @@ internal sealed class InferredValues
     /// <exception cref="SchemaException">The row is too large.</exception>
     public bool Write(JsonElement row)
     {
-        _rest = null;
+        _rest.Clear();
         _path.Clear();
         WriteFields(Root, _others, row);
         return EndRest();
     }
 
-    private static string StepOf(string field) =>
-        "/" + field.Replace("~", "~0", StringComparison.Ordinal).Replace("/", "~1", StringComparison.Ordinal);
-
     private bool EndRest()
     {
-        if (_rest is null)
+        if (_rest.IsEmpty)
         {
             _restSlot.Null();
             return true;
         }
 
-        _rest.Write("}"u8);
-        _restSlot.Bytes(_rest.WrittenSpan);
+        _restSlot.Bytes(_rest.ToJson());
         return false;
     }
 
@@ -74,7 +65,7 @@ internal sealed class InferredValues
             }
             else if (member.Value.ValueKind != JsonValueKind.Null)
             {
-                Keep(member);
+                Keep((JsonColumn.NameOf(member), 0), member.Value);
             }
         }
 
@@ -120,19 +111,7 @@ internal sealed class InferredValues
         }
     }
 
-    private void Keep(JsonProperty member)
-    {
-        var pointer = string.Concat(_path
-            .Select(step => step.Field ?? step.Index.ToString(CultureInfo.InvariantCulture))
-            .Append(JsonColumn.NameOf(member)).Select(StepOf));
-        _rest ??= new();
-        _rest.Write(_rest.WrittenCount == 0 ? "{\""u8 : ",\""u8);
-        _rest.Write(JsonEncodedText.Encode(pointer, JsonOutput.Relaxed.Encoder).EncodedUtf8Bytes);
-        _rest.Write("\":"u8);
-        _rest.Write(JsonMarshal.GetRawUtf8Value(member.Value));
-        if (_rest.WrittenCount > MaxRestBytes)
-        {
-            throw new SchemaException($"the values that fit no column need more than {MaxRestBytes >> 20} MiB");
-        }
-    }
+    private void Keep((string? Field, int Index) last, JsonElement value) => _rest.Add(
+        _path.Append(last).Select(step => step.Field ?? step.Index.ToString(CultureInfo.InvariantCulture)),
+        JsonMarshal.GetRawUtf8Value(value));
 }

@@ -68,7 +68,8 @@ public sealed partial class RecordRows
         if (_last?.Key is not string known || !Ascii.Equals(schema, known))
         {
             var text = Encoding.UTF8.GetString(schema);
-            _last = _plans.GetValueOrDefault(text) ?? NewPlan(text, ChangeWalker.Of(change.Schema), 16L * text.Length);
+            _last = _plans.GetValueOrDefault(text)
+                ?? NewPlan(text, ChangeWalker.Of(change.Schema, MayBeText), 16L * text.Length);
         }
 
         return AddPlanned(_last, record with { Datum = JsonMarshal.GetRawUtf8Value(change.Payload).ToArray() });

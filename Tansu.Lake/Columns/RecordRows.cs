@@ -60,9 +60,15 @@ public sealed partial class RecordRows(TableColumns columns, Dialect dialect, bo
         _lastStoredId = Rows.Count == 0 ? Rows.Columns.LastId : _lastStoredId;
         try
         {
-            effect = record is not { Value: not null, Schema: null } || !(ReadsChanges || Infers)
-                ? AddPlanned(PlanOf(record), record)
-                : ReadsChanges ? AddJsonChange(record) : AddJson(record);
+            do
+            {
+                _rest = null;
+                effect = record is not { Value: not null, Schema: null } || !(ReadsChanges || Infers)
+                    ? AddPlanned(PlanOf(record), record)
+                    : ReadsChanges ? AddJsonChange(record) : AddJson(record);
+            }
+            while (effect == RowEffect.Row && !TryAnnotate());
+
             if (effect != RowEffect.Truncate && ReadsChanges && record.Key is null)
             {
                 throw new SchemaException(
@@ -72,6 +78,7 @@ public sealed partial class RecordRows(TableColumns columns, Dialect dialect, bo
             if (effect == RowEffect.Row)
             {
                 Rows.EndRows(1);
+                UnfitRows += _rest is { IsEmpty: false } ? 1 : 0;
             }
             else
             {
@@ -240,7 +247,13 @@ public sealed partial class RecordRows(TableColumns columns, Dialect dialect, bo
             Rows.Root.Parts[whole.Value].Bytes(record.Datum.Span);
         }
 
-        return plan.Walker is ChangeWalker change ? EffectOf(change.Operation, change.HasRow) : RowEffect.Row;
+        if (plan.Walker is not ChangeWalker change)
+        {
+            return RowEffect.Row;
+        }
+
+        _rest = change.Rest;
+        return EffectOf(change.Operation, change.HasRow);
     }
 
     private Plan PlanOf(in KafkaRecord record)
@@ -277,7 +290,7 @@ public sealed partial class RecordRows(TableColumns columns, Dialect dialect, bo
     }
 
     private DatumWalker WalkerOf(Schema schema, object key) =>
-        ReadsChanges ? ChangeWalker.Of(schema, key) : SchemaFormats.WalkerOf(schema, key);
+        ReadsChanges ? ChangeWalker.Of(schema, key, MayBeText) : SchemaFormats.WalkerOf(schema, key);
 
     private Evolution EvolutionFor(DataType type) =>
         new(Rows.Columns, dialect, type.Kind == DataKind.Struct ? type.Parts : [type]);

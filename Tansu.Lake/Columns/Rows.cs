@@ -121,6 +121,9 @@ public sealed class Rows
         new(Array.Find(Root.Leaves, leaf => leaf.Column.Id == id && leaf.Depth == 0)
             ?? throw new ArgumentOutOfRangeException(nameof(id), id, "no such column has one value for each row"));
 
+    /// <summary>The column at the top with this name; null for none.</summary>
+    internal Slot? SlotOf(string name) => Array.FindLast(Root.Parts, slot => slot.Column.Name == name);
+
     internal int[] Positions() => [.. Enumerable.Range(0, Count)];
 
     internal void Append(Projection projection, Rows source, ReadOnlySpan<int> chosen)

@@ -22,7 +22,7 @@ internal ref partial struct AvroReader
     {
         if (node.Kind == DataKind.Decimal)
         {
-            sink.Unscaled(Decimals.Shift(Decimals.OfBytes(bytes), 0, node.Precision));
+            sink.Digits(bytes, node.Scale, node);
         }
         else
         {
@@ -40,12 +40,15 @@ internal ref partial struct AvroReader
         return record;
     }
 
-    private static long NumberOf(AvroNode node, long number) => node switch
+    private static void WalkNumber(AvroNode node, long number, ValueSink sink)
     {
-        { Kind: DataKind.Int or DataKind.Long } => number,
-        { Unit: 0 } => (number / 1000) - (number % 1000 < 0 ? 1 : 0),
-        _ => DatumWalker.Checked(node.Kind, Math.BigMul(number, node.Unit)),
-    };
+        switch (node)
+        {
+            case { Kind: DataKind.Int or DataKind.Long }: sink.Number(number); break;
+            case { Unit: 0 }: sink.Number((number / 1000) - (number % 1000 < 0 ? 1 : 0)); break;
+            default: sink.Time(node.Kind, Math.BigMul(number, node.Unit)); break;
+        }
+    }
 
     private void Walk(DatumWalker walker, AvroNode node, ValueSink sink)
     {
@@ -73,7 +76,7 @@ internal ref partial struct AvroReader
                 break;
             case AvroKind.Int when Number(out number) && (number == (int)number || Fail("an int has over 32 bits")):
             case AvroKind.Long when Number(out number):
-                sink.Number(NumberOf(node, number));
+                WalkNumber(node, number, sink);
                 break;
             case AvroKind.Float when Take(4, out bytes):
                 sink.Real(BinaryPrimitives.ReadSingleLittleEndian(bytes));

@@ -7,6 +7,7 @@ using Tansu.Schemas.Values;
 namespace Tansu.Schemas.Connect;
 
 /// <summary>Hands the row <c>after</c> of Debezium's change events to a sink, with its logical types.</summary>
+/// <remarks>Callers pass <c>mayBeText</c>, which says whether a field's wide decimals may become text.</remarks>
 public sealed class ChangeWalker : DatumWalker
 {
     /// <summary>The reason why a value of another form is refused.</summary>
@@ -16,13 +17,13 @@ public sealed class ChangeWalker : DatumWalker
     private readonly DatumWalker _events;
     private readonly Envelope _envelope;
 
-    private ChangeWalker(DatumWalker events)
+    private ChangeWalker(DatumWalker events, Func<string, bool> mayBeText)
     {
         var fields = events.Type.Parts;
         var after = Array.FindIndex(fields, one => one is { Name: "after", Kind: DataKind.Struct });
         var operation = Array.FindIndex(fields, one => one is { Name: "op", Kind: DataKind.Text });
         _events = after >= 0 && operation >= 0 ? events : throw new SchemaException(NoEvent);
-        _envelope = new(after, operation, LogicalValues.OfParts(fields[after]));
+        _envelope = new(after, operation, LogicalValues.OfParts(fields[after], mayBeText));
     }
 
     /// <inheritdoc/>
@@ -34,32 +35,36 @@ public sealed class ChangeWalker : DatumWalker
     /// <summary>Whether the last event had a row.</summary>
     public bool HasRow => _envelope.Row.HasBegun;
 
+    /// <summary>The values of the last row that do not fit their columns.</summary>
+    public RestValues Rest => _envelope.Row.Rest;
+
     /// <summary>Makes the walker for all data with a result of <see cref="SchemaFormats.KeyOf"/>.</summary>
     /// <exception cref="SchemaException">The type is no change event.</exception>
-    public static ChangeWalker Of(Schema schema, object key) =>
-        new(schema is JsonSchema json ? json.NewConnectWalker() : SchemaFormats.WalkerOf(schema, key));
+    public static ChangeWalker Of(Schema schema, object key, Func<string, bool> mayBeText) =>
+        new(schema is JsonSchema json ? json.NewConnectWalker() : SchemaFormats.WalkerOf(schema, key), mayBeText);
 
     /// <summary>Makes the walker for the payloads with a <see cref="ConnectJson.Schema"/>.</summary>
     /// <exception cref="SchemaException">The type is no change event.</exception>
-    public static ChangeWalker Of(JsonElement schema) => new(new JsonWalker(schema));
+    public static ChangeWalker Of(JsonElement schema, Func<string, bool> mayBeText) =>
+        new(new JsonWalker(schema), mayBeText);
 
     private protected override void WalkDatum(ReadOnlyMemory<byte> datum, bool isFramed, ValueSink sink)
     {
         (_envelope.Row.Target, _envelope.Row.HasBegun, _envelope.Operation) = (sink, false, "");
+        Rest.Clear();
         _events.Walk(datum, isFramed, _envelope);
     }
 
     /// <summary>The sink of a whole event, which also takes the text of <c>op</c>.</summary>
     private sealed class Envelope(int after, int operation, LogicalValues row) : IgnoringSink
     {
-        private static readonly IgnoringSink Others = new();
-
         public LogicalValues Row => row;
 
         public string Operation { get; set; } = "";
 
         public override void Bytes(ReadOnlySpan<byte> value) => Operation = Encoding.UTF8.GetString(value);
 
-        public override ValueSink Part(int index) => index == after ? row : index == operation ? this : Others;
+        public override ValueSink Part(int index) =>
+            index == after ? row : index == operation ? this : UnusedSink.Instance;
     }
 }

@@ -1,4 +1,5 @@
 using System.Buffers.Text;
+using System.Globalization;
 using System.Text;
 using Tansu.Schemas.Json;
 using Tansu.Schemas.Values;
@@ -7,11 +8,15 @@ namespace Tansu.Schemas.Connect;
 
 /// <summary>
 /// Passes values on to another sink. Logical types of Debezium and Kafka Connect become dates, times and decimals.
+/// A value that does not fit its column goes to <see cref="Rest"/>, and never fails its row.
 /// </summary>
 internal class LogicalValues(DataType type, params LogicalValues[] parts) : ValueSink
 {
-    private const string Debezium = "io.debezium.time.", Connect = "org.apache.kafka.connect.data.";
+    public const string Debezium = "io.debezium.time.", Connect = "org.apache.kafka.connect.data.";
     private const long Milli = 1_000_000, Micro = 1000, Nano = 1;
+
+    private LogicalValues? _parent;
+    private int _elements;
 
     /// <summary>The type of the values that the target gets.</summary>
     public DataType Type => type;
@@ -21,11 +26,22 @@ internal class LogicalValues(DataType type, params LogicalValues[] parts) : Valu
     /// <summary>Whether a struct, a list or a map has begun since this was reset.</summary>
     public bool HasBegun { get; set; }
 
+    /// <summary>The values of the whole row that do not fit their columns.</summary>
+    public RestValues Rest => field ??= _parent?.Rest ?? new();
+
+    private IEnumerable<string> Path => _parent?.Path.Append(_parent.Type.Kind == DataKind.Struct
+        ? Type.Name
+        : (_parent._elements - 1).ToString(CultureInfo.InvariantCulture)) ?? [];
+
     /// <summary>The sink for a struct, a list or a map.</summary>
-    public static LogicalValues OfParts(DataType source)
+    /// <param name="source">The type.</param>
+    /// <param name="mayBeText">Whether decimals of over 38 digits may become text, by the name of a part.</param>
+    public static LogicalValues OfParts(DataType source, Func<string, bool> mayBeText)
     {
-        var inner = Array.ConvertAll(source.Parts, Of);
-        return new(new(source.Name, source.Kind, Array.ConvertAll(inner, part => part.Type)), inner);
+        var inner = Array.ConvertAll(source.Parts, part => Of(part, mayBeText(part.Name)));
+        var whole = new LogicalValues(new(source.Name, source.Kind, Array.ConvertAll(inner, part => part.Type)), inner);
+        Array.ForEach(inner, part => part._parent = whole);
+        return whole;
     }
 
     public override void Null() => Target.Null();
@@ -41,33 +57,61 @@ internal class LogicalValues(DataType type, params LogicalValues[] parts) : Valu
     public override void Begin()
     {
         HasBegun = true;
+        _elements = 0;
         Target.Begin();
     }
 
     public override ValueSink Part(int index)
     {
+        _elements += index == 0 ? 1 : 0;
         parts[index].Target = Target.Part(index);
         return parts[index];
     }
 
     public override void End() => Target.End();
 
-    private static LogicalValues Of(DataType source) => source switch
+    internal override void Time(DataKind kind, Int128 value) => Clamp(value, value);
+
+    internal override void Digits(ReadOnlySpan<byte> unscaled, int scale, DataType type)
     {
+        if (Type.Kind == DataKind.Decimal && Decimals.TryShift(
+            Decimals.OfBytes(unscaled), (long)Type.Scale - scale, Decimals.MaxPrecision) is { } number)
+        {
+            Target.Unscaled(number);
+        }
+        else if (Written.NumberText(unscaled, scale) is { } text)
+        {
+            ExactText(text);
+        }
+        else
+        {
+            Keep(Encoding.ASCII.GetBytes($$"""{"scale":{{scale}},"value":"{{Convert.ToBase64String(unscaled)}}"}"""));
+        }
+    }
+
+    internal override void Unfit(ReadOnlySpan<byte> json, string reason) =>
+        Keep(_parent is null ? throw new SchemaException(reason) : json);
+
+    private static LogicalValues Of(DataType source, bool mayBeText) => source switch
+    {
+        { Connect: { IsDecimal: true } notes } when mayBeText && (source.IsJson || source.Kind == DataKind.Bytes)
+            && Math.Max(notes.Precision - Math.Min(0, notes.Scale), notes.Scale) > Decimals.MaxPrecision =>
+            new FixedScale(new(source.Name, DataKind.Text), source.IsJson, notes.Scale),
         { Kind: DataKind.Int or DataKind.Long } when UnitOf(source.Connect?.Name) is var (kind, unitNanos) =>
             new Counted(new(source.Name, kind), unitNanos),
         { Kind: DataKind.Text, Connect.Name: Debezium + "ZonedTimestamp" } =>
             new Zoned(new(source.Name, DataKind.Timestamp)),
         { Kind: DataKind.Decimal } => new(DecimalOf(source.Name, source.Scale)),
         { Connect: { IsDecimal: true, Scale: <= Decimals.MaxPrecision and var scale } }
-            when source.IsJson || source.Kind == DataKind.Bytes => new FixedScale(source, scale),
+            when source.IsJson || source.Kind == DataKind.Bytes =>
+            new FixedScale(DecimalOf(source.Name, scale), source.IsJson, scale),
         { Kind: DataKind.Text, IsJson: false, Connect.IsBytes: true } => new Encoded(new(source.Name, DataKind.Bytes)),
 
         // Protobuf lacks the name of Debezium's VariableScaleDecimal, so its fields tell it.
         { Parts: [{ Name: "scale", Kind: DataKind.Int or DataKind.Long }, { Name: "value" } digits] }
             when digits is { Kind: DataKind.Bytes } or { Kind: DataKind.Text, Connect.IsBytes: true } =>
             new VariableScale(new(source.Name, DataKind.Text), digits.Kind == DataKind.Text),
-        { Kind: >= DataKind.Struct } => OfParts(source),
+        { Kind: >= DataKind.Struct } => OfParts(source, _ => mayBeText),
         _ => new(source),
     };
 
@@ -88,53 +132,136 @@ internal class LogicalValues(DataType type, params LogicalValues[] parts) : Valu
     private static DataType DecimalOf(string name, int scale) =>
         new(name, DataKind.Decimal) { Precision = Decimals.MaxPrecision, Scale = Math.Max(0, scale) };
 
-    private static byte[] FromBase64(ReadOnlySpan<byte> text) => Base64.IsValid(text)
-        ? Convert.FromBase64String(Encoding.ASCII.GetString(text))
-        : throw new SchemaException("the string is not base64");
+    private static byte[] Quoted(ReadOnlySpan<byte> utf8)
+    {
+        var text = Encoding.UTF8.GetString(utf8);
+        return Encoding.UTF8.GetBytes(JsonText.Quote(new(), text).ToString());
+    }
+
+    /// <summary>Decodes base64. Any other text goes to the rest, and gives null.</summary>
+    private byte[]? DecodeOrKeep(ReadOnlySpan<byte> text)
+    {
+        if (Base64.IsValid(text))
+        {
+            return Convert.FromBase64String(Encoding.ASCII.GetString(text));
+        }
+
+        Keep(Quoted(text));
+        return null;
+    }
+
+    private void Keep(ReadOnlySpan<byte> json)
+    {
+        Rest.Add(Path, json);
+        Target.Null();
+    }
+
+    private void ExactText(string number)
+    {
+        if (Type.Kind == DataKind.Text)
+        {
+            Target.Bytes(Encoding.ASCII.GetBytes(number));
+        }
+        else
+        {
+            Keep(Encoding.ASCII.GetBytes($"\"{number}\""));
+        }
+    }
+
+    private long Nearest(Int128 value) => (long)(Type.Kind switch
+    {
+        DataKind.Date => Int128.Clamp(value, DatumWalker.FirstDay, DatumWalker.EndDay - 1),
+        DataKind.Time => Int128.Clamp(value, 0, TimeSpan.MicrosecondsPerDay - 1),
+        _ => Int128.Clamp(value, DatumWalker.FirstInstant, DatumWalker.LastInstant),
+    });
+
+    /// <summary>Writes the nearest time that readers accept. Unlike null, it still compares correctly.</summary>
+    private void Clamp(Int128 value, Int128 sent)
+    {
+        var nearest = Nearest(value);
+        if (nearest != value)
+        {
+            Rest.Add(Path, Encoding.ASCII.GetBytes(sent.ToString(CultureInfo.InvariantCulture)));
+        }
+
+        Target.Number(nearest);
+    }
 
     /// <summary>Days, or a time in some unit.</summary>
     private sealed class Counted(DataType type, long unitNanos) : LogicalValues(type)
     {
-        /// <summary>The numbers of PostgreSQL's driver for the timestamps infinity and -infinity.</summary>
-        private const long Infinity = 9_223_372_036_825_200_000, NegativeInfinity = -9_223_372_036_832_400_000;
-
         public override void Number(long value)
         {
             var (whole, rest) = Int128.DivRem(Math.BigMul(value, unitNanos), Micro);
-            Target.Number(DatumWalker.Checked(Type.Kind, value switch
-            {
-                Infinity => DatumWalker.LastInstant,
-                NegativeInfinity => DatumWalker.FirstInstant,
-                _ => whole - (rest < 0 ? 1 : 0),
-            }));
+            Clamp(IsInfinite(value) ? Nearest(value) : whole - (rest < 0 ? 1 : 0), value);
         }
+
+        /// <summary>Whether a number means PostgreSQL's infinity or -infinity in some version of Debezium.</summary>
+        private bool IsInfinite(long value) => Type.Kind == DataKind.Date
+            ? value is 2_146_033_979 or -2_147_472_691
+            : value is long.MaxValue or long.MinValue or 9_223_372_036_825_200_000 or -9_223_372_036_832_400_000;
     }
 
     private sealed class Zoned(DataType type) : LogicalValues(type)
     {
-        public override void Bytes(ReadOnlySpan<byte> value) => Target.Number(
-            value.SequenceEqual("infinity"u8) ? DatumWalker.LastInstant
-            : value.SequenceEqual("-infinity"u8) ? DatumWalker.FirstInstant
-            : PlainJson.InstantOf(value) ?? throw new SchemaException("the string is no time of the years 1 to 9999"));
+        public override void Bytes(ReadOnlySpan<byte> value)
+        {
+            if (PlainJson.InstantOf(value) is { } instant)
+            {
+                Target.Number(instant);
+                return;
+            }
+
+            var text = Encoding.UTF8.GetString(value);
+            if (text is not ("infinity" or "-infinity"))
+            {
+                Rest.Add(Path, Quoted(value));
+            }
+
+            switch (text)
+            {
+                case "infinity" or ['+', ..] or ['9', '9', '9', '9', ..]: Target.Number(DatumWalker.LastInstant); break;
+                case ['-', ..] or ['0', '0', '0', ..]: Target.Number(DatumWalker.FirstInstant); break;
+                default: Target.Null(); break;
+            }
+        }
     }
 
     private sealed class Encoded(DataType type) : LogicalValues(type)
     {
-        public override void Bytes(ReadOnlySpan<byte> value) => Target.Bytes(FromBase64(value));
+        public override void Bytes(ReadOnlySpan<byte> value)
+        {
+            if (DecodeOrKeep(value) is { } bytes)
+            {
+                Target.Bytes(bytes);
+            }
+        }
     }
 
-    private sealed class FixedScale(DataType source, int scale) : LogicalValues(DecimalOf(source.Name, scale))
+    private sealed class FixedScale(DataType type, bool isJson, int scale) : LogicalValues(type)
     {
-        public override void Bytes(ReadOnlySpan<byte> value) => Target.Unscaled(value switch
+        public override void Bytes(ReadOnlySpan<byte> value)
         {
-            _ when !source.IsJson => OfBytes(value),
-            [(byte)'"', .. var text, _] => OfBytes(FromBase64(PlainJson.Unescape(text))),
-            [(byte)'-' or (>= (byte)'0' and <= (byte)'9'), ..] => JsonWalker.Unscaled(value, Type.Scale),
-            _ => throw new SchemaException("the decimal is neither a number nor base64"),
-        });
-
-        private Int128 OfBytes(ReadOnlySpan<byte> bytes) =>
-            Decimals.Shift(Decimals.OfBytes(bytes), (long)Type.Scale - scale, Decimals.MaxPrecision);
+            if (!isJson)
+            {
+                Digits(value, scale, Type);
+            }
+            else if (value is [(byte)'"', .. var text, _])
+            {
+                if (DecodeOrKeep(PlainJson.Unescape(text)) is { } bytes)
+                {
+                    Digits(bytes, scale, Type);
+                }
+            }
+            else if (Written.Unscaled(Encoding.UTF8.GetString(value), Math.Max(0, scale)) is { } number)
+            {
+                Digits(number.ToByteArray(isBigEndian: true), Math.Max(0, scale), Type);
+            }
+            else
+            {
+                Keep(value);
+            }
+        }
     }
 
     /// <summary>No decimal column holds every such number, so it becomes exact text.</summary>
@@ -142,23 +269,27 @@ internal class LogicalValues(DataType type, params LogicalValues[] parts) : Valu
     {
         private readonly Fields _fields = new();
 
-        public override void Begin() => (_fields.Scale, _fields.Digits) = (0, []);
+        public override void Begin() => (_fields.Scale, _fields.Value) = (0, []);
 
         public override ValueSink Part(int index) => _fields;
 
-        public override void End() => Target.Bytes(Encoding.ASCII.GetBytes(
-            Written.NumberText(isBase64 ? FromBase64(_fields.Digits) : _fields.Digits, _fields.Scale)
-            ?? throw new SchemaException($"the number has no digits, or more than {Written.MaxDigits}")));
+        public override void End()
+        {
+            if ((isBase64 ? DecodeOrKeep(_fields.Value) : _fields.Value) is { } bytes)
+            {
+                Digits(bytes, _fields.Scale, Type);
+            }
+        }
 
         private sealed class Fields : IgnoringSink
         {
             public int Scale { get; set; }
 
-            public byte[] Digits { get; set; } = [];
+            public byte[] Value { get; set; } = [];
 
             public override void Number(long value) => Scale = int.CreateSaturating(value);
 
-            public override void Bytes(ReadOnlySpan<byte> value) => Digits = value.ToArray();
+            public override void Bytes(ReadOnlySpan<byte> value) => Value = value.ToArray();
         }
     }
 }

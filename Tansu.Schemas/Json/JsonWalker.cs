@@ -28,12 +28,10 @@ internal sealed partial class JsonWalker : DatumWalker
         Value(_root, document.RootElement, sink);
     }
 
-    private static Int128 Unscaled(JsonElement value, int scale) => Unscaled(JsonMarshal.GetRawUtf8Value(value), scale);
-
-    /// <summary>A valid JSON number in units of a scale.</summary>
-    public static Int128 Unscaled(ReadOnlySpan<byte> text, int scale)
+    /// <summary>A JSON number in units of a scale.</summary>
+    private static Int128 Unscaled(JsonElement value, int scale)
     {
-        var (sign, digits, exponent) = ExactNumber.Of(text);
+        var (sign, digits, exponent) = ExactNumber.Of(JsonMarshal.GetRawUtf8Value(value));
         Int128? number = Int128.TryParse($"0{digits}", CultureInfo.InvariantCulture, out var all) ? sign * all : null;
         return Decimals.Shift(number, exponent + scale, Decimals.MaxPrecision);
     }
@@ -61,6 +59,8 @@ internal sealed partial class JsonWalker : DatumWalker
         Current = node;
         switch (node.Kind, value.ValueKind)
         {
+            case var _ when sink == UnusedSink.Instance:
+                break;
             case (_, JsonValueKind.Null or JsonValueKind.Undefined):
                 sink.Null();
                 break;
@@ -69,6 +69,10 @@ internal sealed partial class JsonWalker : DatumWalker
                 break;
             case (DataKind.Boolean, JsonValueKind.True or JsonValueKind.False):
                 sink.Number(value.ValueKind == JsonValueKind.True ? 1 : 0);
+                break;
+            case (DataKind.Long, JsonValueKind.Number) when _schema is null && !value.TryGetInt64(out _)
+                && !(Written.Unscaled(value.GetRawText(), 0)?.GetBitLength() < 64):
+                sink.Unfit(JsonMarshal.GetRawUtf8Value(value), "the number is no integer of 64 bits");
                 break;
             case (DataKind.Long, JsonValueKind.Number):
                 sink.Number(Whole(value));
@@ -114,7 +118,8 @@ internal sealed partial class JsonWalker : DatumWalker
                 sink.End();
                 break;
             default:
-                throw new SchemaException("the value has another type than the schema describes");
+                sink.Unfit(JsonMarshal.GetRawUtf8Value(value), "the value has another type than the schema describes");
+                break;
         }
     }
 

@@ -265,28 +265,34 @@ internal sealed class ProtobufWalker : DatumWalker
         switch (node.Kind)
         {
             case DataKind.Timestamp:
-                sink.Number(Checked(node.Kind, Math.BigMul((long)first.Value, 1_000_000) + (Part(2) / 1000)));
+                sink.Time(node.Kind, Math.BigMul((long)first.Value, 1_000_000) + (Part(2) / 1000));
                 break;
             case DataKind.Time:
                 var seconds = (Part(1) * 3600L) + (Part(2) * 60L) + Part(3);
-                sink.Number(Checked(node.Kind, Math.BigMul(seconds, 1_000_000) + (Part(4) / 1000)));
+                sink.Time(node.Kind, Math.BigMul(seconds, 1_000_000) + (Part(4) / 1000));
                 break;
             case DataKind.Date when bytes.IsEmpty:
                 sink.Null();
                 break;
             case DataKind.Date:
                 var (year, month, day) = (Part(1), Part(2), Part(3));
-                sink.Number((year, month, day) is ( >= 1 and <= 9999, >= 1 and <= 12, >= 1)
-                    && day <= DateTime.DaysInMonth(year, month)
-                    ? (new DateTime(year, month, day) - DateTime.UnixEpoch).Days
-                    : throw new SchemaException("the date is no day of the years 1 to 9999"));
+                if ((year, month, day) is ( >= 1 and <= 9999, >= 1 and <= 12, >= 1)
+                    && day <= DateTime.DaysInMonth(year, month))
+                {
+                    sink.Number((new DateTime(year, month, day) - DateTime.UnixEpoch).Days);
+                }
+                else
+                {
+                    var json = System.Text.Encoding.ASCII.GetBytes($"\"{year}-{month}-{day}\"");
+                    sink.Unfit(json, "the date is no day of the years 1 to 9999");
+                }
+
                 break;
             case var _ when message.Fields.Count == 1:
                 Scalar(message.Fields[0], first, sink);
                 break;
             case DataKind.Decimal:
-                var exponent = (long)node.Scale - Part(3);
-                sink.Unscaled(Decimals.Shift(Decimals.OfBytes(first.Bytes.Span), exponent, node.Precision));
+                sink.Digits(first.Bytes.Span, Part(3), node);
                 break;
             default:
                 var unscaled = Decimals.Shift(Decimals.OfBytes(first.Bytes.Span), 0, Decimals.MaxPrecision);

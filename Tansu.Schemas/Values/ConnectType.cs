@@ -11,6 +11,9 @@ namespace Tansu.Schemas.Values;
 /// <param name="Scale">The digits of a decimal after its point.</param>
 internal sealed record ConnectType(string Name, bool IsBytes, int Scale)
 {
+    /// <summary>The digits of the source's decimal column; 0 if unknown.</summary>
+    public int Precision { get; init; }
+
     public bool IsDecimal => Name == "org.apache.kafka.connect.data.Decimal";
 
     /// <summary>Reads the notes in the definition of a type; null if it has none.</summary>
@@ -20,11 +23,14 @@ internal sealed record ConnectType(string Name, bool IsBytes, int Scale)
     public static ConnectType? Of(JsonElement type, string nameKey, string prefix = "connect.")
     {
         var (name, isBytes) = (WordOf(type, nameKey), WordOf(type, prefix + "type") == "bytes");
-        var digits = WordOf(MemberOf(type, prefix + "parameters"), "scale");
+        var parameters = MemberOf(type, prefix + "parameters");
         return isBytes || name.StartsWith("io.debezium.", StringComparison.Ordinal)
             || name.StartsWith("org.apache.kafka.connect.", StringComparison.Ordinal)
-            ? new(name, isBytes, int.TryParse(digits, CultureInfo.InvariantCulture, out var scale) ? scale : 0)
+            ? new(name, isBytes, NumberOf("scale")) { Precision = NumberOf("connect.decimal.precision") }
             : null;
+
+        int NumberOf(string key) =>
+            int.TryParse(WordOf(parameters, key), CultureInfo.InvariantCulture, out var number) ? number : 0;
     }
 
     /// <summary>A property of any value; undefined if it has none. Half a surrogate pair does not throw.</summary>

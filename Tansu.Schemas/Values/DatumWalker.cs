@@ -16,7 +16,7 @@ public abstract class DatumWalker
         LastInstant = (EndDay * TimeSpan.MicrosecondsPerDay) - 1;
 
     /// <summary>Readers refuse times outside the years 1 to 9999.</summary>
-    private const long FirstDay = -719_162, EndDay = 2_932_897;
+    internal const long FirstDay = -719_162, EndDay = 2_932_897;
 
     private readonly byte[] _text = new byte[256];
     private int _partsLeft = MaxParts;

@@ -48,14 +48,19 @@ public static class Decimals
     }
 
     /// <summary>Multiplies by a power of ten. The result must be whole, and have at most this many digits.</summary>
-    internal static Int128 Shift(Int128? number, long exponent, int precision) => (number, exponent) switch
+    internal static Int128 Shift(Int128? number, long exponent, int precision) =>
+        TryShift(number, exponent, precision)
+        ?? throw new SchemaException("the number has more digits than its column");
+
+    /// <summary>Does the same, but returns null if the result does not fit.</summary>
+    internal static Int128? TryShift(Int128? number, long exponent, int precision) => (number, exponent) switch
     {
         ({ } value, _) when value == 0 => 0,
         ({ } value, >= 0) when exponent <= precision && Fits(value, precision - (int)exponent) =>
             value * Powers[exponent],
         ({ } value, < 0 and >= -MaxPrecision) when value % Powers[-exponent] == 0 =>
-            Shift(value / Powers[-exponent], 0, precision),
-        _ => throw new SchemaException("the number has more digits than its column"),
+            TryShift(value / Powers[-exponent], 0, precision),
+        _ => null,
     };
 
     private static Int128 PowerOfTen(int exponent) => exponent == 0 ? 1 : 10 * PowerOfTen(exponent - 1);

@@ -29,4 +29,14 @@ public abstract class ValueSink
 
     /// <summary>Ends a struct, a list or a map.</summary>
     public abstract void End();
+
+    /// <summary>Takes a date or a time that may be out of range.</summary>
+    internal virtual void Time(DataKind kind, Int128 value) => Number(DatumWalker.Checked(kind, value));
+
+    /// <summary>Takes a big-endian decimal that may have more digits than its type.</summary>
+    internal virtual void Digits(ReadOnlySpan<byte> unscaled, int scale, DataType type) =>
+        Unscaled(Decimals.Shift(Decimals.OfBytes(unscaled), (long)type.Scale - scale, type.Precision));
+
+    /// <summary>Takes the JSON of a value that does not fit its type.</summary>
+    internal virtual void Unfit(ReadOnlySpan<byte> json, string reason) => throw new SchemaException(reason);
 }

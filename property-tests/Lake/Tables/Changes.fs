@@ -105,6 +105,8 @@ let private examples () =
         time "int64" "MicroTimestamp" "9223372036825200000", "LocalTimestamp", "253402300799999999"
         time "string" "ZonedTimestamp" "'1970-01-01T02:00:00.5+02:00'", "Timestamp", "500000"
         connect "'int64','name':'org.apache.kafka.connect.data.Timestamp'" "7", "Timestamp", "7000"
+        time "int32" "Date" "2146033979", "Date", "2932896"
+        time "int64" "MicroTimestamp" "-9223372036854775808", "LocalTimestamp", "-62135596800000000"
         scaled 2 "'/j4='", "Decimal(38,2)", "-4.50"
         scaled 2 "12345678901234567890.1", "Decimal(38,2)", "12345678901234567890.10"
         scaled -2 "'AQ=='", "Decimal(38,0)", "100"
@@ -157,6 +159,37 @@ let tests =
                 Expect.isNull (tryAdd rows (eventOf schema datum)) $"the reason for {value}"
                 Expect.equal (List.last (columnsOf rows.Rows)) $"v:{kind}" $"the column of {value}"
                 expectValues rows.Rows [ "{'v':" + value + "}" ])
+
+        testCase "a value that does not fit is kept beside its row with every converter" (fun () ->
+            let zoned = connect "'string','name':'io.debezium.time.ZonedTimestamp'"
+            let days = connect "'array','items':{'type':'int32','name':'io.debezium.time.Date'}"
+
+            for (schema, datum), value, rest in
+                [
+                    zoned "'+10000-01-01T07:59:59Z'", "253402300799999999", "{'/v':'+10000-01-01T07:59:59Z'}"
+                    zoned "'0000-12-31T23:00:00Z'", "-62135596800000000", "{'/v':'0000-12-31T23:00:00Z'}"
+                    days "[1,3000000]", "[1,2932896]", "{'/v/1':3000000}"
+                    connect "'int64'" "18446744073709551615", "", "{'/v':18446744073709551615}"
+                    connect "'int32'" "'x'", "", "{'/v':'x'}"
+                    connect "'bytes'" "'?'", "", "{'/v':'?'}"
+                    ofAvro "'int','logicalType':'date'" "-800000", "-719162", "{'/v':-800000}"
+                ] do
+                let rows = newRows ()
+                Expect.isNull (tryAdd rows (eventOf schema datum)) $"the reason for {rest}"
+                let row = Seq.exactlyOne (rows.Rows.ToJson())
+                let found = if isNull row["v"] then "" else row["v"].ToJsonString()
+                Expect.equal (found, string row["kafka_rest"], rows.UnfitRows) (value, quoted rest, 1) "the row")
+
+        testCase "the unused parts of an event cannot fail it" (fun () ->
+            let row =
+                "{'type':'record','name':'V','fields':[{'name':'v','type':{'type':'int','logicalType':'date'}}]}"
+
+            let schema, rows =
+                avro [ "before", row; "after", "'V'"; "op", "'string'" ], newRows ()
+
+            let datum = datumOf schema "{'before':{'v':2000000000},'after':{'v':1},'op':'u'}"
+            Expect.isNull (tryAdd rows (eventOf schema datum)) "the reason"
+            expectValues rows.Rows [ "{'v':1}" ])
 
         testCase "a damaged event is a row or a dead letter, and leaves other rows whole" (fun () ->
             let random = Random(int Check.seed)

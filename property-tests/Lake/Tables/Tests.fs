@@ -16,4 +16,5 @@ let tests =
         OldVersions.tests
         Leftovers.tests
         SparkRules.tests
+        SourceRows.tests
     ]

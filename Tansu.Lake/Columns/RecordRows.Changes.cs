@@ -1,0 +1,41 @@
+using Tansu.Schemas.Values;
+
+namespace Tansu.Lake.Columns;
+
+// Fills the broker's own columns for rows from Kafka Connect. A table gets each column when a row first needs it.
+public sealed partial class RecordRows
+{
+    private RestValues? _rest;
+
+    /// <summary>The number of rows so far that lack one of the source's values in its column.</summary>
+    internal int UnfitRows { get; set; }
+
+    private static bool HoldsText(Column column) => column.Kind == DataKind.List
+        ? HoldsText(column.Parts[0])
+        : column.Kind == DataKind.Text && !ColumnNames.OriginOf(column).IsJson;
+
+    /// <summary>Whether a field's wide decimals become text. A field that began with another type keeps it.</summary>
+    private bool MayBeText(string field) => Rows.Columns.All.FirstOrDefault(
+        column => column.Comment is null ? column.Name == field : ColumnNames.OriginOf(column).Field == field)
+        is not { } first || HoldsText(first);
+
+    /// <summary>Completes the open row. Returns false after undoing it to add a column.</summary>
+    private bool TryAnnotate()
+    {
+        if (_rest is not { IsEmpty: false })
+        {
+            return true;
+        }
+
+        if (Rows.SlotOf(InferredValues.Rest) is not Leaf { Column.Kind: DataKind.Text } leaf)
+        {
+            Rows.UndoRow();
+            Require(InferredValues.Rest, DataKind.Text);
+            return false;
+        }
+
+        leaf.Undo(Rows.Count);
+        leaf.Bytes(_rest.ToJson());
+        return true;
+    }
+}

@@ -1,0 +1,45 @@
+using System.Buffers;
+using System.Text.Json;
+using Tansu.Codec.Text;
+
+namespace Tansu.Schemas.Values;
+
+/// <summary>Collects the values of a row that fit no column, as a JSON object whose names are JSON Pointers.</summary>
+public sealed class RestValues
+{
+    /// <summary>Each element of an array may repeat a long pointer, so the rest can outgrow its record.</summary>
+    private const int MaxBytes = 4 << 20;
+
+    private ArrayBufferWriter<byte>? _members;
+
+    /// <summary>Whether no value was added.</summary>
+    public bool IsEmpty => _members is null;
+
+    /// <summary>Begins the next row.</summary>
+    public void Clear() => _members = null;
+
+    /// <summary>Adds a value under the fields and indexes that lead to it.</summary>
+    /// <exception cref="SchemaException">The values are too large.</exception>
+    public void Add(IEnumerable<string> path, ReadOnlySpan<byte> json)
+    {
+        var pointer = string.Concat(path.Select(StepOf));
+        _members ??= new();
+        _members.Write(_members.WrittenCount == 0 ? "\""u8 : ",\""u8);
+        _members.Write(JsonEncodedText.Encode(pointer, JsonOutput.Relaxed.Encoder).EncodedUtf8Bytes);
+        _members.Write("\":"u8);
+        _members.Write(json);
+        if (_members.WrittenCount > MaxBytes)
+        {
+            throw new SchemaException($"the values that fit no column need more than {MaxBytes >> 20} MiB");
+        }
+    }
+
+    /// <summary>The object, which must not be empty, with the members of an earlier result first.</summary>
+    public byte[] ToJson(ReadOnlySpan<byte> earlier = default) => earlier.IsEmpty
+        ? [(byte)'{', .. _members!.WrittenSpan, (byte)'}']
+        : [.. earlier[..^1], (byte)',', .. _members!.WrittenSpan, (byte)'}'];
+
+    // A schema's field may have half a surrogate pair, which the encoder rejects.
+    private static string StepOf(string field) => "/" + string.Concat(field.EnumerateRunes())
+        .Replace("~", "~0", StringComparison.Ordinal).Replace("/", "~1", StringComparison.Ordinal);
+}
