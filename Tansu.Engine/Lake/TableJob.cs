@@ -45,6 +45,7 @@ internal sealed class TableJob
     private TableDelay _delay = TableDelayModule.none;
     private long _watchedMs;
     private long _causeToldMs;
+    private string _rowProblem = "";
     private Task _reporting = Task.CompletedTask;
 
     public TableJob(
@@ -122,7 +123,7 @@ internal sealed class TableJob
             ? DelayCause.OtherTables
             : _rhythm.LastPartitions >= ManyPartitions ? DelayCause.NewManyPartitions(_rhythm.LastPartitions)
             : DelayCause.OwnWork;
-        var problem = isBehind ? TableDelayModule.problem(config, cause) : "";
+        var problem = isBehind ? TableDelayModule.problem(config, cause) : _rowProblem;
         _causeToldMs = _watchedMs;
         _ = SubmitAsync(config, known => HasFailure(known) ? known : LakeRules.withProblem(problem, known)).Settled();
     }
@@ -190,7 +191,8 @@ internal sealed class TableJob
         [.. Enumerable.Range(0, topic.PartitionCount).Select(index => table.NextOffsets.GetValueOrDefault(index))];
 
     private static bool HasFailure(TableReport report) =>
-        report.TableProblem.Length > 0 && !TableDelayModule.isReported(report);
+        report.TableProblem.Length > 0 && !TableDelayModule.isReported(report)
+        && !RowProblems.Includes(report.TableProblem);
 
     private IEnumerable<long> EndsOf(Topic topic) => Enumerable.Range(0, topic.PartitionCount)
         .Select(index => PartitionModule.lastStableOffset(_shards.PartitionOf(topic, index)));
@@ -366,6 +368,7 @@ internal sealed class TableJob
     private async Task ReportAsync(Table table, TableConfig config, bool keepsProblem)
     {
         var status = table.Status;
+        _rowProblem = table.RowProblem;
         var commitMs = status.LastCommit?.ToUnixTimeMilliseconds() ?? 0;
         var historyMs = (long)_settings!.History.TotalMilliseconds;
         await SubmitAsync(config, known => new TableReport(
@@ -378,7 +381,9 @@ internal sealed class TableJob
             known.TableMissed + _missedOffsets,
             commitMs,
             TableScheduleModule.upkeepMs(NowMs, commitMs, historyMs, hadUpkeep: !keepsProblem),
-            keepsProblem || !HasFailure(known) ? known.TableProblem : ""));
+            (keepsProblem && HasFailure(known)) || TableDelayModule.isReported(known)
+                ? known.TableProblem
+                : _rowProblem));
         if (_missedOffsets > 0)
         {
             _options.OnNotice?.Invoke($"the table of topic {_topic.Name} lacks {_missedOffsets} offsets that were deleted before it got them");

@@ -69,7 +69,7 @@ public sealed partial class RecordRows(TableColumns columns, Dialect dialect, bo
             }
             while (effect == RowEffect.Row && !TryAnnotate());
 
-            if (effect != RowEffect.Truncate && ReadsChanges && record.Key is null)
+            if (effect is RowEffect.Row or RowEffect.Delete && ReadsChanges && record.Key is null)
             {
                 throw new SchemaException(
                     "the change event has no key: give the source's table a primary key, or set message.key.columns");
@@ -179,6 +179,7 @@ public sealed partial class RecordRows(TableColumns columns, Dialect dialect, bo
         "c" or "r" or "u" when hasRow => RowEffect.Row,
         "d" => RowEffect.Delete,
         "t" => RowEffect.Truncate,
+        ChangeWalker.Message => RowEffect.None,
         "" or "c" or "r" or "u" => throw new SchemaException(ChangeWalker.NoEvent),
         _ => throw new SchemaException("the field \"op\" of the change event is none of c, r, u, d and t"),
     };

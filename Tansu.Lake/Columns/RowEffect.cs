@@ -11,4 +11,7 @@ public enum RowEffect
 
     /// <summary>The record deletes all rows.</summary>
     Truncate,
+
+    /// <summary>The record changes no row, as with a heartbeat.</summary>
+    None,
 }

@@ -47,6 +47,9 @@ public sealed class Table
     public Func<CancellationToken, Task<bool>> AreSettingsCurrentAsync { get; set; } =
         static _ => Task.FromResult(true);
 
+    /// <summary>The reason why rows or values are missing; empty for none.</summary>
+    public string RowProblem => RowProblems.Of(_log, _clock.GetUtcNow());
+
     /// <summary>The snapshots and columns of the metadata, each of which takes about 3 KiB of memory.</summary>
     public int MetadataItems => _log.Snapshots + (_log.Columns?.LastId ?? 0);
 
@@ -189,6 +192,7 @@ public sealed class Table
                 }
 
                 change.Time = _clock.GetUtcNow();
+                RowProblems.Mark(_log, change, _settings);
                 Rhythm.NoteCommit(change.Added.Count);
                 return (!_settings.IsUpsert || await AreSettingsCurrentAsync(token))
                     && await _log.CommitAsync(change, token)

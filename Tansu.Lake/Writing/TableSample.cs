@@ -45,7 +45,7 @@ public sealed class TableSample(TableSettings settings, TopicSchemas? schemas)
         {
             case RowEffect.Row: _current[identity] = All.Count - 1; break;
             case RowEffect.Delete: _current.Remove(identity); break;
-            default: _current.Clear(); break;
+            case RowEffect.Truncate: _current.Clear(); break;
         }
 
         if (reason is not null && DeadLetters++ < MaxReasons)

@@ -223,6 +223,11 @@ public sealed class TableWriter : IDisposable
         _log.Memory.Exit();
         await (_upserts?.ApplyAsync(change, token) ?? Task.CompletedTask);
         await _uploads.FinishAsync();
+        if (_rows.UnfitRows > 0)
+        {
+            change.Marks[RowProblems.UnfitMark] = _log.Marks.GetValueOrDefault(RowProblems.UnfitMark) + _rows.UnfitRows;
+        }
+
         if (change.Added.Count + change.Removed.Count <= _limits.Files)
         {
             _log.Rest();

@@ -70,7 +70,7 @@ internal sealed class Translator
             problem ??= Rows.Translate(record, out effect);
         }
 
-        return _settings.IsUpsert && record.Key is null && effect != RowEffect.Truncate
+        return _settings.IsUpsert && record.Key is null && effect is RowEffect.Row or RowEffect.Delete
             ? (RowEffect.Delete, null, problem ?? "the record has no key, which a table in upsert mode needs")
             : (effect, record.Key, problem);
     }

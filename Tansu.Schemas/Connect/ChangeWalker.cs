@@ -14,6 +14,10 @@ public sealed class ChangeWalker : DatumWalker
     public const string NoEvent = "the value is no change event with a text \"op\" and a struct \"after\": "
         + "for rows without Debezium's envelope, use the mode upsert";
 
+    /// <summary>The operation of logical decoding messages, which also stands for other events without a row.</summary>
+    public const string Message = "m";
+
+    private readonly string _defaultOperation = "";
     private readonly DatumWalker _events;
     private readonly Envelope _envelope;
 
@@ -22,8 +26,16 @@ public sealed class ChangeWalker : DatumWalker
         var fields = events.Type.Parts;
         var after = Array.FindIndex(fields, one => one is { Name: "after", Kind: DataKind.Struct });
         var operation = Array.FindIndex(fields, one => one is { Name: "op", Kind: DataKind.Text });
-        _events = after >= 0 && operation >= 0 ? events : throw new SchemaException(NoEvent);
-        _envelope = new(after, operation, LogicalValues.OfParts(fields[after], mayBeText));
+        if (after < 0 || operation < 0)
+        {
+            _defaultOperation = IsMetadata([.. fields.Select(one => one.Name)])
+                ? Message
+                : throw new SchemaException(NoEvent);
+        }
+
+        _events = events;
+        var row = after < 0 ? new DataType("after", DataKind.Struct) : fields[after];
+        _envelope = new(after, operation, LogicalValues.OfParts(row, mayBeText));
     }
 
     /// <inheritdoc/>
@@ -48,9 +60,15 @@ public sealed class ChangeWalker : DatumWalker
     public static ChangeWalker Of(JsonElement schema, Func<string, bool> mayBeText) =>
         new(new JsonWalker(schema), mayBeText);
 
+    /// <summary>Whether the fields are those of a heartbeat, a transaction marker, DDL or a message.</summary>
+    internal static bool IsMetadata(HashSet<string> fields) => fields.SetEquals(["ts_ms"])
+        || fields.IsSupersetOf(["status", "id", "event_count", "data_collections"])
+        || fields.IsSupersetOf(["source", "ddl"])
+        || fields.IsSupersetOf(["source", "op", "message"]);
+
     private protected override void WalkDatum(ReadOnlyMemory<byte> datum, bool isFramed, ValueSink sink)
     {
-        (_envelope.Row.Target, _envelope.Row.HasBegun, _envelope.Operation) = (sink, false, "");
+        (_envelope.Row.Target, _envelope.Row.HasBegun, _envelope.Operation) = (sink, false, _defaultOperation);
         Rest.Clear();
         _events.Walk(datum, isFramed, _envelope);
     }

@@ -1,4 +1,6 @@
+using System.Runtime.InteropServices;
 using System.Text.Json;
+using Tansu.Schemas.Json;
 using static Tansu.Schemas.Values.ConnectType;
 
 namespace Tansu.Schemas.Connect;
@@ -9,7 +11,12 @@ namespace Tansu.Schemas.Connect;
 public readonly record struct ConnectJson(JsonElement Schema, JsonElement Payload)
 {
     /// <summary>The field <c>op</c> of a change event; empty if it has none.</summary>
-    public string Operation => WordOf(Payload, "op");
+    public string Operation => WordOf(Payload, "op") switch
+    {
+        "" when Payload.ValueKind == JsonValueKind.Object && ChangeWalker.IsMetadata([.. Payload.EnumerateObject()
+            .Select(member => JsonText.Decode(JsonMarshal.GetRawUtf8PropertyName(member)))]) => ChangeWalker.Message,
+        var operation => operation,
+    };
 
     /// <summary>The field <c>after</c> of a change event; undefined if it has none.</summary>
     public JsonElement After => MemberOf(Payload, "after");

@@ -34,7 +34,7 @@ internal static class TableMetrics
         Gauge("tansu_lake_expired_lag", "Of these, the offsets that are due for retention.", static table => table.ExpiredLag);
         Gauge("tansu_lake_behind_seconds", "Time for which the table has lacked some records, as passes see it.", static table => table.BehindMs / 1000);
         Gauge("tansu_lake_missed_offsets", "Offsets that were deleted before the table got them.", static table => table.Report.TableMissed);
-        Gauge("tansu_lake_failing", "1 if the table cannot be written or is behind; `tansu lake status` says why.", static table => table.Problem is null ? 0 : 1);
+        Gauge("tansu_lake_failing", "1 if the table cannot be written, is behind or is incomplete; `tansu lake status` says why.", static table => table.Problem is null ? 0 : 1);
         Gauge("tansu_lake_rows", "Rows of the table.", static table => table.Report.TableRows);
         Gauge("tansu_lake_files", "Files that a reader of the table opens.", static table => table.Report.TableFiles);
         Gauge("tansu_lake_bytes", "Bytes of these files.", static table => table.Report.TableBytes);

@@ -191,6 +191,11 @@ let tests =
             Expect.isNull (tryAdd rows (eventOf schema datum)) "the reason"
             expectValues rows.Rows [ "{'v':1}" ])
 
+        testCase "a heartbeat in Avro is neither a row nor a dead letter" (fun () ->
+            let schema, rows = avro [ "ts_ms", "'long'" ], newRows ()
+            Expect.isNull (tryAdd rows (eventOf schema (datumOf schema "{'ts_ms':1}"))) "the reason"
+            expectValues rows.Rows [])
+
         testCase "a damaged event is a row or a dead letter, and leaves other rows whole" (fun () ->
             let random = Random(int Check.seed)
 
