@@ -7,7 +7,7 @@ namespace Tansu.Lake.Tables;
 /// The index only repeats what data files have, and these never change. So no commit of another writer makes it wrong:
 /// files that it lacks are read, and files that the table lacks are forgotten.
 /// </remarks>
-internal sealed class KeyIndex(Uploads uploads, bool acrossPartitions)
+internal sealed class KeyIndex(Uploads uploads, KeyHasher hasher)
 {
     /// <summary>The factor by which a run is larger than all smaller runs together.</summary>
     private const int Growth = 8;
@@ -20,7 +20,7 @@ internal sealed class KeyIndex(Uploads uploads, bool acrossPartitions)
 
     private readonly TableLog _log = uploads.Log;
     private readonly TableLimits _limits = uploads.Limits;
-    private readonly int _kind = acrossPartitions ? 1 : 0;
+    private readonly int _kind = hasher.Kind;
     private readonly Dictionary<UInt128, IndexedFile> _files = [];
     private readonly Dictionary<int, int> _rows = [];
     private List<KeyRun> _runs = [];
@@ -98,7 +98,7 @@ internal sealed class KeyIndex(Uploads uploads, bool acrossPartitions)
     private async Task ScanAsync(List<DataFile> files, CancellationToken token)
     {
         await _log.Memory.ExpectAsync(files.Sum(file => file.Bytes + (file.Rows * KeyEntry.WholeBytes)), token);
-        var sorter = new KeySorter(uploads, acrossPartitions);
+        var sorter = new KeySorter(uploads, hasher);
         await foreach (var reader in files.Overlapped(
             Overlap.Files, file => DataFileReader.OpenAsync(_log, file with { Deletes = [], Vector = null }, token)))
         {

@@ -4,8 +4,8 @@ namespace Tansu.Lake.Tables;
 
 /// <summary>Hashes keys and sorts them into runs. Keys that do not fit into memory go to work files.</summary>
 /// <param name="uploads">The commit's uploads.</param>
-/// <param name="acrossPartitions">Whether equal keys in two partitions of the topic are the same key.</param>
-internal sealed class KeySorter(Uploads uploads, bool acrossPartitions)
+/// <param name="hasher">Decides which keys are the same.</param>
+internal sealed class KeySorter(Uploads uploads, KeyHasher hasher)
 {
     private readonly int _most = 4 * uploads.Limits.PartEntries;
     private readonly List<KeyRun> _runs = [];
@@ -18,8 +18,8 @@ internal sealed class KeySorter(Uploads uploads, bool acrossPartitions)
 
     public void Add(long partition, ReadOnlySpan<byte> key, int file, int position, int order)
     {
-        var hash = SipHash.Of(key, acrossPartitions ? -1 : partition);
-        _entries.Add(new((ulong)(hash >> 64), (uint)hash, file, position, order));
+        var (high, low) = hasher.Of(partition, key);
+        _entries.Add(new(high, low, file, position, order));
         Count++;
     }
 

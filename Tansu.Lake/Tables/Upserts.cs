@@ -5,8 +5,8 @@ namespace Tansu.Lake.Tables;
 
 /// <summary>The keys of one commit in upsert mode, and the search for the rows that they replace.</summary>
 /// <param name="uploads">The commit's uploads.</param>
-/// <param name="acrossPartitions">Whether equal keys in two partitions of the topic are the same key.</param>
-internal sealed class Upserts(Uploads uploads, bool acrossPartitions)
+/// <param name="hasher">Decides which keys are the same.</param>
+internal sealed class Upserts(Uploads uploads, KeyHasher hasher)
 {
     private const int NoFile = -1;
 
@@ -17,7 +17,7 @@ internal sealed class Upserts(Uploads uploads, bool acrossPartitions)
     private readonly Dictionary<string, int> _numbers = [];
     private int _count;
 
-    public KeySorter Keys { get; } = new(uploads, acrossPartitions);
+    public KeySorter Keys { get; } = new(uploads, hasher);
 
     public bool IsFull => _count >= _mostKeys;
 
@@ -69,7 +69,7 @@ internal sealed class Upserts(Uploads uploads, bool acrossPartitions)
     private async Task<List<(DataFile File, RowSet Rows)>> FindAsync(
         List<KeyRun> runs, KeyIndexRoot? root, TableChange change, CancellationToken token)
     {
-        var (index, added) = (new KeyIndex(uploads, acrossPartitions), new KeyRun(uploads));
+        var (index, added) = (new KeyIndex(uploads, hasher), new KeyRun(uploads));
         await index.LoadAsync(root, token);
         var numbers = new int[_numbers.Count];
         change.Added.ForEach(file => numbers[_numbers[file.Path]] = index.Add(file, (int)file.Rows));

@@ -38,7 +38,7 @@ public sealed class TableSample(TableSettings settings, TopicSchemas? schemas)
     {
         var (effect, key, reason) = _translator.Add(record, problem);
         var identity = settings.IsUpsert && key is { } bytes
-            ? $"{(_translator.IsAcrossPartitions ? 0 : record.Partition)} {Convert.ToBase64String(bytes.Span)}"
+            ? $"{_translator.Hasher.Of(record.Partition, bytes.Span)}"
             : $"{Records}";
         Records++;
         switch (effect)

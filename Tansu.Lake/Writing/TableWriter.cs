@@ -44,7 +44,7 @@ public sealed class TableWriter : IDisposable
         _translator = new(log, settings, schemas);
         _rows = _translator.Rows;
         (_uploads, _settings) = (new(log, _limits), settings);
-        _upserts = settings.IsUpsert ? new(_uploads, IsAcrossPartitions) : null;
+        _upserts = settings.IsUpsert ? new(_uploads, _translator.Hasher) : null;
         _output = new(_uploads, number => new(_uploads, _partitions[number], _files), _upserts);
         _columns = _rows.Rows.Columns;
         _fields = PartitionTerm.Bind(_partitionBy, _columns);

@@ -16,11 +16,15 @@ internal sealed class Translator
     /// <summary>The mark with the way in which a table finds its rows. Only the first commit sets it.</summary>
     private const string IdentityMark = "row-identity";
 
+    /// <summary>The start of the marks with <see cref="KeyForms.Codes"/>.</summary>
+    private const string FormMark = "key-form.";
+
     private const long ByBytes = 0, ByFields = 1, ByFieldsOfChanges = 2;
 
     private readonly TableSettings _settings;
     private readonly Schema? _newest;
     private readonly KeyFields _keys = new();
+    private readonly Dictionary<string, long> _marks;
     private readonly long _identity;
     private readonly bool _isFirst;
 
@@ -42,6 +46,16 @@ internal sealed class Translator
                 + "tansu.lake.mode=cdc: go back to that, or move the folder away so that the table is filled in again");
         }
 
+        _marks = log?.Marks ?? [];
+        foreach (var (name, code) in _marks)
+        {
+            if (code > 0 && name.StartsWith(FormMark, StringComparison.Ordinal))
+            {
+                _keys.Forms.Add(name[FormMark.Length..], code);
+            }
+        }
+
+        Hasher = new(IsAcrossPartitions ? _keys.Forms : null);
         Rows = new(log?.Columns ?? TableColumns.Initial, dialect, settings.ValuesAreBytes)
         {
             Infers = settings.Infers,
@@ -50,6 +64,8 @@ internal sealed class Translator
     }
 
     public RecordRows Rows { get; }
+
+    public KeyHasher Hasher { get; }
 
     /// <summary>Whether a key has one row in the whole topic, and not one in each partition.</summary>
     public bool IsAcrossPartitions => _identity != ByBytes;
@@ -86,19 +102,24 @@ internal sealed class Translator
         }
     }
 
-    /// <summary>Notes in the first commit how the table finds its rows.</summary>
+    /// <summary>Notes how the table finds its rows.</summary>
     public void Mark(TableChange change)
     {
         if (_isFirst && IsAcrossPartitions)
         {
             change.Marks[IdentityMark] = _identity;
         }
+
+        foreach (var (field, code) in _keys.Forms.Codes.Where(one => _marks.GetValueOrDefault(FormMark + one.Key) <= 0))
+        {
+            change.Marks[FormMark + field] = code;
+        }
     }
 
     private byte[]? FieldsOf(in KafkaRecord record) => record switch
     {
         { FramedKey: { } key } => _keys.Of(key.Schema, key.Framing),
-        { Key: { } key } when _settings.ReadsChanges => KeyFields.OfJson(key),
+        { Key: { } key } when _settings.ReadsChanges => _keys.OfJson(key),
         _ => null,
     };
 }

@@ -2,6 +2,7 @@ using System.Globalization;
 using System.Runtime.InteropServices;
 using System.Text;
 using System.Text.Json;
+using Tansu.Schemas.Avro;
 using Tansu.Schemas.Json;
 using Tansu.Schemas.Values;
 
@@ -16,13 +17,24 @@ public sealed class KeyFields
 
     private readonly JsonBuffer _buffer = new();
 
+    /// <summary>The schema of the last key, or the bytes of its part <c>schema</c>, with its fields.</summary>
+    private (object? Schema, Dictionary<string, DataType>? Fields) _last;
+
+    /// <summary>The forms in which the table spells its keys.</summary>
+    public KeyForms Forms { get; } = new();
+
     /// <summary>The fields of a key by Kafka Connect's JsonConverter; null unless it is a JSON object.</summary>
-    public static byte[]? OfJson(ReadOnlyMemory<byte> key)
+    public byte[]? OfJson(ReadOnlyMemory<byte> key)
     {
         using var document = key.Span is [(byte)'{', ..] and { Length: <= MaxBytes } ? PlainJson.Parse(key) : null;
-        return document is null
-            ? null
-            : Encoding.UTF8.GetBytes(TextOf(ConnectJson.Split(document.RootElement).Payload, quotesLongs: false));
+        if (document is null)
+        {
+            return null;
+        }
+
+        var (schema, payload) = ConnectJson.Split(document.RootElement);
+        var fields = schema.ValueKind == JsonValueKind.Object ? FieldsOf(schema) : null;
+        return Encoding.UTF8.GetBytes(TextOf(payload, fields, quotesLongs: false));
     }
 
     /// <summary>The fields of a key that names its schema; null if it does not fit.</summary>
@@ -42,7 +54,8 @@ public sealed class KeyFields
             using var document = text.Length <= MaxBytes ? PlainJson.Parse(text) : null;
             return document is null
                 ? null
-                : Encoding.UTF8.GetBytes(TextOf(document.RootElement, quotesLongs: schema.Format == "PROTOBUF"));
+                : Encoding.UTF8.GetBytes(
+                    TextOf(document.RootElement, FieldsOf(schema), quotesLongs: schema.Format == "PROTOBUF"));
         }
         catch (SchemaException)
         {
@@ -54,13 +67,46 @@ public sealed class KeyFields
         }
     }
 
+    private Dictionary<string, DataType>? FieldsOf(Schema schema) => _last.Schema == schema
+        ? _last.Fields
+        : Remember(schema, (schema as AvroSchema)?.NewWalker() ?? (schema as JsonSchema)?.NewConnectWalker());
+
+    private Dictionary<string, DataType>? FieldsOf(JsonElement schema)
+    {
+        var text = JsonMarshal.GetRawUtf8Value(schema);
+        try
+        {
+            return _last.Schema is byte[] known && text.SequenceEqual(known)
+                ? _last.Fields
+                : Remember(text.ToArray(), new JsonWalker(schema));
+        }
+        catch (SchemaException)
+        {
+            return Remember(text.ToArray(), null);
+        }
+    }
+
+    private Dictionary<string, DataType>? Remember(object schema, DatumWalker? walker)
+    {
+        _last = (schema, walker?.Type.Parts.DistinctBy(part => part.Name).ToDictionary(part => part.Name));
+        return _last.Fields;
+    }
+
+    private string TextOf(JsonProperty member, Dictionary<string, DataType>? fields, bool quotesLongs)
+    {
+        var name = JsonText.Decode(JsonMarshal.GetRawUtf8PropertyName(member));
+        var quoted = JsonText.Quote(new(), name).ToString();
+        var respelled = fields?.GetValueOrDefault(name) is { } type ? Forms.Respell(quoted, type, member.Value) : null;
+        return $"{quoted}:{respelled ?? TextOf(member.Value, null, quotesLongs)}";
+    }
+
     // Protobuf's JSON has an int32 as a number, and an int64 as a string.
-    private static string TextOf(JsonElement value, bool quotesLongs) => value.ValueKind switch
+    private string TextOf(
+        JsonElement value, Dictionary<string, DataType>? fields, bool quotesLongs) => value.ValueKind switch
     {
         JsonValueKind.Object => "{" + string.Join(',', value.EnumerateObject()
             .Where(member => member.Value.ValueKind != JsonValueKind.Null)
-            .Select(member => JsonText.Quote(new(), JsonText.Decode(JsonMarshal.GetRawUtf8PropertyName(member)))
-                .Append(':').Append(TextOf(member.Value, quotesLongs)).ToString())
+            .Select(member => TextOf(member, fields, quotesLongs))
             .Order(StringComparer.Ordinal)) + "}",
         JsonValueKind.String when quotesLongs
             && long.TryParse(JsonText.Raw(value), CultureInfo.InvariantCulture, out var number)

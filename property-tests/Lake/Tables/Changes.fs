@@ -229,9 +229,24 @@ let tests =
                         ] do
                         KeyFields().Of(schema, framingOf schema key)
                     for json in [ "{ 'shop': '\\u00fc', 'id': 4 }"; "{'schema':{},'payload':" + key + "}" ] do
-                        KeyFields.OfJson(ReadOnlyMemory(utf8 json))
+                        KeyFields().OfJson(ReadOnlyMemory(utf8 json))
                 ] do
                 Expect.equal (Encoding.UTF8.GetString text) (quoted "{'id':4,'shop':'ü'}") "the text")
+
+        testCase "an Avro key keeps its text when its decimal is widened" (fun () ->
+            let keys = KeyFields()
+
+            let texts = [
+                for scale in [ 1; 4 ] do
+                    let schema =
+                        avro [
+                            "id", $"{{'type':'bytes','logicalType':'decimal','precision':20,'scale':{scale}}}"
+                        ]
+
+                    keys.Of(schema, framingOf schema "{'id':-20.5}")
+            ]
+
+            Expect.equal texts[1] texts[0] "the text")
 
         forTables "only a table that began with schemas of keys finds rows by their fields" (fun kind ->
             for hadSchemas, expected in [ true, 1; false, 2 ] do
