@@ -1,3 +1,4 @@
+using Tansu.Schemas.Connect;
 using Tansu.Schemas.Values;
 
 namespace Tansu.Lake.Columns;
@@ -6,6 +7,10 @@ namespace Tansu.Lake.Columns;
 public sealed partial class RecordRows
 {
     private RestValues? _rest;
+    private (Rows? Rows, SourceColumn? Column) _source;
+
+    /// <summary>The source of the last change event. The caller clears it before each record.</summary>
+    internal ChangeSource Source { get; } = new();
 
     /// <summary>The number of rows so far that lack one of the source's values in its column.</summary>
     internal int UnfitRows { get; set; }
@@ -20,7 +25,28 @@ public sealed partial class RecordRows
         is not { } first || HoldsText(first);
 
     /// <summary>Completes the open row. Returns false after undoing it to add a column.</summary>
-    private bool TryAnnotate()
+    private bool TryAnnotate() => TryWriteRest() && (!ReadsChanges || TryWriteSource());
+
+    private bool TryWriteSource()
+    {
+        if (Source is { Position: 0, CommitMs: 0, EmitNs: 0 } && Source.TableName().IsEmpty)
+        {
+            return true;
+        }
+
+        _source = _source.Rows == Rows ? _source : (Rows, SourceColumn.Of(Rows));
+        if (_source.Column is not { } column)
+        {
+            Rows.UndoRow();
+            Require(SourceColumn.Name, DataKind.Struct, SourceColumn.Parts);
+            return false;
+        }
+
+        column.Overwrite(Rows.Count, Source);
+        return true;
+    }
+
+    private bool TryWriteRest()
     {
         if (_rest is not { IsEmpty: false })
         {

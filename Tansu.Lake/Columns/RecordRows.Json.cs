@@ -56,6 +56,7 @@ public sealed partial class RecordRows
         using var document = Parse(record.Value!.Value) ?? throw new SchemaException(
             $"the value names no schema, and is no JSON that can be read in {Rows.MaxRowBytes >> 20} MiB");
         var change = ConnectJson.Split(document.RootElement);
+        Source.Read(change.Payload);
         var effect = change.Payload.ValueKind == JsonValueKind.Null
             ? RowEffect.Delete
             : EffectOf(change.Operation, change.After.ValueKind == JsonValueKind.Object);
@@ -101,14 +102,16 @@ public sealed partial class RecordRows
     }
 
     /// <summary>Adds one of the broker's own columns, unless the table has it.</summary>
-    private void Require(string name, DataKind kind)
+    private void Require(string name, DataKind kind, params Column[] parts)
     {
         var (all, id) = (Rows.Columns.All, Rows.Columns.LastId + 1);
         if (all.FirstOrDefault(column => column.Name == name) is not { } found)
         {
-            Adopt(new([.. all, new(id, name, kind)], id));
+            Column[] numbered = [.. parts.Select((part, index) => part with { Id = id + 1 + index })];
+            Adopt(new([.. all, new(id, name, kind, numbered)], id + parts.Length));
         }
-        else if (found.Kind != kind)
+        else if (found.Kind != kind
+            || !found.Parts.Select(part => part.Kind).SequenceEqual(parts.Select(part => part.Kind)))
         {
             throw new LakeException($"another program has added the column {name}, which the broker needs: drop it");
         }

@@ -291,7 +291,7 @@ public sealed partial class RecordRows(TableColumns columns, Dialect dialect, bo
     }
 
     private DatumWalker WalkerOf(Schema schema, object key) =>
-        ReadsChanges ? ChangeWalker.Of(schema, key, MayBeText) : SchemaFormats.WalkerOf(schema, key);
+        ReadsChanges ? ChangeWalker.Of(schema, key, MayBeText, Source) : SchemaFormats.WalkerOf(schema, key);
 
     private Evolution EvolutionFor(DataType type) =>
         new(Rows.Columns, dialect, type.Kind == DataKind.Struct ? type.Parts : [type]);

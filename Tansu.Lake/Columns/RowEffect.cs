@@ -9,7 +9,7 @@ public enum RowEffect
     /// <summary>The record adds no row. With upserts, it deletes the row of its key.</summary>
     Delete,
 
-    /// <summary>The record deletes all rows.</summary>
+    /// <summary>The record deletes the rows of the source's table that it names.</summary>
     Truncate,
 
     /// <summary>The record changes no row, as with a heartbeat.</summary>

@@ -24,6 +24,12 @@ internal readonly record struct TableLimits(long MemoryBytes)
     /// <summary>The keys that are sorted together. Merging their runs needs a buffer for each.</summary>
     public long Keys => 512L * PartEntries;
 
+    /// <summary>The keys whose newest changes are certainly in memory. Up to twice as many are.</summary>
+    public long RecentKeys => MemoryBytes >> 12;
+
+    /// <summary>The memory of the changes that wait for their keys' previous rows.</summary>
+    public long HeldBytes => MemoryBytes / 8;
+
     /// <summary>The new files of one commit that have all statistics, of up to 8 KiB each.</summary>
     public int Files => (int)Math.Clamp(MemoryBytes >> 16, 32, 2048);
 

@@ -19,6 +19,12 @@ internal sealed class Upserts(Uploads uploads, KeyHasher hasher)
 
     public KeySorter Keys { get; } = new(uploads, hasher);
 
+    /// <summary>Chooses the keys for <see cref="Previous"/>; null for none.</summary>
+    public Func<(ulong, uint), bool>? NeedsPrevious { get; set; }
+
+    /// <summary>The replaced rows of these keys, after <see cref="ApplyAsync"/>.</summary>
+    public PreviousRows? Previous { get; private set; }
+
     public bool IsFull => _count >= _mostKeys;
 
     /// <summary>Many keys take a pass over the whole index. Loading is linear if commits grow with the table.</summary>
@@ -75,10 +81,13 @@ internal sealed class Upserts(Uploads uploads, KeyHasher hasher)
         change.Added.ForEach(file => numbers[_numbers[file.Path]] = index.Add(file, (int)file.Rows));
         Dictionary<int, RowSet> found = [];
         KeyEntry? previous = null;
+        Previous = NeedsPrevious is null ? null : new(NeedsPrevious);
+        Action<KeyEntry> replaceStored = Replace;
+        replaceStored += Previous is null ? null : Previous.AddStored;
         await foreach (var keys in KeyRun.MergeAsync(uploads, runs, token))
         {
             KeepNewest(keys);
-            await index.FindAsync(keys, Replace, token);
+            await index.FindAsync(keys, replaceStored, token);
             await added.AddAsync(keys.Where(key => key.File != NoFile), token);
         }
 
@@ -104,6 +113,7 @@ internal sealed class Upserts(Uploads uploads, KeyHasher hasher)
                 if (previous?.CompareKey(key) == 0)
                 {
                     Replace(key);
+                    Previous?.AddOwn(key);
                 }
                 else
                 {
@@ -127,6 +137,7 @@ internal sealed class Upserts(Uploads uploads, KeyHasher hasher)
             if (found.TryGetValue(index.NumberOf(file), out var rows))
             {
                 replaced.Add((file, rows));
+                Previous?.AddFile(index.NumberOf(file), file);
             }
         }
     }

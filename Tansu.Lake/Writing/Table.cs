@@ -1,5 +1,6 @@
 using System.Text;
 using Tansu.Lake.Catalogs;
+using Tansu.Lake.Changes;
 using Tansu.Lake.Delta;
 using Tansu.Lake.Iceberg;
 using Tansu.Lake.Tables;
@@ -162,7 +163,12 @@ public sealed class Table
                 change.Marks[DeadLetters.CountMark] = dead.Status.Rows;
             }
 
-            await (lost.Count > 0 ? rewind.RemoveAsync(_log, change, lost, token) : Task.CompletedTask);
+            if (lost.Count > 0)
+            {
+                await rewind.RemoveAsync(_log, change, lost, token);
+                Truncations.Forget(_log, change);
+            }
+
             foreach (var (partition, offset) in restarts)
             {
                 _offsets.SetBack(_log.Marks, change, partition, offset);

@@ -1,3 +1,4 @@
+using Tansu.Lake.Changes;
 using Tansu.Lake.Columns;
 using Tansu.Lake.Tables;
 
@@ -14,6 +15,9 @@ public sealed class TableWriter : IDisposable
     private readonly Translator _translator;
     private readonly RecordRows _rows;
     private readonly Upserts? _upserts;
+    private readonly ChangeOrder? _order;
+    private readonly Truncations _truncations;
+    private readonly HeldChanges _held;
     private readonly List<DataFile> _files = [];
     private readonly Uploads _uploads;
     private readonly PartitionedFiles _output;
@@ -45,6 +49,9 @@ public sealed class TableWriter : IDisposable
         _rows = _translator.Rows;
         (_uploads, _settings) = (new(log, _limits), settings);
         _upserts = settings.IsUpsert ? new(_uploads, _translator.Hasher) : null;
+        _order = settings.ReadsChanges ? new(log, table.NextOffsets.Keys, _limits) : null;
+        _truncations = new(log);
+        _held = new(log, _limits);
         _output = new(_uploads, number => new(_uploads, _partitions[number], _files), _upserts);
         _columns = _rows.Rows.Columns;
         _fields = PartitionTerm.Bind(_partitionBy, _columns);
@@ -58,6 +65,7 @@ public sealed class TableWriter : IDisposable
     public bool IsFull =>
         _leftOut.Count > 0
         || _truncates
+        || _held.IsFull
         || _files.Count + _partitions.Count >= _limits.MostFiles
         || _upserts?.IsFull == true
         || _deadLetters?.IsFull == true;
@@ -116,7 +124,8 @@ public sealed class TableWriter : IDisposable
         // Empty rows free their buffers when they are cleared. Other tables need not wait for small uploads.
         _rows.Rows.Clear();
         var heldBytes = _uploads.Bytes + (_upserts?.Keys.Count * KeyEntry.WholeBytes ?? 0);
-        if (_deadLetters is null && heldBytes <= MemoryClaim.SmallBytes && _files.Count <= Overlap.Requests)
+        if (_deadLetters is null && _held.IsEmpty
+            && heldBytes <= MemoryClaim.SmallBytes && _files.Count <= Overlap.Requests)
         {
             _log.Memory.Release();
         }
@@ -134,30 +143,96 @@ public sealed class TableWriter : IDisposable
 
     private string? TryAdd(in KafkaRecord record, string? problem)
     {
+        var bytesBefore = _rows.Rows.Bytes;
         var (effect, key, reason) = _translator.Add(record, problem);
-        reason = effect == RowEffect.Row ? PlaceLastRow() : reason;
-        if (effect == RowEffect.Truncate && _log.Columns is null && _partitions.Count == 0)
+        if (effect == RowEffect.Truncate)
         {
-            // The table has no row to remove. A first commit without rows would lack the columns of its partitioning.
+            Truncate(record);
+            return null;
+        }
+
+        _hasKeys |= key is not null;
+        if (effect == RowEffect.None
+            || (_upserts is not null && key is { } own && TrySetAside(record, own.Span, effect, bytesBefore)))
+        {
             return reason;
         }
 
-        if (effect == RowEffect.Truncate && _hasKeys)
-        {
-            // A truncation has a commit without rows, so that it only removes files.
-            _leftOut[record.Partition] = record.Offset;
-        }
-        else if (effect == RowEffect.Truncate)
-        {
-            _truncates = true;
-        }
-        else if (key is { } bytes && (effect == RowEffect.Delete || reason is not null))
+        reason = effect == RowEffect.Row ? PlaceLastRow() : reason;
+        if (key is { } bytes && (effect == RowEffect.Delete || reason is not null))
         {
             _upserts?.Delete(record.Partition, bytes.Span);
         }
 
-        _hasKeys |= key is not null;
         return reason;
+    }
+
+    private ChangeStamp StampOf(in KafkaRecord record) => new(
+        record.Partition,
+        Math.Max(0, record.TimestampMs),
+        _rows.Source.Position,
+        _rows.Source.CommitMs,
+        _rows.Source.EmitNs);
+
+    /// <summary>A truncation has a commit of its own, so that it only removes stored rows.</summary>
+    private void Truncate(in KafkaRecord record)
+    {
+        // A first commit without rows would lack the columns of its partitioning, so it continues.
+        var mayHaveRows = _log.Columns is not null || _partitions.Count > 0 || !_held.IsEmpty;
+        if (mayHaveRows && _hasKeys)
+        {
+            _leftOut[record.Partition] = record.Offset;
+            return;
+        }
+
+        _truncations.Add(_rows.Source.TableName(), StampOf(record));
+        _truncates = mayHaveRows;
+    }
+
+    /// <summary>Drops an outdated change, or holds one that depends on its key's previous row.</summary>
+    private bool TrySetAside(in KafkaRecord record, ReadOnlySpan<byte> key, RowEffect effect, long bytesBefore)
+    {
+        var (isRow, isTombstone) = (effect == RowEffect.Row, record.Value is null);
+        if (_order is null)
+        {
+            return false;
+        }
+
+        var (hash, stamp) = (_translator.Hasher.Of(record.Partition, key), StampOf(record));
+        var recency = isRow && _truncations.Covers(_rows.Source.TableName(), stamp)
+            ? Recency.Outdated
+            : _order.Judge(hash, stamp, isTombstone);
+        if (recency == Recency.Newest && !_held.Contains(hash))
+        {
+            return false;
+        }
+
+        if (isRow)
+        {
+            _labels.Add(new(-1, 0));
+        }
+
+        if (recency == Recency.Outdated)
+        {
+            return true;
+        }
+
+        if (!_held.Contains(hash))
+        {
+            _upserts!.Delete(record.Partition, key);
+            _upserts.NeedsPrevious ??= _held.Contains;
+        }
+
+        if (isRow)
+        {
+            _held.AddRow(hash, stamp, _rows.Rows, _rows.Rows.Bytes - bytesBefore);
+        }
+        else
+        {
+            _held.AddDelete(hash, stamp, isTombstone);
+        }
+
+        return true;
     }
 
     private string? PlaceLastRow()
@@ -200,8 +275,32 @@ public sealed class TableWriter : IDisposable
         var hadFailed = _hasFailed;
         _hasFailed = true;
         await (_upserts?.Keys.IsFull == true ? _upserts.Keys.SpillAsync(token) : Task.CompletedTask);
+        _held.TakeFrom(_rows.Rows);
         await _output.WriteAsync(_rows.Rows, _labels, isLast, token);
         _hasFailed = hadFailed;
+    }
+
+    /// <summary>Writes the rows of held keys. The next commit adds their files to the key index.</summary>
+    private async Task WriteHeldAsync(PreviousRows previous, TableChange change, CancellationToken token)
+    {
+        using var output =
+            new PartitionedFiles(_uploads, number => new(_uploads, _partitions[number], change.Added), null);
+        await foreach (var row in _held.ResolveAsync(previous, token))
+        {
+            row.AddTo(_rows);
+            if (PlaceLastRow() is { } reason)
+            {
+                throw new LakeException($"{reason}: delete the rows with such times that another program has written");
+            }
+
+            if (_rows.Rows.Bytes >= _limits.GroupBytes)
+            {
+                await output.WriteAsync(_rows.Rows, _labels, isLast: false, token);
+            }
+        }
+
+        await output.WriteAsync(_rows.Rows, _labels, isLast: true, token);
+        _log.Memory.Exit();
     }
 
     private async Task<TableChange> FinishAsync(CancellationToken token)
@@ -214,14 +313,16 @@ public sealed class TableWriter : IDisposable
         };
         change.Added.AddRange(_files);
         _translator.Mark(change);
-        if (_truncates)
-        {
-            (await _log.FilesAsync(token).ToListAsync(token)).ForEach(change.Remove);
-        }
-
+        _order?.Mark(change);
+        await _truncations.ApplyAsync(_uploads, change, token);
         await (_deadLetters?.StageAsync(_log, change, token) ?? Task.CompletedTask);
         _log.Memory.Exit();
         await (_upserts?.ApplyAsync(change, token) ?? Task.CompletedTask);
+        if (_upserts?.Previous is { } previous)
+        {
+            await WriteHeldAsync(previous, change, token);
+        }
+
         await _uploads.FinishAsync();
         if (_rows.UnfitRows > 0)
         {

@@ -79,6 +79,11 @@ internal sealed class Translator
             record = record with { Key = fields };
         }
 
+        if (_settings.ReadsChanges)
+        {
+            Rows.Source.Clear();
+        }
+
         // A change event needs no key if it truncates, so its value is read first.
         var effect = RowEffect.Delete;
         if (!_settings.IsUpsert || (record.Value is not null && (record.Key is not null || _settings.ReadsChanges)))

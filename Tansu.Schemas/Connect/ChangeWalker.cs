@@ -21,7 +21,7 @@ public sealed class ChangeWalker : DatumWalker
     private readonly DatumWalker _events;
     private readonly Envelope _envelope;
 
-    private ChangeWalker(DatumWalker events, Func<string, bool> mayBeText)
+    private ChangeWalker(DatumWalker events, Func<string, bool> mayBeText, ChangeSource? source = null)
     {
         var fields = events.Type.Parts;
         var after = Array.FindIndex(fields, one => one is { Name: "after", Kind: DataKind.Struct });
@@ -35,7 +35,8 @@ public sealed class ChangeWalker : DatumWalker
 
         _events = events;
         var row = after < 0 ? new DataType("after", DataKind.Struct) : fields[after];
-        _envelope = new(after, operation, LogicalValues.OfParts(row, mayBeText));
+        var others = Array.ConvertAll(fields, one => source?.SinkOf(one) ?? UnusedSink.Instance);
+        _envelope = new(after, operation, LogicalValues.OfParts(row, mayBeText), others);
     }
 
     /// <inheritdoc/>
@@ -52,8 +53,8 @@ public sealed class ChangeWalker : DatumWalker
 
     /// <summary>Makes the walker for all data with a result of <see cref="SchemaFormats.KeyOf"/>.</summary>
     /// <exception cref="SchemaException">The type is no change event.</exception>
-    public static ChangeWalker Of(Schema schema, object key, Func<string, bool> mayBeText) =>
-        new(schema is JsonSchema json ? json.NewConnectWalker() : SchemaFormats.WalkerOf(schema, key), mayBeText);
+    public static ChangeWalker Of(Schema schema, object key, Func<string, bool> mayBeText, ChangeSource source) => new(
+        schema is JsonSchema json ? json.NewConnectWalker() : SchemaFormats.WalkerOf(schema, key), mayBeText, source);
 
     /// <summary>Makes the walker for the payloads with a <see cref="ConnectJson.Schema"/>.</summary>
     /// <exception cref="SchemaException">The type is no change event.</exception>
@@ -74,7 +75,7 @@ public sealed class ChangeWalker : DatumWalker
     }
 
     /// <summary>The sink of a whole event, which also takes the text of <c>op</c>.</summary>
-    private sealed class Envelope(int after, int operation, LogicalValues row) : IgnoringSink
+    private sealed class Envelope(int after, int operation, LogicalValues row, ValueSink[] others) : IgnoringSink
     {
         public LogicalValues Row => row;
 
@@ -83,6 +84,6 @@ public sealed class ChangeWalker : DatumWalker
         public override void Bytes(ReadOnlySpan<byte> value) => Operation = Encoding.UTF8.GetString(value);
 
         public override ValueSink Part(int index) =>
-            index == after ? row : index == operation ? this : UnusedSink.Instance;
+            index == after ? row : index == operation ? this : others[index];
     }
 }

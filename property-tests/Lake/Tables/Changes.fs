@@ -196,6 +196,24 @@ let tests =
             Expect.isNull (tryAdd rows (eventOf schema (datumOf schema "{'ts_ms':1}"))) "the reason"
             expectValues rows.Rows [])
 
+        testCase "a row keeps the table and the position of an Avro event" (fun () ->
+            let row = "{'type':'record','name':'V','fields':[{'name':'v','type':'int'}]}"
+
+            let source =
+                "{'type':'record','name':'S','fields':[{'name':'table','type':'string'},{'name':'lsn','type':'long'}]}"
+
+            let schema, rows =
+                avro [ "after", row; "source", source; "op", "'string'"; "ts_ms", "'long'" ], newRows ()
+
+            let datum =
+                datumOf schema "{'after':{'v':1},'source':{'table':'t','lsn':7},'op':'c','ts_ms':2}"
+
+            Expect.isNull (tryAdd rows (eventOf schema datum)) "the reason"
+
+            expectValues rows.Rows [
+                "{'v':1,'kafka_source':{'table_name':'t','log_position':7,'commit_ms':0,'emit_ns':2000000}}"
+            ])
+
         testCase "a damaged event is a row or a dead letter, and leaves other rows whole" (fun () ->
             let random = Random(int Check.seed)
 

@@ -15,6 +15,20 @@ let private withKey kind (id: string) (value: int) = {
         Key = enveloped [ "id", kind ] $"{{'id':{id}}}"
 }
 
+/// An event in a partition, with the fields of its source and the connector's time.
+let private from partition (op: string) id (value: int) (source: string) (emitNs: int) =
+    let change =
+        keyed id $"{{'op':'{op}','after':{{'v':{value}}},'source':{{{source}}},'ts_ns':{emitNs}}}"
+
+    { change with Partition = partition; Key = (if op = "t" then null else change.Key) }
+
+/// Expects the same rows whether the changes come in one commit or in one each.
+let private expectAfter kind columns (changes: Change list) expected message =
+    for commits in [ [ changes ]; List.map List.singleton changes ] do
+        let feed = Feed kind
+        List.iter feed.Send commits
+        Expect.equal (feed.Rows columns) expected $"{message}, in {commits.Length} commits"
+
 let tests =
     testList "rows of the source" [
         forFormats "a wide decimal is exact text, unless its field already has a decimal column" (fun kind ->
@@ -95,4 +109,71 @@ let tests =
 
             feed.Send [ withKey (timeOf "string" "ZonedTimestamp") "'2024-01-01T00:00:00.100000Z'" 2 ]
             Expect.equal (feed.Rows "v") [ "2" ] "the rows")
+
+        forFormats "the source's position orders the changes of different partitions" (fun kind ->
+            let first = from 1 "u" 1 1 "'lsn':50,'ts_ms':50" 50
+            let binlog = from 1 "u" 1 1 "'file':'bin.000010','pos':4" 0
+
+            for name, changes, expected in
+                [
+                    "a late change", [ first; { from 0 "u" 1 2 "'lsn':40,'ts_ms':40" 40 with TimeMs = 2000L } ], "1"
+                    "a replay", [ first; from 0 "u" 1 2 "'lsn':40,'ts_ms':40" 60 ], "1"
+                    "a late snapshot", [ first; from 0 "r" 1 2 "'lsn':40,'ts_ms':60" 40 ], "1"
+                    "a late delete", [ first; from 0 "d" 1 2 "'lsn':40" 40; { keyed 1 null with TimeMs = 900L } ], "1"
+                    "a slow clock", [ first; from 0 "u" 1 2 "'lsn':60,'ts_ms':60" 40 ], "2"
+                    "a failover", [ first; from 0 "u" 1 2 "'lsn':7,'ts_ms':60" 60 ], "2"
+                    "one partition", [ first; from 1 "u" 1 2 "'lsn':40,'ts_ms':40" 40 ], "2"
+                    "an older binlog", [ binlog; from 0 "u" 1 2 "'file':'bin.000009','pos':900" 0 ], "1"
+                    "no position", [ first; { event "u" 1 "{'v':2}" with TimeMs = 900L } ], "1"
+                ] do
+                expectAfter kind "v" changes [ expected ] name)
+
+        forFormats "a truncation removes only the older rows of its own table" (fun kind ->
+            let at partition op lsn (table: string) =
+                from partition op lsn lsn $"'schema':'s','table':'{table}','lsn':{lsn}" 0
+
+            let routed (value: int) (table: string) = {
+                event "c" 0 $"{{'v':{value}}}" with
+                    Key = $"{{'__dbz__physicalTableIdentifier':'shop.s.{table}'}}"
+            }
+
+            let changes = [
+                routed 8 "eu"
+                routed 9 "us"
+                at 1 "c" 1 "eu"
+                at 0 "c" 2 "us"
+                at 1 "c" 6 "eu"
+                at 0 "t" 5 "eu"
+                at 2 "c" 3 "eu"
+                at 2 "c" 4 "us"
+                at 2 "c" 7 "eu"
+            ]
+
+            expectAfter kind "v" changes [ "2"; "4"; "6"; "7"; "9" ] "the rows")
+
+        forFormats "a truncation that a failover has lost hides no row" (fun kind ->
+            let feed, row = Feed kind, from 1 "c" 1 1 "'lsn':1" 0
+            feed.Send [ row; from 0 "t" 0 0 "'lsn':2" 0 ]
+
+            Expect.isTrue
+                (wait (feed.Table.RewindAsync((fun index -> struct (0L, int64 index)), 0L, none)))
+                "the rewind"
+
+            feed.Send [ row ]
+            Expect.equal (feed.Rows "v") [ "1" ] "the rows")
+
+        forFormats "partitions that lag at random give the source's rows" (fun kind ->
+            let random, feed = Random(int Check.seed), Feed kind
+            let lags = Array.init 3 (fun _ -> random.Next 200)
+            let changes = [ for lsn in 1..600 -> lsn, random.Next 3, random.Next 150 ]
+
+            changes
+            |> List.sortBy (fun (lsn, partition, _) -> lsn + lags[partition])
+            |> List.map (fun (lsn, partition, id) ->
+                from partition (if lsn = 300 then "t" else "u") id lsn $"'lsn':{lsn}" 0)
+            |> List.chunkBySize 170
+            |> List.iter feed.Send
+
+            let newest = changes[300..] |> List.rev |> List.distinctBy (fun (_, _, id) -> id)
+            Expect.equal (feed.Rows "v") (List.sort [ for lsn, _, _ in newest -> string lsn ]) "the rows")
     ]
