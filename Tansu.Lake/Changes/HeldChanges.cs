@@ -28,12 +28,12 @@ internal sealed class HeldChanges(TableLog log, TableLimits limits)
     public bool Contains((ulong, uint) key) => _byKey.ContainsKey(key);
 
     public void AddDelete((ulong, uint) key, ChangeStamp stamp, bool isTombstone) =>
-        Add(key, new(stamp, null, isTombstone));
+        Add(key, new(stamp, null, isTombstone, []));
 
     /// <summary>Holds the last of the writer's rows, which takes this much memory.</summary>
-    public void AddRow((ulong, uint) key, ChangeStamp stamp, Rows rows, long bytes)
+    public void AddRow((ulong, uint) key, ChangeStamp stamp, Rows rows, long bytes, int[] unchanged)
     {
-        Add(key, new(stamp, (_rows?.Count ?? 0) + _untaken.Count, false));
+        Add(key, new(stamp, (_rows?.Count ?? 0) + _untaken.Count, false, unchanged));
         _untaken.Add(rows.Count - 1);
         _bytes += bytes + (RowCells.CellBytes * rows.Root.Leaves.Length);
     }
@@ -73,7 +73,7 @@ internal sealed class HeldChanges(TableLog log, TableLimits limits)
                 foreach (var (row, place) in found.Index())
                 {
                     if (_byKey.Remove((place.High, place.Low), out var changes)
-                        && Fold(new(cells, row), stampOf(row), changes) is { } result)
+                        && Fold(new(cells, row, [], null), stampOf(row), changes) is { } result)
                     {
                         yield return result;
                     }
@@ -115,7 +115,7 @@ internal sealed class HeldChanges(TableLog log, TableLimits limits)
             var stampOf = ChangeStamp.ReaderOf(rows);
             needed.AddRange(found.Where((place, row) =>
                 _byKey.GetValueOrDefault((place.High, place.Low)) is [var first, ..]
-                && first.Stamp.YieldsTo(stampOf(row))));
+                && (first.Unchanged.Length > 0 || first.Stamp.YieldsTo(stampOf(row)))));
         }
 
         return needed;
@@ -128,7 +128,7 @@ internal sealed class HeldChanges(TableLog log, TableLimits limits)
         {
             if (newest.TryAdvance(change.Stamp, change.IsTombstone))
             {
-                current = change.Row is { } row ? new(Cells, row) : null;
+                current = change.Row is { } row ? new(Cells, row, change.Unchanged, current) : null;
             }
         }
 
@@ -142,5 +142,5 @@ internal sealed class HeldChanges(TableLog log, TableLimits limits)
     }
 
     /// <summary>A change with the number of its held row; without one it deletes.</summary>
-    private sealed record Change(ChangeStamp Stamp, int? Row, bool IsTombstone);
+    private sealed record Change(ChangeStamp Stamp, int? Row, bool IsTombstone, int[] Unchanged);
 }

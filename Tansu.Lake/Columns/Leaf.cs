@@ -48,6 +48,9 @@ internal sealed class Leaf(Column column, Group parent, Meter meter) : Slot(colu
 
     public int ValueCount { get; private set; }
 
+    /// <summary>The number of values in the last row, just after that row was added.</summary>
+    public int LastRowValues => Levels[(Depth == 0 ? _levelCount - 1 : _lastRowStart)..].Count((byte)Level);
+
     public ReadOnlySpan<byte> Levels => _levels.AsSpan(0, _levelCount);
 
     /// <summary>The repetition levels; none outside of lists and maps.</summary>

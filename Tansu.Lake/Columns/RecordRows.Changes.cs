@@ -7,6 +7,7 @@ namespace Tansu.Lake.Columns;
 public sealed partial class RecordRows
 {
     private RestValues? _rest;
+    private Placeholders? _placeholders;
     private (Rows? Rows, SourceColumn? Column) _source;
 
     /// <summary>The source of the last change event. The caller clears it before each record.</summary>
@@ -14,6 +15,20 @@ public sealed partial class RecordRows
 
     /// <summary>The number of rows so far that lack one of the source's values in its column.</summary>
     internal int UnfitRows { get; set; }
+
+    /// <summary>The positions of the last row's columns whose values the source has left out as unchanged.</summary>
+    internal int[] FindUnchanged()
+    {
+        _placeholders = _placeholders?.Rows == Rows ? _placeholders : new(Rows);
+        var found = _placeholders.InLastRow();
+        if (found.Length > 0)
+        {
+            // The columns are fixed by the time that a previous value turns out to be missing.
+            Require(InferredValues.Rest, DataKind.Text);
+        }
+
+        return found;
+    }
 
     private static bool HoldsText(Column column) => column.Kind == DataKind.List
         ? HoldsText(column.Parts[0])

@@ -9,6 +9,16 @@ internal sealed class RowCells(Rows rows)
     private readonly Dictionary<Leaf, (int Level, int Value)[]> _starts =
         rows.Root.Leaves.ToDictionary(leaf => leaf, leaf => StartsOf(leaf, rows.Count));
 
+    /// <summary>Whether the column at a position is neither null nor a placeholder.</summary>
+    public bool HasValue(int row, int position)
+    {
+        var slot = rows.Root.Parts[position];
+        var leaf = slot.Leaves[^1];
+        var (start, end) = (_starts[leaf][row], _starts[leaf][row + 1]);
+        return leaf.Levels[start.Level] >= slot.Level
+            && !Placeholders.Matches(leaf, start.Value, end.Value - start.Value);
+    }
+
     /// <summary>Copies the column at a position into the open row of other rows with the same columns.</summary>
     public void Copy(int row, int position, Rows target)
     {

@@ -193,7 +193,9 @@ public sealed class TableWriter : IDisposable
     private bool TrySetAside(in KafkaRecord record, ReadOnlySpan<byte> key, RowEffect effect, long bytesBefore)
     {
         var (isRow, isTombstone) = (effect == RowEffect.Row, record.Value is null);
-        if (_order is null)
+        var hasFields = _settings.ReadsChanges || _settings.Infers || record.Schema is not null;
+        var unchanged = isRow && hasFields ? _rows.FindUnchanged() : [];
+        if (_order is null && unchanged.Length == 0 && _held.IsEmpty)
         {
             return false;
         }
@@ -201,8 +203,8 @@ public sealed class TableWriter : IDisposable
         var (hash, stamp) = (_translator.Hasher.Of(record.Partition, key), StampOf(record));
         var recency = isRow && _truncations.Covers(_rows.Source.TableName(), stamp)
             ? Recency.Outdated
-            : _order.Judge(hash, stamp, isTombstone);
-        if (recency == Recency.Newest && !_held.Contains(hash))
+            : _order?.Judge(hash, stamp, isTombstone) ?? Recency.Newest;
+        if (recency == Recency.Newest && unchanged.Length == 0 && !_held.Contains(hash))
         {
             return false;
         }
@@ -225,7 +227,7 @@ public sealed class TableWriter : IDisposable
 
         if (isRow)
         {
-            _held.AddRow(hash, stamp, _rows.Rows, _rows.Rows.Bytes - bytesBefore);
+            _held.AddRow(hash, stamp, _rows.Rows, _rows.Rows.Bytes - bytesBefore, unchanged);
         }
         else
         {

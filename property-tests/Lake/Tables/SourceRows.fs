@@ -29,6 +29,8 @@ let private expectAfter kind columns (changes: Change list) expected message =
         List.iter feed.Send commits
         Expect.equal (feed.Rows columns) expected $"{message}, in {commits.Length} commits"
 
+let private placeholder = "__debezium_unavailable_value"
+
 let tests =
     testList "rows of the source" [
         forFormats "a wide decimal is exact text, unless its field already has a decimal column" (fun kind ->
@@ -176,4 +178,64 @@ let tests =
 
             let newest = changes[300..] |> List.rev |> List.distinctBy (fun (_, _, id) -> id)
             Expect.equal (feed.Rows "v") (List.sort [ for lsn, _, _ in newest -> string lsn ]) "the rows")
+
+        forFormats "an unchanged TOAST value of any type keeps its previous value" (fun kind ->
+            let bytes = Text.Encoding.ASCII.GetBytes placeholder
+            let arrayOf (item: string) = $"'array','items':{{'type':'{item}'}}"
+
+            for field, value, unchanged in
+                [
+                    "'string'", "'long'", $"'{placeholder}'"
+                    "'bytes'", "'AAE='", $"'{Convert.ToBase64String bytes}'"
+                    arrayOf "string", "['a',null,'b']", $"['{placeholder}']"
+                    arrayOf "int32", "[1,2]", "[" + String.concat "," (Array.map string bytes) + "]"
+                    "'map','keys':{'type':'string'},'values':{'type':'string'}",
+                    "{'a':'b'}",
+                    $"{{'{placeholder}':'{placeholder}'}}"
+                ] do
+                let changes = [
+                    for n, v in List.indexed [ value; unchanged; unchanged ] ->
+                        typed [ "n", "'int32'"; "v", field ] 1 $"{{'n':{n},'v':{v}}}"
+                ]
+
+                expectAfter kind "n,v,kafka_rest" changes [ "2|" + value.Trim(''') + "|" ] field)
+
+        forFormats "a TOAST value without a previous row is null, and is reported" (fun kind ->
+            let feed = Feed kind
+            feed.Send [ event "c" 1 "{'v':'deleted'}" ]
+            feed.Send [ event "d" 1 "null"; event "c" 1 $"{{'v':'{placeholder}','l':[]}}" ]
+            Expect.equal (feed.Rows "v,kafka_rest") [ $"|{{'/l':[],'/v':'{placeholder}'}}" ] "the row"
+            Expect.stringContains feed.Table.RowProblem "1 so far" "the problem")
+
+        forFormats "random updates with TOAST values give the source's rows, with or without the envelope" (fun kind ->
+            for readsChanges in [ true; false ] do
+                let random, feed = Random(int Check.seed), Feed(kind, readsChanges)
+                let source = Collections.Generic.Dictionary<int, string list>()
+
+                for round in 1..8 do
+                    feed.Send [
+                        for _ in 0 .. random.Next 200 do
+                            let id = random.Next 100
+                            let keeps = List.init 2 (fun _ -> source.ContainsKey id && random.Next 3 = 0)
+
+                            source[id] <-
+                                keeps
+                                |> List.mapi (fun i keep -> if keep then source[id][i] else $"t{random.Next()}")
+
+                            let sent i =
+                                if keeps[i] then placeholder else source[id][i]
+
+                            let row = $"{{'a':'{sent 0}','b':'{sent 1}','c{random.Next round}':1}}"
+
+                            if random.Next 10 = 0 && source.Remove id then keyed id null
+                            elif readsChanges then event "u" id row
+                            else keyed id row
+                    ]
+
+                    Expect.equal
+                        (feed.Rows "a,b")
+                        (List.sort [ for row in source.Values -> String.concat "|" row ])
+                        "the rows"
+
+                    Expect.isTrue (wait (feed.Table.MaintainAsync none)) "the maintenance")
     ]
