@@ -16,6 +16,7 @@ public sealed partial class RecordRows
     private const int MaxGrowths = 16;
 
     private InferredValues? _inferred;
+    private bool? _hasEnvelopeColumns;
 
     /// <summary>The highest id of the columns that may be in a file.</summary>
     private int _lastStoredId;
@@ -26,14 +27,36 @@ public sealed partial class RecordRows
     private static JsonDocument? Parse(ReadOnlyMemory<byte> value) =>
         MemoryCost.OfJson(value.Span) <= Rows.MaxRowBytes ? PlainJson.Parse(value) : null;
 
+    /// <summary>Whether a value that would be stored as text deletes its row. Few values need parsing.</summary>
+    private bool IsNullEnvelope(ReadOnlyMemory<byte> value)
+    {
+        using var document =
+            IsUpsert && !valuesAreBytes && value.Span.EndsWith("\"payload\":null}"u8) ? Parse(value) : null;
+        return document is not null && ConnectJson.Split(document.RootElement).HasStructSchema;
+    }
+
+    /// <summary>Whether the table began with the envelope's parts as its columns, as in version 0.3.0.</summary>
+    private bool HasEnvelopeColumns() => _hasEnvelopeColumns ??= Rows.Columns.All
+        .Where(column => !ColumnNames.IsReserved(column.Name)).Take(2)
+        .Any(column => column.Name == "schema" && column.Parts.Any(part => part.Name == "fields"));
+
     private RowEffect AddJson(in KafkaRecord record)
     {
         using var document = Parse(record.Value!.Value);
+        var whole = document?.RootElement ?? default;
+        var envelope = ConnectJson.Split(whole);
+        var isEnvelope = envelope.HasStructSchema;
+        var kind = (isEnvelope ? envelope.Payload : whole).ValueKind;
+        if (IsUpsert && kind == JsonValueKind.Null)
+        {
+            return RowEffect.Delete;
+        }
+
         try
         {
-            if (document?.RootElement is { ValueKind: JsonValueKind.Object } row)
+            if (whole.ValueKind == JsonValueKind.Object)
             {
-                return AddInferred(record, row);
+                return isEnvelope && !HasEnvelopeColumns() ? AddPayload(record, envelope) : AddInferred(record, whole);
             }
         }
         catch (Exception large) when (large is SchemaException or InvalidDataException)
@@ -60,20 +83,25 @@ public sealed partial class RecordRows
         var effect = change.Payload.ValueKind == JsonValueKind.Null
             ? RowEffect.Delete
             : EffectOf(change.Operation, change.After.ValueKind == JsonValueKind.Object);
-        if (effect != RowEffect.Row || change.Schema.ValueKind != JsonValueKind.Object)
-        {
-            return effect == RowEffect.Row ? AddInferred(record, change.After) : effect;
-        }
+        return effect != RowEffect.Row ? effect
+            : change.Schema.ValueKind == JsonValueKind.Object ? AddPayload(record, change)
+            : AddInferred(record, change.After);
+    }
 
-        var schema = JsonMarshal.GetRawUtf8Value(change.Schema);
+    /// <summary>Adds the payload of Connect's envelope, with the types of its schema.</summary>
+    private RowEffect AddPayload(in KafkaRecord record, ConnectJson envelope)
+    {
+        var schema = JsonMarshal.GetRawUtf8Value(envelope.Schema);
         if (_last?.Key is not string known || !Ascii.Equals(schema, known))
         {
             var text = Encoding.UTF8.GetString(schema);
-            _last = _plans.GetValueOrDefault(text)
-                ?? NewPlan(text, ChangeWalker.Of(change.Schema, MayBeText), 16L * text.Length);
+            _last = _plans.GetValueOrDefault(text) ?? NewPlan(
+                text,
+                ReadsChanges ? ChangeWalker.Of(envelope.Schema, MayBeText) : new RowWalker(envelope.Schema, MayBeText),
+                16L * text.Length);
         }
 
-        return AddPlanned(_last, record with { Datum = JsonMarshal.GetRawUtf8Value(change.Payload).ToArray() });
+        return AddPlanned(_last, record with { Datum = JsonMarshal.GetRawUtf8Value(envelope.Payload).ToArray() });
     }
 
     private RowEffect AddInferred(in KafkaRecord record, JsonElement row)

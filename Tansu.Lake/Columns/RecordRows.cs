@@ -50,6 +50,9 @@ public sealed partial class RecordRows(TableColumns columns, Dialect dialect, bo
     /// <summary>Whether values are Debezium's change events, of which only the row <c>after</c> counts.</summary>
     public bool ReadsChanges { get; init; }
 
+    /// <summary>Whether a null from Connect's JsonConverter deletes its row, like a tombstone.</summary>
+    public bool IsUpsert { get; init; }
+
     /// <summary>Adds a record as a row. Returns null, or the reason why it has added no row.</summary>
     /// <remarks>A null value leaves all columns of the value null.</remarks>
     public string? Add(in KafkaRecord record) => Translate(record, out _);
@@ -63,9 +66,13 @@ public sealed partial class RecordRows(TableColumns columns, Dialect dialect, bo
             do
             {
                 _rest = null;
-                effect = record is not { Value: not null, Schema: null } || !(ReadsChanges || Infers)
-                    ? AddPlanned(PlanOf(record), record)
-                    : ReadsChanges ? AddJsonChange(record) : AddJson(record);
+                effect = record switch
+                {
+                    not { Value: not null, Schema: null } => AddPlanned(PlanOf(record), record),
+                    _ when ReadsChanges => AddJsonChange(record),
+                    _ when Infers => AddJson(record),
+                    _ => IsNullEnvelope(record.Value.Value) ? RowEffect.Delete : AddPlanned(PlanOf(record), record),
+                };
             }
             while (effect == RowEffect.Row && !TryAnnotate());
 
@@ -250,6 +257,7 @@ public sealed partial class RecordRows(TableColumns columns, Dialect dialect, bo
 
         if (plan.Walker is not ChangeWalker change)
         {
+            _rest = (plan.Walker as RowWalker)?.Rest;
             return RowEffect.Row;
         }
 

@@ -58,6 +58,7 @@ internal sealed class Translator
         Hasher = new(IsAcrossPartitions ? _keys.Forms : null);
         Rows = new(log?.Columns ?? TableColumns.Initial, dialect, settings.ValuesAreBytes)
         {
+            IsUpsert = settings.IsUpsert,
             Infers = settings.Infers,
             ReadsChanges = settings.ReadsChanges,
         };

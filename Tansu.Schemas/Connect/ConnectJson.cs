@@ -21,9 +21,14 @@ public readonly record struct ConnectJson(JsonElement Schema, JsonElement Payloa
     /// <summary>The field <c>after</c> of a change event; undefined if it has none.</summary>
     public JsonElement After => MemberOf(Payload, "after");
 
+    /// <summary>Whether the schema is that of a struct, so that the envelope is certainly Connect's.</summary>
+    public bool HasStructSchema => WordOf(Schema, "type") == "struct"
+        && MemberOf(Schema, "fields").ValueKind == JsonValueKind.Array;
+
     /// <summary>Splits a key or value.</summary>
     public static ConnectJson Split(JsonElement whole) =>
-        MemberOf(whole, "payload") is { ValueKind: not JsonValueKind.Undefined } payload
+        whole.ValueKind == JsonValueKind.Object && whole.GetPropertyCount() <= 2
+        && MemberOf(whole, "payload") is { ValueKind: not JsonValueKind.Undefined } payload
         && MemberOf(whole, "schema") is var schema
         && whole.GetPropertyCount() == (schema.ValueKind is JsonValueKind.Object or JsonValueKind.Null ? 2 : 1)
             ? new(schema, payload)

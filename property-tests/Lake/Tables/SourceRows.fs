@@ -238,4 +238,16 @@ let tests =
                         "the rows"
 
                     Expect.isTrue (wait (feed.Table.MaintainAsync none)) "the maintenance")
+
+        forFormats "flattened rows get the types of their envelope, and a null deletes" (fun kind ->
+            let feed, wrap = Feed(kind, false), enveloped [ "price", decimalOf 8 2 ]
+            feed.Send [ for id in 1..3 -> keyed id (wrap "{'price':'A+c='}") ]
+            feed.Send [ keyed 2 (wrap "null"); keyed 3 "null" ]
+            Expect.equal (feed.Rows "price") [ "9.99" ] "the rows")
+
+        forFormats "a table that has the envelope's parts as columns keeps them" (fun kind ->
+            let feed, wrap = Feed(kind, false), enveloped [ "v", "'int32'" ]
+            feed.Send [ keyed 1 "{'schema':{'fields':[{'field':'v'}]},'payload':{'v':1}}" ]
+            feed.Send [ keyed 1 (wrap "null"); keyed 2 (wrap "{'v':2}") ]
+            Expect.equal (feed.Rows "payload,v") [ "{'v':2}|" ] "the rows")
     ]
