@@ -32,7 +32,7 @@ internal sealed class Inference(JsonColumn root, Func<int, bool> mayChange)
 
     private static bool HasReal(JsonElement value) => value.ValueKind == JsonValueKind.Array
         ? value.EnumerateArray().Any(HasReal)
-        : value.ValueKind == JsonValueKind.Number && JsonColumn.IsReal(value);
+        : value.ValueKind == JsonValueKind.Number ? JsonColumn.IsReal(value) : JsonReals.NonFiniteOf(value) is not null;
 
     /// <summary>The column without parts at the place where a type, or its innermost list, has doubles.</summary>
     private static Leaf? NumbersOf(Slot slot, DataType type) => type.Kind switch
@@ -116,6 +116,9 @@ internal sealed class Inference(JsonColumn root, Func<int, bool> mayChange)
     {
         return value.ValueKind switch
         {
+            // Pandas writes NaN for a missing value of any type.
+            JsonValueKind.String when JsonReals.NonFiniteOf(value) is { } real =>
+                double.IsNaN(real) ? null : Scalar(DataKind.Double),
             JsonValueKind.Null => null,
             JsonValueKind.True or JsonValueKind.False => Scalar(DataKind.Boolean),
             JsonValueKind.Number => Scalar(isReal ? DataKind.Double : DataKind.Long),

@@ -84,7 +84,10 @@ internal sealed class InferredValues
             case DataKind.Text: sink.Bytes(PlainJson.TextOf(value)); break;
             case DataKind.Boolean: sink.Number(value.GetBoolean() ? 1 : 0); break;
             case DataKind.Int or DataKind.Long: sink.Number(JsonColumn.WholeOf(value)!.Value); break;
-            case DataKind.Double: sink.Real(value.GetDouble()); break;
+            case DataKind.Double when value.ValueKind == JsonValueKind.String:
+                sink.Real(JsonReals.NonFiniteOf(value)!.Value);
+                break;
+            case DataKind.Double: WriteReal(step, value, sink); break;
             case DataKind.Timestamp: sink.Number(PlainJson.InstantOf(PlainJson.TextOf(value))!.Value); break;
             default:
                 _path.Add(step);
@@ -93,6 +96,16 @@ internal sealed class InferredValues
                 sink.End();
                 _path.RemoveAt(_path.Count - 1);
                 break;
+        }
+    }
+
+    private void WriteReal((string?, int) step, JsonElement value, ValueSink sink)
+    {
+        var real = value.GetDouble();
+        sink.Real(real);
+        if (JsonReals.IsRounded(JsonMarshal.GetRawUtf8Value(value), real))
+        {
+            Keep(step, value);
         }
     }
 

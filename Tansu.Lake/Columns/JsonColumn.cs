@@ -81,12 +81,14 @@ internal sealed class JsonColumn
     {
         (_, JsonValueKind.Null) or (DataKind.Struct, JsonValueKind.Object) => true,
         (DataKind.Boolean, JsonValueKind.True or JsonValueKind.False) => true,
-        (DataKind.Text, var kind) => Origin.IsJson || kind == JsonValueKind.String,
+        (DataKind.Text, var kind) =>
+            Origin.IsJson || (kind == JsonValueKind.String && JsonReals.NonFiniteOf(value) is null),
         (DataKind.Int, JsonValueKind.Number) => WholeOf(value) is >= int.MinValue and <= int.MaxValue,
         (DataKind.Long, JsonValueKind.Number) => WholeOf(value) is not null,
         (DataKind.Double, JsonValueKind.Number) => IsReal(value)
             ? value.TryGetDouble(out var real) && double.IsFinite(real)
             : WholeOf(value) is >= -MaxExact and <= MaxExact,
+        (DataKind.Double, JsonValueKind.String) => JsonReals.NonFiniteOf(value) is not null,
         (DataKind.Timestamp, JsonValueKind.String) => PlainJson.InstantOf(PlainJson.TextOf(value)) is not null,
         (DataKind.List, JsonValueKind.Array) => value.EnumerateArray().All(Parts[0].Fits),
         _ => false,

@@ -24,8 +24,13 @@ public sealed partial class RecordRows
     /// <summary>The ids of the columns whose types must not change, as partitions are made of them.</summary>
     internal HashSet<int> Pinned { get; } = [];
 
+    /// <summary>The number of records so far that could not be split into fields.</summary>
+    internal int UnparsedRows { get; private set; }
+
     private static JsonDocument? Parse(ReadOnlyMemory<byte> value) =>
-        MemoryCost.OfJson(value.Span) <= Rows.MaxRowBytes ? PlainJson.Parse(value) : null;
+        MemoryCost.OfJson(value.Span) > Rows.MaxRowBytes ? null
+        : PlainJson.Parse(value) ?? (JsonReals.QuoteNonFinite(value.Span) is { IsEmpty: false } quoted
+            && MemoryCost.OfJson(quoted.Span) <= Rows.MaxRowBytes ? PlainJson.Parse(quoted) : null);
 
     /// <summary>Whether a value that would be stored as text deletes its row. Few values need parsing.</summary>
     private bool IsNullEnvelope(ReadOnlyMemory<byte> value)
@@ -64,6 +69,7 @@ public sealed partial class RecordRows
             Rows.UndoRow();
         }
 
+        UnparsedRows++;
         Require(InferredValues.Unparsed, DataKind.Bytes);
         BeginRow(record);
         foreach (var slot in Rows.Root.Parts.Where((_, position) => !_own.Contains(position)))

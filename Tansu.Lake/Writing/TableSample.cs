@@ -66,18 +66,30 @@ public sealed class TableSample(TableSettings settings, TopicSchemas? schemas)
             .Select(row => JsonElement.Parse(row.Span))];
     }
 
-    /// <summary>The reasons of the first dead letters, and the reason why the table could not begin.</summary>
+    /// <summary>The first dead letters, the counts of incomplete rows, and why the table could not begin.</summary>
     public string[] Problems()
     {
+        List<string> problems = [.. _reasons];
+        if (_translator.Rows.UnparsedRows is > 0 and var unparsed)
+        {
+            problems.Add($"{unparsed} of {Records} records cannot be split into columns, and are in kafka_unparsed");
+        }
+
+        if (_translator.Rows.UnfitRows is > 0 and var unfit)
+        {
+            problems.Add($"{unfit} of {Records} records have values that do not fit their columns: see kafka_rest");
+        }
+
         try
         {
             _translator.CheckPartitioning();
-            return [.. _reasons];
         }
         catch (LakeException refused)
         {
-            return [.. _reasons, refused.Message];
+            problems.Add(refused.Message);
         }
+
+        return [.. problems];
     }
 
     private static string TypeOf(Column column) => column.Kind switch

@@ -150,4 +150,27 @@ let tests =
                     let file, _ = write [ (addAll rows values).Rows ]
                     Expect.equal (List.map scalars (valuesOf (read file))) (List.map scalars values) "the values"
                     rows.Rows.Clear())
+
+        testCase "a bare NaN or Infinity is a double, and the other fields keep their columns" (fun () ->
+            let rows = inferred [ "{'a':[0.5,NaN],'b':-Infinity,'c':'\\' NaN'}" ]
+            expectValues rows.Rows [ "{'a':[0.5,'NaN'],'b':'-Infinity','c':'\\' NaN'}" ]
+            expectColumns (inferred [ "{'name':NaN}"; "{'name':'x'}" ]) [ "name:Text" ])
+
+        testCase "a number that its double rounds is also kept exactly" (fun () ->
+            let rows =
+                inferred [
+                    "{'a':12345678901234567.89,'b':0.10000000000000001,'c':0.30000000000000004,'d':1e-999,'e':0e0}"
+                ]
+
+            let rest = string (Seq.head (rows.Rows.ToJson())).["kafka_rest"]
+            Expect.equal rest (quoted "{'/a':12345678901234567.89,'/d':1e-999}") "the rest")
+
+        testCase "a preview counts the records that cannot be parsed" (fun () ->
+            let settings =
+                Tansu.Lake.TableSettings("t", Guid.Empty, Tansu.Lake.TableFormat.Delta, Infers = true)
+
+            let sample = Tansu.Lake.Writing.TableSample(settings, null)
+            sample.Add(plain "{}"B, null)
+            sample.Add(plain "{"B, null)
+            Expect.stringStarts (Array.exactlyOne (sample.Problems())) "1 of 2 records" "the problem")
     ]
