@@ -16,6 +16,7 @@ public sealed partial class RecordRows
     private const int MaxGrowths = 16;
 
     private InferredValues? _inferred;
+    private bool? _hasEnvelopeColumns;
 
     /// <summary>The highest id of the columns that may be in a file.</summary>
     private int _lastStoredId;
@@ -23,17 +24,44 @@ public sealed partial class RecordRows
     /// <summary>The ids of the columns whose types must not change, as partitions are made of them.</summary>
     internal HashSet<int> Pinned { get; } = [];
 
+    /// <summary>The number of records so far that could not be split into fields.</summary>
+    internal int UnparsedRows { get; private set; }
+
     private static JsonDocument? Parse(ReadOnlyMemory<byte> value) =>
-        MemoryCost.OfJson(value.Span) <= Rows.MaxRowBytes ? PlainJson.Parse(value) : null;
+        MemoryCost.OfJson(value.Span) > Rows.MaxRowBytes ? null
+        : PlainJson.Parse(value) ?? (JsonReals.QuoteNonFinite(value.Span) is { IsEmpty: false } quoted
+            && MemoryCost.OfJson(quoted.Span) <= Rows.MaxRowBytes ? PlainJson.Parse(quoted) : null);
+
+    /// <summary>Whether a value that would be stored as text deletes its row. Few values need parsing.</summary>
+    private bool IsNullEnvelope(ReadOnlyMemory<byte> value)
+    {
+        using var document =
+            IsUpsert && !valuesAreBytes && value.Span.EndsWith("\"payload\":null}"u8) ? Parse(value) : null;
+        return document is not null && ConnectJson.Split(document.RootElement).HasStructSchema;
+    }
+
+    /// <summary>Whether the table began with the envelope's parts as its columns, as in version 0.3.0.</summary>
+    private bool HasEnvelopeColumns() => _hasEnvelopeColumns ??= Rows.Columns.All
+        .Where(column => !ColumnNames.IsReserved(column.Name)).Take(2)
+        .Any(column => column.Name == "schema" && column.Parts.Any(part => part.Name == "fields"));
 
     private RowEffect AddJson(in KafkaRecord record)
     {
         using var document = Parse(record.Value!.Value);
+        var whole = document?.RootElement ?? default;
+        var envelope = ConnectJson.Split(whole);
+        var isEnvelope = envelope.HasStructSchema;
+        var kind = (isEnvelope ? envelope.Payload : whole).ValueKind;
+        if (IsUpsert && kind == JsonValueKind.Null)
+        {
+            return RowEffect.Delete;
+        }
+
         try
         {
-            if (document?.RootElement is { ValueKind: JsonValueKind.Object } row)
+            if (whole.ValueKind == JsonValueKind.Object)
             {
-                return AddInferred(record, row);
+                return isEnvelope && !HasEnvelopeColumns() ? AddPayload(record, envelope) : AddInferred(record, whole);
             }
         }
         catch (Exception large) when (large is SchemaException or InvalidDataException)
@@ -41,6 +69,7 @@ public sealed partial class RecordRows
             Rows.UndoRow();
         }
 
+        UnparsedRows++;
         Require(InferredValues.Unparsed, DataKind.Bytes);
         BeginRow(record);
         foreach (var slot in Rows.Root.Parts.Where((_, position) => !_own.Contains(position)))
@@ -56,22 +85,29 @@ public sealed partial class RecordRows
         using var document = Parse(record.Value!.Value) ?? throw new SchemaException(
             $"the value names no schema, and is no JSON that can be read in {Rows.MaxRowBytes >> 20} MiB");
         var change = ConnectJson.Split(document.RootElement);
+        Source.Read(change.Payload);
         var effect = change.Payload.ValueKind == JsonValueKind.Null
             ? RowEffect.Delete
             : EffectOf(change.Operation, change.After.ValueKind == JsonValueKind.Object);
-        if (effect != RowEffect.Row || change.Schema.ValueKind != JsonValueKind.Object)
-        {
-            return effect == RowEffect.Row ? AddInferred(record, change.After) : effect;
-        }
+        return effect != RowEffect.Row ? effect
+            : change.Schema.ValueKind == JsonValueKind.Object ? AddPayload(record, change)
+            : AddInferred(record, change.After);
+    }
 
-        var schema = JsonMarshal.GetRawUtf8Value(change.Schema);
+    /// <summary>Adds the payload of Connect's envelope, with the types of its schema.</summary>
+    private RowEffect AddPayload(in KafkaRecord record, ConnectJson envelope)
+    {
+        var schema = JsonMarshal.GetRawUtf8Value(envelope.Schema);
         if (_last?.Key is not string known || !Ascii.Equals(schema, known))
         {
             var text = Encoding.UTF8.GetString(schema);
-            _last = _plans.GetValueOrDefault(text) ?? NewPlan(text, ChangeWalker.Of(change.Schema), 16L * text.Length);
+            _last = _plans.GetValueOrDefault(text) ?? NewPlan(
+                text,
+                ReadsChanges ? ChangeWalker.Of(envelope.Schema, MayBeText) : new RowWalker(envelope.Schema, MayBeText),
+                16L * text.Length);
         }
 
-        return AddPlanned(_last, record with { Datum = JsonMarshal.GetRawUtf8Value(change.Payload).ToArray() });
+        return AddPlanned(_last, record with { Datum = JsonMarshal.GetRawUtf8Value(envelope.Payload).ToArray() });
     }
 
     private RowEffect AddInferred(in KafkaRecord record, JsonElement row)
@@ -100,14 +136,16 @@ public sealed partial class RecordRows
     }
 
     /// <summary>Adds one of the broker's own columns, unless the table has it.</summary>
-    private void Require(string name, DataKind kind)
+    private void Require(string name, DataKind kind, params Column[] parts)
     {
         var (all, id) = (Rows.Columns.All, Rows.Columns.LastId + 1);
         if (all.FirstOrDefault(column => column.Name == name) is not { } found)
         {
-            Adopt(new([.. all, new(id, name, kind)], id));
+            Column[] numbered = [.. parts.Select((part, index) => part with { Id = id + 1 + index })];
+            Adopt(new([.. all, new(id, name, kind, numbered)], id + parts.Length));
         }
-        else if (found.Kind != kind)
+        else if (found.Kind != kind
+            || !found.Parts.Select(part => part.Kind).SequenceEqual(parts.Select(part => part.Kind)))
         {
             throw new LakeException($"another program has added the column {name}, which the broker needs: drop it");
         }

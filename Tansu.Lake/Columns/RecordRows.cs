@@ -50,6 +50,9 @@ public sealed partial class RecordRows(TableColumns columns, Dialect dialect, bo
     /// <summary>Whether values are Debezium's change events, of which only the row <c>after</c> counts.</summary>
     public bool ReadsChanges { get; init; }
 
+    /// <summary>Whether a null from Connect's JsonConverter deletes its row, like a tombstone.</summary>
+    public bool IsUpsert { get; init; }
+
     /// <summary>Adds a record as a row. Returns null, or the reason why it has added no row.</summary>
     /// <remarks>A null value leaves all columns of the value null.</remarks>
     public string? Add(in KafkaRecord record) => Translate(record, out _);
@@ -60,10 +63,20 @@ public sealed partial class RecordRows(TableColumns columns, Dialect dialect, bo
         _lastStoredId = Rows.Count == 0 ? Rows.Columns.LastId : _lastStoredId;
         try
         {
-            effect = record is not { Value: not null, Schema: null } || !(ReadsChanges || Infers)
-                ? AddPlanned(PlanOf(record), record)
-                : ReadsChanges ? AddJsonChange(record) : AddJson(record);
-            if (effect != RowEffect.Truncate && ReadsChanges && record.Key is null)
+            do
+            {
+                _rest = null;
+                effect = record switch
+                {
+                    not { Value: not null, Schema: null } => AddPlanned(PlanOf(record), record),
+                    _ when ReadsChanges => AddJsonChange(record),
+                    _ when Infers => AddJson(record),
+                    _ => IsNullEnvelope(record.Value.Value) ? RowEffect.Delete : AddPlanned(PlanOf(record), record),
+                };
+            }
+            while (effect == RowEffect.Row && !TryAnnotate());
+
+            if (effect is RowEffect.Row or RowEffect.Delete && ReadsChanges && record.Key is null)
             {
                 throw new SchemaException(
                     "the change event has no key: give the source's table a primary key, or set message.key.columns");
@@ -72,6 +85,7 @@ public sealed partial class RecordRows(TableColumns columns, Dialect dialect, bo
             if (effect == RowEffect.Row)
             {
                 Rows.EndRows(1);
+                UnfitRows += _rest is { IsEmpty: false } ? 1 : 0;
             }
             else
             {
@@ -172,6 +186,7 @@ public sealed partial class RecordRows(TableColumns columns, Dialect dialect, bo
         "c" or "r" or "u" when hasRow => RowEffect.Row,
         "d" => RowEffect.Delete,
         "t" => RowEffect.Truncate,
+        ChangeWalker.Message => RowEffect.None,
         "" or "c" or "r" or "u" => throw new SchemaException(ChangeWalker.NoEvent),
         _ => throw new SchemaException("the field \"op\" of the change event is none of c, r, u, d and t"),
     };
@@ -240,7 +255,14 @@ public sealed partial class RecordRows(TableColumns columns, Dialect dialect, bo
             Rows.Root.Parts[whole.Value].Bytes(record.Datum.Span);
         }
 
-        return plan.Walker is ChangeWalker change ? EffectOf(change.Operation, change.HasRow) : RowEffect.Row;
+        if (plan.Walker is not ChangeWalker change)
+        {
+            _rest = (plan.Walker as RowWalker)?.Rest;
+            return RowEffect.Row;
+        }
+
+        _rest = change.Rest;
+        return EffectOf(change.Operation, change.HasRow);
     }
 
     private Plan PlanOf(in KafkaRecord record)
@@ -277,7 +299,7 @@ public sealed partial class RecordRows(TableColumns columns, Dialect dialect, bo
     }
 
     private DatumWalker WalkerOf(Schema schema, object key) =>
-        ReadsChanges ? ChangeWalker.Of(schema, key) : SchemaFormats.WalkerOf(schema, key);
+        ReadsChanges ? ChangeWalker.Of(schema, key, MayBeText, Source) : SchemaFormats.WalkerOf(schema, key);
 
     private Evolution EvolutionFor(DataType type) =>
         new(Rows.Columns, dialect, type.Kind == DataKind.Struct ? type.Parts : [type]);

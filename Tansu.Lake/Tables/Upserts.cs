@@ -5,8 +5,8 @@ namespace Tansu.Lake.Tables;
 
 /// <summary>The keys of one commit in upsert mode, and the search for the rows that they replace.</summary>
 /// <param name="uploads">The commit's uploads.</param>
-/// <param name="acrossPartitions">Whether equal keys in two partitions of the topic are the same key.</param>
-internal sealed class Upserts(Uploads uploads, bool acrossPartitions)
+/// <param name="hasher">Decides which keys are the same.</param>
+internal sealed class Upserts(Uploads uploads, KeyHasher hasher)
 {
     private const int NoFile = -1;
 
@@ -17,7 +17,13 @@ internal sealed class Upserts(Uploads uploads, bool acrossPartitions)
     private readonly Dictionary<string, int> _numbers = [];
     private int _count;
 
-    public KeySorter Keys { get; } = new(uploads, acrossPartitions);
+    public KeySorter Keys { get; } = new(uploads, hasher);
+
+    /// <summary>Chooses the keys for <see cref="Previous"/>; null for none.</summary>
+    public Func<(ulong, uint), bool>? NeedsPrevious { get; set; }
+
+    /// <summary>The replaced rows of these keys, after <see cref="ApplyAsync"/>.</summary>
+    public PreviousRows? Previous { get; private set; }
 
     public bool IsFull => _count >= _mostKeys;
 
@@ -69,16 +75,19 @@ internal sealed class Upserts(Uploads uploads, bool acrossPartitions)
     private async Task<List<(DataFile File, RowSet Rows)>> FindAsync(
         List<KeyRun> runs, KeyIndexRoot? root, TableChange change, CancellationToken token)
     {
-        var (index, added) = (new KeyIndex(uploads, acrossPartitions), new KeyRun(uploads));
+        var (index, added) = (new KeyIndex(uploads, hasher), new KeyRun(uploads));
         await index.LoadAsync(root, token);
         var numbers = new int[_numbers.Count];
         change.Added.ForEach(file => numbers[_numbers[file.Path]] = index.Add(file, (int)file.Rows));
         Dictionary<int, RowSet> found = [];
         KeyEntry? previous = null;
+        Previous = NeedsPrevious is null ? null : new(NeedsPrevious);
+        Action<KeyEntry> replaceStored = Replace;
+        replaceStored += Previous is null ? null : Previous.AddStored;
         await foreach (var keys in KeyRun.MergeAsync(uploads, runs, token))
         {
             KeepNewest(keys);
-            await index.FindAsync(keys, Replace, token);
+            await index.FindAsync(keys, replaceStored, token);
             await added.AddAsync(keys.Where(key => key.File != NoFile), token);
         }
 
@@ -104,6 +113,7 @@ internal sealed class Upserts(Uploads uploads, bool acrossPartitions)
                 if (previous?.CompareKey(key) == 0)
                 {
                     Replace(key);
+                    Previous?.AddOwn(key);
                 }
                 else
                 {
@@ -127,6 +137,7 @@ internal sealed class Upserts(Uploads uploads, bool acrossPartitions)
             if (found.TryGetValue(index.NumberOf(file), out var rows))
             {
                 replaced.Add((file, rows));
+                Previous?.AddFile(index.NumberOf(file), file);
             }
         }
     }

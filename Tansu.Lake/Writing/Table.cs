@@ -1,5 +1,6 @@
 using System.Text;
 using Tansu.Lake.Catalogs;
+using Tansu.Lake.Changes;
 using Tansu.Lake.Delta;
 using Tansu.Lake.Iceberg;
 using Tansu.Lake.Tables;
@@ -46,6 +47,9 @@ public sealed class Table
     /// </summary>
     public Func<CancellationToken, Task<bool>> AreSettingsCurrentAsync { get; set; } =
         static _ => Task.FromResult(true);
+
+    /// <summary>The reason why rows or values are missing; empty for none.</summary>
+    public string RowProblem => RowProblems.Of(_log, _clock.GetUtcNow());
 
     /// <summary>The snapshots and columns of the metadata, each of which takes about 3 KiB of memory.</summary>
     public int MetadataItems => _log.Snapshots + (_log.Columns?.LastId ?? 0);
@@ -159,7 +163,12 @@ public sealed class Table
                 change.Marks[DeadLetters.CountMark] = dead.Status.Rows;
             }
 
-            await (lost.Count > 0 ? rewind.RemoveAsync(_log, change, lost, token) : Task.CompletedTask);
+            if (lost.Count > 0)
+            {
+                await rewind.RemoveAsync(_log, change, lost, token);
+                Truncations.Forget(_log, change);
+            }
+
             foreach (var (partition, offset) in restarts)
             {
                 _offsets.SetBack(_log.Marks, change, partition, offset);
@@ -189,6 +198,7 @@ public sealed class Table
                 }
 
                 change.Time = _clock.GetUtcNow();
+                RowProblems.Mark(_log, change, _settings);
                 Rhythm.NoteCommit(change.Added.Count);
                 return (!_settings.IsUpsert || await AreSettingsCurrentAsync(token))
                     && await _log.CommitAsync(change, token)

@@ -16,11 +16,15 @@ internal sealed class Translator
     /// <summary>The mark with the way in which a table finds its rows. Only the first commit sets it.</summary>
     private const string IdentityMark = "row-identity";
 
+    /// <summary>The start of the marks with <see cref="KeyForms.Codes"/>.</summary>
+    private const string FormMark = "key-form.";
+
     private const long ByBytes = 0, ByFields = 1, ByFieldsOfChanges = 2;
 
     private readonly TableSettings _settings;
     private readonly Schema? _newest;
     private readonly KeyFields _keys = new();
+    private readonly Dictionary<string, long> _marks;
     private readonly long _identity;
     private readonly bool _isFirst;
 
@@ -42,14 +46,27 @@ internal sealed class Translator
                 + "tansu.lake.mode=cdc: go back to that, or move the folder away so that the table is filled in again");
         }
 
+        _marks = log?.Marks ?? [];
+        foreach (var (name, code) in _marks)
+        {
+            if (code > 0 && name.StartsWith(FormMark, StringComparison.Ordinal))
+            {
+                _keys.Forms.Add(name[FormMark.Length..], code);
+            }
+        }
+
+        Hasher = new(IsAcrossPartitions ? _keys.Forms : null);
         Rows = new(log?.Columns ?? TableColumns.Initial, dialect, settings.ValuesAreBytes)
         {
+            IsUpsert = settings.IsUpsert,
             Infers = settings.Infers,
             ReadsChanges = settings.ReadsChanges,
         };
     }
 
     public RecordRows Rows { get; }
+
+    public KeyHasher Hasher { get; }
 
     /// <summary>Whether a key has one row in the whole topic, and not one in each partition.</summary>
     public bool IsAcrossPartitions => _identity != ByBytes;
@@ -63,6 +80,11 @@ internal sealed class Translator
             record = record with { Key = fields };
         }
 
+        if (_settings.ReadsChanges)
+        {
+            Rows.Source.Clear();
+        }
+
         // A change event needs no key if it truncates, so its value is read first.
         var effect = RowEffect.Delete;
         if (!_settings.IsUpsert || (record.Value is not null && (record.Key is not null || _settings.ReadsChanges)))
@@ -70,7 +92,7 @@ internal sealed class Translator
             problem ??= Rows.Translate(record, out effect);
         }
 
-        return _settings.IsUpsert && record.Key is null && effect != RowEffect.Truncate
+        return _settings.IsUpsert && record.Key is null && effect is RowEffect.Row or RowEffect.Delete
             ? (RowEffect.Delete, null, problem ?? "the record has no key, which a table in upsert mode needs")
             : (effect, record.Key, problem);
     }
@@ -86,19 +108,24 @@ internal sealed class Translator
         }
     }
 
-    /// <summary>Notes in the first commit how the table finds its rows.</summary>
+    /// <summary>Notes how the table finds its rows.</summary>
     public void Mark(TableChange change)
     {
         if (_isFirst && IsAcrossPartitions)
         {
             change.Marks[IdentityMark] = _identity;
         }
+
+        foreach (var (field, code) in _keys.Forms.Codes.Where(one => _marks.GetValueOrDefault(FormMark + one.Key) <= 0))
+        {
+            change.Marks[FormMark + field] = code;
+        }
     }
 
     private byte[]? FieldsOf(in KafkaRecord record) => record switch
     {
         { FramedKey: { } key } => _keys.Of(key.Schema, key.Framing),
-        { Key: { } key } when _settings.ReadsChanges => KeyFields.OfJson(key),
+        { Key: { } key } when _settings.ReadsChanges => _keys.OfJson(key),
         _ => null,
     };
 }

@@ -7,22 +7,36 @@ using Tansu.Schemas.Values;
 namespace Tansu.Schemas.Connect;
 
 /// <summary>Hands the row <c>after</c> of Debezium's change events to a sink, with its logical types.</summary>
+/// <remarks>Callers pass <c>mayBeText</c>, which says whether a field's wide decimals may become text.</remarks>
 public sealed class ChangeWalker : DatumWalker
 {
     /// <summary>The reason why a value of another form is refused.</summary>
     public const string NoEvent = "the value is no change event with a text \"op\" and a struct \"after\": "
         + "for rows without Debezium's envelope, use the mode upsert";
 
+    /// <summary>The operation of logical decoding messages, which also stands for other events without a row.</summary>
+    public const string Message = "m";
+
+    private readonly string _defaultOperation = "";
     private readonly DatumWalker _events;
     private readonly Envelope _envelope;
 
-    private ChangeWalker(DatumWalker events)
+    private ChangeWalker(DatumWalker events, Func<string, bool> mayBeText, ChangeSource? source = null)
     {
         var fields = events.Type.Parts;
         var after = Array.FindIndex(fields, one => one is { Name: "after", Kind: DataKind.Struct });
         var operation = Array.FindIndex(fields, one => one is { Name: "op", Kind: DataKind.Text });
-        _events = after >= 0 && operation >= 0 ? events : throw new SchemaException(NoEvent);
-        _envelope = new(after, operation, LogicalValues.OfParts(fields[after]));
+        if (after < 0 || operation < 0)
+        {
+            _defaultOperation = IsMetadata([.. fields.Select(one => one.Name)])
+                ? Message
+                : throw new SchemaException(NoEvent);
+        }
+
+        _events = events;
+        var row = after < 0 ? new DataType("after", DataKind.Struct) : fields[after];
+        var others = Array.ConvertAll(fields, one => source?.SinkOf(one) ?? UnusedSink.Instance);
+        _envelope = new(after, operation, LogicalValues.OfParts(row, mayBeText), others);
     }
 
     /// <inheritdoc/>
@@ -34,32 +48,42 @@ public sealed class ChangeWalker : DatumWalker
     /// <summary>Whether the last event had a row.</summary>
     public bool HasRow => _envelope.Row.HasBegun;
 
+    /// <summary>The values of the last row that do not fit their columns.</summary>
+    public RestValues Rest => _envelope.Row.Rest;
+
     /// <summary>Makes the walker for all data with a result of <see cref="SchemaFormats.KeyOf"/>.</summary>
     /// <exception cref="SchemaException">The type is no change event.</exception>
-    public static ChangeWalker Of(Schema schema, object key) =>
-        new(schema is JsonSchema json ? json.NewConnectWalker() : SchemaFormats.WalkerOf(schema, key));
+    public static ChangeWalker Of(Schema schema, object key, Func<string, bool> mayBeText, ChangeSource source) => new(
+        schema is JsonSchema json ? json.NewConnectWalker() : SchemaFormats.WalkerOf(schema, key), mayBeText, source);
 
     /// <summary>Makes the walker for the payloads with a <see cref="ConnectJson.Schema"/>.</summary>
     /// <exception cref="SchemaException">The type is no change event.</exception>
-    public static ChangeWalker Of(JsonElement schema) => new(new JsonWalker(schema));
+    public static ChangeWalker Of(JsonElement schema, Func<string, bool> mayBeText) =>
+        new(new JsonWalker(schema), mayBeText);
+
+    /// <summary>Whether the fields are those of a heartbeat, a transaction marker, DDL or a message.</summary>
+    internal static bool IsMetadata(HashSet<string> fields) => fields.SetEquals(["ts_ms"])
+        || fields.IsSupersetOf(["status", "id", "event_count", "data_collections"])
+        || fields.IsSupersetOf(["source", "ddl"])
+        || fields.IsSupersetOf(["source", "op", "message"]);
 
     private protected override void WalkDatum(ReadOnlyMemory<byte> datum, bool isFramed, ValueSink sink)
     {
-        (_envelope.Row.Target, _envelope.Row.HasBegun, _envelope.Operation) = (sink, false, "");
+        (_envelope.Row.Target, _envelope.Row.HasBegun, _envelope.Operation) = (sink, false, _defaultOperation);
+        Rest.Clear();
         _events.Walk(datum, isFramed, _envelope);
     }
 
     /// <summary>The sink of a whole event, which also takes the text of <c>op</c>.</summary>
-    private sealed class Envelope(int after, int operation, LogicalValues row) : IgnoringSink
+    private sealed class Envelope(int after, int operation, LogicalValues row, ValueSink[] others) : IgnoringSink
     {
-        private static readonly IgnoringSink Others = new();
-
         public LogicalValues Row => row;
 
         public string Operation { get; set; } = "";
 
         public override void Bytes(ReadOnlySpan<byte> value) => Operation = Encoding.UTF8.GetString(value);
 
-        public override ValueSink Part(int index) => index == after ? row : index == operation ? this : Others;
+        public override ValueSink Part(int index) =>
+            index == after ? row : index == operation ? this : others[index];
     }
 }

@@ -15,4 +15,6 @@ let tests =
         OtherSystems.tests
         OldVersions.tests
         Leftovers.tests
+        SparkRules.tests
+        SourceRows.tests
     ]

@@ -1,0 +1,253 @@
+/// A table of change events equals its source, or its status says why not.
+module Tansu.PropertyTests.Lake.SourceRows
+
+open System
+open Expecto
+open Tansu.PropertyTests
+open Tansu.PropertyTests.Lake.TableRig
+open Tansu.PropertyTests.Lake.ChangeRig
+
+let private timeOf (kind: string) (name: string) =
+    $"'{kind}','name':'io.debezium.time.{name}'"
+
+let private withKey kind (id: string) (value: int) = {
+    event "u" 0 $"{{'v':{value}}}" with
+        Key = enveloped [ "id", kind ] $"{{'id':{id}}}"
+}
+
+/// An event in a partition, with the fields of its source and the connector's time.
+let private from partition (op: string) id (value: int) (source: string) (emitNs: int) =
+    let change =
+        keyed id $"{{'op':'{op}','after':{{'v':{value}}},'source':{{{source}}},'ts_ns':{emitNs}}}"
+
+    { change with Partition = partition; Key = (if op = "t" then null else change.Key) }
+
+/// Expects the same rows whether the changes come in one commit or in one each.
+let private expectAfter kind columns (changes: Change list) expected message =
+    for commits in [ [ changes ]; List.map List.singleton changes ] do
+        let feed = Feed kind
+        List.iter feed.Send commits
+        Expect.equal (feed.Rows columns) expected $"{message}, in {commits.Length} commits"
+
+let private placeholder = "__debezium_unavailable_value"
+
+let tests =
+    testList "rows of the source" [
+        forFormats "a wide decimal is exact text, unless its field already has a decimal column" (fun kind ->
+            let exact = "150000000." + String('0', 30)
+
+            for firstPrecision, expected in [ 65, exact + "|"; 38, $"|{{'/v':'{exact}'}}" ] do
+                let feed = Feed kind
+                feed.Send [ typed [ "v", decimalOf firstPrecision 30 ] 1 "{'v':5}" ]
+                feed.Send [ typed [ "v", decimalOf 65 30 ] 1 "{'v':150000000}" ]
+                Expect.equal (feed.Rows "v,kafka_rest") [ expected ] "the row")
+
+        forFormats "dead letters and unfit values are a problem for a day, or while the table is empty" (fun kind ->
+            let feed = Feed kind
+
+            let problemAfter (hours: float) changes =
+                feed.Send changes
+                feed.Lake.Clock.Now <- feed.Lake.Clock.Now.AddHours hours
+                feed.Table.RowProblem
+
+            Expect.isMatch (problemAfter 99.0 [ keyed 1 "{}" ]) "dead letters.*1 so far" "an empty table"
+            Expect.isEmpty (problemAfter 0.0 [ event "c" 1 "{'v':1}" ]) "with a row"
+            let both = [ keyed 2 "{}"; typed [ "v", "'int32'" ] 1 "{'v':'x'}" ]
+            Expect.isMatch (problemAfter 23.0 both) "2 so far.*1 so far.*kafka_rest" "within a day"
+            Expect.isEmpty (problemAfter 2.0 [ event "d" 1 "null" ]) "after a day")
+
+        forFormats "heartbeats, transaction markers, DDL and messages are skipped" (fun kind ->
+            let feed = Feed kind
+
+            feed.Send [
+                keyed 1 (enveloped [ "ts_ms", "'int64'" ] "{'ts_ms':1}")
+                keyed 1 "{'status':'BEGIN','id':'7:9','event_count':null,'data_collections':null,'ts_ms':1}"
+                { keyed 1 "{'source':{},'databaseName':'shop','ddl':'DROP TABLE t'}" with Key = null }
+                keyed 1 "{'op':'m','source':{},'message':{}}"
+            ]
+
+            let table = feed.Table
+            Expect.equal (table.Status.Rows, table.Status.DeadLetters, table.RowProblem) (0L, 0L, "") "the status")
+
+        forFormats "a key survives a change of its type, and differs from its neighbours" (fun kind ->
+            let millis, micros = timeOf "int64" "Timestamp", timeOf "int64" "MicroTimestamp"
+
+            let zoned, variable =
+                timeOf "string" "ZonedTimestamp", structOf [ "scale", "'int32'"; "value", "'bytes'" ]
+
+            for before, old, after, same, other in
+                [
+                    "'int32'", "1", decimalOf 20 0, "'AQ=='", "'Ag=='"
+                    "'int32'", "7", "'string'", "'7'", "'07'"
+                    decimalOf 5 1, "'Cg=='", decimalOf 9 2, "'ZA=='", "'Cg=='"
+                    decimalOf 5 1, "1.0", decimalOf 9 2, "1.00", "1.01"
+                    decimalOf 5 1, "'Cg=='", variable, "{'scale':0,'value':'AQ=='}", "{'scale':2,'value':'AQ=='}"
+                    millis, "5", micros, "5000", "5"
+                    timeOf "int32" "Date", "1", millis, "86400000", "86400001"
+                    micros, "100000", zoned, "'1970-01-01T00:00:00.1Z'", "'infinity'"
+                    zoned,
+                    "'2024-01-01T00:00:00.1Z'",
+                    zoned,
+                    "'2024-01-01T01:00:00.100+01:00'",
+                    "'2024-01-01T00:00:00Z'"
+                    "'string'",
+                    "'2024-01-01T00:00:00Z'",
+                    "'string'",
+                    "'2024-01-01T00:00:00Z'",
+                    "'2024-01-01T00:00:00.0Z'"
+                ] do
+                let feed = Feed kind
+                feed.Send [ withKey before old 1 ]
+                feed.Send [ withKey after same 2; withKey after other 3 ]
+                Expect.equal (feed.Rows "v") [ "2"; "3" ] $"{old} as {same}")
+
+        forFormats "rows that were indexed by a timestamp's spelling are still matched" (fun kind ->
+            let feed = Feed kind
+
+            for zeros in 0..4 do
+                feed.Send [
+                    { event "c" 0 "{'v':1}" with Key = "{'id':'2024-01-01T00:00:00.1" + String('0', zeros) + "Z'}" }
+                ]
+
+            feed.Send [ withKey (timeOf "string" "ZonedTimestamp") "'2024-01-01T00:00:00.100000Z'" 2 ]
+            Expect.equal (feed.Rows "v") [ "2" ] "the rows")
+
+        forFormats "the source's position orders the changes of different partitions" (fun kind ->
+            let first = from 1 "u" 1 1 "'lsn':50,'ts_ms':50" 50
+            let binlog = from 1 "u" 1 1 "'file':'bin.000010','pos':4" 0
+
+            for name, changes, expected in
+                [
+                    "a late change", [ first; { from 0 "u" 1 2 "'lsn':40,'ts_ms':40" 40 with TimeMs = 2000L } ], "1"
+                    "a replay", [ first; from 0 "u" 1 2 "'lsn':40,'ts_ms':40" 60 ], "1"
+                    "a late snapshot", [ first; from 0 "r" 1 2 "'lsn':40,'ts_ms':60" 40 ], "1"
+                    "a late delete", [ first; from 0 "d" 1 2 "'lsn':40" 40; { keyed 1 null with TimeMs = 900L } ], "1"
+                    "a slow clock", [ first; from 0 "u" 1 2 "'lsn':60,'ts_ms':60" 40 ], "2"
+                    "a failover", [ first; from 0 "u" 1 2 "'lsn':7,'ts_ms':60" 60 ], "2"
+                    "one partition", [ first; from 1 "u" 1 2 "'lsn':40,'ts_ms':40" 40 ], "2"
+                    "an older binlog", [ binlog; from 0 "u" 1 2 "'file':'bin.000009','pos':900" 0 ], "1"
+                    "no position", [ first; { event "u" 1 "{'v':2}" with TimeMs = 900L } ], "1"
+                ] do
+                expectAfter kind "v" changes [ expected ] name)
+
+        forFormats "a truncation removes only the older rows of its own table" (fun kind ->
+            let at partition op lsn (table: string) =
+                from partition op lsn lsn $"'schema':'s','table':'{table}','lsn':{lsn}" 0
+
+            let routed (value: int) (table: string) = {
+                event "c" 0 $"{{'v':{value}}}" with
+                    Key = $"{{'__dbz__physicalTableIdentifier':'shop.s.{table}'}}"
+            }
+
+            let changes = [
+                routed 8 "eu"
+                routed 9 "us"
+                at 1 "c" 1 "eu"
+                at 0 "c" 2 "us"
+                at 1 "c" 6 "eu"
+                at 0 "t" 5 "eu"
+                at 2 "c" 3 "eu"
+                at 2 "c" 4 "us"
+                at 2 "c" 7 "eu"
+            ]
+
+            expectAfter kind "v" changes [ "2"; "4"; "6"; "7"; "9" ] "the rows")
+
+        forFormats "a truncation that a failover has lost hides no row" (fun kind ->
+            let feed, row = Feed kind, from 1 "c" 1 1 "'lsn':1" 0
+            feed.Send [ row; from 0 "t" 0 0 "'lsn':2" 0 ]
+
+            Expect.isTrue
+                (wait (feed.Table.RewindAsync((fun index -> struct (0L, int64 index)), 0L, none)))
+                "the rewind"
+
+            feed.Send [ row ]
+            Expect.equal (feed.Rows "v") [ "1" ] "the rows")
+
+        forFormats "partitions that lag at random give the source's rows" (fun kind ->
+            let random, feed = Random(int Check.seed), Feed kind
+            let lags = Array.init 3 (fun _ -> random.Next 200)
+            let changes = [ for lsn in 1..600 -> lsn, random.Next 3, random.Next 150 ]
+
+            changes
+            |> List.sortBy (fun (lsn, partition, _) -> lsn + lags[partition])
+            |> List.map (fun (lsn, partition, id) ->
+                from partition (if lsn = 300 then "t" else "u") id lsn $"'lsn':{lsn}" 0)
+            |> List.chunkBySize 170
+            |> List.iter feed.Send
+
+            let newest = changes[300..] |> List.rev |> List.distinctBy (fun (_, _, id) -> id)
+            Expect.equal (feed.Rows "v") (List.sort [ for lsn, _, _ in newest -> string lsn ]) "the rows")
+
+        forFormats "an unchanged TOAST value of any type keeps its previous value" (fun kind ->
+            let bytes = Text.Encoding.ASCII.GetBytes placeholder
+            let arrayOf (item: string) = $"'array','items':{{'type':'{item}'}}"
+
+            for field, value, unchanged in
+                [
+                    "'string'", "'long'", $"'{placeholder}'"
+                    "'bytes'", "'AAE='", $"'{Convert.ToBase64String bytes}'"
+                    arrayOf "string", "['a',null,'b']", $"['{placeholder}']"
+                    arrayOf "int32", "[1,2]", "[" + String.concat "," (Array.map string bytes) + "]"
+                    "'map','keys':{'type':'string'},'values':{'type':'string'}",
+                    "{'a':'b'}",
+                    $"{{'{placeholder}':'{placeholder}'}}"
+                ] do
+                let changes = [
+                    for n, v in List.indexed [ value; unchanged; unchanged ] ->
+                        typed [ "n", "'int32'"; "v", field ] 1 $"{{'n':{n},'v':{v}}}"
+                ]
+
+                expectAfter kind "n,v,kafka_rest" changes [ "2|" + value.Trim(''') + "|" ] field)
+
+        forFormats "a TOAST value without a previous row is null, and is reported" (fun kind ->
+            let feed = Feed kind
+            feed.Send [ event "c" 1 "{'v':'deleted'}" ]
+            feed.Send [ event "d" 1 "null"; event "c" 1 $"{{'v':'{placeholder}','l':[]}}" ]
+            Expect.equal (feed.Rows "v,kafka_rest") [ $"|{{'/l':[],'/v':'{placeholder}'}}" ] "the row"
+            Expect.stringContains feed.Table.RowProblem "1 so far" "the problem")
+
+        forFormats "random updates with TOAST values give the source's rows, with or without the envelope" (fun kind ->
+            for readsChanges in [ true; false ] do
+                let random, feed = Random(int Check.seed), Feed(kind, readsChanges)
+                let source = Collections.Generic.Dictionary<int, string list>()
+
+                for round in 1..8 do
+                    feed.Send [
+                        for _ in 0 .. random.Next 200 do
+                            let id = random.Next 100
+                            let keeps = List.init 2 (fun _ -> source.ContainsKey id && random.Next 3 = 0)
+
+                            source[id] <-
+                                keeps
+                                |> List.mapi (fun i keep -> if keep then source[id][i] else $"t{random.Next()}")
+
+                            let sent i =
+                                if keeps[i] then placeholder else source[id][i]
+
+                            let row = $"{{'a':'{sent 0}','b':'{sent 1}','c{random.Next round}':1}}"
+
+                            if random.Next 10 = 0 && source.Remove id then keyed id null
+                            elif readsChanges then event "u" id row
+                            else keyed id row
+                    ]
+
+                    Expect.equal
+                        (feed.Rows "a,b")
+                        (List.sort [ for row in source.Values -> String.concat "|" row ])
+                        "the rows"
+
+                    Expect.isTrue (wait (feed.Table.MaintainAsync none)) "the maintenance")
+
+        forFormats "flattened rows get the types of their envelope, and a null deletes" (fun kind ->
+            let feed, wrap = Feed(kind, false), enveloped [ "price", decimalOf 8 2 ]
+            feed.Send [ for id in 1..3 -> keyed id (wrap "{'price':'A+c='}") ]
+            feed.Send [ keyed 2 (wrap "null"); keyed 3 "null" ]
+            Expect.equal (feed.Rows "price") [ "9.99" ] "the rows")
+
+        forFormats "a table that has the envelope's parts as columns keeps them" (fun kind ->
+            let feed, wrap = Feed(kind, false), enveloped [ "v", "'int32'" ]
+            feed.Send [ keyed 1 "{'schema':{'fields':[{'field':'v'}]},'payload':{'v':1}}" ]
+            feed.Send [ keyed 1 (wrap "null"); keyed 2 (wrap "{'v':2}") ]
+            Expect.equal (feed.Rows "payload,v") [ "{'v':2}|" ] "the rows")
+    ]
