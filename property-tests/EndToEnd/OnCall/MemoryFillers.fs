@@ -10,6 +10,7 @@ open Tansu.Codec.Messages
 open Tansu.PropertyTests
 open Tansu.PropertyTests.CommandLine.Running
 open Tansu.PropertyTests.EndToEnd.FlagRig
+open Tansu.PropertyTests.Host
 
 /// Creates a group whose offsets take about 100 kB of the state. Their own retention time keeps them in memory.
 let private createGroup (caller: Caller) (groupId: string) =
