@@ -101,16 +101,16 @@ public sealed class KeyFields
     }
 
     // Protobuf's JSON has an int32 as a number, and an int64 as a string.
-    private string TextOf(
-        JsonElement value, Dictionary<string, DataType>? fields, bool quotesLongs) => value.ValueKind switch
-    {
-        JsonValueKind.Object => "{" + string.Join(',', value.EnumerateObject()
-            .Where(member => member.Value.ValueKind != JsonValueKind.Null)
-            .Select(member => TextOf(member, fields, quotesLongs))
-            .Order(StringComparer.Ordinal)) + "}",
-        JsonValueKind.String when quotesLongs
-            && long.TryParse(JsonText.Raw(value), CultureInfo.InvariantCulture, out var number)
-            && number.ToString(CultureInfo.InvariantCulture) is var digits && value.ValueEquals(digits) => digits,
-        _ => JsonText.Of(value, JsonForm.Sorted),
-    };
+    private string TextOf(JsonElement value, Dictionary<string, DataType>? fields, bool quotesLongs) =>
+        value.ValueKind switch
+        {
+            JsonValueKind.Object => "{" + string.Join(',', value.EnumerateObject()
+                .Where(member => member.Value.ValueKind != JsonValueKind.Null)
+                .Select(member => TextOf(member, fields, quotesLongs))
+                .Order(StringComparer.Ordinal)) + "}",
+            JsonValueKind.String when quotesLongs
+                && long.TryParse(JsonText.Raw(value), CultureInfo.InvariantCulture, out var number)
+                && number.ToString(CultureInfo.InvariantCulture) is var digits && value.ValueEquals(digits) => digits,
+            _ => JsonText.Of(value, JsonForm.Sorted),
+        };
 }
