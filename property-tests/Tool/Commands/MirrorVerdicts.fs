@@ -137,8 +137,10 @@ type private Side(maxRequestBytes: int) =
         Expect.equal (response.Responses[0].PartitionResponses[0].ErrorCode) ErrorCode.None "written"
 
     /// Creates ACLs in one request. The numbers are the type of resource, the type of pattern, and the operation.
-    member this.Allow(acls: (string * sbyte * string * sbyte * sbyte) list) =
+    /// ACLs that exclude the test need an administrator on another host, or the broker rejects them as a lockout.
+    member this.Allow(acls: (string * sbyte * string * sbyte * sbyte) list, ?adminHost: string) =
         let bindings = [|
+            for host in Option.toList adminHost -> AclBinding(4y, "kafka-cluster", 3y, "User:*", host, 2y, 3y)
             for user, kind, name, pattern, operation in acls ->
                 AclBinding(kind, name, pattern, $"User:{user}", "*", operation, 3y)
         |]
@@ -237,7 +239,7 @@ let private access =
 let private refusedAcls =
     scene "ACLs that the target refuses fail the run, and are listed" (fun source target ->
         source.Allow everything
-        target.Allow [ "root", 2y, "*", 3y, 2y ]
+        target.Allow([ "root", 2y, "*", 3y, 2y ], "127.0.0.9")
         let ran = mirror 1 source target "--acls --json"
         Expect.stringContains ran.Error "the target refused 3 of the ACLs" "the reason"
         Expect.hasLength (left ran) 3 "the ACLs")
@@ -246,7 +248,7 @@ let private hidden =
     scene "a user who may not describe groups is told so" (fun source target ->
         source.Run "topic create t" |> ignore
         commit source "billing" "t"
-        source.Allow [ "ANONYMOUS", 2y, "t", 3y, 2y; "ANONYMOUS", 4y, "kafka-cluster", 3y, 9y ]
+        source.Allow([ "ANONYMOUS", 2y, "t", 3y, 2y; "ANONYMOUS", 4y, "kafka-cluster", 3y, 9y ], "127.0.0.9")
         let ran = mirror 1 source target "--json"
         Expect.stringContains ran.Error "may not describe groups" "the reason"
         Expect.equal (left ran) [ "user"; "quota"; "ACL"; "topic"; "group" ] "kinds that are not known"
