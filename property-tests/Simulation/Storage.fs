@@ -89,6 +89,20 @@ type StorageChecks
         orNew records (fun () -> List<SimulatedRecord>()) key
 
     let timesOf key = orNew storedAt List<int64> key
+
+    /// The settings under which a record's batch got its delete horizon. As in Kafka, a horizon never moves (KIP-534).
+    let horizonSettings = Dictionary<TopicPartition * int64, Cleanup list>()
+
+    let rec noteHorizons (key: TopicPartition) (batches: ReadOnlyMemory<byte>) =
+        let mutable header = Tansu.Codec.Records.RecordBatchHeader()
+
+        if Tansu.Codec.Records.RecordBatchHeader.TryRead(batches.Span, &header) then
+            if header.HasDeleteHorizon then
+                for offset in header.BaseOffset .. header.LastOffset do
+                    horizonSettings.TryAdd((key, offset), topics.InForce key.TopicId) |> ignore
+
+            noteHorizons key (batches.Slice header.TotalLength)
+
     let fatesOf key = orNew fates List<Fate> key
 
     /// Returns whether the record counts as a value of its key.
@@ -184,7 +198,7 @@ type StorageChecks
                 []
             | content ->
                 let found, next = Batches.readAll (Array.sub content chunk.Position chunk.Length)
-
+                noteHorizons key (ReadOnlyMemory(content, chunk.Position, chunk.Length))
                 let known = recordsOf key
 
                 for struct (offset, record) in found do
@@ -317,7 +331,7 @@ type StorageChecks
 
                 if
                     isNewest
-                    && compacting
+                    && compacting @ horizonSettings.GetValueOrDefault((key, offset), [])
                        |> List.forall (fun rules -> ageMs < rules.DeleteRetentionMs - skewMs)
                 then
                     violation $"entry {number} drops the tombstone at offset {offset} of {name key} too early"
