@@ -30,23 +30,29 @@ internal sealed class GroupAccess(BrokerAccess common) : CoordinatorAccess(commo
 
     /// <summary>Catches up, and returns a lookup of the named groups that the client may describe.</summary>
     public async ValueTask<(Func<string, Group?> Find, ErrorCode Error)> ReadGroupsAsync(
-        RequestContext context, string[] groupIds)
+        RequestContext context, string[] groupIds, bool needsOffsets = false)
     {
         var archivedBytes = 0L;
         var (found, error) = await ReadAsync<Group>(groupIds, async (shard, id) =>
         {
             var group = Allows(context, Operation.Describe, ResourceType.Group, id)
-                ? await shard.Archive.FindGroupAsync(id)
+                ? await Cluster.FindGroupAsync(id)
                 : null;
             if (group is not null && shard.Groups.Find(id) is null)
             {
+                group = needsOffsets ? group : ArchiveLookup.outline(group);
                 archivedBytes += ShardSize.ofRow(ArchiveRow.NewOfGroup(id, group));
                 Messages.CheckResponse(archivedBytes);
             }
 
             return group;
         });
-        return (id => found.TryGetValue(id, out var read) ? Cluster.ShardOf(id).Groups.Find(id) ?? read : null, error);
+        return (Find, error);
+
+        // A standby's reader has combined its own group with the archived one.
+        Group? Find(string id) => found.TryGetValue(id, out var read) && Cluster.LocalShard is null
+            ? Cluster.ShardOf(id).Groups.Find(id) ?? read
+            : read;
     }
 
     /// <summary>Lists the groups of a shard that the client may see.</summary>

@@ -69,7 +69,7 @@ internal class TopicAccess(BrokerAccess common) : CatalogAccess(common)
         var shard = Cluster.ShardOf(groupId);
         if (error != ErrorCode.None
             || !await TopicDirectory.CatchUpAsync(TimeSpan.Zero, [shard])
-            || await shard.Archive.FindGroupAsync(groupId) is not { } group)
+            || await Cluster.FindGroupAsync(groupId) is not { } group)
         {
             return (null, [], error);
         }

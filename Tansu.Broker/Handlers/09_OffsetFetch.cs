@@ -31,7 +31,8 @@ internal sealed class OffsetFetchHandler(GroupAccess groupAccess, TopicAccess to
 
         // The new reader of a partition must see the last commit of the previous one, which another broker may have
         // taken.
-        var (find, error) = await groupAccess.ReadGroupsAsync(context, [.. wanted.Select(static one => one.GroupId)]);
+        var (find, error) = await groupAccess.ReadGroupsAsync(
+            context, [.. wanted.Select(static one => one.GroupId)], needsOffsets: true);
         Group Known(OffsetFetchRequest.OffsetFetchRequestGroup group) => find(group.GroupId) ?? GroupModule.initial;
         await groupAccess.Messages.HoldResponseAsync(
             context, wanted.SelectMany(group => BytesOf(context, byId, group, Known(group))));

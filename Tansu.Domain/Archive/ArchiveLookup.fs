@@ -92,10 +92,30 @@ let unexpired (settings: ShardSettings) (nowMs: int64) (run: ArchiveRun) (row: A
         row
         |> unless (TransactionRules.isExpired settings.Transactions nowMs transaction)
     | ArchiveRow.OfGroup(id, stored) ->
-        let renewed = { stored with EmptySinceMs = max stored.EmptySinceMs run.RenewedAtMs }
+        let renewed =
+            if run.RenewedAtMs = 0L then
+                stored
+            else
+                // A copy has no transactional producers.
+                {
+                    stored with
+                        EmptySinceMs = max stored.EmptySinceMs run.RenewedAtMs
+                        Transactions = Group.initial.Transactions
+                }
 
         let group =
             GroupOffsets.expired settings.Groups settings.ProducerIdExpirationMs nowMs renewed
             |> Array.fold (fun group event -> Group.evolve group event { EntryNumber = 0L; TimeMs = nowMs }) renewed
 
-        ArchiveRow.OfGroup(id, group) |> unless (Group.isForgotten group)
+        ArchiveRow.OfGroup(id, group)
+        |> unless (Group.isForgotten group && group.Transactions.IsEmpty)
+
+/// An archived group as far as a description needs it. One offset stays, so that the group still exists.
+let outline (group: Group) = {
+    group with
+        Offsets = Group.initial.Offsets.AddRange(Seq.truncate 1 group.Offsets)
+        Transactions = Group.initial.Transactions
+}
+
+/// The group at a standby's reader, which begins with the offsets of the cluster's archived group of the same name.
+let continued (archived: Group) (local: Group) = { local with Offsets = archived.Offsets.SetItems local.Offsets }

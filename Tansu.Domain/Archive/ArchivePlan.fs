@@ -181,7 +181,7 @@ module ArchivePlan =
 
     let private expirationMs (settings: ShardSettings) (kind: ArchiveKind) =
         match kind with
-        | ArchiveKind.Groups -> settings.Groups.OffsetsRetentionMs
+        | ArchiveKind.Groups -> max settings.Groups.OffsetsRetentionMs settings.ProducerIdExpirationMs
         | ArchiveKind.Transactions -> settings.Transactions.IdExpirationMs
         | _ -> settings.ProducerIdExpirationMs
 

@@ -56,13 +56,15 @@ let transactionIdleSince (transaction: Transaction) =
 let groupIdleSince (group: Group) =
     if
         group.Members.IsEmpty
-        && group.Transactions.IsEmpty
+        && not (Group.hasPendingOffsets group)
         && not (GroupKinds.isLasting group)
-        && (Group.isForgotten group || not group.Offsets.IsEmpty)
+        && (not group.Offsets.IsEmpty
+            || (Group.isForgotten group && group.Transactions.IsEmpty))
         && group.Offsets.Values |> Seq.forall (fun offset -> offset.RetentionSeconds = 0)
     then
         group.Offsets.Values
         |> Seq.map _.CommitTimeMs
+        |> Seq.append (group.Transactions.Values |> Seq.map _.LastTimeMs)
         |> Seq.fold max group.EmptySinceMs
     else
         System.Int64.MaxValue

@@ -53,16 +53,6 @@ let only (topicId: TopicId) (state: ShardState) =
             Archive = state.Archive
     }
 
-/// Adds an archived group to a state of `only`, if it has offsets of the topic.
-let withArchived (topicId: TopicId) (groupId: string) (group: Group) (state: ShardState) =
-    let alone =
-        only topicId { Shard.initial with Groups = Shard.initial.Groups.Add(groupId, group) }
-
-    {
-        state with
-            Groups = state.Groups.SetItems(alone.Groups |> Seq.filter (fun item -> not item.Value.Offsets.IsEmpty))
-    }
-
 /// Ends all open transactions: a decided one as it was decided, and any other with an abort. `store` gets a producer's
 /// id and epoch, and whether it commits. It returns the object, the position and the length of such a marker.
 let endTransactions
@@ -172,6 +162,15 @@ let positions (topic: Topic) (states: ShardState[]) : GroupPositions[] =
     |> Seq.filter (fun one -> one.CommittedPositions.Length + one.SharedPositions.Length > 0)
     |> Seq.sortBy _.PositionsOf
     |> Seq.toArray
+
+/// Like `positions`, for archived groups instead of those in the states.
+let positionsOf (source: TopicId) (groups: seq<KeyValuePair<string, Group>>) (topic: Topic) (states: ShardState[]) =
+    positions topic [|
+        only source { Shard.initial with Groups = Shard.initial.Groups.AddRange groups }
+
+        for state in states do
+            { state with Groups = Shard.initial.Groups }
+    |]
 
 /// The same topic with another id and name. It keeps its shards, since only those can refer to its objects.
 let renamed (id: TopicId) (name: string) (topic: Topic) = { topic with Id = id; Name = name }

@@ -58,21 +58,39 @@ public sealed class ShardArchive : IStateLoader<ShardState, ShardCommand, ShardE
         try
         {
             await Task.Yield();
-            await foreach (var (run, stored) in _runs.ScanAsync(ArchiveRules.runsOf(kind, state), token))
-            {
-                if (Unexpired(run, stored, timeMs) is { } row && !ArchiveRules.isResident(state, row.Key))
-                {
-                    visit(row);
-                }
-            }
-        }
-        catch (Exception failure) when (RecordsReader.IsFailure(failure))
-        {
-            throw Unreadable(failure);
+            await VisitAsync(state, kind, timeMs, Visit, token);
         }
         finally
         {
             done.SetResult();
+        }
+
+        Task Visit(ArchiveRow row)
+        {
+            visit(row);
+            return Task.CompletedTask;
+        }
+    }
+
+    /// <summary>Like <see cref="ScanAsync"/>, but beside other scans. The caller runs one at a time.</summary>
+    internal async Task VisitAsync(
+        ShardState state, ArchiveKind kind, long timeMs, Func<ArchiveRow, Task> visit, CancellationToken token)
+    {
+        var visiting = Task.CompletedTask;
+        try
+        {
+            await foreach (var (run, stored) in _runs.ScanAsync(ArchiveRules.runsOf(kind, state), token))
+            {
+                if (Unexpired(run, stored, timeMs) is { } row && !ArchiveRules.isResident(state, row.Key))
+                {
+                    visiting = visit(row);
+                    await visiting;
+                }
+            }
+        }
+        catch (Exception failure) when (!visiting.IsFaulted && RecordsReader.IsFailure(failure))
+        {
+            throw Unreadable(failure);
         }
     }
 
@@ -97,10 +115,12 @@ public sealed class ShardArchive : IStateLoader<ShardState, ShardCommand, ShardE
     }
 
     /// <summary>Finds a group as it was in a state at a time; null if it did not exist.</summary>
-    internal async ValueTask<Group?> FindGroupAsync(ShardState state, string groupId, long timeMs) =>
-        state.Groups.TryGetValue(groupId, out var group)
-            ? GroupModule.isForgotten(group) ? null : group
-            : (await FindAsync(state, ArchiveKey.NewOfGroup(groupId), timeMs) as ArchiveRow.OfGroup)?.group;
+    internal async ValueTask<Group?> FindGroupAsync(ShardState state, string groupId, long timeMs)
+    {
+        var group = state.Groups.GetValueOrDefault(groupId)
+            ?? (await FindAsync(state, ArchiveKey.NewOfGroup(groupId), timeMs) as ArchiveRow.OfGroup)?.group;
+        return group is null || GroupModule.isForgotten(group) ? null : group;
+    }
 
     private async ValueTask<ArchiveRow?> FindAsync(ShardState state, ArchiveKey key, long timeMs)
     {

@@ -368,6 +368,9 @@ public sealed class Cluster : IAsyncDisposable
     /// <summary>The shard of a group or a transactional id: one of those that the cluster was created with.</summary>
     public ClusterShard ShardOf(string key) => _shards.Of(key);
 
+    /// <inheritdoc cref="ShardSet.FindGroupAsync"/>
+    public ValueTask<Group?> FindGroupAsync(string groupId) => _shards.FindGroupAsync(groupId);
+
     /// <summary>The shards of a topic's partitions, each once.</summary>
     public IEnumerable<ClusterShard> ShardsOf(Topic topic) => _shards.Of(topic);
 

@@ -157,15 +157,15 @@ public sealed class ClusterHistory
                 ? await PastTopic.ReadDeletedAsync(_past, deleted!, _shards.Count, cancellationToken)
                 : await PastTopic.ReadAsync(
                     _past, _catalog.Replica.Current, _shards, (source, atMs), cancellationToken);
-            topic = await topic.WithArchivedGroupsAsync(_shards, cancellationToken);
             var restore = new TopicRestore(topic, name, await _schemas.ReadAsync(), _catalog, _shards, _past, _options);
             await restore.ValidateAsync();
+            var plan = await restore.Archived.AddToAsync(restore.Plan, cancellationToken);
             if (submit is not null)
             {
                 await restore.RunAsync(_store.Blobs, submit, onStep, cancellationToken);
             }
 
-            return restore.Plan;
+            return plan;
         });
     }
 

@@ -35,26 +35,6 @@ internal sealed record PastTopic(
         return new PastTopic(topic, catalog.State, lasting, momentMs, IsDeletion: false);
     }
 
-    /// <summary>Adds the archived groups that had offsets of the topic.</summary>
-    public async Task<PastTopic> WithArchivedGroupsAsync(ShardSet present, CancellationToken cancellationToken)
-    {
-        Published<ShardState>[] shards = [.. Shards];
-        foreach (var (shard, past) in present.All.Zip(Shards))
-        {
-            var state = past.State;
-            await shard.Archive.ScanAsync(past.State, ArchiveKind.Groups, MomentMs, Add, cancellationToken);
-            shards[shard.Index] = past with { State = state };
-
-            void Add(ArchiveRow row)
-            {
-                var archived = (ArchiveRow.OfGroup)row;
-                state = Restoration.withArchived(Topic.Id, archived.groupId, archived.group, state);
-            }
-        }
-
-        return this with { Shards = shards };
-    }
-
     /// <summary>Reads a deleted topic as each log had it last, so with every record that was acknowledged.</summary>
     public static async Task<PastTopic> ReadDeletedAsync(
         PastCluster past, DeletedTopic deleted, int shardCount, CancellationToken cancellationToken)

@@ -68,6 +68,7 @@ internal sealed class TopicRestore
             .ToDictionary(static item => item.Key.Partition, static item => item.Value);
         var ended = Array.ConvertAll(
             _shards, one => Restoration.endTransactions(_ends, static (_, _, _) => ("", 0, 0), 0, one.State));
+        Archived = new ArchivedPositions(source, topic, ended, present, options);
         _steps = TopicParts.steps(new TopicReturn(
             _source,
             topic,
@@ -90,7 +91,10 @@ internal sealed class TopicRestore
             [.. _steps.OfType<ReturnStep.Warn>().Select(static step => step.text)]);
     }
 
+    /// <summary>The plan, without the archived groups.</summary>
     public TopicRestorePlan Plan { get; }
+
+    public ArchivedPositions Archived { get; }
 
     private IEnumerable<GroupPositions> Positions =>
         _steps.OfType<ReturnStep.GivePositions>().Select(static step => step.positions);
@@ -140,10 +144,10 @@ internal sealed class TopicRestore
             onStep("restoring the offsets of groups");
             foreach (var some in Positions.Chunk(PagesAtOnce))
             {
-                await Task.WhenAll(some.Select(positions => _present.Of(positions.PositionsOf).Replica.SubmitAsync(
-                    ShardCommand.NewRestorePositions(positions), Payload.None, _options.StoreTimeout)));
+                await Archived.SubmitAsync(some, cancellationToken);
             }
 
+            await Archived.RestoreAsync(onStep, cancellationToken);
             if (_handsTableOver)
             {
                 onStep("handing the table over");

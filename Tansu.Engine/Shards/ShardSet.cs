@@ -66,6 +66,21 @@ internal sealed class ShardSet(
             && (state.Groups.ContainsKey(key) || state.Transactions.ContainsKey(key));
     }
 
+    /// <summary>Finds a group, which may be archived; null if it does not exist.</summary>
+    public async ValueTask<Group?> FindGroupAsync(string groupId)
+    {
+        var (shard, stored) = (Of(groupId), _shards[Placement.shardOfKey(settings.ShardCount, groupId)]);
+        var group = await shard.Archive.FindGroupAsync(groupId);
+        if (ReferenceEquals(shard, stored)
+            || stored.Groups.Find(groupId) is not null
+            || await stored.Archive.FindGroupAsync(groupId) is not { } archived)
+        {
+            return group;
+        }
+
+        return group is null ? archived : ArchiveLookup.continued(archived, group);
+    }
+
     /// <summary>The shards of a topic's partitions, each once.</summary>
     public IEnumerable<ClusterShard> Of(Topic topic) =>
         Enumerable.Range(0, topic.PartitionCount).Select(index => Of(topic, index)).DistinctBy(static one => one.Index);

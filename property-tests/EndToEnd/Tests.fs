@@ -62,6 +62,7 @@ let tests =
             ConsolePages.tests
             Questions.tests
             MemoryFillers.tests
+            IdleGroups.tests
             Registries.tests
             Lane.clients GroupHelloWorld.tests
             GroupFeatures.tests

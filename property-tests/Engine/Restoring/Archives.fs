@@ -152,6 +152,22 @@ let tests =
 
             Expect.equal (isKept run, isKept renewed) (false, true) "in the source and in the copy")
 
+        archived "gives its offsets to a standby's reader, until a consumer commits there" (fun world _ ->
+            use reader = new Broker(world, "standby", isReadOnly = true)
+
+            let find (id: string) =
+                wait (reader.Cluster.FindGroupAsync(id).AsTask())
+
+            let key = keyOf reader
+            Expect.equal ((find "kept").Offsets[key]).Offset 1L "the archived offset"
+            Expect.isNull (box (find "deleted")) "the deleted group"
+            let offset: OffsetToCommit = { Partition = key; Offset = 2L; LeaderEpoch = -1; Metadata = "" }
+
+            wait (reader.Cluster.ShardOf("kept").Groups.CommitAsync("kept", "", null, -1, [| offset |], -1L, patience))
+            |> ignore
+
+            Expect.equal ((find "kept").Offsets[key]).Offset 2L "the reader's own offset")
+
         archived "is part of a promoted standby" (fun world _ ->
             Expect.isEmpty (check world "standby") "findings"
             using (Standbys.promote world) expectWhole)

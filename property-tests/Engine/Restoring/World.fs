@@ -148,7 +148,8 @@ type Broker
         ?isLinked: bool,
         ?timeline: int64,
         ?before: Rollbacks.ViewBeforeRollback,
-        ?archivesAll: bool
+        ?archivesAll: bool,
+        ?isReadOnly: bool
     ) =
     let store =
         wait (world.Open.Invoke(world.Url name, StoreOptions.Default, none))
@@ -166,6 +167,7 @@ type Broker
     let options =
         ClusterOptions(
             Links = links,
+            IsReadOnly = defaultArg isReadOnly false,
             Tuning =
                 (if defaultArg archivesAll false then
                      EagerArchive() :> Tuning

@@ -270,7 +270,15 @@ let private transactions isV2 = [
         let producer = transactor site isV2
         wait (producer.CommitOffset(site.Desk, "g", "t", 1, 6L))
         wait (producer.End(site.Desk, true))
-        Expect.equal (offsets site) [ 5L; 6L ] "offsets")
+        Expect.equal (offsets site) [ 5L; 6L ] "offsets"
+        site.Idle hourMs
+        Expect.equal (offsets site) [ 5L; 6L ] "archived with its producer"
+        let archived = wait (site.Cluster.FindGroupAsync("g").AsTask())
+        Expect.equal archived.Transactions[producer.Id].Ended 1L "the ended transaction, which rejects a late commit"
+        wait (producer.CommitOffset(site.Desk, "g", "t", 1, 7L))
+        wait (producer.End(site.Desk, false))
+        site.Idle hourMs
+        Expect.equal (offsets site) [ 5L; 6L ] "after an abort")
 ]
 
 let private emptyGroups = [
