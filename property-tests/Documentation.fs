@@ -16,7 +16,7 @@ let private read (path: string) =
     File.ReadAllText(Path.Combine(Machine.repository, path))
 
 [<Literal>]
-let private ConfigurationPage = "docs/configuration.md"
+let private ConfigurationPage = "docs/reference/configuration.md"
 
 /// The broker's flags in a table for each group, as `BrokerFlags.fs` describes them.
 let private flagTables () =
@@ -54,7 +54,7 @@ let private withFlagTables (page: string) =
 
     page.Substring(0, start + first.Length) + flagTables () + page.Substring finish
 
-/// Writes the tables of flags in docs/configuration.md anew: `./test write-configuration-page`.
+/// Writes the tables of flags in docs/reference/configuration.md anew: `./test write-configuration-page`.
 let writeConfigurationPage (_: string list) =
     File.WriteAllText(Path.Combine(Machine.repository, ConfigurationPage), withFlagTables (read ConfigurationPage))
     0
@@ -101,7 +101,7 @@ let private missingPaths (existing: string list) (page: string) =
 
 /// Key, name and versions of every row of the table of APIs.
 let private documented () =
-    read("docs/compatibility.md").Split '\n'
+    read("docs/reference/compatibility.md").Split '\n'
     |> Array.map (fun line -> line.Split '|' |> Array.map _.Trim())
     |> Array.filter (fun cells -> cells.Length > 4 && fst (Int16.TryParse cells[1]))
     |> Array.map (fun cells -> cells[1], cells[2], cells[3])
@@ -132,12 +132,12 @@ let private served () =
         return rows
     }
 
-/// The commands that a section of docs/command-line.md explains, each with the flags of its table or its list.
+/// The commands that a section of docs/reference/command-line.md explains, each with the flags of its table or list.
 let private explained () =
     let mutable command = ""
 
     [
-        for line in read("docs/command-line.md").Split '\n' do
+        for line in read("docs/reference/command-line.md").Split '\n' do
             let heading = Regex.Match(line, "^### `tansu ([a-z -]+?)(?: <.*)?`")
             let flag = Regex.Match(line, @"^(\| |Flags: )`--[^|]*")
 
@@ -152,7 +152,7 @@ let private explained () =
 
 let tests =
     testList "documentation" [
-        testCase "docs/command-line.md explains every flag of every command for a cluster, and no other"
+        testCase "docs/reference/command-line.md explains every flag of every command for a cluster, and no other"
         <| fun () ->
             let common = [
                 "--bootstrap-server"
@@ -175,12 +175,12 @@ let tests =
                 explained () |> List.filter (fun (_, flag) -> not (List.contains flag common))
 
             Expect.equal (List.sortBy fst explained) (List.sortBy fst flags) "flags"
-            let text = read "docs/command-line.md"
+            let text = read "docs/reference/command-line.md"
 
             for part in common @ CommandLine.Parsing.commands () do
                 Expect.stringContains text part "mentioned"
 
-        testCaseTask "docs/compatibility.md lists the APIs and versions that are served" (fun () ->
+        testCaseTask "docs/reference/compatibility.md lists the APIs and versions that are served" (fun () ->
             task {
                 let! served = served ()
                 Expect.equal (documented ()) served "the table"
@@ -195,22 +195,22 @@ let tests =
 
             for document in
                 [
-                    "docs/monitoring.md"
+                    "docs/operations/monitoring.md"
                     "docs/alerts.yml"
-                    "docs/on-call.md"
-                    "docs/troubleshooting.md"
+                    "docs/operations/runbook.md"
+                    "docs/operations/troubleshooting.md"
                     "docs/grafana.json"
                 ] do
                 for found in Regex.Matches(read document, @"(?<![\w-])(tansu|process|dotnet)_[a-z_]*[a-z]\b(?!_)(?!\*)") do
                     let name = Regex.Replace(found.Value, "_(bucket|sum|count)$", "")
                     Expect.stringContains metrics $"\"{name}" $"{document}: {found.Value}"
 
-        testCase "docs/configuration.md explains every flag of the broker as the program does"
+        testCase "docs/reference/configuration.md explains every flag of the broker as the program does"
         <| fun () ->
             let page = read ConfigurationPage
             Expect.equal page (withFlagTables page) "if not, run ./test write-configuration-page"
 
-        testCase "docs/configuration.md names every environment variable that a store reads"
+        testCase "docs/reference/configuration.md names every environment variable that a store reads"
         <| fun () ->
             let page = read ConfigurationPage
 

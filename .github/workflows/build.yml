@@ -1,4 +1,4 @@
-# Tests each push, and publishes a release for a tag such as v1.2.3. docs/install.md explains the settings.
+# Tests each push, and publishes a release for a tag such as v1.2.3. docs/getting-started/install.md explains the settings.
 name: build
 
 on:

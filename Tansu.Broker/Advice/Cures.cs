@@ -2,7 +2,7 @@ using System.Globalization;
 
 namespace Tansu.Broker.Advice;
 
-/// <summary>The settings that help a client on a slow store, as in docs/producers.md and applications.md.</summary>
+/// <summary>The settings that help a client on a slow store, as in docs/guides/producers.md.</summary>
 internal static class Cures
 {
     public const string MoreAliases = OnePartition + "Raise the broker's --node-aliases" + OrNoIdempotence;

@@ -12,7 +12,7 @@ using Tansu.Schemas;
 
 namespace Tansu.Broker.Producing;
 
-/// <summary>A valid batch whose records must keep the schema rules of its topic (docs/schemas.md).</summary>
+/// <summary>A valid batch whose records must keep the schema rules of its topic (docs/guides/schemas.md).</summary>
 /// <param name="Topic">The name of the topic.</param>
 /// <param name="Batch">The batch as the producer sent it.</param>
 /// <param name="Validation">The result of validating the batch, with its records.</param>

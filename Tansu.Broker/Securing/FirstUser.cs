@@ -30,7 +30,7 @@ internal sealed class FirstUser(Cluster cluster, UserDirectory users, Auditor au
         {
             log.Warning(
                 "User {User} was not created, since the cluster has other users. Create it with `tansu user create`; "
-                + "if nobody may do that, see \"Getting back in\" in docs/security.md", user);
+                + "if nobody may do that, see \"Getting back in\" in docs/guides/security.md", user);
             return;
         }
 

@@ -57,7 +57,7 @@ type internal Fallback<'value> =
 /// A flag of the broker with its environment variable. `BrokerFlags` declares all of them.
 [<AbstractClass>]
 type BrokerFlag internal (group: string, name: string, placeholder: string, defaultText: string, purpose: string) =
-    /// The heading under which the help and docs/configuration.md list the flag.
+    /// The heading under which the help and docs/reference/configuration.md list the flag.
     member _.Group = group
 
     /// The flag, such as `--cluster-id`.
@@ -75,7 +75,7 @@ type BrokerFlag internal (group: string, name: string, placeholder: string, defa
     /// The text of the help.
     member _.Purpose = purpose
 
-    /// More sentences in Markdown, for docs/configuration.md alone.
+    /// More sentences in Markdown, for docs/reference/configuration.md alone.
     member val Details = "" with get, set
 
     /// Reads a value of the flag's type. An error says what is allowed.

@@ -1,5 +1,5 @@
 /// Declares every flag of the broker. Reading flags and variables, `tansu broker --help` and the tables of
-/// docs/configuration.md all follow from these declarations, in their order.
+/// docs/reference/configuration.md all follow from these declarations, in their order.
 [<RequireQualifiedAccess>]
 module Tansu.CommandLine.BrokerFlags
 
@@ -45,7 +45,7 @@ let DataStore =
         (Unset "no second store")
         "A second, cheap store for all but the newest records: s3://bucket/prefix, azure://account/container/prefix \
          or file:///dir. Once a cluster has one, every broker needs it."
-    |> explained "See [two stores](data-store.md)."
+    |> explained "See [two stores](../guides/tiered-storage.md)."
 
 let StandbyStore =
     flag
@@ -55,7 +55,7 @@ let StandbyStore =
         (Unset "no standby")
         "A store of any kind that the brokers keep seconds behind the first. After a switch or a promotion they run \
          there, with the same flags."
-    |> explained "See [a standby](standby.md)."
+    |> explained "See [a standby](../operations/disaster-recovery.md)."
 
 let StoreMovedFrom =
     flag
@@ -64,7 +64,7 @@ let StoreMovedFrom =
         (Kind.make "url" (Value.orDirectory Value.storageEngine))
         (Unset "none")
         "The former URL of a store of the pair. Confirms that the store has moved, and is not a copy."
-    |> explained "See [a standby](standby.md)."
+    |> explained "See [a standby](../operations/disaster-recovery.md)."
 
 let DataStoreBacklog =
     flag
@@ -99,7 +99,7 @@ let CommitInterval =
         (Unset "30 for s3 and azure, 0 for other stores")
         "The minimum time between two writes to one shard. A longer time means fewer requests to the store, and \
          higher produce latency."
-    |> explained "See [what it costs](sizing.md#what-it-costs)."
+    |> explained "See [what it costs](../operations/sizing.md#what-it-costs)."
 
 let NodeLease =
     flag
@@ -124,7 +124,7 @@ let Rack =
             "The zone of this broker. Clients that say their zone are sent to brokers in it. Kafka: broker.rack."
 
     rack.Variable <- "BROKER_RACK"
-    rack |> explained "See [zones](many-brokers.md#zones)."
+    rack |> explained "See [zones](../operations/high-availability.md#zones)."
 
 let private subnets (text: string) =
     let read = [|
@@ -149,7 +149,7 @@ let RackCidrs =
         (Described([||], "not set"))
         "The subnets of each zone, such as a=10.0.0.0/20+10.1.0.0/20,b=10.0.16.0/20. They give a zone to clients that \
          do not say one. Set the same value on all brokers."
-    |> explained "See [zones](many-brokers.md#zones)."
+    |> explained "See [zones](../operations/high-availability.md#zones)."
 
 let private listeners = "Listeners"
 
@@ -187,7 +187,7 @@ let LinkUrl =
         ))
         "The address on which the broker accepts links from other brokers of its store, or none for no links. Links are \
          authenticated and encrypted, and make many brokers faster. The broker of a directory has none."
-    |> explained "See [Links between brokers](many-brokers.md#links)."
+    |> explained "See [Links between brokers](../operations/high-availability.md#links)."
 
 let AdvertisedLinkUrl =
     flag
@@ -220,7 +220,7 @@ let MetricsAuthentication =
          /health). Without tls://, passwords travel unencrypted."
     |> explained
         "The users are those of the Kafka listeners. A user must be a super user, or have an ACL that allows DESCRIBE \
-         on the cluster. See [monitoring](monitoring.md#authentication)."
+         on the cluster. See [monitoring](../operations/monitoring.md#authentication)."
 
 let SchemaRegistryListenerUrl =
     flag
@@ -230,7 +230,7 @@ let SchemaRegistryListenerUrl =
         (Described((null: HttpAddress | null), "none"))
         "The HTTP address of the schema registry, such as tcp://0.0.0.0:8081. With tls:// the port speaks HTTPS. Port \
          0 picks a free port."
-    |> explained "See [schemas](schemas.md)."
+    |> explained "See [schemas](../guides/schemas.md)."
 
 let WebConsole =
     flag
@@ -239,7 +239,7 @@ let WebConsole =
         Kind.boolean
         (Default "true")
         "Whether the metrics port also serves the web console and its API."
-    |> explained "See [who may use it](console.md#who-may-use-it)."
+    |> explained "See [who may use it](../operations/console.md#who-may-use-it)."
 
 /// The value of `--web-console-token` with which the broker makes a token.
 [<Literal>]
@@ -264,7 +264,7 @@ let WebConsoleToken =
         (Unset "no token, and only localhost gets the whole console")
         "A token that opens the web console from any address, and that localhost then needs too. With random, the \
          broker makes a token and shows it once. Give a token of your own only in the variable."
-    |> explained "It opens no cluster that has authentication or ACLs. See [a token](console.md#a-token)."
+    |> explained "It opens no cluster that has authentication or ACLs. See [a token](../operations/console.md#a-token)."
 
 let private tls = "TLS"
 
@@ -517,7 +517,7 @@ let NodeAliases =
         (Default "32")
         "The number of nodes as which a broker on a slow store appears to a librdkafka producer that needs more \
          connections. 0 turns this off. Set the same value on all brokers."
-    |> explained "See [producers on a slow store](producers.md)."
+    |> explained "See [producers on a slow store](../guides/producers.md)."
 
 let ConnectionIdle =
     flag
@@ -837,7 +837,7 @@ let LakeUrl =
         (Unset "no lake")
         "The place for the Iceberg and Delta tables of topics that set tansu.lake: s3://bucket/prefix, \
          azure://account/container/prefix or file:///dir."
-    |> explained "See [tables](lake.md)."
+    |> explained "See [tables](../guides/tables.md)."
 
 let LakeCatalogUrl =
     flag
@@ -846,7 +846,7 @@ let LakeCatalogUrl =
         (Kind.make "url" Value.catalogUrl)
         (Unset "no external catalog")
         "An Iceberg REST catalog that gets the commits of Iceberg tables. Set the same value on all brokers."
-    |> explained "See [an external catalog](lake.md#an-external-catalog)."
+    |> explained "See [an external catalog](../guides/tables.md#an-external-catalog)."
 
 let LakeCatalogProperties =
     flag

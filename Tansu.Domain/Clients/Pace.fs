@@ -1,4 +1,4 @@
-// The rules by which a broker judges the pace of a client on a slow store. See docs/producers.md.
+// The rules by which a broker judges the pace of a client on a slow store. See docs/guides/producers.md.
 namespace Tansu.Domain.Clients
 
 open System

@@ -93,7 +93,7 @@ internal sealed class RegionCheck
                 throw new StoreRefusedException(
                     $"{_store.Description} is not safe for brokers in both {rack} and {_rack}: a broker of each created the same object, "
                     + $"and the store confirmed both, so records would be lost. Run all brokers in {rack}, or use a bucket whose "
-                    + "conditional writes hold across regions (docs/storage-s3.md).");
+                    + "conditional writes hold across regions (docs/guides/storage-s3.md).");
             }
 
             // The brokers have raced only if each has won slots, and if none is left between them.

@@ -67,7 +67,7 @@ internal sealed class LogGuard : IDisposable
         {
             throw new StoreRefusedException(
                 $"log {log.Name} lacks the entries {end + 1} to {next - 1}, and has later ones. Put them back from a "
-                + "backup, or see \"A gap in a log\" in docs/damage.md.");
+                + "backup, or see \"A gap in a log\" in docs/operations/corruption.md.");
         }
 
         if (mark > end)

@@ -14,7 +14,7 @@ using Tansu.Web.Http;
 
 namespace Tansu.Web.SchemaApi;
 
-/// <summary>Answers one request of Confluent's REST API. docs/schemas.md lists the routes.</summary>
+/// <summary>Answers one request of Confluent's REST API. docs/guides/schemas.md lists the routes.</summary>
 internal sealed class RegistryApi(
     Cluster cluster, IAuthorizer authorizer, Auditor auditor, RateLimitedLog refusals, TimeProvider clock)
 {

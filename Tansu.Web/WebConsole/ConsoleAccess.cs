@@ -22,13 +22,13 @@ internal sealed record Visitor(ConnectionInfo? User)
     /// <summary>The reason why a visitor has no user.</summary>
     public const string NotLocal = "without a login the console shows topics, records and groups only at http://localhost on the broker's own machine, "
         + "and not through a proxy or a container's published port. "
-        + "Use an SSH tunnel, or start the broker with --web-console-token random (docs/console.md)";
+        + "Use an SSH tunnel, or start the broker with --web-console-token random (docs/operations/console.md)";
 
     /// <summary>Returns the user, or refuses the request.</summary>
     public ConnectionInfo RequireUser() => User ?? throw new ConsoleException(ConsoleException.Forbidden, NotLocal);
 }
 
-/// <summary>Decides who may use the console's API, and as which principal. docs/console.md has the reasons.</summary>
+/// <summary>Decides who may use the console's API, and as which principal (docs/operations/console.md).</summary>
 internal sealed class ConsoleAccess(
     Cluster cluster,
     BrokerSettings settings,
@@ -171,7 +171,7 @@ internal sealed class ConsoleAccess(
         {
             throw new ConsoleException(
                 ConsoleException.Forbidden,
-                "the console is shut: this broker is protected, and has no listener at which you could log in with a password (docs/console.md)");
+                "the console is shut: this broker is protected, and has no listener at which you could log in with a password (docs/operations/console.md)");
         }
 
         // With a token the address counts for nothing: a proxy on this machine may look like a local browser.

@@ -7,7 +7,7 @@ using Tansu.Web.Http;
 
 namespace Tansu.Web.WebConsole;
 
-/// <summary>The console: the files of its page, and the JSON API of docs/console.md. Safe for any thread.</summary>
+/// <summary>The console's files and its JSON API (docs/operations/console.md). Safe for any thread.</summary>
 internal sealed class ConsoleSite(
     ConsoleAccess access,
     History history,

@@ -1,4 +1,4 @@
-# Only store.url is required. docs/kubernetes.md explains the choices.
+# Only store.url is required. docs/guides/kubernetes.md explains the choices.
 
 store:
   # s3://bucket/prefix, azure://account/container/prefix or postgres://user@host/database, without a password.
@@ -94,7 +94,7 @@ serviceAccount:
   name: ""
   annotations: {}
 
-# Other settings of docs/configuration.md by their variables, such as DEFAULT_PARTITIONS: 3 or AWS_REGION: eu-west-1.
+# Other settings of docs/reference/configuration.md by their variables, such as DEFAULT_PARTITIONS: 3 or AWS_REGION: eu-west-1.
 env: {}
 
 # Files that settings name, such as the CA of a database or of clients.

@@ -1,4 +1,4 @@
-/// Backups of each kind of store, made and restored as docs/backup.md says: the copy must be a working cluster.
+/// Backups of each kind of store, made and restored as docs/operations/backup.md says: the copy must work.
 module Tansu.PropertyTests.EndToEnd.Backup
 
 open System

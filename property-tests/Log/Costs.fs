@@ -1,4 +1,4 @@
-/// Requests that a broker on S3 sends: the promises of docs/storage-s3.md, counted on a real server.
+/// Requests that a broker on S3 sends: the promises of docs/guides/storage-s3.md, counted on a real server.
 module Tansu.PropertyTests.Replica.Costs
 
 open System

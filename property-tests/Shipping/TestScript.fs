@@ -61,7 +61,7 @@ let tests =
         testCaseTask "leaves out the tests that a whole run gives to its second runner" (fun () ->
             task {
                 let! ended =
-                    runner [ "documentation.docs/configuration.md"; "--without"; "explains" ]
+                    runner [ "documentation.docs/reference/configuration.md"; "--without"; "explains" ]
 
                 Expect.stringEnds ended.output "\n1 passed, 0 failed\n" "one of the two"
             })

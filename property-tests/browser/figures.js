@@ -1,4 +1,4 @@
-// Measures how long pages take in a large cluster, for docs/console.md.
+// Measures how long pages take in a large cluster, for docs/operations/console.md.
 const { setTimeout: sleep } = require('node:timers/promises');
 const large = require('./large');
 

@@ -8,7 +8,7 @@ namespace Tansu.Adapters.Stores;
 /// <summary>The parameters that a store's URL may have. Of two with the same name, the later one counts.</summary>
 /// <remarks>
 /// Most are those of PostgreSQL's own clients (libpq). Others come from URLs that providers give for other software.
-/// See <c>docs/storage-postgres.md</c> for their meaning.
+/// See <c>docs/guides/storage-postgres.md</c> for their meaning.
 /// </remarks>
 internal sealed class PostgresParameters
 {

@@ -57,7 +57,7 @@ public sealed class PostgresStore : IStore, ILogSignal, IResettableStore
     /// </summary>
     /// <param name="url">
     /// <c>postgres://user:password@host:port/database?parameter=value</c>, or with <c>postgresql://</c>. For the
-    /// parameters see <c>docs/storage-postgres.md</c>. Without a password in the URL, that of <c>PGPASSWORD</c> counts.
+    /// parameters see <c>docs/guides/storage-postgres.md</c>. The password defaults to <c>PGPASSWORD</c>.
     /// Of several servers, the store uses the one that accepts writes.
     /// </param>
     /// <param name="options">The store's options.</param>

@@ -138,7 +138,7 @@ internal static class PostgresUrl
             {
                 // Do not repeat even the name: after an unescaped '?' it is the rest of a password.
                 throw new StoreRefusedException(
-                    $"The storage engine's parameter number {place} is not known: docs/storage-postgres.md lists those that are. If it is no parameter: {Form}, {Encoding}.");
+                    $"The storage engine's parameter number {place} is not known: docs/guides/storage-postgres.md lists those that are. If it is no parameter: {Form}, {Encoding}.");
             }
         }
     }

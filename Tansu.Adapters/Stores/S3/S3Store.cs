@@ -374,7 +374,7 @@ public sealed class S3Store : IStore, IScratchLogs, IResettableStore
             {
                 _client.Notice(
                     $"The {_client.Settings.Holder} has data of the Rust Tansu (Nisshi) under clusters/, which this one does not read: it begins with an "
-                    + "empty cluster beside it. docs/storage-s3.md says how to copy topics over.");
+                    + "empty cluster beside it. docs/guides/storage-s3.md says how to copy topics over.");
                 break;
             }
         }

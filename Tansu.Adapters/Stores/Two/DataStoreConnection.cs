@@ -135,7 +135,7 @@ public sealed class DataStoreConnection(Func<CancellationToken, Task<IStore>> op
             ? (await store.GetOrCreateClusterAsync(new DataStoreLabel(RandomGuid.Next(), owner).Encode(), cancellationToken)).ToArray()
             : await store.FindClusterAsync(cancellationToken);
         var label = DataStoreLabel.Decode(stored);
-        var problem = stored is null ? "is empty, or has lost its label (see \"A lost data store\" in docs/data-store.md)"
+        var problem = stored is null ? "is empty, or has lost its label (see \"A lost data store\" in docs/guides/tiered-storage.md)"
             : label is null ? "holds the logs of a cluster"
             : label.Owner != owner ? $"belongs to {label.Owner}"
             : Attached is { } attached && label.Id != attached.Id ? "is not the one that this cluster uses"

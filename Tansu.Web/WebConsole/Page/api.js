@@ -1,4 +1,4 @@
-// Calls the broker's JSON API, which docs/console.md describes.
+// Calls the broker's JSON API, which docs/operations/console.md describes.
 
 // The ticket is one half of a login, and opens nothing without a cookie that no script can read.
 const TICKET = 'tansu-ticket';

@@ -26,7 +26,7 @@ let isLongRun = rounds > 0
 /// Reads the guide's block of properties that begins with this comment, so that the published settings are tested.
 let fromGuide (title: string) =
     let page =
-        File.ReadAllText(Path.Combine(Machine.repository, "docs", "applications.md"))
+        File.ReadAllText(Path.Combine(Machine.repository, "docs/guides/applications.md"))
 
     let block = Regex.Match(page, $"```properties\n# {title}\n([^`]+)```")
     Expect.isTrue block.Success $"the guide has the settings '{title}'"

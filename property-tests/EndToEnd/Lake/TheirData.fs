@@ -39,7 +39,7 @@ let private expectRows bootstrap (lake: string) (names: string list) (columns: s
             Expect.isTrue (Lakes.is "deadLetters" 0L status) $"{status}"
 
         for reader in [ own; "clickhouse" ] do
-            // The SQL of delta-rs 1.5 misapplies the deletion vectors of large files (docs/lake.md).
+            // The SQL of delta-rs 1.5 misapplies the deletion vectors of large files (docs/guides/tables.md).
             let tables =
                 tables
                 |> List.filter (fun table -> (reader, table) <> ("datafusion", "large-delta"))

@@ -1,4 +1,4 @@
-/// The questions of docs/on-call.md, asked of three real brokers.
+/// The questions of docs/operations/runbook.md, asked of three real brokers.
 module Tansu.PropertyTests.EndToEnd.Questions
 
 open System

@@ -1,4 +1,4 @@
-/// Causes the disasters of docs/standby.md, and recovers with the commands as they stand there.
+/// Causes the disasters of docs/operations/disaster-recovery.md, and recovers with the commands as they stand there.
 module Tansu.PropertyTests.EndToEnd.Runbook
 
 open System
@@ -12,7 +12,7 @@ open Tansu.PropertyTests.EndToEnd.StandbyScene
 open Tansu.PropertyTests.Stores
 
 let private linesOf (heading: string) =
-    let page = File.ReadAllText(Path.Combine(Machine.repository, "docs", "standby.md"))
+    let page = File.ReadAllText(Path.Combine(Machine.repository, "docs/operations/disaster-recovery.md"))
 
     let block =
         Regex.Match(page, $"# {heading}\n.*?```sh\n(.*?)\n```", RegexOptions.Singleline)

@@ -1,4 +1,4 @@
-/// Runs the public JSON Schema Test Suite, whose files are outside the repository. See docs/schema-formats.md.
+/// Runs the public JSON Schema Test Suite, whose files are outside the repository (docs/reference/schema-formats.md).
 module Tansu.PropertyTests.Schemas.JsonSuite
 
 open System

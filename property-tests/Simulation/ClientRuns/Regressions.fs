@@ -22,7 +22,7 @@ type Regression =
     | StaleRequestsRun
     /// A batch gets its LogAppendTime from the broker that receives it, as it still does below format level 4.
     | AppendTimeOnArrival
-    /// The bucket rolls back without an outage, which docs/guarantees.md rules out.
+    /// The bucket rolls back without an outage, which docs/reference/guarantees.md rules out.
     | InstantRollback
     /// Decisions do not read the archive, as if idle clients were dropped.
     | ArchiveIgnored

@@ -1,4 +1,4 @@
-/// Judges a client run by what its clients saw. Each exception here is a limit that docs/guarantees.md states.
+/// Judges a client run by what its clients saw. Each exception here is a limit in docs/reference/guarantees.md.
 module internal Tansu.PropertyTests.Simulation.ClientRuns.Verdict
 
 open Tansu.Tool.Consistency

@@ -1,5 +1,5 @@
 /// PostgreSQL URLs as its own clients and cloud providers write them. No message may repeat their secrets. Tests the
-/// parameters that docs/storage-postgres.md lists.
+/// parameters that docs/guides/storage-postgres.md lists.
 module Tansu.PropertyTests.Stores.PostgresUrls
 
 open System
@@ -215,7 +215,7 @@ let private properties = [
 ]
 
 /// URLs in the form that cloud providers show, with the settings that must result. The table is in
-/// `docs/storage-postgres.md`.
+/// `docs/guides/storage-postgres.md`.
 let private ofProviders = [
     "postgresql://alex:AbC@ep-cool-darkness-a1b2c3d4-pooler.us-east-2.aws.neon.tech/dbname?sslmode=require&channel_binding=require",
     [ "ep-cool-darkness-a1b2c3d4-pooler.us-east-2.aws.neon.tech", 5432 ]
@@ -255,10 +255,10 @@ let private examples = [
     <| fun () ->
         for name, value in refused do
             refuses $"postgres://u@h/d?{name}={Uri.EscapeDataString value}" [ $"parameter {name} " ]
-    testCase "docs/storage-postgres.md names every parameter"
+    testCase "docs/guides/storage-postgres.md names every parameter"
     <| fun () ->
         let text =
-            File.ReadAllText(Path.Combine(Machine.repository, "docs/storage-postgres.md"))
+            File.ReadAllText(Path.Combine(Machine.repository, "docs/guides/storage-postgres.md"))
 
         for name in PostgresParameters.Names do
             Expect.stringContains text $"`{name}`" "the parameter"

@@ -284,7 +284,7 @@ let private predecessor =
 
                 Expect.hasLength notices 1 "notices"
 
-                for part in [ "bucket test"; "Rust Tansu"; "clusters/"; "docs/storage-s3.md" ] do
+                for part in [ "bucket test"; "Rust Tansu"; "clusters/"; "docs/guides/storage-s3.md" ] do
                     Expect.stringContains notices.Head part "what is said"
             })
         testCaseTask "nothing is said of other objects" (fun () ->
