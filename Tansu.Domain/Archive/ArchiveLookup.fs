@@ -21,8 +21,17 @@ let missing (state: ShardState) (command: ShardCommand) : ArchiveKey[] =
         then
             keys.Add key
 
+    // A new producer is in no run. Comparing each of its batches with each run would slow down as the archive grows.
+    let maxProducerId =
+        (Absent.ProducerId, state.Archive)
+        ||> Array.fold (fun highest run -> max highest run.MaxProducerId)
+
     let needProducer key id =
-        if id <> Absent.ProducerId && fst (state.Partitions.TryGetValue key) then
+        if
+            id <> Absent.ProducerId
+            && id <= maxProducerId
+            && fst (state.Partitions.TryGetValue key)
+        then
             need (ArchiveKey.OfProducer(key, id))
 
     let needBatches (batches: BatchToAppend[]) =

@@ -39,40 +39,76 @@ internal static class ChurnBenchmark
         await broker.RestartAsync();
         for (var hour = 1; hour <= hours; hour++)
         {
-            var isMeasured = hour == 1 || hour % 24 == 0;
-            var (produces, starts, snapshotBytes, stateBytes) = (new List<double>(), new List<double>(), 0L, 0L);
-            for (var run = 0; run < RunsPerHour; run++)
+            var old = new Hour(broker);
+            if (hour % 24 != 0 && hour != hours)
             {
-                for (var step = 0; step < StepsPerRun; step++)
-                {
-                    var took = await (load == "flink" ? broker.CheckpointAsync() : broker.RunProducersAsync());
-                    produces.Add(took.TotalMilliseconds);
-                }
-
-                // The state is largest just before maintenance.
-                if (isMeasured)
-                {
-                    snapshotBytes = Math.Max(snapshotBytes, broker.MeasureSnapshot());
-                    stateBytes = Math.Max(stateBytes, broker.StateBytes);
-                    var begun = Stopwatch.GetTimestamp();
-                    await broker.RestartAsync();
-                    starts.Add(Stopwatch.GetElapsedTime(begun).TotalMilliseconds);
-                }
-
-                await broker.MaintainAsync();
+                await RunHourAsync(load, [old], restarts: false);
+                continue;
             }
 
-            if (isMeasured)
+            // The machine's speed drifts during the run, so a new cluster repeats the first hour in alternating steps.
+            await using var control = new ChurnBroker(partitions);
+            await control.RestartAsync();
+            var first = new Hour(control);
+            await RunHourAsync(load, [first, old], restarts: true);
+            await broker.RetryOldClientAsync();
+            var archiveBytes = broker.Runs.Sum(static run => (long)run.Index.Position + run.Index.Length);
+            await output.WriteLineAsync(string.Create(
+                CultureInfo.InvariantCulture,
+                $"| 1; {hour} | {Medians.Of(first.ProduceMs):F2}; {Medians.Of(old.ProduceMs):F2} "
+                + $"| {Medians.Of(first.StartupMs):F0}; {Medians.Of(old.StartupMs):F0} "
+                + $"| {first.SnapshotBytes >> 10}; {old.SnapshotBytes >> 10} "
+                + $"| {first.StateBytes / 1048576.0:F1}; {old.StateBytes / 1048576.0:F1} "
+                + $"| {broker.Runs.Length} | {archiveBytes / 1048576.0:F1} |"));
+        }
+    }
+
+    private static async Task RunHourAsync(string load, Hour[] hours, bool restarts)
+    {
+        for (var run = 0; run < RunsPerHour; run++)
+        {
+            for (var step = 0; step < StepsPerRun * hours.Length; step++)
             {
-                await broker.RetryOldClientAsync();
-                var archiveBytes = broker.Runs.Sum(static run => (long)run.Index.Position + run.Index.Length);
-                await output.WriteLineAsync(string.Create(
-                    CultureInfo.InvariantCulture,
-                    $"| {hour} | {Median(produces):F2} | {Median(starts):F0} | {snapshotBytes >> 10} "
-                    + $"| {stateBytes / 1048576.0:F1} | {broker.Runs.Length} | {archiveBytes / 1048576.0:F1} |"));
+                await hours[step % hours.Length].StepAsync(load);
+            }
+
+            foreach (var hour in hours)
+            {
+                await hour.MaintainAsync(restarts);
             }
         }
     }
 
-    private static double Median(List<double> values) => values.Order().ElementAt(values.Count / 2);
+    /// <summary>The measurements of one broker in one hour.</summary>
+    private sealed class Hour(ChurnBroker broker)
+    {
+        public List<double> ProduceMs { get; } = [];
+
+        public List<double> StartupMs { get; } = [];
+
+        public long SnapshotBytes { get; private set; }
+
+        public long StateBytes { get; private set; }
+
+        public async Task StepAsync(string load)
+        {
+            var took = await (load == "flink" ? broker.CheckpointAsync() : broker.RunProducersAsync());
+            ProduceMs.Add(took.TotalMilliseconds);
+        }
+
+        public async Task MaintainAsync(bool restarts)
+        {
+            // The state is largest just before maintenance.
+            if (restarts)
+            {
+                SnapshotBytes = Math.Max(SnapshotBytes, broker.MeasureSnapshot());
+                StateBytes = Math.Max(StateBytes, broker.StateBytes);
+                var begun = Stopwatch.GetTimestamp();
+                await broker.RestartAsync();
+                StartupMs.Add(Stopwatch.GetElapsedTime(begun).TotalMilliseconds);
+            }
+
+            await broker.MaintainAsync();
+        }
+    }
 }
