@@ -9,6 +9,9 @@ namespace Tansu.Benchmarks;
 /// </summary>
 internal static class KafkaBenchmark
 {
+    /// <summary>The rounds that run before the measured ones, so that Java has compiled its code.</summary>
+    private const int WarmUpRounds = 6;
+
     public static readonly string[] Brokers = ["Tansu", "Kafka, syncing", "Kafka, defaults"];
 
     public static async Task<int> RunAsync(string[] arguments)
@@ -29,13 +32,11 @@ internal static class KafkaBenchmark
         string home, TimeSpan duration, int rounds, bool hasSmallRecords)
     {
         var rows = new OrderedDictionary<string, List<double>[]>();
-        for (var turn = 0; turn < rounds * Brokers.Length; turn++)
+        for (var broker = 0; broker < Brokers.Length; broker++)
         {
-            // Each round begins with another broker.
-            var broker = (turn + (turn / Brokers.Length)) % Brokers.Length;
-            await Console.Error.WriteLineAsync($"turn {turn + 1} of {rounds * Brokers.Length}: {Brokers[broker]}");
+            await Console.Error.WriteLineAsync(Brokers[broker]);
             var measured = await ScaleBenchmark.InDirectoryAsync(directory =>
-                MeasureAsync(Prepare(broker, home, directory), directory, duration, hasSmallRecords));
+                MeasureAsync(Prepare(broker, home, directory), directory, duration, rounds, hasSmallRecords));
             foreach (var (row, value) in measured)
             {
                 rows.TryAdd(row, [.. Brokers.Select(static _ => new List<double>())]);
@@ -49,7 +50,7 @@ internal static class KafkaBenchmark
     /// <summary>Prints the median and the range of each cell.</summary>
     public static void Print(OrderedDictionary<string, List<double>[]> rows)
     {
-        Console.WriteLine($"| median (least to most) | {string.Join(" | ", Brokers)} |");
+        Console.WriteLine($"| Median (range) | {string.Join(" | ", Brokers)} |");
         Console.WriteLine("|---|---|---|---|");
         foreach (var (row, brokers) in rows)
         {
@@ -64,32 +65,40 @@ internal static class KafkaBenchmark
         : ApacheKafka.Prepare(home, directory, broker == 1 ? "log.flush.interval.messages=1" : "");
 
     private static async Task<List<(string Row, double Value)>> MeasureAsync(
-        Func<Task<OtherProcess>> start, string directory, TimeSpan duration, bool hasSmallRecords)
+        Func<Task<OtherProcess>> start, string directory, TimeSpan duration, int rounds, bool hasSmallRecords)
     {
         Sync();
         var clock = Stopwatch.StartNew();
         using var broker = await start();
         ComparedTopic.Create(broker, "first", partitions: 1);
-        List<(string, double)> figures = [("start until a new topic serves, s", clock.Elapsed.TotalSeconds), ("memory after the start, MB", broker.ResidentBytes / 1e6)];
+        List<(string, double)> figures = [("start until a new topic serves, s", clock.Elapsed.TotalSeconds), ("memory after startup, MB", broker.ResidentBytes / 1e6)];
         var few = ComparedTopic.Create(broker, "few", partitions: 6);
-
-        // Each load runs once before it counts, so that Java has compiled its code.
-        void Measure(Func<IEnumerable<(string, double)>> load)
+        var many = ComparedTopic.Create(broker, "many", partitions: 1000);
+        Func<IEnumerable<(string, double)>>[] loads =
+        [
+            () => BulkLoad.WriteAndRead(few, recordBytes: 10_000, duration),
+            () => hasSmallRecords ? BulkLoad.WriteAndRead(few, recordBytes: 100, duration) : [],
+            () => SerialLoad.Write(few, clients: 50, duration),
+            () => SerialLoad.Write(few, clients: 1, duration),
+            () => [SerialLoad.Floor(directory, duration / 2)],
+            () => SerialLoad.WriteToReader(few, duration),
+            () => BulkLoad.WriteAndRead(many, recordBytes: 1000, duration),
+        ];
+        for (var round = 1; round <= WarmUpRounds + rounds; round++)
         {
-            _ = load().Count();
-            Sync();
-            figures.AddRange(load());
+            List<(string Row, double Value)> measured = [];
+            foreach (var load in loads)
+            {
+                Sync();
+                measured.AddRange(load());
+            }
+
+            var values = string.Join(' ', measured.Select(static one => Rounded(one.Value)));
+            await Console.Error.WriteLineAsync($"round {round} of {WarmUpRounds + rounds}: {values}");
+            figures.AddRange(round > WarmUpRounds ? measured : []);
         }
 
-        Measure(() => BulkLoad.WriteAndRead(few, recordBytes: 10_000, duration));
-        Measure(() => hasSmallRecords ? BulkLoad.WriteAndRead(few, recordBytes: 100, duration) : []);
-        Measure(() => SerialLoad.Write(few, clients: 50, duration));
-        Measure(() => SerialLoad.Write(few, clients: 1, duration));
-        figures.Add(SerialLoad.Floor(directory, duration / 2));
-        Measure(() => SerialLoad.WriteToReader(few, duration));
-        var many = ComparedTopic.Create(broker, "many", partitions: 1000);
-        Measure(() => BulkLoad.WriteAndRead(many, recordBytes: 1000, duration));
-        figures.Add(("most memory, MB", broker.PeakResidentBytes / 1e6));
+        figures.Add(("peak memory, MB", broker.PeakResidentBytes / 1e6));
         return figures;
     }
 

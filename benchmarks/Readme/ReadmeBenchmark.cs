@@ -10,14 +10,14 @@ internal static class ReadmeBenchmark
     /// <summary>The README's rows, each with its name in <see cref="KafkaBenchmark"/>.</summary>
     private static readonly (string Title, string Row)[] SpeedRows =
     [
-        ("write records of 10 kB, MB/s", "write 10,000 bytes, 6 partitions, MB/s"),
-        ("read them, MB/s", "read 10,000 bytes, 6 partitions, MB/s"),
-        ("write records of 1 kB to 1,000 partitions, MB/s", "write 1,000 bytes, 1,000 partitions, MB/s"),
-        ("one record at a time from 50 clients, records/s", "one record at a time, 50 clients, records/s"),
-        ("the same from one client", "one record at a time, 1 client, records/s"),
-        ("from producer to consumer, p99, ms", "producer to consumer, p99, ms"),
-        ("start, s", "start until a new topic serves, s"),
-        ("most memory, MB", "most memory, MB"),
+        ("Produce 10 kB records, MB/s", "write 10,000 bytes, 6 partitions, MB/s"),
+        ("Consume 10 kB records, MB/s", "read 10,000 bytes, 6 partitions, MB/s"),
+        ("Produce 1 kB records to 1,000 partitions, MB/s", "write 1,000 bytes, 1,000 partitions, MB/s"),
+        ("Synchronous sends from 50 clients, records/s", "one record at a time, 50 clients, records/s"),
+        ("Synchronous sends from one client, records/s", "one record at a time, 1 client, records/s"),
+        ("End-to-end latency, p99, ms", "producer to consumer, p99, ms"),
+        ("Startup, s", "start until a new topic serves, s"),
+        ("Peak memory, MB", "peak memory, MB"),
     ];
 
     /// <summary>Takes the seconds of a load beside Kafka, the number of rounds, and the parts to run.</summary>
@@ -64,8 +64,8 @@ internal static class ReadmeBenchmark
     {
         var plain = await PartitionCapacity.CountAsync(isIdempotent: false);
         var idempotent = await PartitionCapacity.CountAsync(isIdempotent: true);
-        Place("Start");
-        Console.WriteLine($"The native program has {new FileInfo(OtherProcess.BrokerProgram).Length / 1e6:F1} MB.");
+        Place("Tansu");
+        Console.WriteLine($"The native binary has {new FileInfo(OtherProcess.BrokerProgram).Length / 1e6:F1} MB.");
         Place("Limits");
         Console.WriteLine(
             $"256 MB are enough for some {plain:N0} partitions, "
@@ -87,8 +87,8 @@ internal static class ReadmeBenchmark
             ("PostgreSQL and S3", [postgres.Url("first"), "--data-store", "s3://test/data"]),
         ];
         KafkaBenchmark.Sync();
-        Place("Other stores, several brokers");
-        Console.WriteLine("| store | a record takes |\n|---|---|");
+        Place("Performance and cost");
+        Console.WriteLine("| Store | Produce latency |\n|---|---|");
         foreach (var (name, flags) in stores)
         {
             using var broker = await OtherProcess.BrokerAsync(flags[0], flags[1..]);
@@ -105,8 +105,8 @@ internal static class ReadmeBenchmark
 
     private static async Task BrokersAsync(TimeSpan duration)
     {
-        Place("Other stores, several brokers");
-        Console.WriteLine("| brokers | produce p50 | p99 | PUTs and GETs of records a second |\n|---|---|---|---|");
+        Place("Several brokers", "benchmarks/README.md");
+        Console.WriteLine("| brokers | produce p50 | p99 | PUTs and GETs per second |\n|---|---|---|---|");
         foreach (var count in (int[])[1, 3, 6])
         {
             var run = await FleetWaits.SteadyAsync(new FleetPlan(count) { Partitions = 64 }, duration, null);
@@ -118,7 +118,7 @@ internal static class ReadmeBenchmark
     private static async Task SpeedAsync(TimeSpan duration, int rounds)
     {
         var rows = await KafkaBenchmark.CompareAsync(ApacheKafka.FindHome()!, duration, rounds, hasSmallRecords: false);
-        Place("Speed");
+        Place("Performance and cost");
         Console.WriteLine($"| | {string.Join(" | ", KafkaBenchmark.Brokers)} |\n|---|---|---|---|");
         foreach (var (title, row) in SpeedRows)
         {
@@ -126,7 +126,7 @@ internal static class ReadmeBenchmark
             Console.WriteLine($"| {title} | {string.Join(" | ", cells)} |");
         }
 
-        Place("Beside Apache Kafka 4.4", "benchmarks/README.md");
+        Place("Compared with Kafka", "benchmarks/README.md");
         KafkaBenchmark.Print(rows);
     }
 }
