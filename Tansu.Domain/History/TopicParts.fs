@@ -107,12 +107,13 @@ module TopicParts =
     let private isRenamed (facts: TopicReturn) =
         facts.ReturnedAs.Name <> facts.ReturnedFrom.Name
 
-    let private ofGroups (facts: TopicReturn) (isShare: bool) =
+    /// Gives each group its past positions, unless the group has changed its type since.
+    let ofPositions (presentGroup: Func<string, Group>) (positions: GroupPositions[]) =
         let fitting, changed =
-            facts.PastPositions
-            |> Array.filter (fun one -> (one.SharedPositions.Length > 0) = isShare)
+            positions
             |> Array.partition (fun one ->
-                let group = facts.PresentGroup.Invoke one.PositionsOf
+                let group = presentGroup.Invoke one.PositionsOf
+                let isShare = one.SharedPositions.Length > 0
                 group.Kind.IsShare = isShare || (isShare && Group.isForgotten group))
 
         [
@@ -121,6 +122,11 @@ module TopicParts =
                 let names = listed (changed |> Seq.map _.PositionsOf)
                 ReturnStep.Warn $"These groups have another type now, and get no offsets: {names}."
         ]
+
+    let private ofGroups (facts: TopicReturn) (isShare: bool) =
+        facts.PastPositions
+        |> Array.filter (fun one -> (one.SharedPositions.Length > 0) = isShare)
+        |> ofPositions facts.PresentGroup
 
     let private ofTable (facts: TopicReturn) =
         let source, name = facts.ReturnedFrom, facts.ReturnedAs.Name
