@@ -1,4 +1,4 @@
-# Tests each push, and publishes a release for a tag such as v1.2.3. docs/getting-started/install.md explains the settings.
+# Tests each push, and publishes a release for a tag such as v1.2.3. See docs/internals/releasing.md.
 name: build
 
 on:
@@ -43,6 +43,20 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
       - run: sudo --preserve-env env "PATH=$PATH" .ci/run
 
+  audit:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    steps:
+      - uses: actions/checkout@v5
+        with: { persist-credentials: false }
+      - uses: actions/setup-dotnet@v5
+        with: { global-json-file: global.json }
+      - run: dotnet restore Tansu.sln
+      - name: Fail if a package has a known vulnerability
+        run: |
+          dotnet list Tansu.sln package --vulnerable --include-transitive --format json | tee audit.json
+          jq --exit-status '[.. | objects | (.vulnerabilities, .problems) | arrays | .[]] == []' audit.json
+
   program:
     if: startsWith(github.ref, 'refs/tags/v')
     strategy:
@@ -78,11 +92,13 @@ jobs:
         with: { name: "${{ matrix.processor }}", path: built }
 
   release:
-    needs: [test, all, program]
+    needs: [test, all, audit, program]
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     permissions:
       contents: write
+      id-token: write
+      attestations: write
     env:
       REGISTRY: ${{ vars.REGISTRY }}
     steps:
@@ -104,6 +120,8 @@ jobs:
           sed -i "s|^  repository: tansu$|  repository: ${REGISTRY:+$REGISTRY/}tansu|" packaging/helm/values.yaml
           helm package packaging/helm --destination built/release
           (cd built/release && sha256sum -- *) >built/SHA256SUMS
+      - uses: actions/attest-build-provenance@v3
+        with: { subject-checksums: built/SHA256SUMS }
       - name: Push the image, its sources and the chart
         if: vars.REGISTRY != ''
         working-directory: built/release
