@@ -36,8 +36,10 @@ type internal VerifyArgument =
             | Rounds _ ->
                 $"The number of rounds. In each, several writers race to append the same entry, and exactly one must win. [default: {Verification.DefaultRounds}]"
             | Cluster ->
-                "Also run three brokers and clients in a temporary place of the store, kill and suspend brokers, and check every record."
+                "Also run three brokers and clients in a temporary location in the store, kill and suspend brokers, \
+                 and check every record."
             | Duration _ -> $"With --cluster: how long the clients run. [default: {Verification.DefaultDuration}]"
             | Second_Env _ ->
-                "With --cluster: one broker reaches the store by the variables with this prefix, such as at another region's endpoint."
+                "With --cluster: one broker connects to the store using the environment variables with this prefix, \
+                 for example through another region's endpoint."
             | Json -> "Print one JSON document instead of text."

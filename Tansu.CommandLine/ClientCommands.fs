@@ -32,7 +32,9 @@ module internal ClientCommands =
         flag
             BootstrapServer
             "host"
-            $"The brokers to connect to first: host:port, separated by commas. For TLS or SASL, put tls://, sasl+tcp:// or sasl+tls:// in front. Alias: -b. [environment: {BootstrapVariable}; default: {DefaultBootstrapServer}]"
+            $"The brokers to connect to first: host:port, separated by commas. For TLS or SASL, add the prefix \
+              tls://, sasl+tcp:// or sasl+tls://. Alias: -b. [environment: {BootstrapVariable}; default: \
+              {DefaultBootstrapServer}]"
         flag
             CommandConfig
             "file"
@@ -50,13 +52,14 @@ module internal ClientCommands =
         flag
             "--topic"
             "name:partitions"
-            "A topic, or some of its partitions, such as orders:0,2; may be given several times."
+            "A topic, or some of its partitions, such as orders:0,2; may be repeated."
 
     let private execute =
         flag "--execute" "" "Apply the change. Without this flag the command is a dry run."
 
     let private pastTimes =
-        "just before a time such as 2026-01-31T12:00:00Z, a while ago such as -10m, or now. With a time from `tansu audit`, that change is left out."
+        "just before a timestamp such as 2026-01-31T12:00:00Z, a relative time such as -10m, or now. A timestamp from \
+         `tansu audit` selects the state before that change."
 
     let private owners = [
         flag "--topic" "name" "The configurations of this topic."
@@ -69,7 +72,7 @@ module internal ClientCommands =
 
     let private topics = [
         command "topic create" "Create topics." [
-            flag "" "name" "The topic to create, also as --topic; may be given several times."
+            flag "" "name" "The topic to create (or use --topic); may be repeated."
             flag "--partitions" "count" "The number of partitions. Alias: -p. [default: the broker's num.partitions]"
             flag
                 "--replication-factor"
@@ -78,7 +81,7 @@ module internal ClientCommands =
             flag
                 "--config"
                 "name=value"
-                "A configuration of the topic, such as retention.ms=7d; may be given several times."
+                "A topic configuration, such as retention.ms=7d; may be repeated."
             flag
                 "--assignment"
                 "brokers"
@@ -89,27 +92,28 @@ module internal ClientCommands =
             flag
                 ""
                 "pattern"
-                "A part of a topic's name, or a pattern with * and ?, such as 'orders-*'; may be given several times. [default: all]"
-            flag "--deleted" "" "List the deleted topics that `tansu topic undelete` can bring back, the newest first."
+                "A substring of the topic name, or a pattern with * and ?, such as 'orders-*'; may be repeated. \
+                 [default: all]"
+            flag "--deleted" "" "List the deleted topics that `tansu topic undelete` can recover, newest first."
         ]
         command "topic describe" "Show partitions, leaders, offsets and configurations of topics." [
-            flag "" "name" "The topic to describe; may be given several times. [default: all]"
+            flag "" "name" "The topic to describe; may be repeated. [default: all]"
         ]
         command "topic alter" "Add partitions to topics, or change their configurations." [
-            flag "" "name" "The topic to alter; may be given several times."
+            flag "" "name" "The topic to alter; may be repeated."
             flag "--partitions" "count" "The new total number of partitions. It can only grow."
-            flag "--config" "name=value" "A configuration to set, such as retention.ms=7d; may be given several times."
-            flag "--delete-config" "name" "A configuration to reset to its default; may be given several times."
+            flag "--config" "name=value" "A configuration to set, such as retention.ms=7d; may be repeated."
+            flag "--delete-config" "name" "A configuration to reset to its default; may be repeated."
         ]
-        command "topic delete" "Delete topics with all their records. On Tansu, `tansu topic undelete` undoes that." [
-            flag "" "name" "The topic to delete, with all its records; may be given several times."
+        command "topic delete" "Delete topics with all their records. On Tansu, `tansu topic undelete` can recover them." [
+            flag "" "name" "The topic to delete, with all its records; may be repeated."
             flag "--if-exists" "" "Do not fail if the topic does not exist."
         ]
         command "topic delete-records" "Delete the oldest records of topics." [
             flag
                 ""
                 "name:partitions"
-                "A topic, or some of its partitions, such as orders:0,2; may be given several times."
+                "A topic, or some of its partitions, such as orders:0,2; may be repeated."
             flag
                 "--before"
                 "position"
@@ -118,14 +122,14 @@ module internal ClientCommands =
             flag "--all" "" "Delete all records."
             execute
         ]
-        command "topic undelete" "Bring a deleted topic of Tansu back, with its records, configs and committed offsets." [
-            flag "" "name" "The topic. Its last deletion counts, and must lie within the cluster's history."
+        command "topic undelete" "Recover a deleted Tansu topic with its records, configs and committed offsets." [
+            flag "" "name" "The topic. Its most recent deletion is undone, and must be within the recovery window."
             flag "--as" "name" "The name of the new topic. [default: the old name]"
             execute
         ]
-        command "topic restore" "Make a new topic from a topic of Tansu as it was at a moment." [
-            flag "" "name" "The name that the topic had at that moment."
-            flag "--at" "time" $"The moment, within the cluster's history: {pastTimes}"
+        command "topic restore" "Restore a Tansu topic to a point in time, as a new topic." [
+            flag "" "name" "The name of the topic at that point in time."
+            flag "--at" "time" $"The point in time, within the recovery window: {pastTimes}"
             flag "--as" "name" "The name of the new topic. [default: the old name, if it is free]"
             execute
         ]
@@ -133,17 +137,17 @@ module internal ClientCommands =
 
     let private groups = [
         command "group list" "List the consumer groups." [
-            flag "--state" "name" "Only groups in this state, such as Stable or Empty; separate several by commas."
+            flag "--state" "name" "Only groups in this state, such as Stable or Empty; accepts a comma-separated list."
             flag "--type" "name" "Only groups of these types: classic, consumer, share or streams."
             flag "--lag" "" "Also show the total lag of each group."
         ]
         command "group describe" "Show members, assignments, committed offsets and lag of consumer groups." [
-            flag "" "name" "The group to describe; may be given several times. [default: all]"
+            flag "" "name" "The group to describe; may be repeated. [default: all]"
             flag "--members" "" "Show only the members, without offsets and lag."
-            flag "--duration" "seconds" "Look again after this time, and say whether each group gains or falls back."
+            flag "--duration" "seconds" "Sample again after this time, and report whether each group is catching up or falling behind."
         ]
         command "group reset-offsets" "Set the committed offsets of consumer groups that have no active members." [
-            flag "" "name" "The group, which must have no active members; may be given several times."
+            flag "" "name" "The group, which must have no active members; may be repeated."
             scope
             flag "--all-topics" "" "All topics for which the group has committed offsets."
             flag "--to-earliest" "" "Reset to the earliest offset of each partition."
@@ -162,12 +166,12 @@ module internal ClientCommands =
                 "--by-duration"
                 "duration"
                 "Reset to the first record that is at most this old, such as 90m, 7d or PT1H30M."
-            flag "--at" "time" $"Reset to the offsets that a group of Tansu had committed {pastTimes}"
+            flag "--at" "time" $"Reset to the offsets that the group had committed (Tansu only) {pastTimes}"
             execute
             flag "--dry-run" "" "Only show the new offsets. This is the default."
         ]
         command "group delete" "Delete consumer groups that have no active members." [
-            flag "" "name" "The group to delete, with its offsets; may be given several times."
+            flag "" "name" "The group to delete, with its offsets; may be repeated."
         ]
         command "group delete-offsets" "Delete committed offsets of a consumer group." [
             flag "" "name" "The group, which must not be subscribed to the topic."
@@ -177,32 +181,32 @@ module internal ClientCommands =
 
     let private transactions = [
         command "transaction list" "List the transactional ids, and how long their transactions have been open." [
-            flag "--state" "name" "Only transactions in this state, such as Ongoing; separate several by commas."
+            flag "--state" "name" "Only transactions in this state, such as Ongoing; accepts a comma-separated list."
         ]
         command "transaction abort" "Abort open transactions, and fence their producers." [
-            flag "" "transactional-id" "The transactional id; may be given several times."
+            flag "" "transactional-id" "The transactional id; may be repeated."
         ]
     ]
 
     let private cluster = [
-        command "cluster" "Show the brokers of a cluster with their versions and stores, sizes, history and forks." []
+        command "cluster" "Show a cluster's brokers, versions, stores, size, recovery window and forks." []
         command
             "cluster upgrade"
             "Raise the format level of a Tansu cluster. Older versions cannot open its store afterwards."
             [
-                flag "--dry-run" "" "Only show what the upgrade would bring."
-                flag "--force" "" "Upgrade although older brokers still run. They end when they read the new level."
+                flag "--dry-run" "" "Only show what the upgrade would enable."
+                flag "--force" "" "Upgrade even if older brokers are still running. They exit when they see the new format level."
             ]
-        command "cluster add-shards" "Add shards to a Tansu cluster, for new topics and new partitions. Nothing moves." [
+        command "cluster add-shards" "Add shards to a Tansu cluster, for new topics and new partitions. Existing data stays in place." [
             flag "" "count" "How many shards to add. Shards cannot be removed."
             flag "--dry-run" "" "Only check that the shards can be added."
         ]
-        command "cluster set-history" "Set the time within which a Tansu cluster can undelete, restore and fork." [
-            flag "" "length" "A time of up to 366d, such as 12h or 7d; 0 for no history; or 'default' for --gc-grace."
+        command "cluster set-history" "Set the recovery window: how far back a Tansu cluster can undelete, restore and fork." [
+            flag "" "length" "A duration of up to 366d, such as 12h or 7d; 0 to disable point-in-time recovery; or 'default' to use --gc-grace."
             execute
         ]
-        command "audit" "Show who has changed topics, configs, ACLs, users and quotas of a Tansu cluster, and when." [
-            flag "" "word" "Only changes that contain this word, such as a topic or a user; may be given several times."
+        command "audit" "Show the audit trail of a Tansu cluster: who changed topics, configs, ACLs, users and quotas." [
+            flag "" "word" "Only changes that contain this word, such as a topic or a user; may be repeated."
             flag "--count" "changes" "How many of the newest changes to show. [default: 100]"
         ]
     ]
@@ -212,7 +216,7 @@ module internal ClientCommands =
             flag
                 ""
                 "name"
-                "The configuration to show; may be given several times. [default: all that are set explicitly]"
+                "The configuration to show; may be repeated. [default: all that are set explicitly]"
             yield! owners
             flag "--all" "" "Also show the configurations that have their default values."
             flag "--describe" "" "Also show the type, the synonyms and the documentation of each configuration."
@@ -221,9 +225,9 @@ module internal ClientCommands =
             flag
                 ""
                 "name=value"
-                "The configuration to set; an empty value resets it to its default; may be given several times."
+                "The configuration to set; an empty value resets it to its default; may be repeated."
             yield! owners
-            flag "--delete" "name" "A configuration to reset to its default; may be given several times."
+            flag "--delete" "name" "A configuration to reset to its default; may be repeated."
         ]
     ]
 
@@ -233,13 +237,13 @@ module internal ClientCommands =
             flag "--password-file" "path" "The file with the password. [default: standard input]"
         ]
         command "user list" "List the users that have SCRAM credentials." []
-        command "user delete" "Delete users." [ flag "" "name" "The user to delete; may be given several times." ]
+        command "user delete" "Delete users." [ flag "" "name" "The user to delete; may be repeated." ]
     ]
 
     let private resources = [
-        flag "--topic" "name" "The topic, or '*' for all; may be given several times."
-        flag "--group" "name" "The consumer group, or '*' for all; may be given several times."
-        flag "--transactional-id" "name" "The transactional id, or '*' for all; may be given several times."
+        flag "--topic" "name" "The topic, or '*' for all; may be repeated."
+        flag "--group" "name" "The consumer group, or '*' for all; may be repeated."
+        flag "--transactional-id" "name" "The transactional id, or '*' for all; may be repeated."
         flag "--cluster" "" "The cluster resource."
     ]
 
@@ -247,7 +251,7 @@ module internal ClientCommands =
         yield! resources
         flag "--producer" "" "The ACLs that a producer needs on the topics and the transactional id."
         flag "--consumer" "" "The ACLs that a consumer needs on the topics and the group."
-        flag "--operation" "name" "An operation, such as read, write, describe or all; separate several by commas."
+        flag "--operation" "name" "An operation, such as read, write, describe or all; accepts a comma-separated list."
         flag "--prefixed" "" "Treat the resource names as prefixes (pattern type PREFIXED)."
         flag "--deny" "" "Deny instead of allow. A deny ACL overrides every allow ACL."
         flag "--host" "address" "The IP address of the clients, or a range such as 10.0.0.0/8. [default: all]"
@@ -255,15 +259,15 @@ module internal ClientCommands =
 
     let private acls = [
         command "acl create" "Create ACLs that allow or deny operations on resources." [
-            flag "" "user" "The principal, or '*' for all users; may be given several times."
+            flag "" "user" "The principal, or '*' for all users; may be repeated."
             yield! grants
         ]
         command "acl list" "List ACLs." [
-            flag "" "user" "Only the ACLs of this principal; may be given several times."
+            flag "" "user" "Only the ACLs of this principal; may be repeated."
             yield! resources
         ]
         command "acl delete" "Delete the ACLs that match all given arguments." [
-            flag "" "user" "The principal; may be given several times."
+            flag "" "user" "The principal; may be repeated."
             yield! grants
         ]
     ]
@@ -272,7 +276,7 @@ module internal ClientCommands =
         let entity = [
             flag "--user" "name" "The user; 'default' means each user without quotas of its own."
             flag "--client-id" "name" "The client id, or 'default'. With --user, that user's clients with this id."
-            flag "--ip" "address" "The address of clients, or 'default'."
+            flag "--ip" "address" "The client IP address, or 'default'."
         ]
 
         [
@@ -280,12 +284,13 @@ module internal ClientCommands =
                 flag
                     ""
                     "name=value"
-                    "A quota, such as producer_byte_rate=10MB: also consumer_byte_rate, request_percentage, controller_mutation_rate, and with --ip connection_creation_rate; may be given several times."
+                    "A quota, such as producer_byte_rate=10MB. The others are consumer_byte_rate, request_percentage, \
+                     controller_mutation_rate, and with --ip connection_creation_rate; may be repeated."
                 yield! entity
             ]
             command "quota list" "List all client quotas, or those of a user, a client id or an address." entity
             command "quota delete" "Delete quotas of a user, a client id or an address." [
-                flag "" "name" "The quota to delete; may be given several times. [default: all]"
+                flag "" "name" "The quota to delete; may be repeated. [default: all]"
                 yield! entity
             ]
         ]
@@ -298,7 +303,7 @@ module internal ClientCommands =
         }
 
         [
-            command "profile create" "Save the connection that the flags and variables describe, with its passwords." [
+            command "profile create" "Save the given connection settings, including passwords, as a named profile." [
                 flag "" "name" "The profile. An existing one is replaced."
                 yield!
                     common
@@ -306,7 +311,7 @@ module internal ClientCommands =
                 RecordCommands.registry "none"
             ]
             command "profile list" "List the profiles with their clusters and users." []
-            command "profile use" "Choose the profile of all commands that name no cluster." [
+            command "profile use" "Set the default profile for commands that specify no cluster." [
                 flag "" "name" "The profile, or 'none'."
             ]
             command "profile delete" "Delete a profile." [ flag "" "name" "The profile." ]
@@ -317,7 +322,8 @@ module internal ClientCommands =
             flag
                 Profile
                 "name"
-                $"A connection that `tansu profile create` has saved, or 'none'. [environment: {Variables.Profile}; default: as `tansu profile use` has chosen]"
+                $"A connection profile saved by `tansu profile create`, or 'none'. [environment: {Variables.Profile}; \
+                  default: set by `tansu profile use`]"
 
         match command.Name with
         | "mirror"
@@ -340,36 +346,37 @@ module internal ClientCommands =
         let file = [
             flag "" "subject" "The subject, such as orders-value for the values of the topic orders."
             flag "" "file" "The file with the schema; /dev/stdin for standard input."
-            flag "--type" "format" "avro, json or protobuf. [default: by the file's name and content]"
+            flag "--type" "format" "avro, json or protobuf. [default: detected from the file's name and content]"
             flag
                 "--reference"
                 "name=subject:version"
-                "A schema that this one refers to by this name. Without a version, the latest; may be given several times."
-            flag "--normalize" "" "Ignore differences that have no meaning, such as the order of JSON properties."
+                "A schema reference. The version defaults to the latest; may be repeated."
+            flag "--normalize" "" "Ignore insignificant differences, such as the order of JSON properties."
         ]
 
         [
             command "schema register" "Register a schema as the next version of a subject." file
             command "schema list" "List subjects with their latest versions." [
-                flag "" "pattern" "Only subjects that fit, with * and ?; may be given several times."
+                flag "" "pattern" "Only subjects that match this pattern, with the wildcards * and ?; may be repeated."
             ]
             command "schema show" "Print a schema." [
                 flag "" "subject" "The subject."
                 flag "--version" "number" "The version. [default: the latest]"
-                flag "--id" "id" "The schema with this id, instead of a subject's."
+                flag "--id" "id" "Look up the schema by id instead of by subject."
             ]
-            command "schema check" "Check that a schema is compatible with a subject, and register nothing." file
+            command "schema check" "Check that a schema is compatible with a subject, without registering it." file
             command "schema config" "Show or set the compatibility level and the mode of a subject." [
                 flag "" "subject" "The subject. It need not have a version yet."
                 flag
                     "--compatibility"
                     "level"
-                    "backward, forward or full, each also with _transitive; none; or default for the registry's level."
+                    "backward, forward or full, optionally with the suffix _transitive; none; or default for the \
+                     registry's level."
                 flag "--mode" "mode" "readwrite, readonly, import, or default for the registry's mode."
-                flag "--force" "" "Set the mode import although the subject has versions."
+                flag "--force" "" "Set import mode even if the subject has versions."
             ]
-            command "schema delete" "Delete subjects or versions. Their ids still serve to read old records." [
-                flag "" "subject" "The subject; may be given several times."
+            command "schema delete" "Soft-delete subjects or versions. Their ids remain valid for reading old records." [
+                flag "" "subject" "The subject; may be repeated."
                 flag "--version" "number" "Only this version."
                 flag "--permanent" "" "Delete the ids too. Records with these ids can then no longer be read."
             ]
@@ -402,20 +409,21 @@ module internal ClientCommands =
             flag
                 ""
                 "from"
-                "The source cluster: host:port, separated by commas. For TLS or SASL, put tls://, sasl+tcp:// or sasl+tls:// in front."
+                "The source cluster: host:port, separated by commas. For TLS or SASL, add the prefix tls://, \
+                 sasl+tcp:// or sasl+tls://."
             flag "" "to" "The target cluster, in the same form."
             flag
                 "--topic"
                 "pattern"
-                "A topic, or a pattern with * and ?; may be given several times. Alias: -t. [default: all]"
+                "A topic, or a pattern with * and ?; may be repeated. Alias: -t. [default: all]"
             flag
                 "--rename"
                 "old=new"
-                "Rename a topic at the target, or several by a pattern such as 'shop.*=eu.*'; may be given several times."
+                "Rename a topic at the target, or several by a pattern such as 'shop.*=eu.*'; may be repeated."
             flag
                 "--config"
                 "name=value"
-                "A topic configuration for the target, which overrides the source's; may be given several times."
+                "A topic configuration for the target, which overrides the source's; may be repeated."
             flag "--follow" "" "Keep copying new records until Ctrl+C, then copy the rest and verify the copy."
             flag "--no-check" "" "Do not verify the copy by reading it back."
             flag "--renumber" "" "Let the target assign new offsets. A Kafka target always does."
@@ -435,11 +443,14 @@ module internal ClientCommands =
             flag
                 "--from-registry"
                 "url"
-                "Copy the schemas of this registry too, with their ids. Without the two clusters, copy only them. The variables FROM_SCHEMA_REGISTRY_USER and so on apply. [environment: FROM_SCHEMA_REGISTRY_URL]"
+                "Also copy this registry's schemas, preserving their ids. If no clusters are given, copy only the \
+                 schemas. The variables FROM_SCHEMA_REGISTRY_USER and so on apply. [environment: \
+                 FROM_SCHEMA_REGISTRY_URL]"
             flag
                 "--to-registry"
                 "url"
-                "The registry that gets the schemas. The variables TO_SCHEMA_REGISTRY_USER and so on apply. [environment: TO_SCHEMA_REGISTRY_URL]"
+                "The target schema registry. The variables TO_SCHEMA_REGISTRY_USER and so on apply. [environment: \
+                 TO_SCHEMA_REGISTRY_URL]"
             yield!
                 common
                 |> List.filter (fun flag -> flag.Flag <> BootstrapServer && flag.Flag <> CommandConfig)
@@ -448,35 +459,35 @@ module internal ClientCommands =
 
     let private surveys =
         let word =
-            flag "" "word" "Only rows that contain this text, such as a user or an address; may be given several times."
+            flag "" "word" "Only rows that contain this text, such as a user or an address; may be repeated."
 
         [
             command "top" "Show the busiest clients, users and topics of all Tansu brokers: rates, errors, throttling." [
                 word
-                flag "--sort" "bytes|requests|errors|throttled" "The rate that comes first. [default: bytes]"
-                flag "--count" "count" "The most rows of each table. [default: 10]"
+                flag "--sort" "bytes|requests|errors|throttled" "The rate to sort by. [default: bytes]"
+                flag "--count" "count" "The maximum number of rows per table. [default: 10]"
             ]
-            command "connections" "List the connections of all Tansu brokers, those with the newest requests first." [
+            command "connections" "List the connections of all Tansu brokers, most recently active first." [
                 word
-                flag "--count" "count" "The most connections to show. [default: 100]"
+                flag "--count" "count" "The maximum number of connections to show. [default: 100]"
             ]
-            command "connections close" "Close a connection. Its client may connect again." [
-                flag "" "id" "The connection, as `tansu connections` shows it."
+            command "connections close" "Close a client connection. The client may reconnect." [
+                flag "" "id" "The connection id, from `tansu connections`."
             ]
-            command "cost" "Show a month's bill of a Tansu cluster, and the setting that would save most." [
-                flag "" "price" $"A price in place of the list price: {GivenPrice.Allowed}."
+            command "cost" "Estimate the monthly cost of a Tansu cluster, and suggest the setting that would save the most." [
+                flag "" "price" $"Override a list price: {GivenPrice.Allowed}."
             ]
-            command "support-bundle" "Write versions, settings, warnings and metrics of all Tansu brokers into a file." [
-                flag "" "file" "The new file. [default: tansu-support-TIME.json, or with --json standard output]"
+            command "support-bundle" "Collect versions, settings, warnings and metrics from all Tansu brokers for a bug report." [
+                flag "" "file" "The file to create. [default: tansu-support-TIME.json, or standard output with --json]"
             ]
         ]
 
     let private erase =
         command
             "erase"
-            "Erase the bytes of deleted topics and records from Tansu's store now, and wait until they are gone. \
-             This also gives up the history and ends all forks. \
-             The user must be authorized to ALTER the cluster."
+            "Permanently erase deleted topics and records from Tansu's store now, and wait until they are gone. This \
+             also discards all recovery points and invalidates all forks. The user must be authorized to ALTER the \
+             cluster."
             []
 
     let private preview =
@@ -485,18 +496,18 @@ module internal ClientCommands =
             flag
                 "--config"
                 "name=value"
-                "A configuration to try, such as tansu.lake.schema=infer; may be given several times."
-            flag "--count" "count" "The most rows to show. [default: 10]"
+                "A configuration to try, such as tansu.lake.schema=infer; may be repeated."
+            flag "--count" "count" "The maximum number of rows to show. [default: 10]"
         ]
 
     let private lake =
         command "lake status" "Show the tables of a Tansu cluster: their lag, rows, files, dead letters and problems." [
-            flag "" "topic" "The topic whose table to show; may be given several times. [default: all]"
-            flag "--check" "" "Exit with code 1 if a table has a problem, such as being behind."
+            flag "" "topic" "The topic whose table to show; may be repeated. [default: all]"
+            flag "--check" "" "Exit with code 1 if a table has a problem, such as excessive lag."
         ]
 
     let private standby = [
-        command "standby status" "Show how far the standby of a Tansu cluster (--standby-store) is behind." [
+        command "standby status" "Show the state and replication lag of a Tansu cluster's standby (--standby-store)." [
             flag "--check" "" "Exit with code 1 unless the standby is current."
         ]
         command "standby detach" "Remove the standby from a cluster whose brokers run without --standby-store." [
@@ -504,10 +515,11 @@ module internal ClientCommands =
         ]
         command
             "standby switch"
-            "Move a running cluster into its standby. Clients pause, and lose nothing. The old store becomes the standby."
+            "Switch a running cluster over to its standby. Clients pause, and no data is lost. The old store becomes \
+             the standby."
             [
                 execute
-                flag "--no-check" "" "Only list the standby's objects first, instead of reading all its records."
+                flag "--no-check" "" "Before the switchover, only list the standby's objects instead of reading all its records."
             ]
     ]
 
@@ -518,9 +530,9 @@ module internal ClientCommands =
         let command name purpose flags : ClientCommand = { Name = name; Purpose = purpose; Flags = flags @ [ json ] }
 
         let stores (target: string) = [
-            flag "" "from" "The store of the cluster: a URL as for --storage-engine, or a directory. Brokers may run."
+            flag "" "from" "The source store: a URL as for --storage-engine, or a directory. Brokers can keep running."
             flag "" "to" target
-            flag "--at" "time" $"The moment, within the cluster's history: {pastTimes} [default: now]"
+            flag "--at" "time" $"The point in time, within the recovery window: {pastTimes} [default: now]"
             flag "--data-store" "url" "The data store of the source, if it has one."
         ]
 
@@ -529,31 +541,32 @@ module internal ClientCommands =
         [
             command
                 "restore"
-                "Copy a whole Tansu cluster, as it was at a moment, into another store. This is also the backup."
+                "Back up or restore a whole Tansu cluster: copy it, as of a point in time, to another store."
                 [
                     yield!
                         stores
-                            "The store of the copy: an empty one, or an earlier copy on which no broker has run. Only new objects are copied then."
-                    flag "--no-check" "" "Do not read the whole copy back at the end."
+                            "The target store. It must be empty, or hold an earlier copy on which no broker has run, \
+                             which is then updated incrementally."
+                    flag "--no-check" "" "Do not verify the copy by reading it back."
                 ]
-            command "fork" "Make a new Tansu cluster that reads the records of another one, without copying them." [
+            command "fork" "Create a Tansu cluster that shares another cluster's records without copying them." [
                 yield! stores "The store of the fork, which must be empty."
-                flag "--keep" "duration" $"The fork ends after this time. [default: {DefaultForkKeep}]"
+                flag "--keep" "duration" $"The fork expires after this time. [default: {DefaultForkKeep}]"
             ]
-            command "fork list" "List the forks of a cluster, and its restores that are running." [ parent ]
-            command "fork release" "End a fork, so that its parent may delete the records that only the fork needs." [
+            command "fork list" "List a cluster's forks and running restores." [ parent ]
+            command "fork release" "Release a fork, so that its parent can delete the records that only the fork needs." [
                 parent
-                flag "" "id" "The fork, as `tansu fork list` shows it."
+                flag "" "id" "The fork id, from `tansu fork list`."
             ]
-            command "promote" "Open a standby at the moment that it has reached, after the cluster's store is lost." [
+            command "promote" "Fail over to a standby at its latest recovery point, after the primary store is lost." [
                 flag "" "standby" "The standby: a URL as for --standby-store, or a directory."
             ]
             command "standby drill" "Verify that a standby would open and serve all its records. Changes nothing." [
                 flag "" "standby" "The standby: a URL or a directory. [environment: STANDBY_STORE]"
                 flag "--data-store" "url" "The standby's data store, if it has one. [environment: DATA_STORE]"
             ]
-            command "standby lost" "List the records that only the store from before a promotion has." [
-                flag "" "old" "The store that had the cluster."
+            command "standby lost" "List the records lost in a failover: those that exist only in the old primary store." [
+                flag "" "old" "The old primary store."
                 flag "" "promoted" "The store that was promoted."
             ]
         ]

@@ -48,18 +48,18 @@ module internal ClientReading =
     /// Returns the arguments without a flag. At least one is required.
     let named (what: string) (typed: TypedFlags) =
         match all "" typed with
-        | [] -> refuse $"no {what} is given"
+        | [] -> refuse $"no {what} specified"
         | names -> names |> List.distinct |> Array.ofList
 
     let theOnly what typed =
         match named what typed with
         | [| name |] -> name
-        | _ -> refuse $"more than one {what} is given"
+        | _ -> refuse $"only one {what} may be specified"
 
     /// Reads `--execute` and `--dry-run`.
     let consent typed =
         match has "--execute" typed, has "--dry-run" typed with
-        | true, true -> refuse "either --execute or --dry-run may be given"
+        | true, true -> refuse "--execute and --dry-run are mutually exclusive"
         | true, false -> Consent.Given
         | false, true -> Consent.Withheld
         | false, false -> Consent.Asked
@@ -95,7 +95,7 @@ module internal ClientReading =
         match protocol, Value.endpointOn 9092 1 url with
         | None, _ -> Error "tcp, tls, sasl+tcp or sasl+tls before the ://"
         | Some protocol, Ok endpoint -> Ok(endpoint, protocol)
-        | _ -> Error "host:port with a port from 1 to 65535, several with commas between"
+        | _ -> Error "host:port with a port from 1 to 65535, or a comma-separated list of them"
 
     /// Replaces `${NAME}` in the value of a flag or variable.
     let expanded variable name text =
@@ -163,7 +163,7 @@ module internal ClientReading =
         // Never repeat such an address: it may have a password.
         if text.Contains '@' then
             refuse
-                $"{name}: the user and the password belong into {prefix}BOOTSTRAP_USER and {prefix}BOOTSTRAP_PASSWORD"
+                $"{name}: the user and the password belong in {prefix}BOOTSTRAP_USER and {prefix}BOOTSTRAP_PASSWORD"
 
         let text = expanded variable name text
 
@@ -223,7 +223,7 @@ module internal ClientReading =
             && (has "--partitions" typed || has "--replication-factor" typed)
         then
             refuse
-                "--assignment says how many partitions and copies there are: leave --partitions and --replication-factor out"
+                "--assignment cannot be combined with --partitions or --replication-factor"
 
         CreateTopics(
             named "topic" typed,
@@ -242,7 +242,7 @@ module internal ClientReading =
         let partitions = number "--partitions" 1 Int32.MaxValue -1 typed
 
         if partitions < 0 && List.isEmpty changes then
-            refuse "nothing to alter is given: --partitions, --config or --delete-config"
+            refuse "nothing to alter: specify --partitions, --config or --delete-config"
 
         AlterTopics(topics, partitions, Array.ofList changes)
 
@@ -274,7 +274,7 @@ module internal ClientReading =
     let private offset (text: string) : Result<int64, string> =
         match wholeNumber64 text with
         | Ok value when value >= 0L -> Ok value
-        | _ -> Error "a whole number from 0"
+        | _ -> Error "a whole number of at least 0"
 
     let time (text: string) : Result<int64, string> =
         let styles = DateTimeStyles.AssumeUniversal ||| DateTimeStyles.AdjustToUniversal
@@ -333,7 +333,7 @@ module internal ClientReading =
         match Units.tryTime text with
         | _ when text = "0" -> Ok 0L
         | Some lengthMs when lengthMs <= 366L * 86_400_000L -> Ok lengthMs
-        | _ -> Error "a time of up to 366d, such as 12h or 7d; 0; or default"
+        | _ -> Error "a duration of up to 366d, such as 12h or 7d; 0; or default"
 
     let private setHistory typed =
         match theOnly "length" typed with
@@ -347,7 +347,7 @@ module internal ClientReading =
         match one "--at" typed with
         | Some text -> RestoreTopic(topic, newName, valued "--at" pastTime text, has "--execute" typed)
         | None when command = "topic undelete" -> UndeleteTopic(topic, newName, has "--execute" typed)
-        | None -> refuse "no --at is given. `tansu audit` shows the times of changes"
+        | None -> refuse "--at is required. `tansu audit` shows the times of changes"
 
     let private deleteRecords typed =
         let topics = named "topic" typed |> Array.map (scope "topic")
@@ -361,7 +361,7 @@ module internal ClientReading =
                     ToTime(valued "--before" (time >> Result.mapError (fun allowed -> $"an offset, or {allowed}")) text)
             | None, Some text, false -> ByDuration(valued "--older-than" duration text)
             | None, None, true -> ToLatest
-            | _ -> refuse "exactly one of --before, --older-than and --all is needed"
+            | _ -> refuse "exactly one of --before, --older-than and --all is required"
 
         DeleteRecordsBefore(topics, target, has "--execute" typed)
 
@@ -384,14 +384,15 @@ module internal ClientReading =
         | [ target ] -> target
         | _ ->
             refuse
-                "exactly one of --to-earliest, --to-latest, --to-current, --to-offset, --to-datetime, --shift-by, --by-duration and --at is needed"
+                "exactly one of --to-earliest, --to-latest, --to-current, --to-offset, --to-datetime, --shift-by, \
+                 --by-duration and --at is required"
 
     let private resetOffsets typed =
         let groups = named "group" typed
         let topics = all "--topic" typed |> List.map (scope "--topic") |> Array.ofList
 
         if (topics.Length > 0) = has "--all-topics" typed then
-            refuse "either --topic or --all-topics is needed"
+            refuse "either --topic or --all-topics is required"
 
         ResetOffsets(groups, topics, target typed, has "--execute" typed)
 
@@ -399,7 +400,7 @@ module internal ClientReading =
         let group = theOnly "group" typed
 
         match all "--topic" typed with
-        | [] -> refuse "no --topic is given"
+        | [] -> refuse "--topic is required"
         | topics -> DeleteOffsets(group, topics |> List.map (scope "--topic") |> Array.ofList)
 
     let private owner (typed: TypedFlags) =
@@ -415,7 +416,7 @@ module internal ClientReading =
                     id
             )
         | None, None, Some group -> OfGroup group
-        | _ -> refuse "exactly one of --topic, --broker and --group is needed"
+        | _ -> refuse "exactly one of --topic, --broker and --group is required"
 
     let private getConfigs typed =
         GetConfigs(owner typed, Array.ofList (all "" typed), has "--all" typed, has "--describe" typed)
@@ -429,7 +430,7 @@ module internal ClientReading =
             | change -> change
 
         match List.map set (all "" typed) @ List.map deletion (all "--delete" typed) with
-        | [] -> refuse "nothing to set is given: name=value, or --delete name"
+        | [] -> refuse "nothing to set: specify name=value, or --delete name"
         | changes -> SetConfigs(owner, Array.ofList changes)
 
     let private operations = [
@@ -515,14 +516,14 @@ module internal ClientReading =
         let wanted = acls typed
 
         if wanted.Principals.Length = 0 then
-            refuse "no user is given"
+            refuse "no user specified"
 
         if wanted.Grants.Length = 0 then
             refuse
-                "nothing is given that the user may do something with: --topic, --group, --transactional-id or --cluster"
+                "no resource specified: use --topic, --group, --transactional-id or --cluster"
 
         if wanted.Grants |> Array.exists (fun grant -> grant.Operation = "any") then
-            refuse "nothing is given that the user may do: --producer, --consumer or --operation"
+            refuse "no operation specified: use --producer, --consumer or --operation"
 
         CreateAcls wanted
 
@@ -530,7 +531,7 @@ module internal ClientReading =
         let wanted = acls typed
 
         if wanted.Principals.Length = 0 && wanted.Grants.Length = 0 then
-            refuse "neither a user nor a topic, group, transactional id or --cluster is given"
+            refuse "specify a user, a topic, a group, a transactional id or --cluster"
 
         DeleteAcls wanted
 

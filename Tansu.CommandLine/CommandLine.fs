@@ -237,12 +237,12 @@ type CommandLine private () =
             | _ -> Choice2Of2(refuse "tansu completion" "'completion' needs a shell: bash or zsh")
         elif not (Help.isGroup first) || Option.exists isMeant (ClientCommands.tryFind first) then
             match ClientCommands.tryFind first with
-            | None -> Choice2Of2(refuseWith (Help.commandHint first) "tansu" $"there is no command '{first}'")
+            | None -> Choice2Of2(refuseWith (Help.commandHint first) "tansu" $"unknown command '{first}'")
             | Some command when Array.exists isHelp arguments[1..] -> Choice2Of2(Print(Help.ofCommand command))
             | Some _ -> parseCommand first arguments[1..]
         elif arguments.Length = 1 then
             let choices = String.concat ", " (Help.choices first)
-            Choice2Of2(refuse $"tansu {first}" $"'{first}' needs one of its commands: {choices}")
+            Choice2Of2(refuse $"tansu {first}" $"'{first}' requires a subcommand: {choices}")
         elif isHelp arguments[1] then
             Choice2Of2(Print(Help.ofGroup first))
         else
@@ -250,10 +250,10 @@ type CommandLine private () =
             | None ->
                 let hint =
                     match Habits.hint arguments[1] (Help.choices first) with
-                    | "" -> " Its commands: " + String.concat ", " (Help.choices first) + "."
+                    | "" -> " Available commands: " + String.concat ", " (Help.choices first) + "."
                     | near -> near
 
-                Choice2Of2(refuseWith hint $"tansu {first}" $"there is no command '{first} {arguments[1]}'")
+                Choice2Of2(refuseWith hint $"tansu {first}" $"unknown command '{first} {arguments[1]}'")
             | Some command when
                 arguments
                 |> Array.exists (fun argument -> argument = "--help" || argument = "-h")
@@ -320,7 +320,7 @@ type CommandLine private () =
 
             match RecordReading.dump typed with
             | Ok _ when asksBroker && ClientReading.has BrokerFlags.StorageEngine.Name typed ->
-                refuse "tansu dump" "either --storage-engine or a broker may be given"
+                refuse "tansu dump" "--storage-engine and a broker are mutually exclusive"
             | Ok task when asksBroker -> withCluster (fun _ _ -> DumpThroughBroker task) "dump" typed
             | Ok task ->
                 withStore engine (fun options -> DumpStore(options.Get BrokerFlags.StorageEngine, task, missing))
@@ -376,7 +376,7 @@ type CommandLine private () =
                     | Ok rounds ->
                         let dataStore = options.Get BrokerFlags.DataStore
                         VerifyStore(options.Get BrokerFlags.StorageEngine, dataStore, rounds, json, missing)
-                    | Error allowed -> Refuse($"tansu: --rounds: allowed is {allowed}", 2))
+                    | Error allowed -> Refuse($"tansu: --rounds: expected {allowed}", 2))
 
     // A URL in the wrong place would come back in the message, with its password.
     static let withoutSecrets (arguments: string array) (command: Command) =
@@ -451,7 +451,7 @@ type CommandLine private () =
 
             // A file has at least as many bytes as characters, so a huge file can be refused without reading it.
             if file.Exists && file.Length > 4L * int64 DotEnv.MaxCharacters then
-                Refuse($"tansu: {path} has {file.Length} bytes, which is too many", 1)
+                Refuse($"tansu: {path} is too large ({file.Length} bytes)", 1)
             else
                 let text =
                     if file.Exists then

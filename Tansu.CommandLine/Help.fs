@@ -34,14 +34,14 @@ module internal Help =
         "promote|mirror", "open a standby; move from or to Kafka"
         "perf produce|consume|latency", "measure speed: throughput and latency"
         "profile create|list|use|delete", "save connections to clusters by name"
-        "verify-store|check|dump", "is a store safe, damaged? logs for support"
+        "verify-store|check|dump", "store safety, corruption; support dumps"
     ]
 
     let private exitCodes =
         "EXIT CODES:\n\
-         \x20   0  done\n\
-         \x20   1  failed, even if only for one of several topics or groups; standard error has the reason\n\
-         \x20   2  wrong usage"
+         \x20   0  success\n\
+         \x20   1  failure, even if only for one of several topics or groups; standard error has the reason\n\
+         \x20   2  usage error"
 
     let private lines (chosen: (string * string) list) =
         // A longer name moves only its own purpose to the right.
@@ -98,9 +98,9 @@ module internal Help =
 
     /// The text of `tansu completion --help`.
     let ofCompletion () =
-        "Print the script with which a shell completes commands, flags, topics and groups.\n\n\
+        "Print a shell completion script for commands, flags, topics and groups.\n\n\
          USAGE: tansu completion <bash|zsh>\n\n\
-         Write `source <(tansu completion bash)` into ~/.bashrc, or the same for zsh into ~/.zshrc after compinit."
+         Add `source <(tansu completion bash)` to ~/.bashrc, or the zsh equivalent to ~/.zshrc after compinit."
 
     /// The text of `tansu --help`.
     let ofAll (version: string) =
@@ -151,7 +151,7 @@ module internal Help =
         String.concat "\n" [
             "Run a broker.\n\nUSAGE: tansu broker [flags]\n"
             "A flag overrides its environment variable, which overrides the file .env in the working directory."
-            "Sizes and times may have a unit, as in 512MiB, 30s or 7d."
+            "Sizes and durations may have a unit, as in 512MiB, 30s or 7d."
 
             for group, flags in List.groupBy (fun (flag: BrokerFlag) -> flag.Group) BrokerFlags.All do
                 $"\n{group.ToUpperInvariant()}:"

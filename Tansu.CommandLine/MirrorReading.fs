@@ -13,7 +13,7 @@ module internal MirrorReading =
             && before.EndsWith '*' = after.Contains '*'
             ->
             Ok { OldName = before; NewName = after }
-        | _ -> Error "old=new, or old*=new* for all names that begin alike"
+        | _ -> Error "old=new, or old*=new* to replace a prefix"
 
     /// Reads the arguments, or returns one line with the error.
     let read (variable: string -> string option) (typed: TypedFlags) : Result<ClientSettings * ClientTask, string> =
@@ -45,11 +45,11 @@ module internal MirrorReading =
 
             match addresses with
             | _ when hasRegistry source <> hasRegistry target ->
-                refuse "--from-registry and --to-registry need each other"
+                refuse "--from-registry and --to-registry must be used together"
             | [] when hasRegistry source && List.forall isForRegistries typed ->
                 source, OnSchemas(MirrorSchemas target)
             | _ when has "--dry-run" typed && has "--follow" typed ->
-                refuse "either --follow or --dry-run may be given"
+                refuse "--follow and --dry-run are mutually exclusive"
             | _ when hasSource && hasTarget && left.IsEmpty ->
                 source,
                 MirrorTo {
@@ -66,4 +66,4 @@ module internal MirrorReading =
                 }
             | _ when has "--from-profile" typed || has "--to-profile" typed ->
                 refuse "each side needs either a profile or an address"
-            | _ -> refuse "two addresses are needed: FROM and TO")
+            | _ -> refuse "two addresses are required: FROM and TO")

@@ -22,7 +22,7 @@ module internal ProfileReading =
     let private needed (variable: string -> string option) =
         match folder variable with
         | Some folder -> folder
-        | None -> refuse "profiles need a folder: set HOME or TANSU_CONFIG_DIR"
+        | None -> refuse "cannot locate the profile directory: set HOME or TANSU_CONFIG_DIR"
 
     let private reading (variable: string -> string option) (read: Profiles -> 'result) =
         try
@@ -99,21 +99,21 @@ module internal ProfileReading =
 
         let saved (name: string) (value: string) =
             match name with
-            | _ when value.IndexOfAny [| '\r'; '\n'; '\000' |] >= 0 -> refuse $"{name} has a line break"
+            | _ when value.IndexOfAny [| '\r'; '\n'; '\000' |] >= 0 -> refuse $"{name} contains a line break"
             | ClientCommands.BootstrapVariable -> expanded variable name value
             | ClientCommands.CommandConfigVariable
             | "BOOTSTRAP_CA"
             | "SCHEMA_REGISTRY_CA" ->
                 Path.GetFullPath(Path.Combine(Environment.CurrentDirectory, expanded variable name value))
             | RegistryUrl when value.Contains '@' ->
-                refuse "the registry's user and password belong into SCHEMA_REGISTRY_USER and SCHEMA_REGISTRY_PASSWORD"
+                refuse "the registry's user and password belong in SCHEMA_REGISTRY_USER and SCHEMA_REGISTRY_PASSWORD"
             | _ -> value
 
         if
             (given ClientCommands.BootstrapVariable).IsNone
             && (given ClientCommands.CommandConfigVariable).IsNone
         then
-            refuse "a profile needs a cluster: give --bootstrap-server or --command-config"
+            refuse "a profile needs a cluster: specify --bootstrap-server or --command-config"
 
         Variables.ofCluster () @ Variables.ofRegistry ()
         |> List.choose (fun name -> given name |> Option.map (fun value -> name, saved name value))

@@ -22,7 +22,7 @@ type Profiles(folder: string) =
         if isName name then
             Path.Combine(files, name + ".env")
         else
-            fail "the name of a profile has up to 100 letters, digits, '.', '_' or '-', and is not 'none'"
+            fail "a profile name must consist of up to 100 letters, digits, '.', '_' or '-', and must not be 'none'"
 
     let names () =
         if Directory.Exists files then
@@ -70,9 +70,9 @@ type Profiles(folder: string) =
         | Ok variables ->
             for variable in variables.Keys do
                 if not (List.contains variable known) then
-                    fail $"{path}: a profile cannot have {variable}.{Spelling.hint variable known}"
+                    fail $"{path}: a profile cannot contain {variable}.{Spelling.hint variable known}"
                 elif isShared && Regex.IsMatch(variable, "_(PASSWORD|TOKEN)$") then
-                    fail $"other users may read {variable} in {path}: run `chmod 600` on the file"
+                    fail $"other users can read {variable} in {path}: run `chmod 600` on the file"
 
             Map.filter (fun _ value -> value <> "") variables
 

@@ -14,7 +14,7 @@ module internal QuotaReading =
 
     let private owner typed =
         match entity typed with
-        | [||] -> refuse "--user, --client-id or --ip is needed"
+        | [||] -> refuse "--user, --client-id or --ip is required"
         | parts -> parts
 
     // The broker judges the name, since a newer one may have more quotas.

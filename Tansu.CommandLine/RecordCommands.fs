@@ -83,7 +83,7 @@ module internal RecordCommands =
                 "text"
                 "The text between the key and the value of a line. \\t means a tab, and a single space means any run of spaces and tabs."
             flag "--key" "text" "The key of every record."
-            flag "--header" "name=value" "A header of every record; may be given several times."
+            flag "--header" "name=value" "A header of every record; may be repeated."
             flag
                 "--partition"
                 "number"
@@ -100,8 +100,8 @@ module internal RecordCommands =
             flag
                 "--value-subject"
                 "subject"
-                "Each value is JSON, and is encoded by the latest schema of this subject, such as orders-value."
-            flag "--key-subject" "subject" "The same for each key."
+                "Each value is JSON, and is serialized with the latest schema of this subject, such as orders-value."
+            flag "--key-subject" "subject" "Like --value-subject, for keys."
             registry "http://localhost:8081"
             flag
                 "--keep-partitions"
@@ -135,10 +135,11 @@ module internal RecordCommands =
                 flag
                     "--until"
                     "position"
-                    "Stop before this position, in a form of --from, and at the latest at the end offsets that the partitions had at the start. [default: end]"
+                    "Stop before this position, which has the same format as --from. Reading never continues past the \
+                     end offsets from when the command started. [default: end]"
                 flag "--follow" "" "Do not stop at the end, but wait for new records."
                 flag "--count" "records" "Stop after this many records. Alias: -n."
-                flag "--partition" "number" "The partition; separate several by commas. Alias: -p. [default: all]"
+                flag "--partition" "number" "The partition; accepts a comma-separated list. Alias: -p. [default: all]"
                 flag "--group" "name" "Consume as a member of this consumer group, and commit offsets. Alias: -g."
                 isolation "read_committed"
                 flag
@@ -147,8 +148,8 @@ module internal RecordCommands =
                     "json for one object per line, or a template with %k key, %v or %s value, %K and %S their lengths, %t topic, %p partition, %o offset, %T timestamp, %h headers, %% percent, \\n \\t \\xNN characters. No newline is added to a template. [default: the value and a newline]"
                 flag "--json" "" "The same as --format json."
                 flag "--null-value" "text" "The text to print for a null key or value. [default: nothing]"
-                flag "--decode" "" "Print keys and values that name a schema of the registry as JSON."
-                flag "--readable" "" "The same, with decimals, dates, times and UUIDs as people write them."
+                flag "--decode" "" "Deserialize keys and values that carry a schema id, and print them as JSON."
+                flag "--readable" "" "Like --decode, with human-readable decimals, dates, times and UUIDs."
                 registry "http://localhost:8081"
             ]
     ]
@@ -221,7 +222,7 @@ module internal RecordCommands =
     let dump =
         command
             "dump"
-            "Print the entries or snapshots of a log in the store, for troubleshooting. The store is only read."
+            "Print the entries or snapshots of a log in the store, for troubleshooting. The store is not modified."
             [
                 flag
                     "--storage-engine"
@@ -230,7 +231,7 @@ module internal RecordCommands =
                 flag
                     "--log"
                     "name"
-                    "The log: catalog (the cluster's metadata), schemas, or shard-0, shard-1 and so on. [default: catalog]"
+                    "The log: catalog (the metadata log), schemas, or shard-0, shard-1 and so on. [default: catalog]"
                 flag "--from" "number" "The number of the first entry to print. [default: the oldest]"
                 flag "--count" "entries" "The maximum number of entries to print. [default: all]"
                 flag "--snapshots" "" "Print the snapshots instead: number, time, size and a summary of the contents."
@@ -241,7 +242,8 @@ module internal RecordCommands =
     let check =
         command
             "check"
-            "Read a whole store, and list what is damaged or missing. Brokers may run meanwhile. The exit code is 1 if anything is found."
+            "Scan a whole store for corrupt or missing data. Brokers can keep running. The exit code is 1 if a \
+             problem is found."
             [
                 flag
                     "--storage-engine"
@@ -254,7 +256,8 @@ module internal RecordCommands =
                 flag
                     "--repair"
                     ""
-                    "Show a plan, ask, restore data from the other store of a pair, and discard what no copy has. Stop the broker of a file:// store first."
+                    "After confirmation, restore data from the paired standby or primary store, and discard \
+                     unrecoverable data. Stop the broker of a file:// store first."
                 flag "--from" "url" "Also repair from this backup or standby."
                 flag "--accept-loss" "" "Discard data even if another copy is unreachable or may still have it."
                 flag "--execute" "" "Repair without asking."

@@ -23,7 +23,7 @@ module internal RecordReading =
         let read (text: string) =
             match Int64.TryParse(text, NumberStyles.AllowLeadingSign, CultureInfo.InvariantCulture) with
             | true, value when value >= lowest -> Ok value
-            | _ -> Error $"a whole number from {lowest}"
+            | _ -> Error $"a whole number of at least {lowest}"
 
         one flag typed |> Option.map (valued flag read) |> Option.defaultValue fallback
 
@@ -109,13 +109,13 @@ module internal RecordReading =
     // Kafka allows no comma in the name of a topic.
     let private topics typed =
         match listed (all "" typed @ all "--topic" typed) with
-        | [] -> refuse "no topic is given"
+        | [] -> refuse "no topic specified"
         | names -> names |> List.distinct |> Array.ofList
 
     let private topic typed =
         match topics typed with
         | [| name |] -> name
-        | _ -> refuse "more than one topic is given"
+        | _ -> refuse "only one topic may be specified"
 
     let private lineRange (text: string) : LineRange =
         let first, last =
@@ -126,7 +126,7 @@ module internal RecordReading =
 
         match wholeNumber64 first, last with
         | Ok first, Ok last when 1L <= first && first <= last -> { First = first; Last = last }
-        | _ -> refuse $"--only-lines: '{text}' is not allowed: expected numbers of lines such as 3,7-9,120-"
+        | _ -> refuse $"--only-lines: '{text}' is not allowed: expected line numbers such as 3,7-9,120-"
 
     let private produce typed : ProduceTask =
         let isJson = has "--json" typed || one "--format" typed = Some "json"
@@ -141,16 +141,16 @@ module internal RecordReading =
             isJson
             && (has "--key-separator" typed || has "--key" typed || has "--null-value" typed)
         then
-            refuse "--key, --key-separator and --null-value are for lines of text"
+            refuse "--key, --key-separator and --null-value apply only to text input"
 
         if has "--key-separator" typed && has "--key" typed then
-            refuse "either --key or --key-separator may be given"
+            refuse "--key and --key-separator are mutually exclusive"
 
         if has "--keep-partitions" typed && not isJson then
             refuse "--keep-partitions needs --json"
 
         if one "--key-separator" typed = Some "" then
-            refuse "--key-separator may not be empty"
+            refuse "--key-separator must not be empty"
 
         if
             has "--registry" typed
@@ -217,16 +217,16 @@ module internal RecordReading =
         let group = one "--group" typed
 
         if has "--follow" typed && has "--until" typed then
-            refuse "either --follow or --until may be given"
+            refuse "--follow and --until are mutually exclusive"
 
         if has "--from" typed && has "--from-beginning" typed then
-            refuse "either --from or --from-beginning may be given"
+            refuse "--from and --from-beginning are mutually exclusive"
 
         if group.IsSome && has "--partition" typed then
-            refuse "a group shares out the partitions: leave --partition or --group out"
+            refuse "--partition and --group are mutually exclusive: the group assigns the partitions"
 
         if has "--json" typed && format.IsSome && format <> Some "json" then
-            refuse "either --json or another --format may be given"
+            refuse "--json and another --format are mutually exclusive"
 
         let isJson = has "--json" typed || format = Some "json"
 
@@ -265,7 +265,7 @@ module internal RecordReading =
         let recordSize = size "--record-size" 1 mostBatchBytes 100 typed
 
         if has "--throughput" typed && has "--target-mb" typed then
-            refuse "either --throughput or --target-mb may be given"
+            refuse "--throughput and --target-mb are mutually exclusive"
 
         let acks = acks typed
         let transactionRecords = number64 "--transaction-records" 1L 0L typed
@@ -276,7 +276,7 @@ module internal RecordReading =
         let inFlight = number "--in-flight" 1 1000 5 typed
 
         if acks < 0 && inFlight > 5 then
-            refuse "--in-flight: with --acks all at most 5 batches are under way at once"
+            refuse "--in-flight: with --acks all at most 5 batches can be in flight"
 
         let fallbackRecords =
             match kind with
@@ -329,14 +329,14 @@ module internal RecordReading =
         | "perf produce" -> Measure(perf PerfProduce typed)
         | "perf consume" -> Measure(perf PerfConsume typed)
         | "perf latency" -> Measure(perf PerfLatency typed)
-        | _ -> refuse $"there is no command '{command}'"
+        | _ -> refuse $"unknown command '{command}'"
 
     /// Returns the task of `tansu dump`, or one line with the error.
     let dump (typed: TypedFlags) : Result<DumpTask, string> =
         readBy
             (fun typed ->
                 if not (List.isEmpty (all "" typed)) then
-                    refuse "a log is named with --log"
+                    refuse "specify the log with --log"
 
                 {
                     Log = one "--log" typed |> Option.defaultValue "catalog"

@@ -52,7 +52,7 @@ module internal SchemaReading =
             SchemaReferences = [| for text in all "--reference" typed -> valued "--reference" reference text |]
             Normalizes = has "--normalize" typed
           }
-        | _ -> refuse "a subject and a file are needed"
+        | _ -> refuse "a subject and a file are required"
 
     /// Makes the task of a command.
     let task (command: string) (typed: TypedFlags) : ClientTask =
@@ -64,7 +64,7 @@ module internal SchemaReading =
         | "schema check" -> CheckSchema(file typed)
         | "schema list" -> ListSubjects(Array.ofList (all "" typed))
         | "schema show" when not (has "--id" typed) -> ShowVersion(theOnly "subject" typed, positive "--version" -1)
-        | "schema show" when has "" typed || has "--version" typed -> refuse "either a subject or --id may be given"
+        | "schema show" when has "" typed || has "--version" typed -> refuse "a subject and --id are mutually exclusive"
         | "schema show" -> ShowSchemaId(positive "--id" 0)
         | "schema config" ->
             ConfigureSubject(

@@ -13,17 +13,18 @@ module internal StoreReading =
             LocalPaths.ToStoreUrl text
         elif Regex.IsMatch(text, "^(memory|null)://") then
             refuse
-                $"{name}: {text.Split(':')[0]}:// keeps nothing that another program could read: name a lasting store"
+                $"{name}: {text.Split(':')[0]}:// cannot be read by another process: specify a persistent store"
         elif (Value.storageEngine text).IsOk then
             text
         else
             refuse
-                $"{name} is no store: expected a directory, file:///directory, s3://bucket/prefix, azure://account/container/prefix or postgres://user@host/database"
+                $"{name} is not a valid store: expected a directory, file:///directory, s3://bucket/prefix, \
+                  azure://account/container/prefix or postgres://user@host/database"
 
     let private keep (text: string) =
         match historyLength text with
         | Ok keptMs when keptMs >= 1000L -> Ok keptMs
-        | _ -> Error "a time from 1s to 366d, such as 12h or 7d"
+        | _ -> Error "a duration from 1s to 366d, such as 12h or 7d"
 
     let private copy (isFork: bool) source target typed : ClusterCopyTask = {
         SourceUrl = url "the source" source
@@ -41,7 +42,7 @@ module internal StoreReading =
     let private forkId (text: string) =
         match Guid.TryParse text with
         | true, id -> Ok id
-        | _ -> Error "an id that `tansu fork list` shows"
+        | _ -> Error "an id from `tansu fork list`"
 
     let private urlIn (variable: string -> string option) (name: string) =
         variable name |> Option.filter ((<>) "") |> Option.map (url name)
@@ -82,7 +83,7 @@ module internal StoreReading =
             match all "" typed, urlIn variable BrokerFlags.StandbyStore.Variable with
             | [ store ], _ -> DrillStandby(url "the standby" store, Option.toObj dataUrl)
             | [], Some store -> DrillStandby(store, Option.toObj dataUrl)
-            | _ -> refuse "one store is needed: the standby")
+            | _ -> refuse "one store is required: the standby")
 
     /// Reads the arguments, or returns one line with the error.
     let read (command: string) (typed: TypedFlags) : Result<StoreTask, string> =
@@ -90,14 +91,14 @@ module internal StoreReading =
         |> readBy (fun typed ->
             match command, all "" typed with
             | "fork list", [ store ] -> ListForks(url "the parent" store)
-            | "fork list", _ -> refuse "one store is needed: that of the forks' parent"
+            | "fork list", _ -> refuse "one store is required: the parent cluster's"
             | "fork release", [ store; id ] ->
                 ReleaseFork(url "the parent" store, valued "the fork" forkId id, consent typed)
-            | "fork release", _ -> refuse "the store of the parent and the id of the fork are needed"
+            | "fork release", _ -> refuse "the parent store and the fork id are required"
             | "promote", [ store ] -> PromoteStandby(url "the standby" store, consent typed)
-            | "promote", _ -> refuse "one store is needed: the standby"
+            | "promote", _ -> refuse "one store is required: the standby"
             | "standby lost", [ old; store ] ->
                 ListLostRecords(url "the old store" old, url "the promoted store" store)
-            | "standby lost", _ -> refuse "two stores are needed: OLD and PROMOTED"
+            | "standby lost", _ -> refuse "two stores are required: OLD and PROMOTED"
             | _, [ source; target ] -> CopyCluster(copy (command = "fork") source target typed, consent typed)
-            | _ -> refuse "two stores are needed: FROM and TO")
+            | _ -> refuse "two stores are required: FROM and TO")

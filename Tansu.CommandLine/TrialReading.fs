@@ -16,11 +16,11 @@ module internal TrialReading =
 
         match Units.seconds 1 3600 duration, flags.TryFind "--second-env" with
         | _ when not (flags.ContainsKey "--cluster") -> Error "--duration and --second-env need --cluster"
-        | _ when Regex.IsMatch(url, "^(memory|null):") -> Error "--cluster needs a store that outlasts its brokers"
-        | Error allowed, _ -> Error $"--duration: allowed is {allowed}"
+        | _ when Regex.IsMatch(url, "^(memory|null):") -> Error "--cluster needs a persistent store"
+        | Error allowed, _ -> Error $"--duration: expected {allowed}"
         | _, Some _ when not (Regex.IsMatch(url, "^(s3|azure):")) -> Error "--second-env needs s3:// or azure://"
         | _, Some name when not (Regex.IsMatch(name, @"^[A-Za-z][A-Za-z0-9_]{0,63}\z")) ->
-            Error "--second-env: expected the prefix of variables, such as EU for EU_AWS_ENDPOINT_URL"
+            Error "--second-env: expected an environment variable prefix, such as EU for EU_AWS_ENDPOINT_URL"
         | Ok seconds, second ->
             Ok {
                 TriedUrl = url

@@ -54,7 +54,7 @@ module Units =
     let bytes (lowest: int64) (highest: int64) (text: string) : Result<int64, string> =
         match trySize text |> Option.orElse (bare text) with
         | Some value when value >= lowest && value <= highest -> Ok value
-        | _ -> Error $"a number of bytes from {lowest} to {highest}, or such a size with a unit, as in 512M or 1GB"
+        | _ -> Error $"a number of bytes from {lowest} to {highest}, or a size with a unit, as in 512M or 1GB"
 
     let private time (name: string) (unitMs: int64) (lowest: int) (highest: int) (text: string) : Result<int, string> =
         let value =
@@ -64,7 +64,7 @@ module Units =
 
         match value with
         | Some value when value >= int64 lowest && value <= int64 highest -> Ok(int value)
-        | _ -> Error $"whole {name} from {lowest} to {highest}, or such a time with a unit: ms, s, m, h, d or w"
+        | _ -> Error $"whole {name} from {lowest} to {highest}, or a duration with a unit: ms, s, m, h, d or w"
 
     /// Reads a time in milliseconds.
     let milliseconds lowest highest text =

@@ -58,7 +58,8 @@ public sealed partial class TansuBroker
         ArgumentException.ThrowIfNullOrEmpty(user);
         if (!_requiresLogin)
         {
-            throw new InvalidOperationException("The broker has no users: start it with the option RequiresLogin = true.");
+            throw new InvalidOperationException(
+                "Authentication is disabled: start the broker with the option RequiresLogin = true.");
         }
     }
 }

@@ -39,7 +39,7 @@ internal sealed class Consequences(KafkaClient client, CancellationToken cancell
     public static ChangePlan? WithoutCluster(ClientTask task) => task switch
     {
         ClientTask.OnProfiles { task: ProfileTask.DeleteProfile delete } =>
-            new($"delete profile {delete.name}", "The addresses and passwords that it has saved are gone."),
+            new($"delete profile {delete.name}", "Its saved addresses and passwords will be lost."),
         ClientTask.OnSchemas { Item: SchemaTask.DeleteSubjects delete } => new(
             $"delete {(delete.version == 0 ? "" : $"version {delete.version} of ")}{Named("subject", delete.subjects)}",
             delete.permanently ? ["Records with the ids of these schemas can no longer be read."] : []),
@@ -63,13 +63,13 @@ internal sealed class Consequences(KafkaClient client, CancellationToken cancell
         ClientTask.OnGroups { Item: GroupTask.DeleteOffsets delete } =>
             await UnlessKeptAsync($"delete offsets of group {delete.group}", "the committed offsets"),
         ClientTask.OnGroups { Item: GroupTask.ResetOffsets reset } =>
-            await UnlessKeptAsync($"reset the offsets of {Named("group", reset.groups)}", "the present offsets"),
+            await UnlessKeptAsync($"reset the offsets of {Named("group", reset.groups)}", "the current offsets"),
         ClientTask.OnTransactions { Item: TransactionTask.AbortTransactions abort } => new(
             $"abort {Named("transaction", abort.transactionalIds)}",
-            "Its records and offsets never count, and its producer is fenced."),
+            "Its records and offsets are discarded, and its producer is fenced."),
         ClientTask.OnConfigs { Item: ConfigTask.SetConfigs set } => await OfConfigsAsync(set),
         ClientTask.OnUsers { Item: UserTask.DeleteUsers delete } => new(
-            $"delete {Named("user", delete.names)}", "A user comes back only with a password that you set again."),
+            $"delete {Named("user", delete.names)}", "To recreate a user, you must set the password again."),
         ClientTask.OnAcls { Item: AclTask.DeleteAcls delete } => await OfAclsAsync(delete.Item),
         _ => null,
     };
@@ -115,15 +115,15 @@ internal sealed class Consequences(KafkaClient client, CancellationToken cancell
         UpgradeCommand.LevelsOf(await FeaturesAsync(ofAllBrokers: true)) is var (level, highest) && level < highest
             ? new(
                 $"raise the format level from {level} to {highest}",
-                "Versions of Tansu that lack this level can no longer open the store.")
+                "Tansu versions that do not support this level can no longer open the store.")
             : null;
 
     private async Task<ChangePlan?> OfHistoryAsync(long? lengthMs) =>
         await UnlessRefusedAsync(_operations.RunAsync(new SetHistoryLength(lengthMs, false), cancellationToken))
             is { } change && change.LengthMs < change.Previous.LengthMs
             ? new(
-                $"shorten the history from {Length(change.Previous.LengthMs)} to {Length(change.LengthMs)}",
-                $"Nothing from before {Moment(change.OldestMs)} can come back.")
+                $"shorten the recovery window from {Length(change.Previous.LengthMs)} to {Length(change.LengthMs)}",
+                $"Nothing from before {Moment(change.OldestMs)} can be recovered.")
             : null;
 
     /// <summary>The plan of a change that only the history of a Tansu cluster can undo.</summary>
@@ -136,9 +136,9 @@ internal sealed class Consequences(KafkaClient client, CancellationToken cancell
                 ?? (await UnlessRefusedAsync(_operations.RunAsync(new DescribeHistory(), cancellationToken)))?.LengthMs;
         return lengthMs switch
         {
-            null => new(action, $"The broker does not tell whether its history can bring {lost} back."),
-            0 => new(action, $"The cluster keeps no history that could bring {lost} back."),
-            _ => new(action) { Notes = [$"The history keeps {lost} for {Length(lengthMs.Value)}."] },
+            null => new(action, $"The broker does not report whether {lost} can be recovered."),
+            0 => new(action, $"The cluster has no recovery window, so {lost} cannot be recovered."),
+            _ => new(action) { Notes = [$"You can recover {lost} for {Length(lengthMs.Value)}."] },
         };
     }
 
@@ -161,7 +161,8 @@ internal sealed class Consequences(KafkaClient client, CancellationToken cancell
             if (count < alter.partitions)
             {
                 losses.Add(
-                    $"Topic {topic} has {count} partitions. None can be removed, and keys move to other partitions.");
+                    $"Topic {topic} has {count} partitions. Partitions cannot be removed, and keys will map to "
+                    + "different partitions.");
             }
 
             losses.AddRange(await LossesAsync(ConfigResourceType.Topic, topic, alter.configs));
@@ -216,11 +217,11 @@ internal sealed class Consequences(KafkaClient client, CancellationToken cancell
             UnlessRefusedAsync(AclCommands.FindDeletedAsync(_admin, some, cancellationToken));
         return await FindAsync(choice) switch
         {
-            null => new("delete the ACLs that fit", "The broker does not tell this user which these are."),
-            [] => new("delete nothing") { Notes = ["No ACL fits."] },
+            null => new("delete the matching ACLs", "The broker does not let this user list them."),
+            [] => new("delete nothing") { Notes = ["No ACL matches."] },
             var acls => new(
                 (await FindAsync(new([], [], [], false, false)))?.Length == acls.Length
-                    ? "delete the last ACLs, which opens a cluster that nothing else secures"
+                    ? "delete the last ACLs, which opens the cluster to all clients unless it is otherwise secured"
                     : "delete these ACLs",
                 Array.ConvertAll(acls, AclCommands.Describe)),
         };

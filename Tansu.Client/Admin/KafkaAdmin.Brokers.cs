@@ -130,7 +130,7 @@ internal sealed partial class KafkaAdmin
         }
         catch (OperationCanceledException) when (!cancellationToken.IsCancellationRequested)
         {
-            throw new KafkaClientException($"no answer within {timeout.TotalMilliseconds:F0} ms", isRetriable: false);
+            throw new KafkaClientException($"no response within {timeout.TotalMilliseconds:F0} ms", isRetriable: false);
         }
     }
 }

@@ -86,7 +86,7 @@ internal sealed partial class KafkaAdmin
         if ((states.Length > 0 && version < FirstWithStates) || (types.Length > 0 && version < FirstWithTypes))
         {
             throw new KafkaClientException(
-                $"the broker at {connection.Address.Text} does not tell states or types of groups", isRetriable: false);
+                $"the broker at {connection.Address.Text} does not report group states or types", isRetriable: false);
         }
 
         var request = new ListGroupsRequest { StatesFilter = states, TypesFilter = types };
@@ -148,5 +148,6 @@ internal sealed partial class KafkaAdmin
     }
 
     private static T Only<T>(T[] answers) =>
-        answers.Length == 1 ? answers[0] : throw new KafkaClientException("the broker did not answer what it was asked", isRetriable: false);
+        answers.Length == 1 ? answers[0] : throw new KafkaClientException(
+            "the broker's response does not match the request", isRetriable: false);
 }

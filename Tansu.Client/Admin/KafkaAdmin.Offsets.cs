@@ -87,7 +87,7 @@ internal sealed partial class KafkaAdmin
             new TopicPartition(topic.Name, answer.PartitionIndex),
             answer.ErrorCode,
             answer.ErrorCode == ErrorCode.PolicyViolation
-                ? "the topic's cleanup.policy does not have delete, or the broker runs on a standby"
+                ? "the topic's cleanup.policy does not include delete, or the broker runs on a standby"
                 : null)),
         cancellationToken);
 

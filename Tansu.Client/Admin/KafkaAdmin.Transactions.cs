@@ -27,7 +27,8 @@ internal sealed partial class KafkaAdmin
                 if (response.UnknownStateFilters is [var unknown, ..])
                 {
                     throw new KafkaClientException(
-                        $"there is no state '{unknown}': try Ongoing, Empty, CompleteCommit or CompleteAbort", isRetriable: false);
+                        $"unknown transaction state '{unknown}': try Ongoing, Empty, CompleteCommit or CompleteAbort",
+                        isRetriable: false);
                 }
 
                 foreach (var ids in response.TransactionStates.Select(listed => listed.TransactionalId).Chunk(TransactionsAtOnce))

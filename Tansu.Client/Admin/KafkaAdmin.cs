@@ -69,7 +69,7 @@ internal sealed partial class KafkaAdmin(KafkaClient client)
 
             return Array.TrueForAll(left, done.ContainsKey)
                 ? true
-                : throw new KafkaClientException("the broker did not answer for all that it was asked for", isRetriable: false);
+                : throw new KafkaClientException("the broker's response is incomplete", isRetriable: false);
         }
     }
 

@@ -23,11 +23,12 @@ internal sealed class AdvertisedAddresses(IReadOnlyList<BrokerAddress> bootstrap
         var isWrong = IsLocalhost(address) && (isClusterElsewhere || isPortMapped);
         var answering = bootstrapServers.FirstOrDefault(_reached.ContainsKey) ?? bootstrapServers[0];
         var remedy = isWrong
-            ? $", which is this machine. Start that broker with an address that clients reach, such as --advertised-listener-url tcp://{answering.Text}"
-            : ". If the address is wrong, start that broker with another --advertised-listener-url";
+            ? ", which is this machine. Start that broker with an address that clients can reach, such as "
+                + $"--advertised-listener-url tcp://{answering.Text}"
+            : ". If the address is wrong, start that broker with a different --advertised-listener-url";
         return new KafkaClientException(
-            $"{unreachable.Message}. The cluster at {answering.Text} says that a broker is at "
-            + $"{address.Text}{remedy} (in Kafka: advertised.listeners)",
+            $"{unreachable.Message}. The cluster at {answering.Text} advertises a broker at {address.Text}{remedy} (in "
+            + "Kafka: advertised.listeners)",
             isRetriable: !isWrong,
             unreachable);
     }

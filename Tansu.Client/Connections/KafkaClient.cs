@@ -49,7 +49,7 @@ internal sealed class KafkaClient(ClientOptions options) : IAsyncDisposable
         // No broker has ever answered, so the address may be mistyped. Fail at once instead of after all retries.
         throw _brokers is null && failure is not null
             ? new KafkaClientException(failure.Message, isRetriable: false, failure)
-            : failure ?? new KafkaClientException("no bootstrap server is given", isRetriable: false);
+            : failure ?? new KafkaClientException("no bootstrap server specified", isRetriable: false);
     }
 
     /// <summary>Returns a connection to a broker by its id.</summary>
@@ -88,7 +88,7 @@ internal sealed class KafkaClient(ClientOptions options) : IAsyncDisposable
         var version = connection.VersionOf<FindCoordinatorRequest>();
         if (type != CoordinatorType.Group && version < firstWithType)
         {
-            throw new KafkaClientException("the broker knows no transactions", isRetriable: false);
+            throw new KafkaClientException("the broker does not support transactions", isRetriable: false);
         }
 
         var request = version >= firstWithKeys
@@ -103,7 +103,7 @@ internal sealed class KafkaClient(ClientOptions options) : IAsyncDisposable
 
         var coordinator = response.Coordinators.Length == 1
             ? response.Coordinators[0]
-            : throw new KafkaClientException("FindCoordinator was not answered", isRetriable: false);
+            : throw new KafkaClientException("the FindCoordinator response is empty", isRetriable: false);
         KafkaError.ThrowIf(coordinator.ErrorCode, coordinator.ErrorMessage);
         return await ConnectAdvertisedAsync(new BrokerAddress(coordinator.Host, coordinator.Port), cancellationToken);
     }
@@ -244,8 +244,9 @@ internal sealed class KafkaClient(ClientOptions options) : IAsyncDisposable
 
     private KafkaClientException TookTooLong(KafkaClientException? last)
     {
-        var reason = last is null ? "no broker answered" : last.Message;
-        return new KafkaClientException($"not done within {Options.Timeout.TotalMilliseconds:F0} ms: {reason}", isRetriable: false, last);
+        var reason = last is null ? "no broker responded" : last.Message;
+        return new KafkaClientException(
+            $"timed out after {Options.Timeout.TotalMilliseconds:F0} ms: {reason}", isRetriable: false, last);
     }
 
     private async Task<KafkaConnection> ConnectAdvertisedAsync(BrokerAddress address, CancellationToken cancellationToken)

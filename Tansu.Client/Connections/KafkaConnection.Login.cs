@@ -46,8 +46,8 @@ internal sealed partial class KafkaConnection
         if (offered.ErrorCode is ErrorCode.None or ErrorCode.UnsupportedSaslMechanism)
         {
             throw new KafkaClientException(
-                $"{Address.Text} wants a login by {string.Join(", ", offered.Mechanisms)}: "
-                + "set security.protocol and sasl.mechanism in --command-config, or BOOTSTRAP_USER",
+                $"{Address.Text} requires SASL authentication with {string.Join(", ", offered.Mechanisms)}: set "
+                + "security.protocol and sasl.mechanism in --command-config, or BOOTSTRAP_USER",
                 isRetriable: false);
         }
     }
@@ -82,9 +82,9 @@ internal sealed partial class KafkaConnection
         catch (OperationCanceledException) when (deadline.IsCancellationRequested && !cancellationToken.IsCancellationRequested)
         {
             var isInHandshake = options.Tls is not null && connection._tls is null && socket.Connected;
-            var hint = isInHandshake ? " in TLS, so it may want a plain connection" : "";
+            var hint = isInHandshake ? " during the TLS handshake; this may be a plaintext listener" : "";
             await connection.DisposeAsync();
-            throw new KafkaClientException($"cannot reach {address.Text}: it does not answer{hint}", isRetriable: true);
+            throw new KafkaClientException($"cannot reach {address.Text}: timed out{hint}", isRetriable: true);
         }
         catch (SocketException failure)
         {
@@ -98,7 +98,8 @@ internal sealed partial class KafkaConnection
             if (await TlsClient.IsSpokenAtAsync(address, cancellationToken))
             {
                 throw new KafkaClientException(
-                    $"{address.Text} wants TLS: set security.protocol in --command-config, or write {(login is null ? "" : "sasl+")}tls://{address.Text}",
+                    $"{address.Text} requires TLS: set security.protocol in --command-config, or use "
+                    + $"{(login is null ? "" : "sasl+")}tls://{address.Text}",
                     isRetriable: false,
                     lost);
             }
@@ -110,8 +111,8 @@ internal sealed partial class KafkaConnection
         {
             await connection.DisposeAsync();
             throw new KafkaClientException(
-                $"{address.Text} closed the connection right after the TLS handshake; it may want a certificate from the client, "
-                + "or another one (ssl.keystore.location), and its log says why",
+                $"{address.Text} closed the connection right after the TLS handshake; it may require a client "
+                + "certificate, or a different one (ssl.keystore.location). Check the broker's log",
                 isRetriable: true,
                 lost);
         }
@@ -129,7 +130,8 @@ internal sealed partial class KafkaConnection
         if (Served.Find<SaslHandshakeRequest>() is not >= FirstHandshakeWithRequests
             || Served.Find<SaslAuthenticateRequest>() is not { } version)
         {
-            throw new KafkaClientException($"{Address.Text} has no login, or is older than Kafka 1.0", isRetriable: false);
+            throw new KafkaClientException(
+                $"{Address.Text} does not use SASL, or is older than Kafka 1.0", isRetriable: false);
         }
 
         var offered = await AskInTurnAsync<SaslHandshakeRequest, SaslHandshakeResponse>(
@@ -140,11 +142,13 @@ internal sealed partial class KafkaConnection
                 break;
             case ErrorCode.UnsupportedSaslMechanism:
                 throw new KafkaClientException(
-                    $"{Address.Text} offers no login by {login.Mechanism}, only by {string.Join(", ", offered.Mechanisms)}",
+                    $"{Address.Text} does not support the SASL mechanism {login.Mechanism}, only "
+                    + string.Join(", ", offered.Mechanisms),
                     isRetriable: false);
             case ErrorCode.IllegalSaslState:
                 throw new KafkaClientException(
-                    $"{Address.Text} has no login: leave SASL out of security.protocol, or out of the address", isRetriable: false);
+                    $"{Address.Text} does not use SASL: remove SASL from security.protocol or from the address",
+                    isRetriable: false);
             default:
                 throw new KafkaClientException(new KafkaError(offered.ErrorCode));
         }
@@ -168,7 +172,8 @@ internal sealed partial class KafkaConnection
         }
         catch (KafkaClientException failure) when (failure.Error is { Code: ErrorCode.SaslAuthenticationFailed } error)
         {
-            var refusal = $"{Address.Text} refuses the login of {login.UserInWords} by {login.Mechanism}: {error.Message}";
+            var refusal = $"authentication failed for {login.UserInWords} at {Address.Text} with {login.Mechanism}: "
+                + error.Message;
             throw new KafkaClientException(error with { Message = refusal });
         }
 
@@ -191,7 +196,7 @@ internal sealed partial class KafkaConnection
         }
         catch (OperationCanceledException)
         {
-            Break(new KafkaClientException($"the login at {Address.Text} was given up", isRetriable: true));
+            Break(new KafkaClientException($"authentication with {Address.Text} was canceled", isRetriable: true));
             throw;
         }
     }
@@ -201,16 +206,17 @@ internal sealed partial class KafkaConnection
         var given = string.IsNullOrEmpty(answer.ErrorMessage) ? "" : $" ({answer.ErrorMessage.TrimEnd('.')})";
         if (answer.ErrorCode != ErrorCode.SaslAuthenticationFailed || login.Mechanism == SaslLogin.OAuthBearer)
         {
-            return new KafkaError(answer.ErrorCode, $"the broker refused{given}");
+            return new KafkaError(answer.ErrorCode, $"rejected by the broker{given}");
         }
 
         if (login.Mechanism == SaslLogin.MskIam)
         {
-            return new KafkaError(answer.ErrorCode, $"wrong credentials, or no right to kafka-cluster:Connect{given}");
+            return new KafkaError(answer.ErrorCode, "wrong credentials, or no kafka-cluster:Connect "
+                + $"permission{given}");
         }
 
         var others = offered.Where(mechanism => mechanism != login.Mechanism).ToArray();
-        var hint = others.Length == 0 ? "" : $"; {string.Join(", ", others)} may have other users";
+        var hint = others.Length == 0 ? "" : $"; the user may have credentials only for {string.Join(", ", others)}";
         return new KafkaError(answer.ErrorCode, $"wrong user or password{given}{hint}");
     }
 
@@ -233,7 +239,8 @@ internal sealed partial class KafkaConnection
         catch (TimeoutException)
         {
             throw Break(new KafkaClientException(
-                $"no answer from {Address.Text} within {_options.Timeout.TotalMilliseconds:F0} ms", isRetriable: true));
+                $"no response from {Address.Text} within {_options.Timeout.TotalMilliseconds:F0} ms",
+                isRetriable: true));
         }
     }
 }

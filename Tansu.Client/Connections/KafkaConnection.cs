@@ -99,7 +99,7 @@ internal sealed partial class KafkaConnection : IAsyncDisposable
         }
 
         var name = ApiKeys.TryGet(TRequest.ApiKey, out var api) ? api.Name : $"API {TRequest.ApiKey}";
-        throw new KafkaClientException($"the broker at {Address.Text} does not serve {name}", isRetriable: false);
+        throw new KafkaClientException($"the broker at {Address.Text} does not support {name}", isRetriable: false);
     }
 
     /// <summary>Sends a request and waits for its response, which keeps no pooled memory.</summary>
@@ -201,7 +201,9 @@ internal sealed partial class KafkaConnection : IAsyncDisposable
         if (failure is KafkaFormatException)
         {
             throw new KafkaClientException(
-                $"Kafka's protocol cannot carry a name or value of the request: {failure.Message.TrimEnd('.')}", isRetriable: false, failure);
+                $"a name or value in the request cannot be encoded in the Kafka protocol: {failure.Message.TrimEnd('.')}",
+                isRetriable: false,
+                failure);
         }
     }
 
@@ -223,13 +225,14 @@ internal sealed partial class KafkaConnection : IAsyncDisposable
         catch (TimeoutException)
         {
             var failure = new KafkaClientException(
-                $"no answer from {Address.Text} within {_options.Timeout.TotalMilliseconds:F0} ms", isRetriable: true);
+                $"no response from {Address.Text} within {_options.Timeout.TotalMilliseconds:F0} ms",
+                isRetriable: true);
             Break(failure);
             throw failure;
         }
         catch (OperationCanceledException)
         {
-            Break(new KafkaClientException($"a request to {Address.Text} was given up", isRetriable: true));
+            Break(new KafkaClientException($"a request to {Address.Text} was canceled", isRetriable: true));
             throw;
         }
     }
@@ -339,14 +342,16 @@ internal sealed partial class KafkaConnection : IAsyncDisposable
         catch (KafkaFormatException failure)
         {
             Break(new KafkaClientException(
-                $"what answers at {Address.Text} does not speak Kafka, or wants TLS: {failure.Message}", isRetriable: false, failure));
+                $"the server at {Address.Text} does not speak Kafka, or requires TLS: {failure.Message}",
+                isRetriable: false,
+                failure));
         }
     }
 
     private static bool IsLost(Exception failure) => failure is IOException or SocketException or ObjectDisposedException;
 
     private KafkaClientException Lost(Exception failure) => _tls is not null && TlsClient.AlertOf(failure) is { } alert
-        ? new KafkaClientException($"{Address.Text} ended the TLS connection: {alert}", isRetriable: false, failure)
+        ? new KafkaClientException($"{Address.Text} closed the TLS connection: {alert}", isRetriable: false, failure)
         : new KafkaClientException($"lost the connection to {Address.Text}", isRetriable: true, failure);
 
     private void Deliver(ReplyFrame frame)
@@ -362,7 +367,7 @@ internal sealed partial class KafkaConnection : IAsyncDisposable
         if (answer is null)
         {
             frame.Dispose();
-            throw new KafkaFormatException($"an answer to request {correlationId}, which was not sent");
+            throw new KafkaFormatException($"unexpected correlation id {correlationId}");
         }
 
         if (!answer.TrySetResult(frame))
@@ -419,7 +424,7 @@ internal sealed partial class KafkaConnection : IAsyncDisposable
         catch (KafkaFormatException failure)
         {
             throw Break(new KafkaClientException(
-                $"an answer of {Address.Text} makes no sense: {failure.Message}", isRetriable: false, failure));
+                $"malformed response from {Address.Text}: {failure.Message}", isRetriable: false, failure));
         }
     }
 
@@ -462,8 +467,8 @@ internal sealed partial class KafkaConnection : IAsyncDisposable
     {
         SocketError.ConnectionRefused => "connection refused",
         SocketError.HostNotFound or SocketError.NoData or SocketError.TryAgain => "no such host",
-        SocketError.TimedOut => "it does not answer",
-        SocketError.HostUnreachable or SocketError.NetworkUnreachable => "no route to it",
+        SocketError.TimedOut => "timed out",
+        SocketError.HostUnreachable or SocketError.NetworkUnreachable => "no route to host",
         _ => failure.Message,
     };
 }

@@ -44,12 +44,12 @@ internal sealed class ReplyReader(Socket socket, SslStream? tls, int maxReplyByt
         _start += LengthBytes;
         if (length >> 16 == TlsAlert && tls is null)
         {
-            throw new EndOfStreamException("The server has sent a TLS alert, and closes the connection.");
+            throw new EndOfStreamException("The server sent a TLS alert and is closing the connection.");
         }
 
         if (length < CorrelationIdBytes || length > maxReplyBytes)
         {
-            throw new KafkaFormatException($"an answer of {length} bytes");
+            throw new KafkaFormatException($"invalid response size of {length} bytes");
         }
 
         var frame = new ReplyFrame(length);

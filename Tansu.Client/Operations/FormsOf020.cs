@@ -107,7 +107,7 @@ internal static class FormsOf020
         key.Split(' ') is [("entries" or "snapshots") and var kind, ("text" or "json") and var form, var from,
             var count, var part]
             ? new(log, kind != "entries", form == "json", Number(from), Number(count), (int)Number(part, int.MaxValue))
-            : throw new FormatException("the key is no query for a dump");
+            : throw new FormatException("the key is not a dump query");
 
     private static ClusterOperation HistoryOf(string key) => key.Split(' ', 5) switch
     {
@@ -118,7 +118,7 @@ internal static class FormsOf020
             new SetHistoryLength(time == "" ? null : Number(time), mode == "execute"),
         ["restore", ("plan" or "execute") and var mode, var time, var name, var topic] =>
             new RestoreTopic(topic, Uri.UnescapeDataString(name), time == "" ? null : Number(time), mode == "execute"),
-        _ => throw new FormatException("the key is no query about the history"),
+        _ => throw new FormatException("the key is not a recovery window query"),
     };
 
     private static Item ItemOf(string name, string? value) => new() { Name = name, Value = value };

@@ -27,7 +27,7 @@ internal static class OperationForm
     /// <exception cref="FormatException">The name is no id, or the keys are no operation of this version.</exception>
     public static OperationCall CallOf(string name, string[]? keys) => new(
         OperationJson.Read<ClusterOperation>(keys is [var key] ? key : null),
-        Guid.TryParse(name, out var id) ? id : throw new FormatException("the name is no id"));
+        Guid.TryParse(name, out var id) ? id : throw new FormatException("the name is not a valid id"));
 
     /// <summary>Writes an answer. A dump's text travels beside the JSON: escaping would multiply its memory.</summary>
     public static Item[] ItemsOf(OperationAnswer answer) => answer.Report switch

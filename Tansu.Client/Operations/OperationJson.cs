@@ -34,7 +34,7 @@ internal static class OperationJson
         }
         catch (Exception malformed) when (malformed is JsonException or NotSupportedException)
         {
-            throw new FormatException($"the text is no {type.Name}", malformed);
+            throw new FormatException($"the text is not a valid {type.Name}", malformed);
         }
     }
 

@@ -18,16 +18,19 @@ internal sealed class RemoteOperations(KafkaClient client)
         catch (Exception failure) when (
             failure is FormatException or KafkaClientException { Code: ErrorCode.InvalidRequest })
         {
-            const string reason = "it is not Tansu, or an older version";
+            const string reason = "it is not Tansu, or is an older version";
             throw call.Operation switch
             {
-                ReadDump => new KafkaClientException($"the broker makes no dumps: {reason}", isRetriable: false),
-                Erase => new($"the broker cannot erase: {reason}", isRetriable: false),
+                ReadDump => new KafkaClientException(
+                    $"the broker does not support dumps: {reason}", isRetriable: false),
+                Erase => new($"the broker does not support erasure: {reason}", isRetriable: false),
                 ReadAudit => new($"the broker keeps no audit trail: {reason}", isRetriable: false),
-                ListTables => new($"the broker knows no tables: {reason}", isRetriable: false),
+                ListTables => new($"the broker does not support tables: {reason}", isRetriable: false),
                 DescribeHistory or SetHistoryLength or ListDeletedTopics or ReadPastOffsets or RestoreTopic =>
-                    new(new KafkaError(ErrorCode.UnsupportedVersion, $"the broker keeps no history: {reason}")),
-                _ => new(new KafkaError(ErrorCode.UnsupportedVersion, $"the broker lacks the operation: {reason}")),
+                    new(new KafkaError(ErrorCode.UnsupportedVersion, "the broker does not support point-in-time "
+                        + $"recovery: {reason}")),
+                _ => new(new KafkaError(ErrorCode.UnsupportedVersion, "the broker does not support this operation: "
+                    + $"{reason}")),
             };
         }
     }

@@ -24,7 +24,7 @@ internal abstract record SurveyQuestion
         Cost => new("cost", []),
         Support => new("support", []),
         Close close => new("close", [close.Id], 1),
-        _ => throw new InvalidOperationException("the question has no wire form"),
+        _ => throw new InvalidOperationException("the query cannot be serialized"),
     };
 
     /// <summary>Lists the current problems.</summary>

@@ -218,7 +218,7 @@ internal sealed class RecordFetcher(KafkaClient client, FetcherOptions options, 
                 {
                     var partition = new TopicPartition(topic.Topic, answer.PartitionIndex);
                     var (from, end) = (_positions[partition], Math.Min(_ends[partition], EndOf(answer)));
-                    var missing = $"the broker has no records from offset {from} to its end at {end}";
+                    var missing = $"the broker has no records from offset {from} to the end offset {end}";
                     if (from < end && isCompacted)
                     {
                         _positions[partition] = end;
@@ -314,7 +314,7 @@ internal sealed class RecordFetcher(KafkaClient client, FetcherOptions options, 
         var records = answer.Records.Joined();
         if (records.Length > MagicPosition && records.Span[MagicPosition] < RecordBatchHeader.CurrentMagic)
         {
-            throw Unreadable(partition, $"the records at offset {from} have a format from before Kafka 0.11");
+            throw Unreadable(partition, $"the records at offset {from} use a message format older than Kafka 0.11");
         }
 
         foreach (var entry in new RecordBatches(records))
@@ -335,7 +335,7 @@ internal sealed class RecordFetcher(KafkaClient client, FetcherOptions options, 
                 }
 
                 throw Unreadable(
-                    partition, $"the batch at offset {header.BaseOffset} is damaged: it does not match its CRC");
+                    partition, $"the batch at offset {header.BaseOffset} is corrupt: it does not match its CRC");
             }
 
             fetched.Bytes += batch.Length;
@@ -357,7 +357,7 @@ internal sealed class RecordFetcher(KafkaClient client, FetcherOptions options, 
         if (error.Code == ErrorCode.CorruptMessage)
         {
             throw Unreadable(
-                partition, "the stored records are damaged (CORRUPT_MESSAGE); the broker's log says where");
+                partition, "the stored records are corrupt (CORRUPT_MESSAGE); the broker's log says where");
         }
 
         if (error.Code != ErrorCode.OffsetOutOfRange)
@@ -376,7 +376,8 @@ internal sealed class RecordFetcher(KafkaClient client, FetcherOptions options, 
             }
 
             options.OnNotice?.Invoke(
-                $"topic {partition.Topic}, partition {partition.Partition}: {earliest - _positions[partition]} records before offset {earliest} are gone");
+                $"topic {partition.Topic}, partition {partition.Partition}: {earliest - _positions[partition]} records "
+                + $"before offset {earliest} were deleted");
             _positions[partition] = earliest;
         }
     }

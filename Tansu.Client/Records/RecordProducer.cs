@@ -334,7 +334,7 @@ internal sealed partial class RecordProducer : IAsyncDisposable
                 }
             }
 
-            return new KafkaClientException("the broker did not answer what it was asked", isRetriable: false);
+            return new KafkaClientException("the broker's response does not match the request", isRetriable: false);
         }
         catch (KafkaClientException failure)
         {

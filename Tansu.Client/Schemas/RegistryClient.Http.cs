@@ -96,14 +96,14 @@ internal sealed partial class RegistryClient : IDisposable
             var code = (int)RegisteredSchema.Needed(answer, "error_code");
             return mayBeMissing && status == HttpStatusCode.NotFound
                 ? default!
-                : throw Failure($"refuses: {$"{answer["message"]}".TrimEnd('.')} (error {code}){hint}");
+                : throw Failure($"rejected the request: {$"{answer["message"]}".TrimEnd('.')} (error {code}){hint}");
         }
         catch (Exception odd) when (odd is JsonException or InvalidOperationException or FormatException or ArgumentException)
         {
             throw Failure(
                 hint.Length > 0
-                    ? $"refuses with status 401{hint}"
-                    : $"answers with status {(int)status}, and not as a schema registry does: check the URL",
+                    ? $"rejected the request with status 401{hint}"
+                    : $"returned status {(int)status}, but not a schema registry response: check the URL",
                 odd);
         }
     }
@@ -145,7 +145,7 @@ internal sealed partial class RegistryClient : IDisposable
         }
         catch (OperationCanceledException late) when (!cancellationToken.IsCancellationRequested)
         {
-            throw Failure($"has not answered within {(long)_timeout.TotalMilliseconds} ms{reason}", late);
+            throw Failure($"did not respond within {(long)_timeout.TotalMilliseconds} ms{reason}", late);
         }
     }
 }

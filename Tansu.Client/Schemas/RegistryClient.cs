@@ -61,7 +61,8 @@ internal sealed partial class RegistryClient
                 var referred = seen.Count > MaxReferences
                     ? throw Failure($"has a schema with more than {MaxReferences} references")
                     : await SearchAsync(subject, version, withDeleted: true, cancellationToken)
-                        ?? throw Failure($"lacks version {version} of subject {subject}, which a schema refers to");
+                        ?? throw Failure(
+                            $"is missing version {version} of subject {subject}, which another schema references");
                 await AddAsync(referred);
                 found.Add((name, referred.Text));
             }
@@ -114,7 +115,8 @@ internal sealed partial class RegistryClient
             schema.ToJson(),
             answer => (bool)RegisteredSchema.Needed(answer, "is_compatible")
                 ? []
-                : [.. (answer["messages"]?.AsArray() ?? []).Select(text => $"{text}").DefaultIfEmpty("no reason is given")],
+                : [.. (answer["messages"]?.AsArray() ?? []).Select(text => $"{text}").DefaultIfEmpty(
+                    "no reason given")],
             cancellationToken);
 
     /// <summary>Deletes a version, or for null the subject. Returns the deleted versions.</summary>
@@ -206,6 +208,6 @@ internal sealed partial class RegistryClient
 
     // HTTP drops these segments from a path, so the request would reach another route.
     private static string Escape(string subject) => subject is "" or "." or ".."
-        ? throw new KafkaClientException($"'{subject}' cannot be the name of a subject", isRetriable: false)
+        ? throw new KafkaClientException($"'{subject}' is not a valid subject name", isRetriable: false)
         : Uri.EscapeDataString(subject);
 }

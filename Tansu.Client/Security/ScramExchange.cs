@@ -61,13 +61,14 @@ internal sealed class ScramExchange : SaslExchange
         var nonce = Attribute(challenge, "r=");
         if (!nonce.StartsWith(_nonce, StringComparison.Ordinal) || nonce.Length == _nonce.Length)
         {
-            throw SaslRefusal.Of("the broker repeats another nonce than it got");
+            throw SaslRefusal.Of("the broker's SCRAM nonce does not match the client's");
         }
 
         if (!int.TryParse(Attribute(challenge, "i="), NumberStyles.None, CultureInfo.InvariantCulture, out var iterations)
             || iterations is < MinIterations or > MaxIterations)
         {
-            throw SaslRefusal.Of($"the broker asks for another number of iterations than {MinIterations} to {MaxIterations}");
+            throw SaslRefusal.Of(
+                $"the broker's number of SCRAM iterations is outside the range {MinIterations} to {MaxIterations}");
         }
 
         var bytes = _hash == HashAlgorithmName.SHA256 ? SHA256.HashSizeInBytes : SHA512.HashSizeInBytes;
@@ -91,7 +92,8 @@ internal sealed class ScramExchange : SaslExchange
         ThrowIfRefused(answer);
         if (!CryptographicOperations.FixedTimeEquals(Decode(Attribute(answer, "v=")), _serverSignature))
         {
-            throw SaslRefusal.Of("the broker does not know the password itself, so it may be a wrong one that only pretends");
+            throw SaslRefusal.Of(
+                "the SCRAM server signature is invalid, so the server may be impersonating the broker");
         }
     }
 

@@ -9,7 +9,7 @@ namespace Tansu.Client;
 /// <summary>Starts TLS on connections to brokers, and says in words why a broker is not trusted.</summary>
 internal sealed class TlsClient
 {
-    private const string Uncheckable = "its certificate cannot be checked";
+    private const string Uncheckable = "its certificate cannot be verified";
 
     /// <summary>The trusted certificates; null for those of the system.</summary>
     public X509Certificate2Collection? Authorities { get; init; }
@@ -63,7 +63,8 @@ internal sealed class TlsClient
             }
 
             // A broker that stops closes connections too, so try again if it has answered before.
-            throw new KafkaClientException($"no TLS with {name}: {Describe(failure)}", isRetriable: failure is IOException, failure);
+            throw new KafkaClientException(
+                $"TLS handshake with {name} failed: {Describe(failure)}", isRetriable: failure is IOException, failure);
         }
         catch
         {
@@ -111,14 +112,15 @@ internal sealed class TlsClient
             || text.Contains("bad certificate", StringComparison.OrdinalIgnoreCase)
             || text.Contains("alert number 116", StringComparison.Ordinal)
             || text.Contains("alert number 42", StringComparison.Ordinal)
-                ? "it wants a certificate from the client, or another one (ssl.keystore.location)"
+                ? "it requires a client certificate, or a different one (ssl.keystore.location)"
                 : text.Contains("alert", StringComparison.OrdinalIgnoreCase) ? text.TrimEnd('.') : null;
     }
 
     private static string Describe(Exception failure) => AlertOf(failure) ?? failure switch
     {
-        AuthenticationException { InnerException: null } => "what answers there does not speak TLS, so it may want a plain connection",
-        IOException => "it closed the connection during the handshake, as a port for plain connections does",
+        AuthenticationException { InnerException: null } =>
+            "the server does not speak TLS; this may be a plaintext listener",
+        IOException => "it closed the connection during the handshake; this may be a plaintext listener",
         _ => failure.GetBaseException().Message.TrimEnd('.'),
     };
 
@@ -164,8 +166,8 @@ internal sealed class TlsClient
                             continue;
                         }
 
-                        return $"its certificate comes from an unknown CA, {element.Certificate.Issuer} "
-                            + "(ssl.truststore.location or BOOTSTRAP_CA names those to trust)";
+                        return $"its certificate was issued by an unknown CA, {element.Certificate.Issuer} "
+                            + "(ssl.truststore.location or BOOTSTRAP_CA specifies the trusted CAs)";
                     default:
                         return $"the certificate {element.Certificate.Subject} is not valid: {status.StatusInformation.TrimEnd('.')}";
                 }

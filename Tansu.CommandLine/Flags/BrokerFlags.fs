@@ -42,10 +42,11 @@ let DataStore =
         store
         "--data-store"
         (Kind.make "url" (Value.orDirectory Value.dataStore))
-        (Unset "no second store")
-        "A second, cheap store for all but the newest records: s3://bucket/prefix, azure://account/container/prefix \
-         or file:///dir. Once a cluster has one, every broker needs it."
-    |> explained "See [two stores](../guides/tiered-storage.md)."
+        (Unset "no tiered storage")
+        "Enables tiered storage. The data store is low-cost storage for all but the newest records: \
+         s3://bucket/prefix, azure://account/container/prefix or file:///dir. Once a cluster has one, every broker \
+         needs it."
+    |> explained "See [tiered storage](../guides/tiered-storage.md)."
 
 let StandbyStore =
     flag
@@ -53,9 +54,9 @@ let StandbyStore =
         "--standby-store"
         (Kind.make "url" (Value.orDirectory Value.storageEngine))
         (Unset "no standby")
-        "A store of any kind that the brokers keep seconds behind the first. After a switch or a promotion they run \
-         there, with the same flags."
-    |> explained "See [a standby](../operations/disaster-recovery.md)."
+        "A standby for disaster recovery: a store of any kind, to which the brokers replicate with a lag of seconds. \
+         After a switchover or failover, they run on it with the same flags."
+    |> explained "See [disaster recovery](../operations/disaster-recovery.md)."
 
 let StoreMovedFrom =
     flag
@@ -63,8 +64,8 @@ let StoreMovedFrom =
         "--store-moved-from"
         (Kind.make "url" (Value.orDirectory Value.storageEngine))
         (Unset "none")
-        "The former URL of a store of the pair. Confirms that the store has moved, and is not a copy."
-    |> explained "See [a standby](../operations/disaster-recovery.md)."
+        "The previous URL of the primary or standby store. Confirms that the store was moved, not copied."
+    |> explained "See [disaster recovery](../operations/disaster-recovery.md)."
 
 let DataStoreBacklog =
     flag
@@ -72,7 +73,8 @@ let DataStoreBacklog =
         "--data-store-backlog"
         (Kind.bytes 1048576L 1099511627776L)
         (Default "10GiB")
-        "Producers are refused while more records than this wait for the data store, for example because it is away."
+        "The maximum size of the records waiting to move to the data store, for example during an outage. Above it, \
+         produce requests are rejected."
 
 let ClusterId =
     flag
@@ -88,8 +90,8 @@ let Shards =
         "--shards"
         (Kind.count 1 1024)
         (Default "1")
-        "The number of shards of a new cluster. A shard is a log in the store that many partitions share. An existing \
-         cluster gets more with `tansu cluster add-shards`."
+        "The number of shards of a new cluster. A shard is a log in the store that many partitions share. To add \
+         shards to an existing cluster, use `tansu cluster add-shards`."
 
 let CommitInterval =
     flag
@@ -99,7 +101,7 @@ let CommitInterval =
         (Unset "30 for s3 and azure, 0 for other stores")
         "The minimum time between two writes to one shard. A longer time means fewer requests to the store, and \
          higher produce latency."
-    |> explained "See [what it costs](../operations/sizing.md#what-it-costs)."
+    |> explained "See [cost estimates](../operations/sizing.md#what-it-costs)."
 
 let NodeLease =
     flag
@@ -107,8 +109,8 @@ let NodeLease =
         "--node-lease-ms"
         (Kind.optional (Kind.milliseconds 1000 3600000))
         (Unset "9000 for postgres, 30000 for other stores")
-        "A broker that writes no heartbeat to the store for this long is removed from the metadata that clients get. \
-         Set the same value on all brokers. Kafka: broker.session.timeout.ms."
+        "A broker that writes no heartbeat to the store for this long is removed from Metadata responses. Set the \
+         same value on all brokers. Kafka: broker.session.timeout.ms."
 
 /// The variable in which Fly.io names a machine's region. The region is the default of `--rack`.
 [<Literal>]
@@ -121,7 +123,8 @@ let Rack =
             "--rack"
             (Kind.make "zone" Value.clusterId)
             (Unset "the value of FLY_REGION, or no zone")
-            "The zone of this broker. Clients that say their zone are sent to brokers in it. Kafka: broker.rack."
+            "The availability zone of this broker. Clients that report their zone are routed to brokers in that zone. \
+             Kafka: broker.rack."
 
     rack.Variable <- "BROKER_RACK"
     rack |> explained "See [zones](../operations/high-availability.md#zones)."
@@ -147,8 +150,8 @@ let RackCidrs =
         "--rack-cidrs"
         (Kind.make "zone=cidr,..." subnets)
         (Described([||], "not set"))
-        "The subnets of each zone, such as a=10.0.0.0/20+10.1.0.0/20,b=10.0.16.0/20. They give a zone to clients that \
-         do not say one. Set the same value on all brokers."
+        "The subnets of each zone, such as a=10.0.0.0/20+10.1.0.0/20,b=10.0.16.0/20. They determine the zone of \
+         clients that do not report one. Set the same value on all brokers."
     |> explained "See [zones](../operations/high-availability.md#zones)."
 
 let private listeners = "Listeners"
@@ -159,9 +162,10 @@ let ListenerUrl =
         "--listener-url"
         (Kind.make "url" Listeners.parse)
         (Described(Listeners.usual false, Listeners.usualAddress.Url))
-        "The address on which the broker accepts Kafka clients, or a list name=tcp://host:port,... of several. The \
-         scheme is tcp, tls, sasl+tcp or sasl+tls. Port 0 picks a free port. With ?proxy-from=10.0.0.0/8 after a URL, \
-         connections from these addresses must use the PROXY protocol. Kafka: listeners."
+        "The address on which the broker accepts Kafka clients, or a list of named listeners: \
+         name=tcp://host:port,name=tcp://host:port. The scheme is tcp, tls, sasl+tcp or sasl+tls. Port 0 picks a free \
+         port. With ?proxy-from=10.0.0.0/8 after a URL, connections from these addresses must use the PROXY protocol. \
+         Kafka: listeners."
     |> explained "See [Several addresses](#several-addresses)."
 
 let AdvertisedListenerUrl =
@@ -170,8 +174,8 @@ let AdvertisedListenerUrl =
         "--advertised-listener-url"
         (Kind.make "url" Value.anyText)
         (Unset "tcp://localhost:<port of the listener>")
-        "The address that clients are told to connect to. Several listeners need a list name=tcp://host:port,... with \
-         the same names. Kafka: advertised.listeners."
+        "The address advertised to clients. With multiple listeners, use a list name=tcp://host:port,... with the \
+         same names. Kafka: advertised.listeners."
 
 [<Literal>]
 let private LinkPort = 9096
@@ -185,9 +189,10 @@ let LinkUrl =
             ({ Host = "::"; Port = LinkPort }: Endpoint | null),
             "the private address, and port 9096 or a free one"
         ))
-        "The address on which the broker accepts links from other brokers of its store, or none for no links. Links are \
-         authenticated and encrypted, and make many brokers faster. The broker of a directory has none."
-    |> explained "See [Links between brokers](../operations/high-availability.md#links)."
+        "The listen address for inter-broker connections, or none to disable them. These connections are \
+         authenticated and encrypted, and speed up multi-broker clusters. A broker on a file:// store does not use \
+         them."
+    |> explained "See [inter-broker connections](../operations/high-availability.md#links)."
 
 let AdvertisedLinkUrl =
     flag
@@ -198,7 +203,7 @@ let AdvertisedLinkUrl =
             (Value.endpointOn LinkPort 1
              >> Result.map (fun endpoint -> (endpoint: Endpoint | null))))
         (Unset "the address of --link-url")
-        "The address at which other brokers reach this one. Set it where a port mapping or NAT lies between them."
+        "The address advertised to other brokers. Set it if the broker is behind a port mapping or NAT."
 
 let MetricsListenerUrl =
     flag
@@ -239,7 +244,7 @@ let WebConsole =
         Kind.boolean
         (Default "true")
         "Whether the metrics port also serves the web console and its API."
-    |> explained "See [who may use it](../operations/console.md#who-may-use-it)."
+    |> explained "See [console access](../operations/console.md#who-may-use-it)."
 
 /// The value of `--web-console-token` with which the broker makes a token.
 [<Literal>]
@@ -261,10 +266,11 @@ let WebConsoleToken =
         listeners
         "--web-console-token"
         (Kind.make "token" consoleToken)
-        (Unset "no token, and only localhost gets the whole console")
-        "A token that opens the web console from any address, and that localhost then needs too. With random, the \
-         broker makes a token and shows it once. Give a token of your own only in the variable."
-    |> explained "It opens no cluster that has authentication or ACLs. See [a token](../operations/console.md#a-token)."
+        (Unset "no token; only localhost has full console access")
+        "An access token for the web console. It grants access from any address, and is then required on localhost \
+         too. With random, the broker generates a token and prints it once. Your own token must be set in the \
+         environment variable."
+    |> explained "The token does not bypass authentication or ACLs. See [console tokens](../operations/console.md#a-token)."
 
 let private tls = "TLS"
 
@@ -293,8 +299,8 @@ let TlsSelfSigned =
         "--tls-self-signed"
         (Kind.text "directory")
         (Unset "not set")
-        "A directory in which the broker creates its own CA and certificate, for trying TLS out. Clients must trust \
-         the file ca.crt there."
+        "A directory in which the broker creates its own CA and certificate, for testing TLS. Clients must trust the \
+         file ca.crt there."
 
 let TlsClientAuthentication =
     flag
@@ -393,8 +399,8 @@ let OauthAudience =
         "--oauth-audience"
         (Kind.text "names")
         (Unset "any audience")
-        "The audiences (aud), separated by commas, of which a token must have one. \
-         Kafka: sasl.oauthbearer.expected.audience."
+        "The accepted audiences (aud), separated by commas. A token must have one of them. Kafka: \
+         sasl.oauthbearer.expected.audience."
     |> explained "Set it if the issuer also issues tokens for other services."
 
 let OauthPrincipalClaim =
@@ -411,8 +417,8 @@ let OauthGroupsClaim =
         "--oauth-groups-claim"
         (Kind.text "name")
         (Unset "no groups")
-        "The claim of a token that holds the user's groups, such as groups or realm_access.roles. ACLs name them as \
-         Group:NAME. Set the same value on all brokers."
+        "The claim of a token that holds the user's groups, such as groups or realm_access.roles. ACLs refer to them \
+         as Group:NAME. Set the same value on all brokers."
 
 let OauthClockSkew =
     flag
@@ -451,8 +457,9 @@ let OpenCluster =
         "--open-cluster"
         Kind.boolean
         (Default "false")
-        "Open a cluster again that has required authentication. Without this a broker that lacks the settings of the \
-         others allows only what ACLs and super users allow."
+        "Allow unauthenticated access to a cluster that previously required authentication. Without this flag, a \
+         broker that starts without the cluster's security settings still permits only super users and requests \
+         allowed by an ACL."
 
 let private memory = "Memory"
 
@@ -462,8 +469,8 @@ let MemoryLimit =
         "--memory-limit"
         (Kind.optional (Kind.bytes 201326592L 1125899906842624L))
         (Unset "the memory of the container or the machine")
-        "The memory that the broker may use, such as 256MiB; at least 192MiB. At the limit, the broker slows clients \
-         down."
+        "The memory that the broker may use, such as 256MiB; at least 192MiB. At the limit, the broker applies \
+         backpressure to clients."
 
 let CacheBytes =
     flag
@@ -480,7 +487,7 @@ let CompactionMemory =
         (Kind.optional (Kind.bytes 1048576L 17179869184L))
         (Unset "32MiB, scaled down if the memory limit is below 384MiB")
         "The memory for merging records into segments and for log compaction. With less memory, compacting a topic \
-         takes more passes."
+         takes more maintenance runs."
 
 let MaxRequestBytes =
     flag
@@ -498,7 +505,8 @@ let MaxConnections =
         "--max-connections"
         (Kind.optional (Kind.count 1 Int32.MaxValue))
         (Unset "20000, scaled down if the memory limit is below 2628MiB (5753MiB with TLS)")
-        "The maximum number of open connections. The broker closes further ones at once. Kafka: max.connections."
+        "The maximum number of open connections. The broker immediately closes connections above the limit. Kafka: \
+         max.connections."
 
 let MaxConnectionsPerIp =
     flag
@@ -506,8 +514,8 @@ let MaxConnectionsPerIp =
         "--max-connections-per-ip"
         (Kind.count 1 Int32.MaxValue)
         (Default "2147483647")
-        "The maximum number of open connections from one IP address. The broker closes further ones at once. Kafka: \
-         max.connections.per.ip."
+        "The maximum number of open connections from one IP address. The broker immediately closes connections above \
+         the limit. Kafka: max.connections.per.ip."
 
 let NodeAliases =
     flag
@@ -515,9 +523,9 @@ let NodeAliases =
         "--node-aliases"
         (Kind.count 0 256)
         (Default "32")
-        "The number of nodes as which a broker on a slow store appears to a librdkafka producer that needs more \
-         connections. 0 turns this off. Set the same value on all brokers."
-    |> explained "See [producers on a slow store](../guides/producers.md)."
+        "The number of node ids that a broker on high-latency storage advertises to a librdkafka producer, so that \
+         the producer opens more connections. 0 turns this off. Set the same value on all brokers."
+    |> explained "See [producer tuning](../guides/producers.md)."
 
 let ConnectionIdle =
     flag
@@ -579,7 +587,7 @@ let GcGrace =
         (Kind.milliseconds 0 604800000)
         (Default "3600000")
         "How long the broker waits before it deletes objects from the store that merging, compaction or retention \
-         made obsolete. It is also the length of the history, unless `tansu cluster set-history` has set one."
+         made obsolete. It is also the recovery window, unless `tansu cluster set-history` has set one."
 
 let EraseWithin =
     flag
@@ -587,10 +595,11 @@ let EraseWithin =
         "--erase-within"
         (Kind.milliseconds 1000 2073600000)
         (Default "86400000")
-        "The time within which the bytes of deleted topics and records leave the store. Keep it at least three times \
-         --gc-grace, or it takes longer. `tansu erase` erases them at once. If given, it limits the history and \
-         forks to a little under a quarter of it. If not, the time counts from their end, and replaced values of \
-         compacted topics may stay for segment.ms longer."
+        "The deadline for physically erasing deleted topics and records from the store. It is met only if it is at \
+         least three times --gc-grace. `tansu erase` erases them immediately. If set, it limits the recovery window \
+         and the lifetime of forks to just under a quarter of its value. If not set, the deadline starts when the \
+         data leaves the recovery window and all forks. Overwritten values in compacted topics may then remain for an \
+         additional segment.ms."
 
 let private groups = "Consumer groups"
 
@@ -625,8 +634,8 @@ let GroupConsumerSessionTimeout =
         "--group-consumer-session-timeout-ms"
         (Kind.milliseconds 1 86400000)
         (Default "45000")
-        "How long a consumer with group.protocol=consumer may be silent before its group removes it. Kafka: \
-         group.consumer.session.timeout.ms."
+        "How long a consumer with group.protocol=consumer may go without a heartbeat before its group removes it. \
+         Kafka: group.consumer.session.timeout.ms."
 
 let GroupConsumerHeartbeatInterval =
     flag
@@ -634,8 +643,8 @@ let GroupConsumerHeartbeatInterval =
         "--group-consumer-heartbeat-interval-ms"
         (Kind.milliseconds 1 86400000)
         (Default "5000")
-        "How often a consumer with group.protocol=consumer sends a heartbeat, and so learns of a rebalance. Kafka: \
-         group.consumer.heartbeat.interval.ms."
+        "How often a consumer with group.protocol=consumer sends a heartbeat, which is how it detects a rebalance. \
+         Kafka: group.consumer.heartbeat.interval.ms."
 
 let GroupShareSessionTimeout =
     flag
@@ -643,7 +652,7 @@ let GroupShareSessionTimeout =
         "--group-share-session-timeout-ms"
         (Kind.milliseconds 1 86400000)
         (Default "45000")
-        "How long a member of a share group may be silent before the group removes it. Kafka: \
+        "How long a member of a share group may go without a heartbeat before the group removes it. Kafka: \
          group.share.session.timeout.ms."
 
 let GroupShareHeartbeatInterval =
@@ -652,7 +661,7 @@ let GroupShareHeartbeatInterval =
         "--group-share-heartbeat-interval-ms"
         (Kind.milliseconds 1 86400000)
         (Default "5000")
-        "How often a member of a share group sends a heartbeat, and so learns its partitions. Kafka: \
+        "How often a member of a share group sends a heartbeat, which is how it receives its assignment. Kafka: \
          group.share.heartbeat.interval.ms."
 
 let GroupShareLockDuration =
@@ -661,7 +670,7 @@ let GroupShareLockDuration =
         "--group-share-record-lock-duration-ms"
         (Kind.milliseconds 1000 3600000)
         (Default "30000")
-        "How long a member of a share group has for a record before it is delivered again. Kafka: \
+        "How long a member of a share group holds the lock on a record before the record is redelivered. Kafka: \
          group.share.record.lock.duration.ms."
 
 let GroupShareDeliveryLimit =
@@ -670,7 +679,7 @@ let GroupShareDeliveryLimit =
         "--group-share-delivery-count-limit"
         (Kind.count 2 25)
         (Default "5")
-        "How often a share group delivers a record before it gives it up. Kafka: \
+        "The maximum number of delivery attempts for a record in a share group. Kafka: \
          group.share.delivery.count.limit."
 
 let GroupShareMaxLocks =
@@ -679,7 +688,7 @@ let GroupShareMaxLocks =
         "--group-share-partition-max-record-locks"
         (Kind.count 100 10000)
         (Default "2000")
-        "How many records of a partition a share group has in flight at most. Kafka: \
+        "The maximum number of in-flight records per partition for a share group. Kafka: \
          group.share.partition.max.record.locks."
 
 let GroupShareMinLockDuration =
@@ -731,7 +740,7 @@ let GroupStreamsSessionTimeout =
         "--group-streams-session-timeout-ms"
         (Kind.milliseconds 1 86400000)
         (Default "45000")
-        "How long a member of a streams group may be silent before the group removes it. Kafka: \
+        "How long a member of a streams group may go without a heartbeat before the group removes it. Kafka: \
          group.streams.session.timeout.ms."
 
 let GroupStreamsHeartbeatInterval =
@@ -740,7 +749,7 @@ let GroupStreamsHeartbeatInterval =
         "--group-streams-heartbeat-interval-ms"
         (Kind.milliseconds 1 86400000)
         (Default "5000")
-        "How often a member of a streams group sends a heartbeat, and so learns its tasks. Kafka: \
+        "How often a member of a streams group sends a heartbeat, which is how it receives its tasks. Kafka: \
          group.streams.heartbeat.interval.ms."
 
 let GroupStreamsStandbyReplicas =
@@ -835,7 +844,7 @@ let LakeUrl =
         "--lake-url"
         (Kind.make "url" (Value.orDirectory Value.dataStore))
         (Unset "no lake")
-        "The place for the Iceberg and Delta tables of topics that set tansu.lake: s3://bucket/prefix, \
+        "The location of the Iceberg and Delta tables of topics that set tansu.lake: s3://bucket/prefix, \
          azure://account/container/prefix or file:///dir."
     |> explained "See [tables](../guides/tables.md)."
 
@@ -845,7 +854,7 @@ let LakeCatalogUrl =
         "--lake-catalog-url"
         (Kind.make "url" Value.catalogUrl)
         (Unset "no external catalog")
-        "An Iceberg REST catalog that gets the commits of Iceberg tables. Set the same value on all brokers."
+        "An external Iceberg REST catalog to commit Iceberg tables to. Set the same value on all brokers."
     |> explained "See [an external catalog](../guides/tables.md#an-external-catalog)."
 
 let LakeCatalogProperties =
@@ -854,9 +863,9 @@ let LakeCatalogProperties =
         "--lake-catalog-properties"
         (Kind.make "name=value,..." Value.catalogProperties)
         (Described(Map.empty, "not set"))
-        "Properties for that catalog: warehouse and namespace; for OAuth token, or credential with oauth2-server-uri \
-         and scope; for SigV4 rest.signing-region and rest.signing-name. Give a token or a credential only in the \
-         variable."
+        "Properties of the external catalog: warehouse and namespace. For OAuth, set token, or credential with \
+         oauth2-server-uri and scope. For SigV4, set rest.signing-region and rest.signing-name. A token or credential \
+         must be set in the environment variable."
 
 let private logging = "Logging"
 

@@ -56,7 +56,7 @@ module internal Configuration =
                 match parse (expanded.Trim()) with
                 | Ok value -> Ok(Some value)
                 | Error allowed when expanded <> text ->
-                    refused $"it becomes '{shown flag expanded}', expected {allowed}"
+                    refused $"it expands to '{shown flag expanded}', expected {allowed}"
                 | Error allowed -> refused $"expected {allowed}"
 
     let rec private readAll (sources: Sources) (given: Map<string, objnull>) (flags: BrokerFlag list) =
@@ -78,8 +78,8 @@ module internal Configuration =
             options.Has BrokerFlags.DataStore
             && Regex.IsMatch(options.Get BrokerFlags.StorageEngine, "^(memory|null):")
         then
-            "--data-store: the cluster ends with its broker, and would leave the objects behind: \
-             set --storage-engine to a store that lasts"
+            "--data-store: an in-memory cluster is lost when its broker exits, which would orphan the objects: set \
+             --storage-engine to a persistent store"
 
         if options.Has BrokerFlags.StandbyStore then
             let stores = [
@@ -88,18 +88,18 @@ module internal Configuration =
             ]
 
             if stores |> List.exists (fun url -> Regex.IsMatch(url, "^(memory|null):")) then
-                "--standby-store: memory:// and null:// end with the broker: name two stores that last"
+                "--standby-store: memory:// and null:// are not persistent: specify two persistent stores"
             elif stores[0].TrimEnd '/' = stores[1].TrimEnd '/' then
-                "--standby-store: it is the same as --storage-engine: name another store"
+                "--standby-store: must not be the same as --storage-engine"
 
         if options.Has BrokerFlags.LakeCatalogUrl && not (options.Has BrokerFlags.LakeUrl) then
-            "--lake-catalog-url: tables need a place for their files: set --lake-url"
+            "--lake-catalog-url: tables need a location for their files: set --lake-url"
 
         if
             options.Has BrokerFlags.LakeCatalogProperties
             && not (options.Has BrokerFlags.LakeCatalogUrl)
         then
-            "--lake-catalog-properties: no catalog is given: set --lake-catalog-url"
+            "--lake-catalog-properties: no catalog is configured: set --lake-catalog-url"
 
         for least, most in BrokerFlags.GroupTimeLimits.Values do
             if options.Get least > options.Get most then
@@ -138,21 +138,21 @@ module internal Configuration =
             "an HTTP port with tls:// needs a certificate: set --tls-certificate, or --tls-self-signed to try it out"
 
         if options.HasCertificate && not encrypts && not options.EncryptsHttp then
-            "--listener-url: no listener uses the certificate: write tls://host:port or sasl+tls://host:port"
+            "--listener-url: no listener uses the certificate: use tls://host:port or sasl+tls://host:port"
 
         // As in Kafka, clients that log in show no certificate.
         if
             asksForCertificates
             && listeners |> List.forall (fun one -> one.RequiresLogin || not one.Encrypts)
         then
-            "--tls-client-ca: clients show certificates only to listeners without a login: \
-             write --listener-url tls://host:port"
+            "--tls-client-ca: client certificates apply only to TLS listeners without SASL: use --listener-url \
+             tls://host:port"
 
         if
             Array.contains "OAUTHBEARER" (options.Get BrokerFlags.SaslMechanisms)
             && not (options.Has BrokerFlags.OauthJwksUrl)
         then
-            "--sasl-enabled-mechanisms: OAUTHBEARER needs the keys of tokens: set --oauth-jwks-url"
+            "--sasl-enabled-mechanisms: OAUTHBEARER needs public keys to verify tokens: set --oauth-jwks-url"
 
         // Without a login the cluster would stay open, although the user thinks it closed.
         if
@@ -160,8 +160,8 @@ module internal Configuration =
             && not (listeners |> List.exists _.RequiresLogin)
             && options.Get BrokerFlags.MetricsAuthentication = MetricsAuth.None
         then
-            "--admin-user: no listener asks for a login: \
-             write --listener-url sasl+tls://host:port, or sasl+tcp://host:port in a private network"
+            "--admin-user: no listener requires authentication: use --listener-url sasl+tls://host:port, or \
+             sasl+tcp://host:port in a private network"
     ]
 
     /// Lists the flags whose values are secret. Everybody on a machine can read the flags of its programs.
@@ -169,8 +169,8 @@ module internal Configuration =
         let token = BrokerFlags.WebConsoleToken
 
         if (sources.Flag token.Name).IsSome && options.Get token <> BrokerFlags.RandomToken then
-            $"{token.Name}: other users of this machine can read flags: \
-              set the variable {token.Variable} to a new token, or write {token.Name} random"
+            $"{token.Name}: other users of this machine can read flags: set the variable {token.Variable} to a new \
+              token, or use {token.Name} random"
 
         let properties = BrokerFlags.LakeCatalogProperties
 
@@ -178,8 +178,8 @@ module internal Configuration =
             (sources.Flag properties.Name).IsSome
             && List.exists (options.Get properties).ContainsKey [ "token"; "credential" ]
         then
-            $"{properties.Name}: other users of this machine can read flags: \
-              get a new secret, and give it in the variable {properties.Variable}"
+            $"{properties.Name}: other users of this machine can read flags: rotate the secret, and set it in the \
+              variable {properties.Variable}"
     ]
 
     /// Returns the options, or one line with the flag or variable, its value, and the allowed values.

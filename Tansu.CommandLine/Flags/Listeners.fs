@@ -47,10 +47,10 @@ module internal Listeners =
     let private hint (scheme: string) (rest: string) =
         match tryProtocol Listener.KafkaNameOf scheme with
         | Some protocol -> $"; Kafka's {scheme.ToUpperInvariant()} is {Listener.SchemeOf protocol} here"
-        | None when Regex.IsMatch(rest, @"[\s;]") -> "; commas separate listeners"
-        | None when rest.StartsWith("://:", StringComparison.Ordinal) -> "; [::] as the host stands for all addresses"
+        | None when Regex.IsMatch(rest, @"[\s;]") -> "; separate listeners with commas"
+        | None when rest.StartsWith("://:", StringComparison.Ordinal) -> "; use the host [::] to listen on all addresses"
         | None when Regex.IsMatch(scheme, @"^[A-Z0-9_]+\z") ->
-            $"; a name stands before the URL, as in {scheme}=tcp://host:port"
+            $"; the listener name goes before the URL, as in {scheme}=tcp://host:port"
         | None -> ""
 
     let private itemWithoutOption (lowestPort: int) (text: string) : Result<Item, string> =
@@ -129,10 +129,10 @@ module internal Listeners =
         match found, repeated with
         | Ok [], _ -> item lowestPort "" |> Result.map List.singleton
         | Ok items, _ when items.Length > 1 && items |> List.exists (fun item -> item.Given = "") ->
-            Error "a name for each of several listeners, as in inside=tcp://host:port,outside=tcp://host:port"
+            Error "a name for each listener, as in inside=tcp://host:port,outside=tcp://host:port"
         | Ok items, Some(name, _) ->
             let name = items |> List.find (fun item -> isSame item.Given name)
-            Error $"each name once, but '{name.Given}' is there twice"
+            Error $"unique names, but '{name.Given}' appears twice"
         | _ -> found
 
     /// Whether the address stands for all addresses of the machine.
@@ -171,7 +171,7 @@ module internal Listeners =
         | Ok listeners ->
             match clash listeners with
             | Some(one, other) ->
-                Error $"a port for each listener, but '{one.Name}' and '{other.Name}' both have {one.Address.Port}"
+                Error $"a different port for each listener, but '{one.Name}' and '{other.Name}' both have {one.Address.Port}"
             | None -> Ok listeners
 
     /// Says why an address belongs to none of the listeners.
@@ -182,11 +182,11 @@ module internal Listeners =
             String.Join(", ", listeners |> List.map (fun listener -> $"'{listener.Name}'"))
 
         if item.Given = "" then
-            $"an address for each listener, as in {first.Name}=tcp://host:port, because there are {names}"
+            $"an address for each listener, as in {first.Name}=tcp://host:port, because the listeners are {names}"
         elif first.Name = first.KafkaProtocol then
             $"tcp://host:port without a name, because the listener has none; or name it too, with --listener-url {item.Given}={first.Address.Url}"
         else
-            $"names of listeners, which are {names} by --listener-url, not '{item.Given}'"
+            $"a listener name from --listener-url ({names}), not '{item.Given}'"
 
     /// Reads the addresses that clients are told, and gives each to the listener of its name.
     let advertise (listeners: Listener list) (text: string) : Result<Listener list, string> =
@@ -213,7 +213,8 @@ module internal Listeners =
             match wildcard, stranger with
             | Some item, _ ->
                 Error
-                    $"an address that clients can connect to, and {item.At.Host} stands for all addresses of a machine: write this machine's name or IP address, as in tcp://kafka.example.com:{item.At.Port}"
+                    $"an address that clients can connect to, but {item.At.Host} is a wildcard address: use this \
+                      machine's name or IP address, as in tcp://kafka.example.com:{item.At.Port}"
             | None, Some item -> Error(strange listeners item)
             | None, None ->
                 (listeners, Ok [])

@@ -153,7 +153,7 @@ module internal Value =
             Ok(Map.ofArray (Array.choose id properties))
         else
             let known = String.concat ", " knownProperties
-            Error $"name=value with commas between them, and the names {known}"
+            Error $"comma-separated name=value pairs with the names {known}"
 
     let wholeNumber (lowest: int) (highest: int) (text: string) : Result<int, string> =
         match Int32.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture) with
@@ -174,13 +174,13 @@ module internal Value =
         if users.Length > 0 && users |> Array.forall (fun user -> user.IndexOf ':' > 0) then
             Ok(Set.ofArray users)
         else
-            Error "users such as User:alice, with a semicolon between them"
+            Error "users such as User:alice, separated by semicolons"
 
     let text (text: string) : Result<string | null, string> =
-        if text <> "" then Ok text else Error "a text"
+        if text <> "" then Ok text else Error "a non-empty value"
 
     let someText (text: string) : Result<string, string> =
-        if text <> "" then Ok text else Error "a text"
+        if text <> "" then Ok text else Error "a non-empty value"
 
     let anyText (text: string) : Result<string | null, string> = Ok text
 
@@ -208,7 +208,7 @@ module internal Value =
             Ok(Array.distinct given)
         else
             let known = String.concat ", " knownMechanisms
-            Error $"some of {known}, with commas between"
+            Error $"a comma-separated list of {known}"
 
     let keysUrl (text: string) : Result<Uri | null, string> =
         match Uri.TryCreate(text, UriKind.Absolute) with

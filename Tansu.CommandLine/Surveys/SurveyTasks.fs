@@ -12,8 +12,8 @@ type GivenPrice = {
 
     /// The forms that `TryParse` takes, for a refusal.
     static member Allowed =
-        "name=dollars, such as put=0.005. The names are put, get, upload and download (also after data- or \
-         standby-), storage, lake-storage, standby-storage and zone"
+        "name=dollars, such as put=0.005. The names are put, get, upload and download (optionally prefixed with data- \
+         or standby-), storage, lake-storage, standby-storage and zone"
 
     /// Reads `name=dollars`; null for any other text.
     static member TryParse(text: string) : GivenPrice | null =

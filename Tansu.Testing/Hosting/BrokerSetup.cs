@@ -100,7 +100,9 @@ internal sealed class BrokerSetup
             .ToArray();
         if (variables.Keys.Except(allowed).FirstOrDefault() is { } unknown)
         {
-            throw new ArgumentException($"A test's broker has no setting '{unknown}'. It has {string.Join(", ", allowed)}.", nameof(options));
+            throw new ArgumentException(
+                $"The test broker has no setting '{unknown}'. Supported settings: {string.Join(", ", allowed)}.",
+                nameof(options));
         }
 
         variables.TryAdd("GROUP_INITIAL_REBALANCE_DELAY_MS", "0");

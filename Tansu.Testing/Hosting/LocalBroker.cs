@@ -161,7 +161,7 @@ internal sealed class LocalBroker : IBrokerControl
 
     private Task<T> UseAsync<T>(Func<RunningBroker, Task<T>> work) => WithPublicErrorsAsync(() =>
         work(_running ?? throw new InvalidOperationException(
-            "The broker does not run, because its restart has failed.")));
+            "The broker is not running because its restart failed.")));
 
     private Task AllowAsync(string user, Operation operation, (ResourceType Type, string Name)[] resources)
     {
@@ -169,7 +169,7 @@ internal sealed class LocalBroker : IBrokerControl
         var acls = Array.ConvertAll(resources, resource =>
             new Acl(new ResourcePattern(resource.Type, resource.Name, PatternType.Literal), entry).ToBinding());
         return ChangeAsync(
-            $"give '{user}' the permission", admin => admin.CreateAclsAsync(acls, CancellationToken.None));
+            $"create an ACL for '{user}'", admin => admin.CreateAclsAsync(acls, CancellationToken.None));
     }
 
     /// <summary>Makes an administrator's change, and throws if the broker refuses a part of it.</summary>

@@ -8,7 +8,7 @@ namespace Tansu.Testing.Hosting;
 internal sealed class RefusingProduceHandler(Handler<ProduceRequest, ProduceResponse> real, Faults faults)
     : Handler<ProduceRequest, ProduceResponse>
 {
-    private const string Reason = "the test has called RefuseWrites";
+    private const string Reason = "the test called RefuseWrites";
 
     /// <inheritdoc/>
     public override bool IsPipelined => real.IsPipelined;

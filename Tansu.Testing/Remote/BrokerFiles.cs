@@ -20,8 +20,8 @@ internal static class BrokerFiles
     {
         var program = Path.Combine(Folder, "Tansu.Testing.dll");
         return File.Exists(program) ? program : throw new InvalidOperationException(
-            $"The broker's files are missing from {Folder}. Let the test project refer to the package Tansu.Testing "
-            + "with its buildTransitive assets, and copy that folder along with the tests.");
+            $"The broker's files are missing from {Folder}. Reference the Tansu.Testing package from the test project, "
+            + "including its buildTransitive assets, and copy that folder along with the tests.");
     }
 
     /// <summary>Returns the path of a <c>dotnet</c> that can run the broker. An installed one comes first.</summary>
@@ -43,10 +43,9 @@ internal static class BrokerFiles
             .Select(static file => (file.ResolveLinkTarget(returnFinalTarget: true) ?? file).FullName)
             .FirstOrDefault(HasRuntime)
             ?? throw new InvalidOperationException(
-                $"Tansu.Testing needs .NET {LeastRuntime} for its broker. "
-                + $"Install the ASP.NET Core Runtime {LeastRuntime} "
-                + "(https://dotnet.microsoft.com/download), or build the tests with -p:TansuBringsRuntime=true, "
-                + "which takes that runtime from NuGet.");
+                $"Tansu.Testing needs .NET {LeastRuntime} for its broker. Install the ASP.NET Core Runtime "
+                + $"{LeastRuntime} (https://dotnet.microsoft.com/download), or build the tests with "
+                + "-p:TansuBringsRuntime=true, which downloads that runtime from NuGet.");
     }
 
     private static bool HasRuntime(string dotnet)

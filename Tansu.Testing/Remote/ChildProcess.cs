@@ -115,13 +115,13 @@ internal sealed class ChildProcess
         }
         catch (Exception failure) when (failure is JsonException or IOException)
         {
-            unreadable = $"Its output is no reply: {failure.Message} ";
+            unreadable = $"Its output is not a valid response: {failure.Message} ";
             _process.Kill();
         }
 
         _process.WaitForExit();
         _end =
-            $"The broker's process has ended with exit code {_process.ExitCode}. {unreadable}{errors.Result}".TrimEnd();
+            $"The broker process exited with code {_process.ExitCode}. {unreadable}{errors.Result}".TrimEnd();
         FailCallsIfEnded();
     }
 

@@ -13,14 +13,14 @@ internal sealed class AclCommands(KafkaClient client, CommandOutput output)
 {
     /// <summary>The warning before the ACL that closes an open cluster.</summary>
     public const string FirstAclWarning =
-        "this is the first ACL of an open cluster: from now on every client, this one too, "
-        + "may do only what an ACL allows. To keep all rights for clients without authentication, "
-        + "restart the brokers with SUPER_USERS=User:ANONYMOUS";
+        "this is the first ACL of an open cluster: from now on every client, including this one, may do only what an "
+        + "ACL allows. To keep full access for unauthenticated clients, restart the brokers with "
+        + "SUPER_USERS=User:ANONYMOUS";
 
     /// <summary>The warning after the deletion that has opened a cluster.</summary>
     public const string LastAclWarning =
         "that was the last ACL, so the cluster is open: every client that can connect may read, write and delete "
-        + "everything. To close it, create an ACL, or restart the brokers with SUPER_USERS";
+        + "everything. To restrict access, create an ACL, or restart the brokers with SUPER_USERS";
 
     /// <summary>The number of a filter that lets everything pass.</summary>
     private const sbyte AnyNumber = 1;
@@ -129,7 +129,7 @@ internal sealed class AclCommands(KafkaClient client, CommandOutput output)
         var deleted = await _admin.DeleteAclsAsync(filters, cancellationToken);
         if (deleted.Length == 0)
         {
-            output.Line("no ACL fits");
+            output.Line("no ACL matches");
         }
 
         Write(deleted, "deleted");
@@ -166,7 +166,7 @@ internal sealed class AclCommands(KafkaClient client, CommandOutput output)
                 .OrderBy(static acl => acl.Entry.Principal, StringComparer.Ordinal)
                 .ThenBy(static acl => acl),
         ];
-        var table = new TextTable("USER", "MAY", "OPERATION", "RESOURCE", "NAME", "FROM");
+        var table = new TextTable("USER", "ALLOWED", "OPERATION", "RESOURCE", "NAME", "HOST");
         foreach (var acl in acls)
         {
             table.Add(

@@ -42,7 +42,7 @@ internal sealed class ClusterOverview(KafkaClient client, CommandOutput output)
             ? await FindAsync(new SurveyQuestion.Problems().ToWire(), "the list of problems", cancellationToken)
             : null;
         var history = level >= HistoryRules.Level
-            ? await FindAsync(new DescribeHistory(), "the history", cancellationToken)
+            ? await FindAsync(new DescribeHistory(), "the recovery window", cancellationToken)
             : null;
         if (history is not null)
         {
@@ -106,14 +106,14 @@ internal sealed class ClusterOverview(KafkaClient client, CommandOutput output)
         }
         catch (OperationCanceledException) when (!cancellationToken.IsCancellationRequested)
         {
-            output.Notice($"{subject} is left out: the broker has not read it within --timeout-ms");
+            output.Notice($"{subject} is omitted: the broker did not return it within --timeout-ms");
             return null;
         }
         catch (KafkaClientException failure)
         {
             if (failure.Code is not (ErrorCode.ClusterAuthorizationFailed or ErrorCode.UnsupportedVersion))
             {
-                output.Notice($"{subject} is left out: {failure.Message}");
+                output.Notice($"{subject} is omitted: {failure.Message}");
             }
 
             return null;

@@ -31,7 +31,7 @@ internal sealed class ConfigCommands(KafkaClient client, CommandOutput output)
         {
             if (!Array.Exists(all, config => config.Name == name))
             {
-                output.Fail($"{owner}: there is no configuration {name}");
+                output.Fail($"{owner}: unknown configuration {name}");
             }
         }
 
@@ -154,7 +154,7 @@ internal sealed class ConfigCommands(KafkaClient client, CommandOutput output)
         }
         catch (KafkaClientException failure)
         {
-            output.Notice($"cannot check that topic {topic} takes dead letters: {failure.Message}");
+            output.Notice($"cannot check that topic {topic} accepts dead letters: {failure.Message}");
         }
     }
 

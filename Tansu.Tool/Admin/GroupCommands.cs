@@ -73,7 +73,7 @@ internal sealed class GroupCommands(KafkaClient client, CommandOutput output)
         }
         catch (KafkaClientException failure) when (failure.Error is not null)
         {
-            output.Fail($"the ends of the partitions: {failure.Message}");
+            output.Fail($"cannot get the end offsets: {failure.Message}");
             return all.Keys.ToDictionary(static group => group, static _ => (long?)null);
         }
     }
@@ -111,7 +111,7 @@ internal sealed class GroupCommands(KafkaClient client, CommandOutput output)
         if (groups.Count > 0)
         {
             var earlier = groups.ToDictionary(static group => group.Id);
-            output.Notice($"looking again in {seconds} s");
+            output.Notice($"sampling again in {seconds} s");
             await Task.Delay(TimeSpan.FromSeconds(seconds), cancellationToken);
             groups = await FindAsync([.. earlier.Keys], onlyMembers: false, cancellationToken);
             groups.ForEach(group => group.CompareWith(earlier[group.Id]));
@@ -205,7 +205,8 @@ internal sealed class GroupCommands(KafkaClient client, CommandOutput output)
         var isShare = await _admin.IsShareGroupAsync(group, cancellationToken);
         if (isShare && Array.Exists(topics, static topic => topic.Partitions.Length > 0))
         {
-            output.Fail($"group {group}: a share group's offsets are deleted for whole topics; name no partitions");
+            output.Fail($"group {group}: a share group's offsets can be deleted only for whole topics; do not specify "
+                + "partitions");
             return;
         }
 
@@ -227,7 +228,7 @@ internal sealed class GroupCommands(KafkaClient client, CommandOutput output)
 
             if (!isThere)
             {
-                output.Fail($"group {group}: nothing is committed for topic {topic.Topic}");
+                output.Fail($"group {group}: no committed offsets for topic {topic.Topic}");
             }
         }
 

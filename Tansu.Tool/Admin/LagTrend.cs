@@ -15,6 +15,13 @@ internal sealed record LagTrend(double Written, double Read, long Lag)
         : Read == 0 && Lag > 0 ? "stands still"
         : "keeps pace";
 
+    /// <summary>The trend as text output shows it. JSON output keeps the released values.</summary>
+    private string Description =>
+        Direction == "gains" ? "is catching up"
+        : Direction == "falls back" ? "is falling behind"
+        : Direction == "keeps pace" ? "is keeping up"
+        : "is stalled";
+
     /// <summary>Compares two looks at a group; null if no partition has a lag in both.</summary>
     public static LagTrend? Between(GroupOffset[] earlier, GroupOffset[] later, TimeSpan time)
     {
@@ -30,7 +37,7 @@ internal sealed record LagTrend(double Written, double Read, long Lag)
     }
 
     public void WriteText(CommandOutput output) => output.Line(
-        $"the group {Direction}: {Written:0.#} records a second are written, and it commits {Read:0.#}"
+        $"the group {Description}: {Written:0.#} records/s produced, {Read:0.#} records/s committed"
         + (Direction == "gains" && Lag > 0 ? $"; {ValueText.Age((long)(1000.0 * Lag / (Read - Written)))} to go" : ""));
 
     public void WriteJson(Utf8JsonWriter json)

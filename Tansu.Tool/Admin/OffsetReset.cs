@@ -66,7 +66,7 @@ internal sealed class OffsetReset(KafkaClient client, CommandOutput output, bool
 
         if (!execute && !table.IsEmpty)
         {
-            output.Line("Nothing was changed: do it with --execute.");
+            output.Line("Nothing was changed. To apply, rerun with --execute.");
         }
 
         output.Document(json =>
@@ -102,7 +102,8 @@ internal sealed class OffsetReset(KafkaClient client, CommandOutput output, bool
             : await _lookup.PartitionsOfAsync(topics, cancellationToken);
         if (partitions.Count == 0)
         {
-            throw new NotResettableException(past is null ? "nothing is committed" : "no offset of that time fits");
+            throw new NotResettableException(past is null ? "no committed offsets" : "no matching offsets at that "
+                + "point in time");
         }
 
         var earliest = await _lookup.OffsetsAsync(partitions, KafkaAdmin.Earliest, cancellationToken);
@@ -174,7 +175,8 @@ internal sealed class OffsetReset(KafkaClient client, CommandOutput output, bool
     private long MomentOf(ResetTarget.CommittedAt target) => target.time.MomentMs(client.Options.TimeProvider);
 
     private static long RequireCommitted(TopicPartition partition, long? committed) => committed
-        ?? throw new NotResettableException($"nothing is committed for topic {partition.Topic}, partition {partition.Partition}");
+        ?? throw new NotResettableException(
+            $"no committed offsets for topic {partition.Topic}, partition {partition.Partition}");
 
     private static long Saturated(long offset, long records) =>
         records > long.MaxValue - offset ? long.MaxValue : offset + records;

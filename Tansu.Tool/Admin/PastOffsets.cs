@@ -28,10 +28,10 @@ internal sealed class PastOffsets(KafkaClient client, CommandOutput output)
         var others = past.Where(static one => !one.IsSameTopic).Select(static one => one.Topic);
         foreach (var topic in others.Distinct())
         {
-            output.Notice($"group {group}: topic {topic} is no longer the same one: it was deleted since. "
+            output.Notice($"group {group}: topic {topic} has been deleted since that time. "
                 + (named is null
-                    ? "It is left out. If it was undeleted, name it with --topic."
-                    : "The offsets fit only if it was undeleted or restored."));
+                    ? "It is skipped. If it was undeleted, specify it with --topic."
+                    : "The offsets are valid only if it was undeleted or restored."));
         }
 
         var offsets = past.Where(one => one.IsSameTopic || named is not null)
@@ -39,7 +39,7 @@ internal sealed class PastOffsets(KafkaClient client, CommandOutput output)
         if (offsets.Count > 0 && named?.Count - offsets.Count is > 0 and var missing)
         {
             output.Notice(
-                $"group {group}: partitions without a committed offset at that time stay as they are: {missing}");
+                $"group {group}: partitions without a committed offset at that time are unchanged: {missing}");
         }
 
         return (offsets, past is [{ IsShare: true }, ..]);

@@ -51,7 +51,7 @@ internal sealed class RecordDeletion(KafkaClient client, CommandOutput output)
         output.Table(table);
         if (!task.execute)
         {
-            output.Line("Nothing was deleted: do it with --execute.");
+            output.Line("Nothing was deleted. To apply, rerun with --execute.");
         }
 
         output.Document(json =>

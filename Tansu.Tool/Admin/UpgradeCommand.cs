@@ -24,7 +24,7 @@ internal sealed class UpgradeCommand(KafkaClient client, CommandOutput output)
     public static void WriteWithGains(CommandOutput output, string line, int level)
     {
         var gains = FormatLevel.gainsAbove(level);
-        output.Line(gains.Length > 0 ? $"{line}, which brings:" : line);
+        output.Line(gains.Length > 0 ? $"{line}, which enables:" : line);
         Array.ForEach(gains, gain => output.Line($"  - {gain}"));
     }
 
@@ -36,14 +36,17 @@ internal sealed class UpgradeCommand(KafkaClient client, CommandOutput output)
         var (level, highest) = LevelsOf([.. brokers.Values]);
         if (highest == 0)
         {
-            throw new KafkaClientException("no broker of this cluster has format levels: start Tansu 0.2.0 or later on its store first", isRetriable: false);
+            throw new KafkaClientException(
+                "no broker in this cluster supports format levels: start Tansu 0.2.0 or later on its store first",
+                isRetriable: false);
         }
 
         int[] older = [.. brokers.Where(broker => broker.Value.HighestFormatLevel < highest).Select(static broker => broker.Key)];
         if (older.Length > 0 && level < highest && !task.force)
         {
             throw new KafkaClientException(
-                $"broker {string.Join(", ", older)} cannot read format level {highest} and would end: restart it with the newer version first, or give --force",
+                $"broker {string.Join(", ", older)} cannot read format level {highest} and would exit: restart it with "
+                + "the newer version first, or use --force",
                 isRetriable: false);
         }
 
@@ -70,7 +73,8 @@ internal sealed class UpgradeCommand(KafkaClient client, CommandOutput output)
         var (nodeId, features) = brokers.DefaultIfEmpty().MaxBy(static broker => broker.Value.ShardCount);
         if (features.ShardCount == 0)
         {
-            throw new KafkaClientException("no broker of this cluster can add shards: that needs Tansu 0.2.0 or later", isRetriable: false);
+            throw new KafkaClientException(
+                "no broker in this cluster can add shards: this requires Tansu 0.2.0 or later", isRetriable: false);
         }
 
         var total = features.ShardCount + task.count;
@@ -100,7 +104,7 @@ internal sealed class UpgradeCommand(KafkaClient client, CommandOutput output)
             }
             catch (KafkaClientException failure) when (metadata.Nodes.Count > 1)
             {
-                output.Notice($"broker {id} does not tell its version: {failure.Message}");
+                output.Notice($"broker {id} did not report its version: {failure.Message}");
             }
         }
 

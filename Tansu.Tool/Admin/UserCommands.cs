@@ -80,7 +80,7 @@ internal sealed class UserCommands(KafkaClient client, CommandOutput output)
 
         if (string.IsNullOrEmpty(password))
         {
-            output.Fail("there is no password: type it, or name a file with --password-file");
+            output.Fail("no password given: enter it, or use --password-file");
             return null;
         }
 

@@ -122,8 +122,8 @@ internal static class CertificateFiles
         const byte sequence = 0x30;
         return content.AsSpan().StartsWith(javaKeystore)
             ? throw ClientProtection.Refuse(
-                $"{setting} has Java's old format JKS: convert it with "
-                + "'keytool -importkeystore -srckeystore OLD -destkeystore NEW -deststoretype PKCS12'")
+                $"{setting} is in the legacy JKS format: convert it with 'keytool -importkeystore -srckeystore OLD "
+                + "-destkeystore NEW -deststoretype PKCS12'")
             : content.Length == 0 || content[0] != sequence;
     }
 

@@ -60,7 +60,7 @@ internal sealed class ClientProperties
 
         if (this["config.providers"] is not null)
         {
-            throw Refuse("config.providers", "is not supported: write the values themselves");
+            throw Refuse("config.providers", "is not supported: use literal values");
         }
     }
 
@@ -77,7 +77,7 @@ internal sealed class ClientProperties
 
     /// <summary>The brokers to ask for all others; null if the file names none.</summary>
     public IReadOnlyList<Endpoint>? BootstrapServers => this["bootstrap.servers"] is { } list
-        ? CommandLine.BootstrapServers.Parse(list) ?? throw Refuse("bootstrap.servers", "is no list of host:port")
+        ? CommandLine.BootstrapServers.Parse(list) ?? throw Refuse("bootstrap.servers", "is not a list of host:port")
         : null;
 
     /// <summary>Refuses properties that would change encryption or login, and that the client does not know.</summary>
@@ -96,7 +96,7 @@ internal sealed class ClientProperties
 
             throw Refuse(
                 name,
-                OfOtherClients.TryGetValue(name, out var kafkas) ? $"is a name of other clients: Kafka's is {kafkas}" : "is not supported");
+                OfOtherClients.TryGetValue(name, out var kafkas) ? $"is not a Java client property: use {kafkas}" : "is not supported");
         }
     }
 
@@ -106,7 +106,8 @@ internal sealed class ClientProperties
         var check = _properties.GetValueOrDefault("ssl.endpoint.identification.algorithm", "https");
         if (check.Length > 0 && !check.Equals("https", StringComparison.OrdinalIgnoreCase))
         {
-            throw Refuse("ssl.endpoint.identification.algorithm", $"is '{check}': expected https, or nothing to accept any name");
+            throw Refuse("ssl.endpoint.identification.algorithm", $"is '{check}': expected https, or an empty value to "
+                + "disable hostname verification");
         }
 
         return new TlsClient
@@ -178,7 +179,8 @@ internal sealed class ClientProperties
         string[] known = ["awsProfileName", "awsDebugCreds", "awsMaxRetries", "awsMaxBackOffTimeMs", "awsStsRegion"];
         var options = this[Jaas] is null ? null : Entry(module).Options;
         return options?.Keys.Except(known).FirstOrDefault() is { } other
-            ? throw Refuse(Jaas, $"has {other}, which is not supported: name a profile with the role in awsProfileName")
+            ? throw Refuse(Jaas, $"has {other}, which is not supported: specify a profile with the role in "
+                + "awsProfileName")
             : MskLogin.Of(options?.GetValueOrDefault(known[0]), Environment.GetEnvironmentVariable, TimeProvider.System);
     }
 
@@ -189,7 +191,8 @@ internal sealed class ClientProperties
         try
         {
             var entry = JaasEntry.Parse(text);
-            return entry.Module == module ? entry : throw Refuse(Jaas, $"names {entry.Module}, but sasl.mechanism needs {module}");
+            return entry.Module == module ? entry : throw Refuse(Jaas, $"specifies {entry.Module}, but sasl.mechanism "
+                + $"needs {module}");
         }
         catch (FormatException failure)
         {
@@ -202,7 +205,8 @@ internal sealed class ClientProperties
         var url = this[TokenUrl];
         if (!Uri.TryCreate(url, UriKind.Absolute, out var location) || !location.IsFile)
         {
-            throw Refuse(TokenUrl, "has to name a file with the token, such as file:///run/token: tokens are not fetched from a server");
+            throw Refuse(TokenUrl, "must point to a file with the token, such as file:///run/token: tokens are not "
+                + "fetched from a server");
         }
 
         return () => CertificateFiles.ReadText(InFile(TokenUrl), location.LocalPath).Trim();

@@ -41,7 +41,8 @@ internal sealed class ClientProtection
         var protocol = properties.Protocol ?? scheme ?? Plaintext;
         if (scheme is not null && scheme != protocol)
         {
-            throw Refuse($"{file}: security.protocol is {protocol}, but the address of the bootstrap server asks for {scheme}");
+            throw Refuse(
+                $"{file}: security.protocol is {protocol}, but the bootstrap server address specifies {scheme}");
         }
 
         properties.RefuseUnknown(HasTls(protocol), HasLogin(protocol));
@@ -117,7 +118,8 @@ internal sealed class ClientProtection
         }
 
         var user = asked.User
-            ?? throw Refuse("the address asks for a login: set BOOTSTRAP_USER and BOOTSTRAP_PASSWORD, or give --command-config");
+            ?? throw Refuse("the address requires SASL credentials: set BOOTSTRAP_USER and BOOTSTRAP_PASSWORD, or use "
+                + "--command-config");
         return new SaslLogin
         {
             Mechanism = mechanism,

@@ -103,7 +103,8 @@ internal static class JavaProperties
                 if (digits.Length < hexDigits
                     || !ushort.TryParse(digits[..hexDigits], NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture, out var code))
                 {
-                    throw new FormatException("\\u needs four hexadecimal digits behind it, and a backslash is written as \\\\");
+                    throw new FormatException(
+                        "\\u must be followed by four hexadecimal digits, and a backslash is written as \\\\");
                 }
 
                 result.Append((char)code);

@@ -47,7 +47,8 @@ internal static class MskLogin
         [.., "kafka" or "kafka-serverless", var region, "amazonaws", "com", "cn"] => region,
         _ when variables("AWS_REGION") is { Length: > 0 } region => region,
         _ when variables("AWS_DEFAULT_REGION") is { Length: > 0 } region => region,
-        _ => throw ClientProtection.Refuse($"{SaslLogin.MskIam}: the name {host} tells no region: set AWS_REGION"),
+        _ => throw ClientProtection.Refuse(
+            $"{SaslLogin.MskIam}: cannot determine the region from {host}: set AWS_REGION"),
     };
 
     private static byte[] MessageOf(string host, string region, AwsKeys keys, TimeProvider clock) =>

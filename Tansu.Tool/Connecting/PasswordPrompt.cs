@@ -6,7 +6,7 @@ namespace Tansu.Tool.Connecting;
 internal static class PasswordPrompt
 {
     /// <summary>Asks for the password of a user; returns null if standard input is no terminal.</summary>
-    public static string? Ask(string user) => Console.IsInputRedirected ? null : Read($"Password of {user}: ");
+    public static string? Ask(string user) => Console.IsInputRedirected ? null : Read($"Password for {user}: ");
 
     /// <summary>Reads a password from the terminal.</summary>
     public static string Read(string prompt)

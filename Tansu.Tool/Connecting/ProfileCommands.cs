@@ -22,7 +22,8 @@ internal sealed class ProfileCommands(Profiles profiles, CommandOutput output)
                 case ProfileTask.CreateProfile create:
                     profiles.Write(create.name, create.variables);
                     Done(create.name, "created");
-                    output.Line($"It has {string.Join(", ", create.variables.Select(static variable => variable.Item1))}.");
+                    output.Line("It contains "
+                        + $"{string.Join(", ", create.variables.Select(static variable => variable.Item1))}.");
                     break;
                 case ProfileTask.UseProfile use:
                     profiles.Use(use.name);

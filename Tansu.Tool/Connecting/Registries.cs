@@ -18,7 +18,8 @@ internal static class Registries
         // Never repeat the URL: it may have a password.
         if (text.Contains('@', StringComparison.Ordinal))
         {
-            throw ClientProtection.Refuse($"the registry's user and password belong into {names}USER and {names}PASSWORD");
+            throw ClientProtection.Refuse(
+                $"the registry's user and password belong in {names}USER and {names}PASSWORD");
         }
 
         if (!Uri.TryCreate(text, UriKind.Absolute, out var url) || url.Scheme is not ("http" or "https"))

@@ -53,7 +53,7 @@ internal static class LossChecks
     {
         var source = send.Result == OperationResult.Succeeded ? "acknowledged" : "consumed";
         var (kind, message) = visibility.IsTransactionRead(send)
-            ? (AnomalyKind.TornTransaction, $"a transaction of {send.Client} lacks its record at offset {offset}")
+            ? (AnomalyKind.TornTransaction, $"a transaction of {send.Client} is missing its record at offset {offset}")
             : (AnomalyKind.Lost, $"the {source} record at offset {offset} is lost");
         return new(kind, poll.Client, poll.Partition, offset, message)
         {

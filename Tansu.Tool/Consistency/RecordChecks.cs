@@ -35,7 +35,7 @@ internal static class RecordChecks
         where pair.Before.Offset == pair.After.Offset && pair.Before.Record.Id != pair.After.Record.Id
         let source = pair.Before.Observer is RecordSend ? "acknowledged" : "read before"
         select pair.After.Violates(
-            AnomalyKind.InconsistentOffset, $"offset {pair.After.Offset} has another record than was {source}");
+            AnomalyKind.InconsistentOffset, $"offset {pair.After.Offset} has a different record than was {source}");
 
     private static IEnumerable<Anomaly> Duplicates(ObservedLog log) =>
         from seen in log.Records

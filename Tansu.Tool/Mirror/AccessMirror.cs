@@ -44,7 +44,7 @@ internal sealed class AccessMirror(
     {
         var users = await MissingAsync(left, "user", isAsked: false, async side =>
             Array.ConvertAll(await side.Admin.DescribeUsersAsync([], None), user => user.User));
-        left.Add("user", users, "each needs a new password, by `tansu user create`");
+        left.Add("user", users, "each needs a new password; use `tansu user create`");
         await CopyQuotasAsync();
         await CopyAclsAsync(left);
         await TellHiddenAsync(seesGroups);
@@ -96,8 +96,8 @@ internal sealed class AccessMirror(
 
         foreach (var alike in refused.GroupBy(outcome => $"{outcome.Error}", outcome => nameOf(outcome.Key)))
         {
-            into.Add(kind, alike, $"the target refused: {alike.Key}");
-            output.Fail($"the target refused {alike.Count()} of the {kind}s: {alike.Key}");
+            into.Add(kind, alike, $"the target rejected them: {alike.Key}");
+            output.Fail($"the target rejected {alike.Count()} of the {kind}s: {alike.Key}");
         }
 
         return all.Length - refused.Length;
@@ -109,14 +109,14 @@ internal sealed class AccessMirror(
         var missing = await MissingAsync(into, "ACL", task.CopiesAcls, AclsAsync);
         if (!task.CopiesAcls)
         {
-            into.Add("ACL", missing.Select(NameOf), "--acls copies them");
+            into.Add("ACL", missing.Select(NameOf), "use --acls to copy them");
             return;
         }
 
         if (missing.Length > 0 && await IsTargetOpenAsync())
         {
-            output.Notice("the target is an open cluster: with its first ACL, every client may do only what an ACL "
-                + "allows. To keep all rights without authentication, start it with SUPER_USERS=User:ANONYMOUS");
+            output.Notice("the target is an open cluster: after its first ACL, every client may do only what an ACL "
+                + "allows. To keep full access for unauthenticated clients, start it with SUPER_USERS=User:ANONYMOUS");
         }
 
         // A single request, because the first ACL may take the right to create the next.
@@ -185,7 +185,7 @@ internal sealed class AccessMirror(
         var missing = await MissingAsync(left, "quota", task.CopiesQuotas, QuotasAsync);
         if (!task.CopiesQuotas)
         {
-            left.Add("quota", missing.Select(quota => quota.Name), "--quotas copies them");
+            left.Add("quota", missing.Select(quota => quota.Name), "use --quotas to copy them");
             return;
         }
 

@@ -60,7 +60,8 @@ internal sealed class ExactCopier(MirrorSide source, MirrorSide target, CommandO
             !partition.HasOwnRecords && partition.Target.End > partition.Source.End && partition.Target.Start < partition.Target.End);
         foreach (var partition in longer.Concat(await DifferingAsync(LastBefore(partitions, ends => ends.Copied))))
         {
-            partition.Topic.Fail(output, $"partition {partition.Index} of the target has other records than the source: delete the topic there, or use --rename");
+            partition.Topic.Fail(output, $"partition {partition.Index} of the target has different records from the "
+                + "source: delete the topic there, or use --rename");
         }
 
         // Copies before the source's start cannot be compared, so they may be those of another source.
@@ -132,9 +133,9 @@ internal sealed class ExactCopier(MirrorSide source, MirrorSide target, CommandO
     private static KafkaError? ErrorOf(ErrorCode code, string? message) => KafkaError.Of(code, code switch
     {
         ErrorCode.InvalidRequiredAcks =>
-            "the broker cannot keep offsets: accept new offsets with --renumber, or upgrade it if it is Tansu",
-        ErrorCode.ClusterAuthorizationFailed => "keeping offsets needs an ACL for Alter on the cluster",
-        ErrorCode.OffsetOutOfRange => "another client writes to the partition",
+            "the broker cannot preserve offsets: accept new offsets with --renumber, or upgrade it if it is Tansu",
+        ErrorCode.ClusterAuthorizationFailed => "preserving offsets needs an ACL for Alter on the cluster",
+        ErrorCode.OffsetOutOfRange => "another client is writing to the partition",
         _ => message,
     });
 

@@ -165,7 +165,8 @@ internal sealed class GroupMirror(MirrorSide source, MirrorSide target, CommandO
 
         if (missesRecords)
         {
-            Fail(group.Name, "has not read records that the target has deleted: copy anew, with --config retention.ms=-1");
+            Fail(group.Name, "has not read records that the target has deleted: copy again, with --config "
+                + "retention.ms=-1");
             return Failed;
         }
 

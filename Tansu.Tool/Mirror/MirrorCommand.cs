@@ -73,13 +73,13 @@ internal sealed class MirrorCommand(
 
         _groups.FailReadersOf(_topics.Failed);
         await access.FinishAsync(seesGroups: _groups.Groups.Count > 0);
-        left.Add("topic", _topics.Unchosen, "--topic chooses them");
+        left.Add("topic", _topics.Unchosen, "not selected by --topic");
         var others = _groups.Groups.Where(group => group is { Result: null, Offsets.Count: > 0 });
-        left.Add("group", others.Select(group => group.Name), "they read no topic that is copied");
+        left.Add("group", others.Select(group => group.Name), "they consume none of the copied topics");
         left.Add(
             "configuration",
             _topics.All.SelectMany(topic => topic.LeftOut.Select(config => $"{topic.Name}: {config}")),
-            "they depend on the cluster, the target does not know them, or its topic has records of its own");
+            "they are cluster-specific, the target does not support them, or the target topic has records of its own");
         new MirrorReport(output, task, keepsOffsets)
         {
             Topics = _topics,
@@ -238,7 +238,7 @@ internal sealed class MirrorCommand(
             return new ExactCopier(source, target, output);
         }
 
-        output.Notice("offsets change: the target numbers the records anew, and the offsets of groups are translated");
+        output.Notice("offsets change: the target assigns new offsets, and committed group offsets are translated");
         return new RenumberingCopier(source, target, task.OnlyPlans);
     }
 
@@ -257,7 +257,8 @@ internal sealed class MirrorCommand(
 
         foreach (var partition in partitions.Where(partition => partition.HasOwnRecords && partition.Source.Copied < partition.Source.End))
         {
-            partition.Topic.Fail(output, $"partition {partition.Index} of the target has records of its own, so the source's records cannot follow there");
+            partition.Topic.Fail(output, $"partition {partition.Index} of the target has records of its own, so the "
+                + "source's records cannot be appended");
         }
     }
 

@@ -53,8 +53,8 @@ internal sealed class MirrorReport(CommandOutput output, MirrorTask task, bool k
         var place = $"topic {partition.Topic.Name}, partition {partition.Index}";
         if (Checks.GetValueOrDefault(partition) is { Result: CheckedPartition.Different } check)
         {
-            output.Fail($"{place}: the source has {check.Source.Count} records with the sum {Hex(check.Source)}, "
-                + $"the target {check.Target.Count} with {Hex(check.Target)}");
+            output.Fail($"{place}: the source has {check.Source.Count} records with checksum {Hex(check.Source)}, the "
+                + $"target {check.Target.Count} with {Hex(check.Target)}");
         }
 
         if (keepsOffsets && partition.Target.Start > partition.Source.Start)
@@ -68,7 +68,7 @@ internal sealed class MirrorReport(CommandOutput output, MirrorTask task, bool k
     {
         var table = task.OnlyPlans
             ? new TextTable("TOPIC", "PARTITION", "TARGET", "START", "END", "TO COPY", "EXPIRING", "PLAN")
-            : new TextTable("TOPIC", "PARTITION", "TARGET", "START", "END", "RECORDS", "SUM", "EXPIRING", "CHECK");
+            : new TextTable("TOPIC", "PARTITION", "TARGET", "START", "END", "RECORDS", "CHECKSUM", "EXPIRING", "CHECK");
         var blanks = new string?[task.OnlyPlans ? 4 : 5];
         foreach (var topic in Topics.All)
         {

@@ -55,7 +55,7 @@ internal sealed class MirroredTopic(string name, Guid id, string targetName)
     /// <summary>Leaves the topic out from now on. Only the first reason is reported.</summary>
     public void Fail(CommandOutput output, string reason)
     {
-        reason = IsCreatedAnew ? $"was created anew at the source, and {reason}" : reason;
+        reason = IsCreatedAnew ? $"was recreated at the source, and {reason}" : reason;
         if (Interlocked.CompareExchange(ref _failure, reason, null) is null)
         {
             output.Fail($"topic {name}: {reason}");

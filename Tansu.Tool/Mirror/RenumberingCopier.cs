@@ -159,7 +159,7 @@ internal sealed class RenumberingCopier(MirrorSide source, MirrorSide target, bo
             if (answer.BaseOffset != batch.Partition.Target.Copied)
             {
                 throw target.FailTopic(
-                    name.Topic, $"another client writes to partition {name.Partition} at the target");
+                    name.Topic, $"another client is writing to partition {name.Partition} at the target");
             }
 
             batch.Partition.Target.Copied += batch.Count;

@@ -61,7 +61,7 @@ internal sealed class SchemaMirror(RegistryClient source, RegistryClient target,
         }
         finally
         {
-            await Registries.ForEachAsync([.. _importing], "ending the import", output, CopyModeAsync);
+            await Registries.ForEachAsync([.. _importing], "finishing the import", output, CopyModeAsync);
             _importing.Clear();
         }
     }
@@ -129,7 +129,7 @@ internal sealed class SchemaMirror(RegistryClient source, RegistryClient target,
             if (_sinceNotice.Elapsed.TotalSeconds >= 1 && _equal.Count % 100 == 0)
             {
                 _sinceNotice.Restart();
-                output.Notice($"copying schemas: {_equal.Count} versions, now of subject {subject}");
+                output.Notice($"copying schemas: {_equal.Count} versions, current subject {subject}");
             }
         }
     }
@@ -143,7 +143,8 @@ internal sealed class SchemaMirror(RegistryClient source, RegistryClient target,
                 if (present.Id != schema.Id || !await IsSameAsync(subject, schema, present))
                 {
                     throw ClientProtection.Refuse(
-                        $"the target has another schema there, with the id {present.Id}: delete it permanently, or use an empty registry");
+                        $"the target has a different schema at that version, with the id {present.Id}: delete it "
+                        + "permanently, or use an empty registry");
                 }
 
                 return;
@@ -155,7 +156,7 @@ internal sealed class SchemaMirror(RegistryClient source, RegistryClient target,
             }
 
             var id = await target.RegisterAsync(subject, schema, normalize: false, None);
-            _copied += id == schema.Id ? 1 : throw ClientProtection.Refuse($"the target has given it the id {id}");
+            _copied += id == schema.Id ? 1 : throw ClientProtection.Refuse($"the target assigned it the id {id}");
         }
         catch (KafkaClientException failure)
         {

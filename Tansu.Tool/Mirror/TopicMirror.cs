@@ -195,7 +195,8 @@ internal sealed class TopicMirror(MirrorSide source, MirrorSide target, MirrorTa
     {
         if (topic.Partitions.Count == 0 && targetCount > topic.PartitionCount)
         {
-            output.Notice($"topic {topic.Name}: the target has more partitions, so producers will place keys differently");
+            output.Notice(
+                $"topic {topic.Name}: the target has more partitions, so producers will partition keys differently");
         }
 
         while (topic.Partitions.Count < Math.Min(topic.PartitionCount, targetCount))

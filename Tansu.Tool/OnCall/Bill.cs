@@ -23,7 +23,7 @@ internal sealed class Bill(SurveyReport report, GivenPrice[] prices)
     {
         var total = _items.Sum(static item => item.Dollars);
         var best = report.Savings.Where(saving => DollarsOf(saving) >= LeastDollars).MaxBy(DollarsOf);
-        var table = new TextTable("ITEM", "IN A MONTH", "DOLLARS", "PRICE", "PRICE OF");
+        var table = new TextTable("ITEM", "PER MONTH", "DOLLARS", "PRICE", "PRICE LIST");
         foreach (var item in _items)
         {
             var price = $"{item.PriceName}={Text(item.Price, "0.########")}";
@@ -31,11 +31,11 @@ internal sealed class Bill(SurveyReport report, GivenPrice[] prices)
         }
 
         output.Table(table);
-        output.Line($"${Text(total)} for 30 days like the last {ValueText.Age(report.MeasuredMs)} at "
-            + $"{SurveyText.Brokers(report)}, without machines, databases' servers and requests to a lake.");
+        output.Line($"${Text(total)} per 30 days, extrapolated from the last {ValueText.Age(report.MeasuredMs)} on "
+            + $"{SurveyText.Brokers(report)}. Excludes compute, database servers and lake requests.");
         output.Line(best is null
-            ? "No setting would save a dollar."
-            : $"Saves most, up to ${Text(DollarsOf(best))}: {best.Setting}. {best.Drawback}");
+            ? "No setting would save $1 or more."
+            : $"Largest saving, up to ${Text(DollarsOf(best))}: {best.Setting}. {best.Drawback}");
         output.Document(json =>
         {
             json.WriteBrokers(report);

@@ -25,12 +25,12 @@ internal static class SupportBundle
         }
         catch (Exception failure) when (failure is IOException or UnauthorizedAccessException or ArgumentException)
         {
-            output.Fail($"cannot write the bundle: {failure.Message} Name a new file, or print it with --json");
+            output.Fail($"cannot write the bundle: {failure.Message} Specify a new file, or print it with --json");
             return;
         }
 
-        output.Line($"Wrote {path}, about {SurveyText.Brokers(report)}. It has no secret and no record, "
-            + "but it names topics, groups, users and addresses: read it before you send it.");
+        output.Line($"Wrote {path}, covering {SurveyText.Brokers(report)}. It contains no secrets or records, but it "
+            + "lists topics, groups, users and addresses: review it before you send it.");
         output.Document(json => json.WriteString("file", path));
 
         void WriteFields(Utf8JsonWriter json)

@@ -28,8 +28,8 @@ internal sealed class SurveyCommands(OperationClient operations, CommandOutput o
                 break;
             case SurveyTask.EndConnection end:
                 var closed = await operations.RunAsync(new CloseConnection(end.id), cancellationToken);
-                output.Line($"Closed the connection of {closed.User} from {closed.Address}. Its client may connect "
-                    + "again: `tansu quota set` slows it down, and `tansu acl create --deny` keeps it out.");
+                output.Line($"Closed the connection of {closed.User} from {closed.Address}. The client may reconnect: "
+                    + "throttle it with `tansu quota set`, or block it with `tansu acl create --deny`.");
                 output.Document(json => json.WriteReport("closed", closed));
                 break;
             case SurveyTask.ShowCost cost:
@@ -69,7 +69,7 @@ internal sealed class SurveyCommands(OperationClient operations, CommandOutput o
     private void WriteTop(SurveyReport report)
     {
         var rows = report.Usage.ToLookup(static row => row.Kind);
-        output.Line($"rates a second at {SurveyText.Brokers(report)}, over the last {Age(report.MeasuredMs)}");
+        output.Line($"rates per second on {SurveyText.Brokers(report)}, over the last {Age(report.MeasuredMs)}");
         WriteTable("client", ["CLIENT", "USER", "HOST"]);
         WriteTable("user", ["USER"]);
         WriteTable("topic", ["TOPIC"]);
@@ -109,7 +109,7 @@ internal sealed class SurveyCommands(OperationClient operations, CommandOutput o
 
         output.Table(table);
         output.Line(
-            $"{report.Connections.Length} of {report.ConnectionCount} connections at {SurveyText.Brokers(report)}");
+            $"{report.Connections.Length} of {report.ConnectionCount} connections on {SurveyText.Brokers(report)}");
         output.Document(json =>
         {
             json.WriteBrokers(report);

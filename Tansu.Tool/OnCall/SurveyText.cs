@@ -12,7 +12,8 @@ internal static class SurveyText
         report.Brokers.Length == 1 ? "1 broker" : $"{report.Brokers.Length} brokers";
 
     public static string LeftOut(SurveyReport report) =>
-        $"left out: broker {ValueText.Listed(report.Missing)} (no link, no answer, or an older version)";
+        $"not included: broker {ValueText.Listed(report.Missing)} (no inter-broker connection, no response, or an "
+        + "older version)";
 
     public static void WriteBrokers(this Utf8JsonWriter json, SurveyReport report)
     {
@@ -24,10 +25,10 @@ internal static class SurveyText
     public static void WriteProblems(CommandOutput output, SurveyReport report)
     {
         var count = report.Problems.Length switch { 0 => "no problems", 1 => "1 problem", var n => $"{n} problems" };
-        output.Line($"{count} at {Brokers(report)}{(report.Missing.Length > 0 ? $"; {LeftOut(report)}" : "")}");
+        output.Line($"{count} on {Brokers(report)}{(report.Missing.Length > 0 ? $"; {LeftOut(report)}" : "")}");
         foreach (var problem in report.Problems)
         {
-            var place = problem.Brokers.Length > 0 ? $" at broker {ValueText.Listed(problem.Brokers)}" : "";
+            var place = problem.Brokers.Length > 0 ? $" on broker {ValueText.Listed(problem.Brokers)}" : "";
             output.Line($"  {problem.Kind}{place}: {problem.Text}");
             output.Line($"    {problem.Cure}");
         }

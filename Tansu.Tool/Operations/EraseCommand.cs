@@ -20,27 +20,28 @@ internal static class EraseCommand
     public static async Task<ChangePlan> PlanAsync(OperationClient operations, CancellationToken cancellationToken)
     {
         var history = await UnlessRefusedAsync(operations.RunAsync(new DescribeHistory(), cancellationToken));
-        List<string> losses = ["It gives up the whole history, and ends all forks and running restores."];
+        List<string> losses = ["This discards all recovery points, invalidates all forks and cancels running "
+            + "restores."];
         if (history is null)
         {
-            return new("erase all deleted records", [.. losses]) { Notes = ["The broker tells no details."] };
+            return new("erase all deleted records", [.. losses]) { Notes = ["The broker reports no details."] };
         }
 
         if (await UnlessRefusedAsync(operations.RunAsync(new ListDeletedTopics(), cancellationToken))
             is { Length: > 0 } deleted)
         {
             losses.Add(
-                $"These topics can no longer come back: {Listed([.. deleted.Select(static one => one.Name)])}.");
+                $"These topics can no longer be recovered: {Listed([.. deleted.Select(static one => one.Name)])}.");
         }
 
         var plan = await UnlessRefusedAsync(operations.RunAsync(new PlanErasure(), cancellationToken)) ?? new([], []);
         losses.AddRange(history.Holds.Select(
-            static hold => $"The {(hold.IsFork ? "fork" : "restore")} in {hold.Store} ends."));
-        losses.AddRange(plan.Restores.Select(static one => $"The unfinished restore {one} ends."));
+            static hold => $"The {(hold.IsFork ? "fork" : "restore")} in {hold.Store} will be invalidated."));
+        losses.AddRange(plan.Restores.Select(static one => $"The unfinished restore {one} will be canceled."));
         return new("erase all deleted records", [.. losses])
         {
             Notes = [.. plan.Remains.Select(
-                static one => $"It does not reach the {one.Kind} {one.Place}: {one.Advice}.")],
+                static one => $"Erasure does not cover the {one.Kind} {one.Place}: {one.Advice}.")],
         };
     }
 
@@ -72,12 +73,12 @@ internal static class EraseCommand
     private static void WriteEnd(CommandOutput output, ErasureReport report, string work)
     {
         output.Line($"All deleted records are erased from the store ({work})"
-            + (report.Remains.Length == 0 ? "." : ", but these places may still hold some:"));
+            + (report.Remains.Length == 0 ? "." : ", but these locations may still hold some:"));
         Array.ForEach(report.Remains, one => output.Line($"  {one.Kind} {one.Place}: {one.Advice}"));
-        Array.ForEach(report.EndedRestores, one => output.Line($"The erasure has ended the unfinished restore {one}."));
+        Array.ForEach(report.EndedRestores, one => output.Line($"The erasure canceled the unfinished restore {one}."));
         if (report.EndedHolds.Length > 0)
         {
-            output.Line("The erasure has ended these forks and restores. Delete their stores:");
+            output.Line("The erasure invalidated these forks and restores. Delete their stores:");
             output.Table(HistoryText.TableOf(report.EndedHolds));
         }
 

@@ -27,24 +27,25 @@ internal sealed class HistoryCommands(KafkaClient client, CommandOutput output)
     {
         var change = await _operations.RunAsync(new SetHistoryLength(lengthMs, execute), cancellationToken);
         var (previous, isShorter) = (change.Previous, change.LengthMs < change.Previous.LengthMs);
-        output.Line($"{(execute ? "Set" : "Would set")} the history to {Length(change.WantedMs)}"
+        output.Line($"{(execute ? "Set" : "Would set")} the recovery window to {Length(change.WantedMs)}"
             + (lengthMs is null ? ", the default" : "")
             + $". It {(execute ? "was" : "is")} {Length(previous.LengthMs)}.");
         if (change.LengthMs < change.WantedMs)
         {
             output.Line(
-                $"The broker's --erase-within allows only {Length(change.LengthMs)}. Raise it, or leave it out.");
+                $"The broker's --erase-within allows only {Length(change.LengthMs)}. Raise or unset it.");
         }
 
         if (change.OldestMs > previous.OldestMs)
         {
             output.Line(
-                $"This gives up the past from {Moment(previous.OldestMs)} to {Moment(change.OldestMs)}, for good.");
+                $"This permanently discards the recovery points from {Moment(previous.OldestMs)} to "
+                + $"{Moment(change.OldestMs)}.");
         }
 
         if (change.LengthMs == 0)
         {
-            output.Line("Without a history, no deletion can be undone.");
+            output.Line("Without a recovery window, no deletion can be undone.");
         }
         else if (isShorter)
         {
@@ -52,8 +53,9 @@ internal sealed class HistoryCommands(KafkaClient client, CommandOutput output)
         }
         else if (change.LengthMs > previous.LengthMs)
         {
-            output.Line($"The history grows from {Moment(previous.OldestMs)} on. Deleted records stay in the store "
-                + $"{Length(change.LengthMs - previous.LengthMs)} longer, unless you run `tansu erase`.");
+            output.Line($"The recovery window grows gradually, starting from {Moment(previous.OldestMs)}. Deleted "
+                + $"records stay in the store {Length(change.LengthMs - previous.LengthMs)} longer, unless you run "
+                + "`tansu erase`.");
         }
 
         End(change, execute, "--execute");
@@ -82,8 +84,8 @@ internal sealed class HistoryCommands(KafkaClient client, CommandOutput output)
         output.Line($"  partitions {topic.Partitions}, offsets {topic.Offsets}, size {SizeOf(topic.Bytes)}, "
             + $"of which {SizeOf(topic.CopiedBytes)} {(execute ? "were" : "are")} copied");
         output.Line($"  configs: {Listed([.. topic.Configs.Select(static config => $"{config.Key}={config.Value}")])}");
-        output.Line($"  committed offsets of groups: {Listed(topic.Groups)}");
-        output.Line("The topic has a new id, and its retention applies at once.");
+        output.Line($"  groups with committed offsets: {Listed(topic.Groups)}");
+        output.Line("The topic has a new id, and its retention applies immediately.");
         Array.ForEach(topic.Warnings, warning => output.Line($"Warning: {warning}"));
         End(topic, execute, time is { IsTimeAgo: true } ? $"--at {Moment(topic.MomentMs + 1)} --execute" : "--execute");
 
@@ -94,7 +96,7 @@ internal sealed class HistoryCommands(KafkaClient client, CommandOutput output)
     {
         if (!execute)
         {
-            output.Line($"Nothing was changed: do it with {flags}.");
+            output.Line($"Nothing was changed. To apply, rerun with {flags}.");
         }
 
         output.Document(json => json.WriteChange(execute, report));

@@ -51,7 +51,7 @@ internal sealed class LakePreviewCommand(OperationClient operations, CommandOutp
 
     private static string? HintFor(TablePreviewReport preview) => preview switch
     {
-        { Records: 0 } => "The topic has no records yet. Its columns come from them.",
+        { Records: 0 } => "The topic has no records yet, so its columns cannot be determined.",
         _ when preview.Columns.Count(static column => column.Name is "op" or "after") == 2 =>
             "The values look like change events: try --config tansu.lake.mode=cdc.",
         { Columns: [_, _, _, _, _, { Name: "value", Type: "string" }], Rows: [var first, ..] }

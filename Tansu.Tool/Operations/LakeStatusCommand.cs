@@ -44,12 +44,14 @@ internal sealed class LakeStatusCommand(OperationClient operations, CommandOutpu
 
         foreach (var topic in topics.Except(all.Select(static table => table.Topic)))
         {
-            output.Fail($"topic {topic} has no table that you may see", $" `tansu config set --topic {topic} tansu.lake=iceberg` gives it one.");
+            output.Fail(
+                $"topic {topic} has no table that you are authorized to see", $" `tansu config set --topic {topic} "
+                + "tansu.lake=iceberg` creates one.");
         }
 
         if (all.Length + topics.Length == 0)
         {
-            output.Line("No topic has a table. `tansu config set --topic NAME tansu.lake=iceberg` gives it one.");
+            output.Line("No topic has a table. `tansu config set --topic NAME tansu.lake=iceberg` creates one.");
         }
     }
 
@@ -62,7 +64,8 @@ internal sealed class LakeStatusCommand(OperationClient operations, CommandOutpu
 
         if (table.ExpiredLag > 0)
         {
-            output.Notice($"table {table.Topic}: it lacks {table.ExpiredLag} offsets that are due for retention");
+            output.Notice(
+                $"table {table.Topic}: {table.ExpiredLag} offsets are past retention but not yet in the table");
         }
 
         if (table is { DeadLetters: > 0, Mode: not "append" })
@@ -72,7 +75,8 @@ internal sealed class LakeStatusCommand(OperationClient operations, CommandOutpu
 
         if (table.MissedOffsets > 0)
         {
-            output.Notice($"table {table.Topic}: {table.MissedOffsets} offsets were deleted before it got them");
+            output.Notice(
+                $"table {table.Topic}: {table.MissedOffsets} offsets were deleted before they reached the table");
         }
     }
 }

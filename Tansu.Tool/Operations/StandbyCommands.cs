@@ -27,7 +27,7 @@ internal sealed class StandbyCommands(OperationClient operations, CommandOutput 
     {
         var report = await operations.RunAsync(new DescribeStandby(), cancellationToken);
         Show(report);
-        output.Line($"The plan: close {report.Store}, and go on in {report.Standby}. Clients pause, and lose nothing.");
+        output.Line($"Plan: switch over from {report.Store} to {report.Standby}. Clients pause, and no data is lost.");
         if (task.execute)
         {
             var order = new SwitchStore(report.StoreId) { SkipsCheck = task.skipsCheck };
@@ -45,11 +45,11 @@ internal sealed class StandbyCommands(OperationClient operations, CommandOutput 
                 await Task.Delay(Pause, cancellationToken);
             }
 
-            output.Line($"Switched in {watch.Elapsed.TotalSeconds:F1} s. {report.Standby} is the standby now.");
+            output.Line($"Switched in {watch.Elapsed.TotalSeconds:F1} s. {report.Standby} is now the standby.");
         }
         else
         {
-            output.Line("Nothing was changed: do it with --execute.");
+            output.Line("Nothing was changed. To apply, rerun with --execute.");
         }
 
         output.Document(json => json.WriteChange(task.execute, report));
@@ -59,11 +59,11 @@ internal sealed class StandbyCommands(OperationClient operations, CommandOutput 
     public async Task DetachAsync(bool executes, CancellationToken cancellationToken)
     {
         var report = await operations.RunAsync(new DetachStandby(executes), cancellationToken);
-        output.Line($"{(executes ? "Detached" : "The plan: detach")} {report.Standby}.");
+        output.Line($"{(executes ? "Detached" : "Plan: detach")} {report.Standby}.");
         output.Line("That store keeps its records until you delete it.");
         if (!executes)
         {
-            output.Line("Nothing was changed: do it with --execute.");
+            output.Line("Nothing was changed. To apply, rerun with --execute.");
         }
 
         output.Document(json => json.WriteChange(executes, report));
@@ -76,7 +76,7 @@ internal sealed class StandbyCommands(OperationClient operations, CommandOutput 
         output.Line($"state    {report.State}" + (report.LagMs is { } lagMs
             ? $", lag {lagMs / 1000.0:F1} s, {ValueText.SizeOf(report.CopiedBytes)} copied"
             : ""));
-        output.Line($"moment   {(report.MomentMs is { } momentMs ? HistoryText.Moment(momentMs) : "none yet")}");
+        output.Line($"as of    {(report.MomentMs is { } momentMs ? HistoryText.Moment(momentMs) : "none yet")}");
         if (report.AgeMs is { } ageMs)
         {
             output.Line($"checked  {ageMs / 1000.0:F1} s ago");

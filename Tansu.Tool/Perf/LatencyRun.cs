@@ -67,9 +67,9 @@ internal sealed class LatencyRun(KafkaClient client, PerfTask task)
         }
 
         meter.Finish();
-        answer.Line($"{meter.Records} records, one after another");
-        answer.Line($"until it is acknowledged: {PerfMeter.Describe(_produced)}");
-        answer.Line($"until a consumer has it:  {PerfMeter.Describe(meter.Latency)}");
+        answer.Line($"{meter.Records} records, one at a time");
+        answer.Line($"produce latency:    {PerfMeter.Describe(_produced)}");
+        answer.Line($"end-to-end latency: {PerfMeter.Describe(meter.Latency)}");
         answer.Document(json =>
         {
             json.WriteString("topic", task.Topic);
@@ -119,7 +119,7 @@ internal sealed class LatencyRun(KafkaClient client, PerfTask task)
         if (await Task.WhenAny(received.Task, consuming, Task.Delay(Timeout.Infinite, cancellationToken)) == consuming)
         {
             await consuming;
-            throw new KafkaClientException("the consumer ended early", isRetriable: false);
+            throw new KafkaClientException("the consumer stopped early", isRetriable: false);
         }
 
         cancellationToken.ThrowIfCancellationRequested();

@@ -95,7 +95,7 @@ internal static class PerfCommand
     private static void Summarize(PerfTask task, CommandOutput answer, PerfMeter meter, long lost)
     {
         var verb = task.Kind.IsPerfProduce ? "written" : "read";
-        var what = task.Kind.IsPerfProduce ? "from batch to acknowledgement" : "of a fetch";
+        var what = task.Kind.IsPerfProduce ? "produce latency" : "fetch latency";
         answer.Line(string.Create(
             CultureInfo.InvariantCulture,
             $"{meter.Records} records {verb} in {meter.Seconds:F2} s: {meter.Records / meter.Seconds:F0} records/s, {meter.Bytes / meter.Seconds / 1e6:F1} MB/s"));

@@ -79,11 +79,13 @@ internal sealed class LineReport
 
         if (_inDoubt.ToString() is { Length: > 0 } inDoubt)
         {
-            _errors.WriteLine($"tansu: these lines were sent without a clear answer, so look for them in the topic: {inDoubt}");
+            _errors.WriteLine(
+                $"tansu: these lines may or may not have been written, so check the topic for them: {inDoubt}");
         }
 
         _errors.WriteLine(_unwritten.ToString() is { Length: > 0 } unwritten
-            ? $"tansu: to write the lines that are missing, and none twice, give the input again with --only-lines {unwritten}"
-            : "tansu: all other lines are written");
+            ? "tansu: to write the missing lines without duplicates, rerun with the same input and --only-lines "
+                + $"{unwritten}"
+            : "tansu: all other lines were written");
     }
 }

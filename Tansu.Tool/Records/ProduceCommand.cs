@@ -105,7 +105,8 @@ internal sealed class ProduceCommand(KafkaClient client, ProduceTask task, Strea
         }
         catch (KafkaClientException failure)
         {
-            var outcome = isCommit ? "whether the transaction counts is not known" : "the transaction was not written whole, and is aborted when its time is up";
+            var outcome = isCommit ? "the outcome of the transaction is unknown" : "the transaction is incomplete "
+                + "and will be aborted when it times out";
             await errors.WriteLineAsync($"tansu: topic {task.Topic}: {outcome}: {failure.Message}");
             return false;
         }
@@ -231,7 +232,8 @@ internal sealed class ProduceCommand(KafkaClient client, ProduceTask task, Strea
             return false;
         }
 
-        _report.Refuse($"the record takes {bytes} bytes, but max.message.bytes of topic {task.Topic} is {_maxMessageBytes} (MESSAGE_TOO_LARGE)");
+        _report.Refuse($"the record is {bytes} bytes, but max.message.bytes of topic {task.Topic} is "
+            + $"{_maxMessageBytes} (MESSAGE_TOO_LARGE)");
         _open.Remove(batch.Partition);
         return true;
     }
@@ -249,7 +251,8 @@ internal sealed class ProduceCommand(KafkaClient client, ProduceTask task, Strea
         };
         if (record.Partition >= 0 && record.Partition != partition)
         {
-            _report.Note("records go to other partitions than they name; --keep-partitions keeps the numbers, in a topic with enough partitions");
+            _report.Note("records are repartitioned, ignoring their partition field; --keep-partitions preserves it "
+                + "if the topic has enough partitions");
         }
 
         return partition;

@@ -39,13 +39,14 @@ internal sealed class RecordJsonReader(RecordTimes times)
         try
         {
             var reader = new Utf8JsonReader(line.Span);
-            Require(reader.Read() && reader.TokenType == JsonTokenType.StartObject, "an object is expected, one in each line (jq -c '.[]' splits an array)");
+            Require(reader.Read() && reader.TokenType == JsonTokenType.StartObject, "expected one object per line (jq "
+                + "-c '.[]' splits an array)");
             while (reader.Read() && reader.TokenType == JsonTokenType.PropertyName)
             {
                 ReadProperty(ref reader, line, record);
             }
 
-            Require(!reader.Read(), "one object is expected");
+            Require(!reader.Read(), "expected only one object");
 
             // Bytes in Base64 are not encoded, and so keep the header that names their schema.
             (_isKeyEncoded ? Keys : null)?.RemoveHeaders(record.Headers);
@@ -58,7 +59,8 @@ internal sealed class RecordJsonReader(RecordTimes times)
         }
         catch (InvalidOperationException malformed)
         {
-            throw new FormatException("a text is not Unicode: other bytes belong in keyBase64 and valueBase64", malformed);
+            throw new FormatException(
+                "a string is not valid Unicode: use keyBase64 and valueBase64 for binary data", malformed);
         }
     }
 
@@ -103,7 +105,8 @@ internal sealed class RecordJsonReader(RecordTimes times)
         }
         else
         {
-            throw new FormatException($"'{reader.GetString()}' is not known: expected key, value, headers, partition or timestamp. Without --json the whole line is the value");
+            throw new FormatException($"unknown field '{reader.GetString()}': expected key, value, headers, partition "
+                + "or timestamp. Without --json the whole line is the value");
         }
     }
 
@@ -120,7 +123,7 @@ internal sealed class RecordJsonReader(RecordTimes times)
         {
             "" => ParsedRecord.NotGiven,
             var text when int.TryParse(text, NumberStyles.AllowDecimalPoint, CultureInfo.InvariantCulture, out partition) => partition,
-            var text => throw new FormatException($"partition '{text}' is not a whole number from 0"),
+            var text => throw new FormatException($"partition '{text}' is not a non-negative integer"),
         };
     }
 
@@ -155,7 +158,7 @@ internal sealed class RecordJsonReader(RecordTimes times)
                 var name = CurrentBytes(ref reader, line).GetValueOrDefault();
                 Require(
                     reader.Read() && reader.TokenType is JsonTokenType.String or JsonTokenType.Null,
-                    "a header's name must be followed by its value: a text or null");
+                    "a header's name must be followed by its value: a string or null");
                 record.Headers.Add(new RecordHeader(name, CurrentBytes(ref reader, line)));
                 continue;
             }
@@ -183,7 +186,7 @@ internal sealed class RecordJsonReader(RecordTimes times)
                 }
                 else
                 {
-                    throw new FormatException($"'{reader.GetString()}' is not known of a header");
+                    throw new FormatException($"unknown header field '{reader.GetString()}'");
                 }
             }
 
@@ -237,8 +240,8 @@ internal sealed class RecordJsonReader(RecordTimes times)
             return null;
         }
 
-        Require(reader.TokenType == JsonTokenType.String, "Base64 is not a text");
-        return reader.TryGetBytesFromBase64(out var bytes) ? bytes : throw new FormatException("a text is not Base64");
+        Require(reader.TokenType == JsonTokenType.String, "a Base64 field must be a string");
+        return reader.TryGetBytesFromBase64(out var bytes) ? bytes : throw new FormatException("invalid Base64");
     }
 
     private static void Require(bool isTrue, string otherwise)

@@ -74,7 +74,8 @@ internal sealed class RecordLines
             _json.Read(line, record);
             if (!_json.HasValue)
             {
-                _onNotice("objects without a value are tombstones, which delete their key in a compacted topic; write \"value\":null if that is meant");
+                _onNotice("objects without a value are tombstones, which delete their key in a compacted topic; write "
+                    + "\"value\":null if that is intended");
             }
 
             return true;
@@ -98,14 +99,14 @@ internal sealed class RecordLines
     private void CheckText(ReadOnlySpan<byte> line)
     {
         const string latin1 = "not UTF-8, but perhaps Latin-1 (iconv -f latin1 -t utf-8 converts that)";
-        const string kept = "; the bytes are written as they are";
+        const string kept = "; the bytes are written unchanged";
         if (!Utf8.IsValid(line))
         {
             _onNotice(_json is null ? latin1 + kept : throw new FormatException(latin1));
         }
         else if (line.Contains((byte)0))
         {
-            _onNotice("zero bytes, perhaps of UTF-16 (iconv -f utf-16le -t utf-8 converts that)");
+            _onNotice("NUL bytes, possibly UTF-16 (iconv -f utf-16le -t utf-8 converts that)");
         }
         else if (line.Contains((byte)'\r'))
         {
@@ -113,7 +114,7 @@ internal sealed class RecordLines
         }
         else if (line.IsEmpty && _null is not [])
         {
-            _onNotice("empty lines are written as records with an empty value (grep . leaves them out)");
+            _onNotice("empty lines are written as records with an empty value (grep . removes them)");
         }
     }
 

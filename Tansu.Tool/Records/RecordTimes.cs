@@ -21,7 +21,8 @@ internal sealed class RecordTimes(bool isRaw, Action<string> onNotice)
     public long Read(long number) => isRaw ? number : number switch
     {
         < 0 => number,
-        < LeastSeconds => Noted(number, "timestamps count milliseconds, so these are in January 1970, and retention may delete their records at once"),
+        < LeastSeconds => Noted(number, "timestamps are read as milliseconds, so these are in January 1970, and "
+            + "retention may delete their records immediately"),
         < LeastMilliseconds => Noted(number * 1000, InSeconds),
         < LeastMicroseconds => number,
         < LeastNanoseconds => Noted(number / 1000, "timestamps are in microseconds" + Converted),
@@ -46,7 +47,8 @@ internal sealed class RecordTimes(bool isRaw, Action<string> onNotice)
             return time.Kind == DateTimeKind.Utc ? timestampMs : Noted(timestampMs, "timestamps without a time zone are read as UTC");
         }
 
-        throw new FormatException($"timestamp '{text}' is not clear: write milliseconds since 1970, or a time such as 2026-01-31T12:00:00Z");
+        throw new FormatException($"timestamp '{text}' is invalid or ambiguous: use milliseconds since 1970, or a time "
+            + "such as 2026-01-31T12:00:00Z");
     }
 
     private long Noted(long timestampMs, string notice)

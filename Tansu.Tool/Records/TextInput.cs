@@ -65,7 +65,7 @@ internal sealed class TextInput(Stream input, bool isRaw, Action<string> onNotic
         decoder.GetChars(bytes, characters, flush: _hasEnded);
         if (characters.AsSpan().Contains('\uFFFD'))
         {
-            onNotice("the input has damaged characters, which are written as U+FFFD");
+            onNotice("the input has invalid characters, which are written as U+FFFD");
         }
 
         return Encoding.UTF8.GetBytes(characters);

@@ -15,7 +15,8 @@ internal sealed class TypedNames(KafkaClient client, TextWriter errors)
         if (before.Topics.GetValueOrDefault(topic)?.ErrorCode == ErrorCode.UnknownTopicOrPartition)
         {
             var count = (await client.CreatedTopicAsync(topic, cancellationToken)).Topic(topic).Partitions.Length;
-            await errors.WriteLineAsync($"note: topic {topic} did not exist, and is created with {count} {(count == 1 ? "partition" : "partitions")}");
+            await errors.WriteLineAsync($"note: topic {topic} did not exist, and was created with {count} "
+                + $"{(count == 1 ? "partition" : "partitions")}");
         }
     }
 
@@ -29,7 +30,7 @@ internal sealed class TypedNames(KafkaClient client, TextWriter errors)
         }
         catch (KafkaClientException failure) when (failure.Code == ErrorCode.GroupIdNotFound)
         {
-            await errors.WriteLineAsync($"note: group {group} did not exist, and is created");
+            await errors.WriteLineAsync($"note: group {group} did not exist, and was created");
         }
         catch (KafkaClientException failure) when (failure.Error is not null)
         {

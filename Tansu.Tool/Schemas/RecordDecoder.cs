@@ -90,7 +90,7 @@ internal sealed class RecordDecoder(RegistryClient registry, KafkaAdmin admin, b
         {
             errors.WriteLine(
                 $"note: topic {partition.Topic}, partition {partition.Partition}, offset {record.Offset}: the "
-                + $"{(isKey ? "key" : "value")} is printed as it is, like others of its kind: {problem}");
+                + $"{(isKey ? "key" : "value")} and others like it are printed undecoded: {problem}");
         }
 
         return null;

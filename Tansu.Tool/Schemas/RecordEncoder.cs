@@ -64,11 +64,12 @@ internal sealed class RecordEncoder(string subject, int id, Schema schema, bool 
         }
         catch (JsonException malformed)
         {
-            throw new FormatException($"the {part} is not JSON, in which a string needs quotes", malformed);
+            throw new FormatException($"the {part} is not JSON (strings must be quoted)", malformed);
         }
         catch (SchemaException misfit)
         {
-            throw new FormatException($"the {part} does not fit subject {subject}: {misfit.Message}", misfit);
+            throw new FormatException(
+                $"the {part} does not match the schema of subject {subject}: {misfit.Message}", misfit);
         }
     }
 

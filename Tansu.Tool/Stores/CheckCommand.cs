@@ -64,7 +64,7 @@ internal static class CheckCommand
         answer.Line(checker.Description.Length == 0
             ? "Nothing else was checked."
             : $"Checked {checker.Description}, with {checker.CheckedBytes} bytes of records: "
-                + (findings.Count == 0 ? "nothing is damaged or missing." : $"{findings.Count} damaged or missing."));
+                + (findings.Count == 0 ? "nothing is corrupt or missing." : $"{findings.Count} corrupt or missing."));
     }
 
     /// <summary>Writes the fields of a finding.</summary>

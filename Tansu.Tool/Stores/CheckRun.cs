@@ -41,7 +41,7 @@ internal sealed class CheckRun(CheckTarget target, CheckTask task, Confirmation 
 
         if (Repaired.Any(static finding => finding is { Topic: null, IsRestored: false }))
         {
-            output.Line("Run tansu check again: it reads no records of a log that it cannot open.");
+            output.Line("Run tansu check again: it skipped the records of logs that it could not open.");
         }
     }
 
@@ -67,8 +67,8 @@ internal sealed class CheckRun(CheckTarget target, CheckTask task, Confirmation 
     {
         if (!task.Repair && Findings.Any(static finding => finding.Repair is not null))
         {
-            output.Line("tansu check --repair restores the data from the other store of a pair, or from a backup "
-                + "(--from), and discards what no copy has.");
+            output.Line("tansu check --repair restores the data from the paired standby or primary store, or from a "
+                + "backup (--from), and discards unrecoverable data.");
         }
 
         return task.Repair && Findings.Count > 0;
@@ -103,7 +103,7 @@ internal sealed class CheckRun(CheckTarget target, CheckTask task, Confirmation 
 
     private Task<bool> AgreesAsync(List<Finding> steps, CancellationToken token)
     {
-        output.Line("The plan, which cannot be undone:");
+        output.Line("Plan (cannot be undone):");
         steps.ForEach(finding => output.Line($"  {Subject(finding)}: {finding.Repair}"));
         return confirmation.AgreesAsync(token);
     }
@@ -118,7 +118,7 @@ internal sealed class CheckRun(CheckTarget target, CheckTask task, Confirmation 
         else
         {
             output.Fail(
-                $"{Subject(finding)} has changed since the check, and was left as it is; run tansu check again");
+                $"{Subject(finding)} has changed since the check, and was skipped; run tansu check again");
         }
     }
 }

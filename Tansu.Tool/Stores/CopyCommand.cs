@@ -49,7 +49,7 @@ internal sealed class CopyCommand(ClusterCopyTask task, CommandOutput output)
                 : _clusterId is not null ? "stopped: the copy is complete, but not checked"
                 : !_copying.IsRunning ? "stopped: nothing was changed"
                 : IsFork ? "stopped: empty the target before you fork again"
-                : "stopped: the same command goes on from here";
+                : "stopped: rerun the same command to resume";
             output.Fail(problem);
         }
 
@@ -62,12 +62,13 @@ internal sealed class CopyCommand(ClusterCopyTask task, CommandOutput output)
         var (place, target) = (url is null ? null : StoreUrl.PlaceOf(url), StoreUrl.PlaceOf(task.CopyUrl));
         var relation = place is null ? null
             : place == target ? "is"
-            : target.StartsWith(place, StringComparison.Ordinal) ? "lies inside"
+            : target.StartsWith(place, StringComparison.Ordinal) ? "is inside"
             : place.StartsWith(target, StringComparison.Ordinal) ? "contains"
             : null;
         if (relation is not null)
         {
-            throw new RestoreException($"the target {relation} {name}, {place!.TrimEnd('/')}. Name a place beside it.");
+            throw new RestoreException(
+                $"the target {relation} {name}, {place!.TrimEnd('/')}. Specify a separate location.");
         }
     }
 
@@ -99,17 +100,18 @@ internal sealed class CopyCommand(ClusterCopyTask task, CommandOutput output)
         await using var copy = await PlanAsync(request, stop);
         var plan = _plan = copy.Plan;
         output.Line(
-            $"The plan: {(IsFork ? "fork" : "restore")} {plan.From}, as of {Moment(plan.MomentMs)}, into {plan.To}");
+            $"Plan: {(IsFork ? "fork" : "restore")} {plan.From}, as of {Moment(plan.MomentMs)}, into {plan.To}");
         output.Line($"  topics {plan.Topics}, groups {plan.Groups}, users {plan.Users}, schemas {plan.Schemas}, "
             + $"size {SizeOf(plan.RecordBytes)}, to copy {SizeOf(plan.BytesToCopy)}");
         if (task.ForkKeptMs is { } keptMs)
         {
-            output.Line($"  the parent keeps these records for {Length(keptMs)}, and then the fork ends");
+            output.Line($"  the parent keeps these records for {Length(keptMs)}, and then the fork expires");
         }
 
         if (plan.IsSecuredSince)
         {
-            output.Line("  the source was secured after that moment, so the copy gets the users and ACLs of today");
+            output.Line(
+                "  the source was secured after that point in time, so the copy gets the current users and ACLs");
         }
 
         if (plan.ReplacedMomentMs is { } replacedMs)
@@ -123,7 +125,8 @@ internal sealed class CopyCommand(ClusterCopyTask task, CommandOutput output)
             _clusterId = await copy.RunAsync(stop);
             _forkId = IsFork ? copy.ForkId : null;
             output.Line(
-                $"Made cluster {_clusterId}: {SizeOf(_copiedBytes)} copied in {_copying.Elapsed.TotalSeconds:F1} s.");
+                $"Created cluster {_clusterId}: {SizeOf(_copiedBytes)} copied in {_copying.Elapsed.TotalSeconds:F1} "
+                + "s.");
         }
     }
 
@@ -132,7 +135,7 @@ internal sealed class CopyCommand(ClusterCopyTask task, CommandOutput output)
         var (planning, tell) = (ClusterCopy.PlanAsync(request, stop), Progress(output));
         while (await Task.WhenAny(planning, Task.Delay(TimeSpan.FromSeconds(1), CancellationToken.None)) != planning)
         {
-            tell("making the plan");
+            tell("planning");
         }
 
         return await planning;
@@ -160,7 +163,8 @@ internal sealed class CopyCommand(ClusterCopyTask task, CommandOutput output)
         if (findings.Count > 0)
         {
             throw new RestoreException(
-                "the copy has damage. Run `tansu check` on the source: if that is sound, restore into an empty place.");
+                "the copy is corrupt. Run `tansu check` on the source: if it is intact, restore into an empty "
+                + "location.");
         }
     }
 
@@ -168,9 +172,10 @@ internal sealed class CopyCommand(ClusterCopyTask task, CommandOutput output)
     {
         output.Line(IsFork
             ? $"When you are done, run `tansu fork release {Quoted(StoreUrl.ToKeep(task.SourceUrl))} {_forkId}`."
-            : "As a backup, the same command renews the copy, until a broker has started on it.");
+            : "To refresh this backup, rerun the same command. That works until a broker is started on the copy.");
         var password = plan.To.StartsWith("postgres", StringComparison.Ordinal) ? ", with PGPASSWORD set" : "";
-        output.Line($"Start a broker on it{password}. Beside another broker, give it its own --listener-url:");
+        output.Line(
+            $"Start a broker on it{password}. If this host already runs a broker, add a different --listener-url:");
         output.Line($"  tansu --storage-engine {Quoted(plan.To)}");
 
         static string Quoted(string url) =>

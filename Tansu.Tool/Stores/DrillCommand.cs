@@ -28,7 +28,7 @@ internal static class DrillCommand
             output.Line($"opened in       {point.OpenTime.TotalSeconds:F1} s");
             findings = await target.Patience.RunAsync(() => drill.CheckAsync(stop), stop);
             CheckCommand.Show(checker, findings, output);
-            problem = findings.Any(StandbyDrill.Fails) ? "the standby is damaged. Run `tansu check --repair`." : null;
+            problem = findings.Any(StandbyDrill.Fails) ? "the standby is corrupt. Run `tansu check --repair`." : null;
         }
         catch (Exception failure) when (StoreCommand.ProblemOf(failure, stop) is { } reason)
         {

@@ -50,7 +50,8 @@ internal static class DumpCommand
 
         if (problems > 0)
         {
-            await errors.WriteLineAsync($"tansu: {problems} could not be read whole").ConfigureAwait(false);
+            await errors.WriteLineAsync(
+                $"tansu: {problems} of the entries or snapshots could not be read completely").ConfigureAwait(false);
         }
 
         return problems > 0 ? 1 : 0;
@@ -71,7 +72,7 @@ internal static class DumpCommand
 
         if (problems > 0)
         {
-            output.Fail($"{problems} could not be read whole");
+            output.Fail($"{problems} of the entries or snapshots could not be read completely");
         }
     }
 

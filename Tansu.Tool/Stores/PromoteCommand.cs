@@ -50,7 +50,7 @@ internal sealed class PromoteCommand(CommandOutput output)
             one.Topic, Number(one.Partition), Number(one.FirstOffset), Number(one.LastOffset)));
         output.Table(rows);
         output.Line(lost.Length == 0
-            ? "The promoted cluster has got all records of the old store."
+            ? "The promoted cluster has all records of the old store."
             : "To read them, start a broker on the old store, with its own --listener-url and no --standby-store.");
         output.Document(json => json.WriteObjects("partitions", lost, one =>
         {
@@ -67,13 +67,13 @@ internal sealed class PromoteCommand(CommandOutput output)
     {
         if (plan.FinishesSwitch)
         {
-            output.Line($"The plan: finish the switch from {plan.OldStore} to {plan.Store}. Nothing is lost.");
+            output.Line($"Plan: finish the switchover from {plan.OldStore} to {plan.Store}. Nothing is lost.");
             return;
         }
 
-        output.Line($"The plan, which cannot be undone: open {plan.Store}, as of {Moment(plan.MomentMs)}");
+        output.Line($"Plan (cannot be undone): promote {plan.Store}, as of {Moment(plan.MomentMs)}");
         output.Line($"  topics {plan.Topics}, size {SizeOf(plan.RecordBytes)}");
-        output.Line("  later records are lost, open transactions are aborted, and members of groups join again");
+        output.Line("  later records are lost, open transactions are aborted, and group members rejoin");
         output.Line(plan.OldRole switch
         {
             _ when plan.Step == PromotionStep.OpenCopy && plan.RecordedUrl == plan.Store =>
@@ -82,9 +82,9 @@ internal sealed class PromoteCommand(CommandOutput output)
                 $"  this store is a copy of {plan.RecordedUrl}: it becomes independent, and no other store is changed",
             null => $"  the old store {plan.OldStore} cannot be read",
             StoreRole.Open =>
-                $"  the old store {plan.OldStore} still answers: if the standby is current, "
-                + "`tansu standby switch` would lose nothing",
-            _ => $"  the old store {plan.OldStore} takes no writes",
+                $"  the old store {plan.OldStore} is still reachable: if the standby is current, `tansu standby "
+                + "switch` would lose nothing",
+            _ => $"  the old store {plan.OldStore} does not accept writes",
         });
     }
 
@@ -100,9 +100,10 @@ internal sealed class PromoteCommand(CommandOutput output)
         if (done.OldRole is null or StoreRole.Open)
         {
             output.Line("The old store is not fenced. Stop its brokers if they cannot reach this store.");
-            output.Line("Brokers that can reach it move within about a second, or within 15 s if they are idle.");
+            output.Line("Brokers that can reach it fail over within about a second, or within 15 s if they are idle.");
         }
 
-        output.Line("Brokers with both stores go on in this one. Start them with the same flags if they have ended.");
+        output.Line("Brokers configured with both stores continue on this one. If they have exited, restart them with "
+            + "the same flags.");
     }
 }

@@ -52,7 +52,7 @@ internal sealed class ScratchFolder : IDisposable
         }
         catch (Exception failure) when (failure is IOException or UnauthorizedAccessException)
         {
-            _errors.WriteLine($"tansu: a folder of the check stays: {failure.Message}");
+            _errors.WriteLine($"tansu: cannot remove a temporary directory: {failure.Message}");
         }
     }
 }

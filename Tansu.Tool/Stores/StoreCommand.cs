@@ -71,16 +71,16 @@ internal static class StoreCommand
         var hold = ClientValues.ToReport(
             Array.Find(await Forks.ListAsync(task.url, stop), one => one.HoldId == task.id)
                 ?? throw new RestoreException(
-                    $"the cluster has no fork {task.id}. `tansu fork list` shows those that it has."));
-        answer.Line($"The plan, which cannot be undone: end the {(hold.IsFork ? "fork" : "restore")} in {hold.Store}, "
-            + $"which {hold.Principal} has made as of {HistoryText.Moment(hold.MomentMs)}.");
+                    $"the cluster has no fork {task.id}. List its forks with `tansu fork list`."));
+        answer.Line($"Plan (cannot be undone): release the {(hold.IsFork ? "fork" : "restore")} in {hold.Store}, "
+            + $"created by {hold.Principal} as of {HistoryText.Moment(hold.MomentMs)}.");
         var agrees = await agreesAsync();
         if (agrees)
         {
             await Forks.ReleaseAsync(task.url, task.id, stop);
             answer.Line(hold.IsFork
                 ? "Released. The fork's brokers stop within a minute. Delete its store."
-                : "Released. The restore fails once its moment has left the history.");
+                : "Released. The restore will fail once its point in time leaves the recovery window.");
         }
 
         answer.Document(json => json.WriteChange(agrees, hold));

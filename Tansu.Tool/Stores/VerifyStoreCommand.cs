@@ -61,7 +61,7 @@ internal static class VerifyStoreCommand
                     .ConfigureAwait(false);
             }
 
-            answer.Line(dataStore is null ? "The store keeps its promises." : "Both stores keep their promises.");
+            answer.Line(dataStore is null ? "The store passed all checks." : "Both stores passed all checks.");
         }
         catch (Exception failure) when (failure is StoreRefusedException or StoreUnavailableException)
         {

@@ -33,7 +33,7 @@ internal sealed record ChangePlan(string Action, params string[] Losses)
 /// <param name="errors">Gets the question.</param>
 internal sealed class Confirmation(Consent consent, TextReader? answers, CommandOutput output, TextWriter errors)
 {
-    private const string DryRunEnd = "Nothing was changed: do it without --dry-run.";
+    private const string DryRunEnd = "Nothing was changed. To apply, rerun without --dry-run.";
 
     /// <summary>For a command that has shown its plan itself. A script needs `--execute`.</summary>
     public async Task<bool> AgreesAsync(CancellationToken cancellationToken)
@@ -98,7 +98,7 @@ internal sealed class Confirmation(Consent consent, TextReader? answers, Command
     {
         if (terminal is not null)
         {
-            await errors.WriteAsync("Type yes to carry it out: ");
+            await errors.WriteAsync("Type yes to continue: ");
 
             // A terminal's reader blocks and heeds no token, so another thread waits for the line.
             var line = await Task.Run(terminal.ReadLine, cancellationToken).WaitAsync(cancellationToken);
@@ -108,7 +108,7 @@ internal sealed class Confirmation(Consent consent, TextReader? answers, Command
             }
         }
 
-        output.Fail("nothing was changed; --execute carries the plan out without asking");
+        output.Fail("nothing was changed; use --execute to apply the plan without confirmation");
         return false;
     }
 }

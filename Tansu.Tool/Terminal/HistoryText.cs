@@ -23,7 +23,7 @@ internal static class HistoryText
         : lengthMs == 0 ? "0" : $"{lengthMs}ms";
 
     /// <summary>Describes the history in one line.</summary>
-    public static string Summary(HistoryReport history) => $"history {Length(history.LengthMs)}"
+    public static string Summary(HistoryReport history) => $"recovery window {Length(history.LengthMs)}"
         + (history.LengthMs < history.WantedMs ? $" (--erase-within does not allow {Length(history.WantedMs)})"
             : history.IsDefault ? " (the default)"
             : "")

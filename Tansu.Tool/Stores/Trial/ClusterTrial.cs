@@ -7,7 +7,7 @@ namespace Tansu.Tool.Stores;
 /// <summary>Runs brokers and clients on a temporary store, disturbs the brokers, and checks every record.</summary>
 internal sealed class ClusterTrial : IAsyncDisposable
 {
-    private const string Follower = "the consumer that followed";
+    private const string Follower = "the tailing consumer";
     private const string Latecomer = "the consumer after the last restart";
     private const string Appends = "tansu_store_bytes_total{operation=\"append\"}";
 
@@ -96,7 +96,7 @@ internal sealed class ClusterTrial : IAsyncDisposable
         await TryUntilAsync(() => latecomer.IsCompleted, []);
         await latecomer;
         _report.Faults.AddRange(_checker.FaultsOf(Latecomer));
-        _report.Obstacle = hasFollowed ? null : $"{Follower} has not reached the last record";
+        _report.Obstacle = hasFollowed ? null : $"{Follower} did not reach the last record";
     }
 
     private async Task MeasureAsync(TrialClients clients)
@@ -157,7 +157,7 @@ internal sealed class ClusterTrial : IAsyncDisposable
         _report.Progress("waiting for merging and garbage collection");
         if (!await TryUntilAsync(() => _report.MergedObjects > 0 && _report.DeletedObjects > 0, clients))
         {
-            throw new TimeoutException("the brokers have merged nothing, or deleted no garbage");
+            throw new TimeoutException("timed out waiting for the brokers to merge records and collect garbage");
         }
     }
 
@@ -170,7 +170,7 @@ internal sealed class ClusterTrial : IAsyncDisposable
         await Task.Delay(Lease, Token);
         return await TryUntilAsync(() => !clients.Rounds.Where((now, one) => now == rounds[one]).Any(), running)
             ? _brokers.MaxBy(broker => broker.Total(Appends) - appended[broker])!
-            : throw new TimeoutException("the producers stand still");
+            : throw new TimeoutException("the producers are stalled");
     }
 
     private async Task SuspendAsync(TrialBroker writer)
@@ -190,7 +190,7 @@ internal sealed class ClusterTrial : IAsyncDisposable
 
     private Task UnlinkAsync(TrialBroker writer)
     {
-        _report.Progress("killing the writer, which comes back without links");
+        _report.Progress("killing the writer and restarting it without inter-broker connections");
         return RestartAsync([writer], hasLinks: false);
     }
 
@@ -217,7 +217,7 @@ internal sealed class ClusterTrial : IAsyncDisposable
             await ScrapeAsync(Token);
             if (_brokers.Any(static broker => broker.Total("tansu_damaged_reads_total") > 0))
             {
-                throw new IOException("a broker has found stored records damaged or missing");
+                throw new IOException("a broker found corrupt or missing records in the store");
             }
 
             if (isSo())

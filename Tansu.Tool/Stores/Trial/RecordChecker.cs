@@ -71,7 +71,7 @@ internal sealed class RecordChecker
         // The history has no aborted records, so the checker reports them as invented.
         var first = HistoryChecker.Check(history).MinBy(static anomaly => anomaly.Offset);
         return first?.Kind is AnomalyKind.Duplicate or AnomalyKind.Invented
-            ? $"the record at offset {first.Offset} is a duplicate, or of an aborted transaction"
+            ? $"the record at offset {first.Offset} is a duplicate, or belongs to an aborted transaction"
             : first?.Message;
     }
 

@@ -148,7 +148,7 @@ internal sealed class TrialBroker(IReadOnlyDictionary<BrokerFlag, string?> setti
         var said = $"{last} {await errors}".Trim();
         if (_process == process)
         {
-            _ended.TrySetResult($"a broker has ended with code {process.ExitCode}: {said}");
+            _ended.TrySetResult($"a broker exited with code {process.ExitCode}: {said}");
         }
     }
 }

@@ -89,7 +89,7 @@ internal sealed class TrialCommand(TrialTask task, CommandOutput output, string 
     private async Task FindDamageAsync(ScratchPlace place, ScratchPlace? data, CancellationToken stop)
     {
         stop.ThrowIfCancellationRequested();
-        _report.Progress("checking the store for damage");
+        _report.Progress("checking the store for corruption");
         var stores = new DataStoreCheck(
             options => OpenAsync(place, options, stop),
             data is null ? null : options => OpenAsync(data, options with { MayBeEmpty = true }, stop),
@@ -173,7 +173,7 @@ internal sealed class TrialCommand(TrialTask task, CommandOutput output, string 
             catch (Exception failure) when (IsOfStore(failure))
             {
                 _report.LeftBehind.Add(shown);
-                output.Fail($"remove {shown} yourself: {failure.Message}");
+                output.Fail($"remove {shown} manually: {failure.Message}");
             }
         }
     }

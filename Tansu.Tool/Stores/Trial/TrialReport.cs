@@ -82,21 +82,21 @@ internal sealed class TrialReport(CommandOutput output, string version)
         {
             Row(
                 "records",
-                $"{Records} acknowledged{(Faults.Count == 0 ? "; none lost, repeated, moved or changed" : "")}");
+                $"{Records} acknowledged{(Faults.Count == 0 ? "; none lost, duplicated, moved or changed" : "")}");
             Row("transactions", $"{Committed} committed, {Aborted} aborted");
-            Row("brokers", $"{Brokers.Length}; kills: {Kills}, suspensions: {Suspensions}, "
-                + $"longest wait of a producer: {LongestWaitMs / 1000:F1} s");
+            Row("brokers", $"{Brokers.Length}; kills: {Kills}, suspensions: {Suspensions}, longest producer stall: "
+                + $"{LongestWaitMs / 1000:F1} s");
             Row("merging", $"{MergedObjects} objects written, {DeletedObjects} deleted as garbage");
             Row("latency", PerfMeter.Describe(Latency));
             Row("throughput", $"{MegabytesPerSecond:F1} MB/s from three producers");
         }
 
-        Row("price of the run", bill.Requests == 0
-            ? "no requests that are charged"
+        Row("cost of the run", bill.Requests == 0
+            ? "no billable requests"
             : $"${bill.Dollars:F4} for {bill.Requests} requests, at the prices of {bill.Source}");
         Row("left in the store", LeftBehind.Count == 0 ? "nothing" : string.Join(", ", LeftBehind));
         Problems.ForEach(problem => Row("problem", problem));
-        Array.ForEach(Problems.Count == 0 ? [] : _warnings.ToArray(), warning => Row("a broker's warning", warning));
+        Array.ForEach(Problems.Count == 0 ? [] : _warnings.ToArray(), warning => Row("broker warning", warning));
         output.Document(json => Write(json, bill.Requests, bill.Dollars, bill.Source));
         if (Problems is [var first, ..])
         {
