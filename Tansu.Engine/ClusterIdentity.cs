@@ -62,8 +62,8 @@ internal static class ClusterIdentity
         if (DataStoreLabel.Decode(stored.Span) is { } label)
         {
             throw new StoreRefusedException(
-                $"{store} is the data store of {label.Owner}. Name it with --data-store, and that cluster's first store "
-                + "with --storage-engine.");
+                $"{store} is the data store of {label.Owner}. Specify it with --data-store, and that cluster's log "
+                + "store with --storage-engine.");
         }
 
         try
@@ -71,13 +71,14 @@ internal static class ClusterIdentity
             var reader = new KafkaReader(stored);
             var identity = EventFrame.Read<ClusterObject>(ref reader);
             LevelMark.Require(identity.FormatLevel, Encoding.UTF8.GetBytes(identity.FirstVersion));
-            return identity.ShardCount >= 1 ? identity : throw new KafkaFormatException($"it names {identity.ShardCount} shards");
+            return identity.ShardCount >= 1 ? identity : throw new KafkaFormatException(
+                $"it specifies {identity.ShardCount} shards");
         }
         catch (KafkaFormatException malformed)
         {
             throw new StoreRefusedException(
-                $"the cluster object of {store} cannot be read: {malformed.Message.TrimEnd('.')}. "
-                + "Either a newer version of Tansu wrote it (start that version), or it is damaged (restore the store from a backup).",
+                $"the cluster object of {store} cannot be read: {malformed.Message.TrimEnd('.')}. Either a newer "
+                + "version of Tansu wrote it (start that version), or it is corrupt (restore the store from a backup).",
                 malformed);
         }
     }

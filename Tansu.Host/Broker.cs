@@ -93,7 +93,7 @@ internal sealed class Broker(BrokerCore core, IStore stores, Task completion) : 
             }
             catch (StoreRolledBackException rollback) when (tries < MostStarts)
             {
-                log.Warning("Opening the store again: {Reason:l}", rollback.Message);
+                log.Warning("Reopening the store: {Reason:l}", rollback.Message);
             }
         }
     }
@@ -235,7 +235,7 @@ internal sealed class Broker(BrokerCore core, IStore stores, Task completion) : 
 
         void OnBack(TimeSpan away)
         {
-            log.Information("The store answers again; it was away for {Seconds:F0} s", away.TotalSeconds);
+            log.Information("The store is available again after an outage of {Seconds:F0} s", away.TotalSeconds);
             trouble.Forget();
         }
     }
@@ -258,8 +258,8 @@ internal sealed class Broker(BrokerCore core, IStore stores, Task completion) : 
         if (authorizer.IsClosedToAll)
         {
             log.Warning(
-                "There are no ACLs and no super users, so nobody may do anything. Set SUPER_USERS, such as User:root; "
-                + "clients that have not logged in are User:ANONYMOUS");
+                "There are no ACLs and no super users, so all operations are denied. Set SUPER_USERS, for example to "
+                + "User:root; unauthenticated clients are User:ANONYMOUS");
         }
 
         return authorizer;

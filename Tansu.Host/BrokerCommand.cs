@@ -159,7 +159,7 @@ public static class BrokerCommand
         {
             if (moved is not null)
             {
-                log.Information("Opening the cluster again, because its store {Change:l}", moved.Change);
+                log.Information("Reopening the cluster because its store {Change:l}", moved.Change);
                 var isSwitch = moved.Role == StoreRole.Closed;
                 var requests = isSwitch ? listeners.SuspendAsync(HeadStart) : listeners.PauseAsync(HeadStart);
                 switched = await broker.LeaveStoreAsync(moved.Role, requests).ConfigureAwait(false);
@@ -198,8 +198,8 @@ public static class BrokerCommand
         if (isProtected && broker.Authorizer is AclAuthorizer { IsOpenToAll: true })
         {
             log.Warning(
-                "Every client that can connect may do everything, since no listener asks for a login, and there are no super users and no ACLs. "
-                + "Set SUPER_USERS, such as User:CN=root");
+                "Every client that can connect has full access: no listener requires authentication, and there are no "
+                + "super users and no ACLs. Set SUPER_USERS, for example to User:CN=root");
         }
     }
 
@@ -257,7 +257,7 @@ public static class BrokerCommand
         }
         catch (ListenException refusal) when (!options.Has(BrokerFlags.MetricsListenerUrl))
         {
-            log.Warning("There is no metrics and health port: {Reason:l}", refusal.Message);
+            log.Warning("The metrics and health endpoints are disabled: {Reason:l}", refusal.Message);
             return null;
         }
     }
@@ -291,7 +291,7 @@ public static class BrokerCommand
         }
         catch (TimeoutException)
         {
-            log.Warning("Stopped without waiting any longer for the store");
+            log.Warning("Stopped without a graceful shutdown: timed out waiting for the store");
             await log.DisposeAsync().ConfigureAwait(false);
             Environment.Exit(0);
         }

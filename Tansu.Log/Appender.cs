@@ -114,9 +114,10 @@ internal sealed class Appender<TState, TCommand, TEvent, TReply>(
                     return Attempt.Theirs;
                 }
 
-                var unknown = $"the outcome of entry {number} of log {log.Name} is unknown";
+                var unknown = $"the store did not confirm the write of entry {number} to log {log.Name}";
                 options.Room.Failed(new StoreUnavailableException(unknown), head.Length + payload.Length);
-                options.OnTrouble?.Invoke($"{unknown}; trying the same entry again");
+                options.OnTrouble?.Invoke(
+                    $"{unknown}; retrying. Requests that write to this log are delayed until it succeeds");
             }
             catch (EntryMissingException)
             {
@@ -134,7 +135,8 @@ internal sealed class Appender<TState, TCommand, TEvent, TReply>(
                 }
 
                 options.OnTrouble?.Invoke(
-                    $"cannot append entry {number} to log {log.Name}: {unavailable.Message}; trying again");
+                    $"cannot append entry {number} to log {log.Name}: {unavailable.Message}; retrying. Requests that "
+                    + "write to this log are delayed until it succeeds");
             }
 
             measures.AddRetry();

@@ -138,7 +138,8 @@ internal sealed class Committer<TState, TCommand, TEvent, TReply>(
                 case Attempt.Undecidable:
                     measures.AddUndecidable();
                     round.Fail(new TimeoutException(
-                        $"The outcome of entry {known.EntryNumber + 1} of log {fold.LogName} can no longer be known."));
+                        $"The outcome of entry {known.EntryNumber + 1} of log {fold.LogName} can no longer be "
+                        + "determined."));
                     return;
                 default:
                     turn.Lost();
@@ -244,7 +245,7 @@ internal sealed class Committer<TState, TCommand, TEvent, TReply>(
         measures.AddCommit(elapsed, bytes, round.Commands.Count);
         if (options.Room.Succeeded(bytes))
         {
-            options.OnNotice?.Invoke("the store has room again");
+            options.OnNotice?.Invoke("the store has free space again");
         }
 
         round.MeasureWaits(measures, options.TimeProvider);

@@ -79,9 +79,9 @@ internal sealed class Contacts(
         if (problem is not null)
         {
             onNotice?.Invoke(
-                $"cannot link with the broker at {other.Address}: {problem}. Everything works, but brokers without a "
-                + "link race for the store and are slower. Let all brokers run one version and reach each other at "
-                + "that TCP port, or set --advertised-link-url");
+                $"cannot connect to the broker at {other.Address}: {problem}. Clients are still served, but writes are "
+                + "slower because unconnected brokers contend for the store. Check that all brokers run the same "
+                + "version and can reach each other on that TCP port, or set --advertised-link-url");
         }
 
         DialIfDue(contact);

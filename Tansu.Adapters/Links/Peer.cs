@@ -67,7 +67,7 @@ public sealed class Peer
         _isUnwell = isUnwell;
         if (isUnwell)
         {
-            FailCalls($"the broker at {Card.Address} is unwell");
+            FailCalls($"the broker at {Card.Address} is unhealthy");
         }
     }
 
@@ -149,7 +149,7 @@ public sealed class Peer
         catch (TimeoutException)
         {
             TakeCall(number);
-            throw new LinkException($"the broker at {Card.Address} did not answer in time");
+            throw new LinkException($"the request to the broker at {Card.Address} timed out");
         }
     }
 
@@ -185,7 +185,7 @@ public sealed class Peer
         Array.ForEach(calls, call => call.Fail(new LinkException(cause)));
     }
 
-    private static LinkException Closed => new("the link is closed");
+    private static LinkException Closed => new("the inter-broker connection is closed");
 }
 
 /// <summary>The kinds of messages on a link.</summary>

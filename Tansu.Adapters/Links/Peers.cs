@@ -204,7 +204,7 @@ public sealed class Peers : IDisposable
     private async Task ServeAsync(ILink link, Pending<bool>? greeted)
     {
         var (peer, ended) = (new Peer(link), new TaskCompletionSource());
-        var (isLeaving, problem) = (false, "it closed the link");
+        var (isLeaving, problem) = (false, "it closed the connection");
         try
         {
             peer.Send(MessageKind.Hello, body: Greetings.Hello(_dialects, Self));
@@ -215,7 +215,7 @@ public sealed class Peers : IDisposable
 
             if (Greetings.ReadHello(hello.Body, _dialects) is not { } card)
             {
-                problem = "its version of Tansu is more than one release away";
+                problem = "its Tansu version differs by more than one release";
                 return;
             }
 
@@ -322,7 +322,7 @@ public sealed class Peers : IDisposable
                 peer.TakeCall(message.Number)?.Succeed(message.Body);
                 break;
             case MessageKind.Failure:
-                var failure = new LinkException($"the broker at {peer.Card.Address} could not answer");
+                var failure = new LinkException($"the broker at {peer.Card.Address} failed to process the request");
                 peer.TakeCall(message.Number)?.Fail(failure);
                 break;
             case MessageKind.Others:

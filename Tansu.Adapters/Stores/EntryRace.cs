@@ -50,7 +50,8 @@ internal sealed class EntryRace(IStore store, IEventLog log, long number, int wr
         ThrowIfBroken(latest, stored);
         if (stored is null || latest.TrueForAll(static outcome => outcome == AppendOutcome.Unknown))
         {
-            throw new StoreUnavailableException($"{store.Description} did not say what became of the entries that were to check it; try again.");
+            throw new StoreUnavailableException(
+                $"{store.Description} did not confirm or reject the test writes; try again.");
         }
 
         return _outcomes.Where((outcome, writer) => writer != stored && outcome == AppendOutcome.Conflict).Any();
@@ -62,22 +63,24 @@ internal sealed class EntryRace(IStore store, IEventLog log, long number, int wr
         if (winners > 1)
         {
             throw new StoreRefusedException(
-                $"{store.Description} does not honour If-None-Match: {winners} of {_outcomes.Count} writers of one entry were told that theirs was stored, so "
-                + "two brokers would both believe that they had written it, and records would be lost. Use a store with conditional writes.");
+                $"{store.Description} does not honour If-None-Match: {winners} of {_outcomes.Count} concurrent writes "
+                + "of the same entry succeeded. Brokers would overwrite each other and lose records. Use a store with "
+                + "conditional writes.");
         }
 
         if (winners == 1 && (stored is not { } winner || _outcomes[winner] != AppendOutcome.Appended))
         {
             throw new StoreRefusedException(
-                $"{store.Description} does not keep what it confirms: it told one writer that its entry was stored and then returned "
-                + $"{(stored is null ? "none" : "another writer's")}. Use a store with conditional writes and strong consistency.");
+                $"{store.Description} lost an acknowledged write: it confirmed one writer's entry and then returned "
+                + $"{(stored is null ? "none" : "another writer's")}. Use a store with conditional writes and strong "
+                + "consistency.");
         }
 
         if (stored is null && latest.TrueForAll(static outcome => outcome == AppendOutcome.Conflict))
         {
             throw new StoreRefusedException(
-                $"{store.Description} refused every one of {latest.Count} writers of a new entry, so nothing could ever be written. Use a store with "
-                + "conditional writes (If-None-Match).");
+                $"{store.Description} rejected all {latest.Count} concurrent writes of a new entry, so brokers could "
+                + "not make progress. Use a store with conditional writes (If-None-Match).");
         }
     }
 

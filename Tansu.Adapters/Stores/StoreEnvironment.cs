@@ -55,7 +55,7 @@ internal sealed partial class StoreEnvironment(Func<string, string?> variables, 
     {
         "true" or "1" or "on" or "yes" or "y" => true,
         null or "false" or "0" or "off" or "no" or "n" => false,
-        _ => throw new StoreRefusedException($"{prefix}{name} is neither true nor false; correct it."),
+        _ => throw new StoreRefusedException($"{prefix}{name} must be true or false."),
     };
 
     /// <summary>Gives the variables in a message the names under which this store reads them.</summary>
@@ -66,8 +66,8 @@ internal sealed partial class StoreEnvironment(Func<string, string?> variables, 
 
     /// <summary>Makes the refusal for a store with a prefix that has no credentials.</summary>
     public StoreRefusedException LacksCredentials(string usualVariables) => new(
-        $"The store with env={prefix[..^1]} has no credentials; set {WithPrefixes(usualVariables)}. "
-        + $"{prefix}{SharedCredentials}=true uses those without a prefix, or the machine's role.");
+        $"The store with env={prefix[..^1]} has no credentials; set {WithPrefixes(usualVariables)}. Set "
+        + $"{prefix}{SharedCredentials}=true to use the unprefixed variables or the machine's role.");
 
     [GeneratedRegex(@"\?env=[A-Za-z][A-Za-z0-9_]{0,63}\z")]
     private static partial Regex Query();

@@ -39,7 +39,7 @@ internal sealed class StoreMarks(IBlobStore objects, Action<string>? onDamage)
 
     /// <summary>Makes the refusal of a log that has lost all entries after <paramref name="end"/>.</summary>
     public static StoreRefusedException Lost(string finding, long end) =>
-        new($"{finding}. Restore the log from a backup, or give up its lost entries with tansu check --repair.")
+        new($"{finding}. Restore the log from a backup, or discard its lost entries with tansu check --repair.")
         {
             LogEnd = end,
         };
@@ -119,7 +119,7 @@ internal sealed class StoreMarks(IBlobStore objects, Action<string>? onDamage)
         var content = Open(stored);
         if (content is null)
         {
-            onDamage?.Invoke($"{name} is damaged; a broker writes it anew when it starts");
+            onDamage?.Invoke($"{name} is corrupt; a broker will rewrite it at startup");
         }
 
         return content;

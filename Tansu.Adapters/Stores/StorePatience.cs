@@ -57,10 +57,12 @@ public sealed class StorePatience(TimeSpan limit, Action<string>? onTrouble, Tim
 
                 if (timeProvider.GetElapsedTime(begun) >= limit)
                 {
-                    throw new StoreUnavailableException($"{reason}. It has failed for {Text(limit)}: start again when the store is well.", failure);
+                    throw new StoreUnavailableException(
+                        $"{reason}. Still failing after {Text(limit)}: try again when the store is "
+                        + "available.", failure);
                 }
 
-                onTrouble?.Invoke($"{reason}; trying again, for {Text(limit)} at most");
+                onTrouble?.Invoke($"{reason}; retrying for up to {Text(limit)}");
             }
 
             await backoff.WaitAsync(cancellationToken);

@@ -6,7 +6,7 @@ namespace Tansu.Adapters.Stores;
 public static class StoreUrl
 {
     private const string Allowed =
-        "allowed are file:///absolute/directory, file://./relative/directory, s3://bucket/prefix, "
+        "supported URLs are file:///absolute/directory, file://./relative/directory, s3://bucket/prefix, "
         + "azure://account/container/prefix, postgres://user:password@host:port/database, memory:// and null://";
 
     /// <summary>
@@ -54,11 +54,13 @@ public static class StoreUrl
             case "memory" when rest.Length == 0:
                 return new MemoryStore(new MemorySpace(), options);
             case "memory":
-                throw new StoreRefusedException($"The storage engine memory:// takes nothing after it; {Allowed}.");
+                throw new StoreRefusedException(
+                    $"The storage engine memory:// does not accept a path or parameters; {Allowed}.");
             case "null" when rest.Length == 0:
                 return new NullStore();
             case "null":
-                throw new StoreRefusedException($"The storage engine null:// takes nothing after it; {Allowed}.");
+                throw new StoreRefusedException(
+                    $"The storage engine null:// does not accept a path or parameters; {Allowed}.");
             case "postgres" or "postgresql":
                 return await PostgresStore.OpenAsync(url, options, cancellationToken).ConfigureAwait(false);
             case "file" when LocalPaths.OfUrl(rest) is { } directory:
@@ -72,7 +74,7 @@ public static class StoreUrl
                 return await S3Store.OpenAzureAsync(rest, options, cancellationToken).ConfigureAwait(false);
             default:
                 // Repeat only the scheme: the rest may contain a password.
-                throw new StoreRefusedException($"The storage engine '{url[..separator]}://' is not known; {Allowed}.");
+                throw new StoreRefusedException($"The storage engine '{url[..separator]}://' is unknown; {Allowed}.");
         }
     }
 
@@ -85,7 +87,7 @@ public static class StoreUrl
         : url.StartsWith("postgres", StringComparison.Ordinal) ? PostgresUrl.WithoutPasswords(url)
         : StoreEnvironment.Split(url).Place.Split("://", 2) is [_, var place]
             && !place.AsSpan().ContainsAny('@', ':', '?') ? url
-        : throw new StoreRefusedException($"The URL of a store has credentials, or is none; {Allowed}.");
+        : throw new StoreRefusedException($"The storage URL is invalid or contains credentials; {Allowed}.");
 
     /// <summary>
     /// Returns a text by which the places of stores are compared. It ends with <c>/</c> and lacks <c>env</c>, because

@@ -111,7 +111,7 @@ public static class StoreVerifier
             {
                 throw new StoreRefusedException(
                     $"{store.Description} does not return snapshot {number} of a log, or its entries, as they were "
-                    + "written, so a broker could not start again. Use a store with consistent reads.");
+                    + "written, so a broker could not restart. Use a store with consistent reads.");
             }
         }
     }

@@ -44,6 +44,6 @@ public sealed class TroubleNotice(Action<string> onNotice, TimeProvider timeProv
             _unreported = 0;
         }
 
-        onNotice(unreported == 0 ? failure : $"{failure} ({unreported} more {Counted} since the last such line)");
+        onNotice(unreported == 0 ? failure : $"{failure} ({unreported} more {Counted} since this was last logged)");
     }
 }

@@ -71,7 +71,7 @@ internal class Pending<TResult>(bool isBrief = false)
             return;
         }
 
-        Fail(new TimeoutException("The outcome was not known in time."));
+        Fail(new TimeoutException("Timed out waiting for storage; the outcome is unknown."));
         OnExpired();
     }
 }

@@ -54,7 +54,7 @@ public static class SharedFiles
             }
             else if (Libc.Link(path, newPath) != 0)
             {
-                throw new IOException($"no hard link can be made: {Marshal.GetLastPInvokeErrorMessage()}");
+                throw new IOException($"cannot create a hard link: {Marshal.GetLastPInvokeErrorMessage()}");
             }
 
             return true;

@@ -56,7 +56,7 @@ public static class RecordBatchEditor
     {
         if (!RecordBatchHeader.TryRead(batch, out var header) || header.TotalLength > batch.Length)
         {
-            throw new ArgumentException("The bytes do not begin with a whole record batch.", nameof(batch));
+            throw new ArgumentException("The bytes do not begin with a complete record batch.", nameof(batch));
         }
 
         if (header.TimestampType == type && header.MaxTimestamp == maxTimestampMs)

@@ -20,7 +20,7 @@ public sealed class RecordReader : IDisposable
     {
         if (!RecordBatchHeader.TryRead(batch.Span, out var header) || header.TotalLength > batch.Length)
         {
-            throw new RecordFormatException($"The {batch.Length} bytes do not begin with a whole record batch.");
+            throw new RecordFormatException($"The {batch.Length} bytes do not begin with a complete record batch.");
         }
 
         _header = header;
@@ -84,7 +84,8 @@ public sealed class RecordReader : IDisposable
             {
                 return _scanner.IsAtEnd
                     ? false
-                    : throw new RecordFormatException($"Bytes follow the last of {header.RecordCount} records.");
+                    : throw new RecordFormatException(
+                        $"Unexpected bytes follow the last of {header.RecordCount} records.");
             }
 
             if (!_scanner.TryNext(out var layout))

@@ -6,7 +6,7 @@ namespace Tansu.Codec.Text;
 public static class TextFiles
 {
     /// <summary>The words for a text that is not <see cref="IsExact"/>, to follow its name.</summary>
-    public const string Inexact = "is neither UTF-8 nor UTF-16, but perhaps Windows-1252 or Latin-1: save it as UTF-8";
+    public const string Inexact = "is neither UTF-8 nor UTF-16 (it may be Windows-1252 or Latin-1): save it as UTF-8";
 
     /// <summary>
     /// Decodes UTF-8, UTF-16 or UTF-32, and leaves the byte-order mark out. Bytes of another encoding become U+FFFD.

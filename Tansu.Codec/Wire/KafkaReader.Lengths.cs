@@ -24,7 +24,7 @@ public ref partial struct KafkaReader
         var length = compact ? ReadCompactLength() : RequireLength(ReadInt16());
         if (length > MaxStringBytes)
         {
-            throw Malformed($"a string has {length} bytes, {MaxStringBytes} are allowed");
+            throw Malformed($"a string has {length} bytes; the limit is {MaxStringBytes}");
         }
 
         if (length == Null)
@@ -100,7 +100,7 @@ public ref partial struct KafkaReader
 
         if (count > _elementsLeft)
         {
-            throw Malformed($"an array has {count} elements, {_elementsLeft} more are allowed in this frame");
+            throw Malformed($"an array has {count} elements, but only {_elementsLeft} more are allowed in this frame");
         }
 
         _elementsLeft -= count;

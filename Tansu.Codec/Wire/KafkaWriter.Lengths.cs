@@ -16,7 +16,8 @@ public sealed partial class KafkaWriter
         var length = Encoding.UTF8.GetByteCount(value);
         if (length > KafkaReader.MaxStringBytes)
         {
-            throw new KafkaFormatException($"A string of {length} bytes does not fit; {KafkaReader.MaxStringBytes} are allowed.");
+            throw new KafkaFormatException(
+                $"A string of {length} bytes exceeds the limit of {KafkaReader.MaxStringBytes}.");
         }
 
         if (compact)

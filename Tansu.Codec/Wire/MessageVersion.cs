@@ -29,5 +29,5 @@ internal static class MessageVersion
     /// <summary>Throws because a field is null in a version that does not allow null.</summary>
     [DoesNotReturn]
     public static void ThrowNull(string field, short version) =>
-        throw new InvalidOperationException($"{field} is null, which version {version} cannot say.");
+        throw new InvalidOperationException($"{field} is null, which version {version} does not allow.");
 }

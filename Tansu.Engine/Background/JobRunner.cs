@@ -144,7 +144,8 @@ internal sealed class JobRunner(CommonOptions options) : IAsyncDisposable
 
         Pause Report(Exception failure)
         {
-            options.OnNotice?.Invoke($"{job.Name} goes on later: {Failures.Describe(failure)}");
+            options.OnNotice?.Invoke(
+                $"background job '{job.Name}' failed and will be retried: {Failures.Describe(failure)}");
             return Pause.Of(backoff.Next());
         }
     }

@@ -25,8 +25,9 @@ internal static class ArchiveCheck
                 if (await FindProblemAsync(() => reader.Index.ReadAbortedAsync(page, token)) is { } finding)
                 {
                     // Discarding the page would show aborted records to consumers.
-                    var remedy = ". It lists aborted transactions. Restore it from a copy, or delete the records "
-                        + $"before offset {page.LastOffset + 1} in partition {key.Partition} of the topic with id "
+                    var remedy =
+                        ". It lists aborted transactions. Restore it from a backup, or delete the records before "
+                        + $"offset {page.LastOffset + 1} in partition {key.Partition} of the topic with id "
                         + $"{key.TopicId.Value}.";
                     note(finding with { AbortedPage = page, Problem = finding.Problem.TrimEnd('.') + remedy });
                 }
@@ -51,6 +52,6 @@ internal static class ArchiveCheck
     {
         ArchiveKind.Producers => "Its idle producers, and those archived before them, expire early.",
         ArchiveKind.Transactions => "Its idle transactional ids, and those archived before them, expire early.",
-        _ => "Its idle groups lose their committed offsets, or return to earlier ones.",
+        _ => "Its idle groups lose their committed offsets, or revert to earlier ones.",
     };
 }

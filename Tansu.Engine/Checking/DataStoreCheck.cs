@@ -58,8 +58,9 @@ public sealed class DataStoreCheck(
         {
             return new Finding(null, $"the data store {data.Description} is empty, or has lost its label")
             {
-                Repair = $"Take {data.Description} for this cluster's data store ({_attached.DataStorePlace}). Do so only if "
-                    + "it has the objects, or if they are lost for good.",
+                Repair =
+                    $"Adopt {data.Description} as this cluster's data store ({_attached.DataStorePlace}). Do so only "
+                    + "if it has the objects, or if they are permanently lost.",
             };
         }
 

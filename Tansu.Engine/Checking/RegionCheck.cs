@@ -66,7 +66,9 @@ internal sealed class RegionCheck
     public async Task MeetAsync(CatalogLog catalog, Node node, string other, CancellationToken cancellationToken)
     {
         var rack = await ReadRackAsync(other, cancellationToken);
-        _options.OnNotice?.Invoke($"racks {_rack} and {rack} meet for the first time: checking that the store is safe for both");
+        _options.OnNotice?.Invoke(
+            $"first contact between racks {_rack} and {rack}: checking that the store's conditional writes are safe "
+            + "across both");
         for (var attempt = 0; attempt < Attempts; attempt++)
         {
             var id = Convert.ToHexStringLower(RandomNumberGenerator.GetBytes(8));
@@ -83,7 +85,8 @@ internal sealed class RegionCheck
                 .AsTask().Settled();
             if (!hasBegun)
             {
-                _options.OnNotice?.Invoke($"no broker of rack {rack} answers: the store is checked when one starts");
+                _options.OnNotice?.Invoke(
+                    $"no broker in rack {rack} responded: the store will be checked when one starts");
                 return;
             }
 
@@ -91,9 +94,10 @@ internal sealed class RegionCheck
             if (wins + otherWins > RegionRace.Slots)
             {
                 throw new StoreRefusedException(
-                    $"{_store.Description} is not safe for brokers in both {rack} and {_rack}: a broker of each created the same object, "
-                    + $"and the store confirmed both, so records would be lost. Run all brokers in {rack}, or use a bucket whose "
-                    + "conditional writes hold across regions (docs/guides/storage-s3.md).");
+                    $"{_store.Description} is not safe for brokers in both {rack} and {_rack}: a broker in each rack "
+                    + "created the same object, and the store confirmed both, so records would be lost. Run all "
+                    + $"brokers in {rack}, or use a bucket whose conditional writes hold across regions "
+                    + "(docs/guides/storage-s3.md).");
             }
 
             // The brokers have raced only if each has won slots, and if none is left between them.
@@ -104,7 +108,8 @@ internal sealed class RegionCheck
             }
         }
 
-        _options.OnNotice?.Invoke($"the check between racks {_rack} and {rack} had no result: the next start repeats it");
+        _options.OnNotice?.Invoke(
+            $"the check between racks {_rack} and {rack} was inconclusive and will be repeated at the next startup");
     }
 
     /// <summary>Makes the job that looks for invitations for a short time whenever a broker has come.</summary>

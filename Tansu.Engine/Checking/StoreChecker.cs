@@ -206,11 +206,11 @@ public sealed class StoreChecker(Func<StoreOptions, Task<IStore>> openAsync, Sto
                 IsRefusal = true,
                 LogEnd = refused.LogEnd,
                 Repair = refused.LogEnd is { } end
-                    ? $"Give up {(end == 0 ? "all entries" : $"the entries after {end}")} of log {name}, with the "
+                    ? $"Discard {(end == 0 ? "all entries" : $"the entries after {end}")} of log {name}, with the "
                         + (name == SchemaLog.Name
-                            ? "schemas in them. Brokers then give their ids to other schemas. "
+                            ? "schemas in them. Brokers then reuse their ids for other schemas. "
                             : "records, topics and commits in them. Brokers then delete the objects that only those "
-                                + "entries named, and use their offsets again. ")
+                                + "entries referenced, and reuse their offsets. ")
                         + "Stop all brokers first."
                     : null,
             });
@@ -255,7 +255,9 @@ public sealed class StoreChecker(Func<StoreOptions, Task<IStore>> openAsync, Sto
             catch (Exception failure) when (failure is EntryMissingException or StoreRefusedException)
             {
                 var subjects = string.Join(", ", ofEntry.Select(static schema => schema.Subjects.MinimumElement).Order(StringComparer.Ordinal));
-                note($"entry {ofEntry.Key} of log {log.Name} is lost or damaged, with schemas of {subjects}. Restore it from a backup.");
+                note(
+                    $"entry {ofEntry.Key} of log {log.Name} is missing or corrupt; it contains schemas of {subjects}. "
+                    + "Restore it from a backup.");
             }
         });
     }
@@ -365,7 +367,7 @@ public sealed class StoreChecker(Func<StoreOptions, Task<IStore>> openAsync, Sto
                 note(new Finding(name, failure.Message)
                 {
                     Part = part,
-                    Repair = $"Count the references of the ledger's part {part.ObjectName} anew; no record is lost.",
+                    Repair = $"Rebuild the reference counts in {part.ObjectName}; no record is lost.",
                 });
             }
         }
@@ -402,8 +404,8 @@ public sealed class StoreChecker(Func<StoreOptions, Task<IStore>> openAsync, Sto
             Repair = salvage switch
             {
                 null => null,
-                { Lost: { } lost } => $"Give up the offsets {lost.First} to {lost.Last}.",
-                _ => $"Write the offsets {unreadable.First} to {unreadable.Last} anew; no record is lost.",
+                { Lost: { } lost } => $"Discard offsets {lost.First} to {lost.Last}.",
+                _ => $"Rewrite offsets {unreadable.First} to {unreadable.Last}; no record is lost.",
             },
         };
 }

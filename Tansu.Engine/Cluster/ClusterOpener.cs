@@ -125,7 +125,7 @@ internal static class ClusterOpener
         if (identity.StoreId != Guid.Empty
             && (await catalog).Current is { EntryNumber: 0 } or { Note: { Role: StoreRole.Following, Cut.IsEmpty: true } })
         {
-            throw new StoreRefusedException($"{store.Description} is a standby whose first copy has not finished.");
+            throw new StoreRefusedException($"{store.Description} is a standby whose initial copy has not finished.");
         }
 
         if (identity.CopyOf.Length > 0 && (await catalog).Current.EntryNumber == 0)
@@ -240,7 +240,8 @@ internal static class ClusterOpener
         catch (TimeoutException late)
         {
             throw new StoreUnavailableException(
-                $"{store} can be read but took no write for {limit.TotalSeconds:F0} s: the notices before this say why; put that right and start again.",
+                $"{store} is readable, but no write has succeeded for {limit.TotalSeconds:F0} s. Fix the cause shown "
+                + "in the preceding log messages, and restart.",
                 late);
         }
     }

@@ -42,7 +42,8 @@ internal static class DataStoreAttachment
         catch (Exception away) when (away is TimeoutException or StoreUnavailableException { IsDenial: false })
         {
             options.OnNotice?.Invoke(
-                $"the data store is away ({away.Message.TrimEnd('.')}); only new records can be read until it is back");
+                $"the data store is unavailable ({away.Message.TrimEnd('.')}); only new records can be read until it "
+                + "recovers");
         }
     }
 
@@ -62,7 +63,8 @@ internal static class DataStoreAttachment
             }
             catch (TimeoutException late)
             {
-                throw new StoreUnavailableException("the catalog has not taken the data store in time: start again.", late);
+                throw new StoreUnavailableException(
+                    "timed out registering the data store in the metadata log: restart the broker.", late);
             }
         }
 

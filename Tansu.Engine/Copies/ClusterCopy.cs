@@ -170,7 +170,8 @@ public sealed class ClusterCopy : IAsyncDisposable
             && !await _request.Patience.RunAsync(() => IsLiveAsync(hold, cancellationToken), cancellationToken))
         {
             throw new RestoreException(
-                "the source has erased records meanwhile, or the copy has outlasted its hold. Copy a later moment.");
+                "records were erased from the source during the copy, or the copy's hold expired. Copy a later "
+                + "recovery point.");
         }
 
         var change = new AuditedChange(
@@ -219,8 +220,8 @@ public sealed class ClusterCopy : IAsyncDisposable
             if (await checker.CheckRecordsAsync(state, ofTarget, cancellationToken) is { } finding)
             {
                 throw new RestoreException(
-                    $"{Plan.To} does not keep what was copied: {finding.Problem.TrimEnd('.')}. It has not got the new "
-                    + "moment. Run `tansu verify-store` on it, or name another place.");
+                    $"{Plan.To} failed verification after the copy: {finding.Problem.TrimEnd('.')}. The new recovery "
+                    + "point was not saved. Run `tansu verify-store` on it, or use another location.");
             }
         }
 
@@ -260,13 +261,15 @@ public sealed class ClusterCopy : IAsyncDisposable
         }
         catch (Exception failure) when (failure is StoreRefusedException or StoreUnavailableException)
         {
-            var problem = $"the source takes no object under holds/ ({failure.Message.TrimEnd('.')})";
+            var problem = $"cannot write under holds/ in the source ({failure.Message.TrimEnd('.')})";
             if (_request.IsFork)
             {
-                throw new RestoreException($"{problem}. With that a parent keeps the records of its fork.", failure);
+                throw new RestoreException(
+                    $"{problem}. A fork needs a hold there so that its parent retains the records.", failure);
             }
 
-            _request.OnNotice?.Invoke($"{problem}, so the restore must end while the history reaches its moment");
+            _request.OnNotice?.Invoke(
+                $"{problem}, so the restore must finish before its recovery point leaves the recovery window");
             return null;
         }
     }

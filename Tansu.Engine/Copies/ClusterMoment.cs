@@ -80,7 +80,8 @@ internal sealed class ClusterMoment
         RequireObjects(await ReadLatestShardsAsync(Shards.Length, cancellationToken));
         if (_backupEntry is { } entry && entry != (await ReadLatestCatalogAsync(cancellationToken)).EntryNumber)
         {
-            throw new RestoreException($"{_source.First.Description} has changed since the plan. Try again.");
+            throw new RestoreException(
+                $"{_source.First.Description} has changed since the copy was planned. Try again.");
         }
     }
 
@@ -111,7 +112,8 @@ internal sealed class ClusterMoment
         LatestCatalog = catalog.State;
         if (catalog.EntryNumber == 0)
         {
-            throw new RestoreException($"{_source.First.Description} has no catalog yet, so there is nothing to copy.");
+            throw new RestoreException(
+                $"{_source.First.Description} has no metadata log yet, so there is nothing to copy.");
         }
 
         IsSuperseded = catalog.Role is StoreRole.Closed or StoreRole.Fenced;
@@ -141,7 +143,7 @@ internal sealed class ClusterMoment
             .Append(request.TimeProvider.GetUtcNow().ToUnixTimeMilliseconds()).Max();
         if (request.MomentMs > nowMs + Cut.MostSkewMs)
         {
-            throw new RestoreException($"{HistoryRules.momentText(request.MomentMs.Value)} lies in the future.");
+            throw new RestoreException($"{HistoryRules.momentText(request.MomentMs.Value)} is in the future.");
         }
 
         TimeMs = Math.Min(request.MomentMs ?? nowMs, nowMs);
@@ -152,7 +154,7 @@ internal sealed class ClusterMoment
                 .Max(static note => note?.Cut.CutMs ?? 0);
             TimeMs = cutMs > 0
                 ? Math.Min(TimeMs, cutMs)
-                : throw new RestoreException("the source is a standby whose first copy has not finished.");
+                : throw new RestoreException("the source is a standby whose initial copy has not finished.");
         }
 
         if (UnusedCopy.Is(_source.Identity, LatestCatalog) && TimeMs >= catalog.TimeMs)
@@ -170,7 +172,7 @@ internal sealed class ClusterMoment
             Catalog = (await Past.ReadCatalogAsync(TimeMs, catalog, states, cancellationToken)).State;
             if (Domain.Catalog.shardCount(Past.Settings, Catalog) > shards.Length)
             {
-                throw new RestoreException("the source has got more shards meanwhile. Run the command again.");
+                throw new RestoreException("shards were added to the source during the copy. Run the command again.");
             }
 
             Ends = Cut.ends(states);

@@ -49,8 +49,8 @@ internal sealed class CopyTarget : IAsyncDisposable
         if (encoded.Length > MostStateBytes)
         {
             throw new RestoreException(
-                $"the state of a shard has {encoded.Length >> 20} MiB, and a copy takes at most {MostStateBytes >> 20}. "
-                + "Try again after the next pass has merged its records, or use `tansu mirror`.");
+                $"a shard's state is {encoded.Length >> 20} MiB, and the limit for a copy is {MostStateBytes >> 20} "
+                + "MiB. Try again after the next maintenance run has merged its records, or use `tansu mirror`.");
         }
     }
 
@@ -89,7 +89,8 @@ internal sealed class CopyTarget : IAsyncDisposable
                 && await store.Blobs.ListAsync("data/", cancellationToken)
                     .AnyAsync(static found => !DataObjectName.IsForeign(found.Name), cancellationToken))
             {
-                throw new RestoreException($"{store.Description} has objects of another cluster. Name an empty place.");
+                throw new RestoreException(
+                    $"{store.Description} contains objects of another cluster. Specify an empty location.");
             }
 
             var stored = await store.GetOrCreateClusterAsync(ClusterIdentity.Encode(wanted), cancellationToken);
@@ -201,8 +202,9 @@ internal sealed class CopyTarget : IAsyncDisposable
         await Store.Blobs.DeleteAsync(
             names.FindAll(name => !keeping.Exists(stored => Keeps(stored, name))), cancellationToken);
         keeping.ForEach(stored => _request.OnNotice?.Invoke(
-            $"the backup keeps older records, also erased ones, for its copy in {stored.Hold.HeldFor}. To remove them, "
-            + $"run `tansu fork release` with the backup and {stored.Hold.HoldId}, and then this command again"));
+            $"the backup keeps older records, including erased ones, for its copy in {stored.Hold.HeldFor}. To remove "
+            + $"them, run `tansu fork release` with the backup and {stored.Hold.HoldId}, and then repeat this "
+            + "command"));
 
         static bool Keeps(StoredHold stored, string name) => !(DataObjectName.TimeOf(name) > stored.Hold.NewestHeldMs);
     }
@@ -234,7 +236,7 @@ internal sealed class CopyTarget : IAsyncDisposable
             var isEarlierRestore = found.CopyOf == wanted.CopyOf && !request.IsFork && found.ParentUrl.Length == 0;
             if (found.ClusterId != wanted.ClusterId && !isEarlierRestore)
             {
-                throw new RestoreException($"{store.Description} holds a cluster already. Name an empty place.");
+                throw new RestoreException($"{store.Description} already holds a cluster. Specify an empty location.");
             }
 
             if (found.StoreId != Guid.Empty)
@@ -253,8 +255,8 @@ internal sealed class CopyTarget : IAsyncDisposable
     }
 
     private RestoreException Changed() => new(
-        $"a broker or another restore has written to {Store.Description}, so it is no backup any more. "
-        + "Name an empty place.");
+        $"a broker or another restore has written to {Store.Description}, so it is no longer a backup. Specify an "
+        + "empty location.");
 
     /// <summary>Reads the earlier restore, and refuses a source that has gone back behind it.</summary>
     private async Task ReadEarlierAsync(CancellationToken cancellationToken)
@@ -268,8 +270,8 @@ internal sealed class CopyTarget : IAsyncDisposable
         if (_moment.IsSuperseded)
         {
             throw new RestoreException(
-                $"the cluster has left the source, so the backup in {Store.Description} is not updated from it. "
-                + "Back up the open store instead, or specify an empty location.");
+                $"the cluster has moved from the source to another store, so the backup in {Store.Description} is not "
+                + "updated from it. Back up the primary store instead, or specify an empty location.");
         }
 
         MomentMs = catalog.TimeMs;
@@ -300,8 +302,9 @@ internal sealed class CopyTarget : IAsyncDisposable
         if (lacking is not null)
         {
             throw new RestoreException(
-                $"the source is older than the backup in {Store.Description}: it no longer has {lacking}. It was put "
-                + "back from a copy, or has lost entries. Keep this backup, and name an empty place.");
+                $"the source is older than the backup in {Store.Description}: it no longer has {lacking}. The source "
+                + "was restored from an older copy or has lost entries. Keep this backup, and specify an empty "
+                + "location.");
         }
     }
 
@@ -316,15 +319,16 @@ internal sealed class CopyTarget : IAsyncDisposable
         }
         catch (EntryMissingException lost)
         {
-            throw new RestoreException($"{Store.Description} is damaged: {lost.Message} Name an empty place.", lost);
+            throw new RestoreException(
+                $"{Store.Description} is corrupt: {lost.Message} Specify an empty location.", lost);
         }
 
         _ends[log.Log.Name] = (latest.EntryNumber, latest.CommitId);
         return latest.Role != StoreRole.Open || latest.State is CatalogState { Nodes.IsEmpty: false } ? throw Changed()
             : latest.TimeMs <= _moment.TimeMs ? latest
             : throw new RestoreException(
-                $"{Store.Description} has a restore of a later moment, {HistoryRules.momentText(latest.TimeMs)}. "
-                + "Name an empty place.");
+                $"{Store.Description} already holds a later recovery point, {HistoryRules.momentText(latest.TimeMs)}. "
+                + "Specify an empty location.");
     }
 
     /// <summary>Finds the schemas whose texts the target's log has whole, with their entries.</summary>
@@ -344,7 +348,7 @@ internal sealed class CopyTarget : IAsyncDisposable
             catch (Exception failure) when (failure is EntryMissingException or StoreRefusedException)
             {
                 _request.OnNotice?.Invoke(
-                    $"entry {ofEntry.Key} of the target's schemas is damaged: copying them again");
+                    $"entry {ofEntry.Key} of the target's schemas is corrupt: copying them again");
             }
         }
 

@@ -132,8 +132,8 @@ internal sealed class ObjectCopier(
     }
 
     private static RestoreException Damaged(string name, string finding) => new(
-        $"the source's object {name} is damaged: {finding}. The target has not got the new moment. Run `tansu check` "
-        + "on the source. An earlier backup may have the records whole.");
+        $"the source's object {name} is corrupt: {finding}. The new recovery point was not saved. Run `tansu check` on "
+        + "the source. An earlier backup may have the records intact.");
 
     private async Task CopyOneAsync(Lengths one, List<ObjectPiece> pieces, Memory<byte> memory, CancellationToken token)
     {
@@ -182,7 +182,7 @@ internal sealed class ObjectCopier(
         }
 
         await PutAsync(one.Name, content, token);
-        request.OnNotice?.Invoke($"object {one.Name} was damaged in the target, and is whole again");
+        request.OnNotice?.Invoke($"object {one.Name} was corrupt in the target and has been repaired");
     }
 
     private Task ReadAsync(IBlobStore store, string name, int position, Memory<byte> bytes, CancellationToken token) =>

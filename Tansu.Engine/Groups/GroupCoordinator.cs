@@ -383,7 +383,8 @@ public sealed class GroupCoordinator
     {
         if (!isRepeated)
         {
-            _options.OnNotice?.Invoke($"consumer groups: {failure.Message} Members who are silent get some more time.");
+            _options.OnNotice?.Invoke(
+                $"consumer groups: {failure.Message} Retrying; members' session timeouts are extended.");
         }
 
         // Other brokers commit the signs of life that they received as soon as the store is back.

@@ -38,7 +38,7 @@ internal static class ClusterGuard
         }
 
         await store.GetOrCreateClusterAsync(copy, cancellationToken);
-        onNotice?.Invoke("the cluster object was missing; it was put back from its copy");
+        onNotice?.Invoke("the cluster object was missing; it was restored from its copy");
     }
 
     /// <summary>
@@ -59,7 +59,8 @@ internal static class ClusterGuard
         {
             throw new StoreRefusedException(
                 $"the cluster object of {store.Description} differs from its copy {StoreMarks.Prefix}cluster: it is "
-                + "damaged, or from another cluster. Move it aside, and a starting broker puts the copy back.")
+                + "corrupt or from another cluster. Move it aside, and a broker will restore it from the copy at "
+                + "startup.")
             {
                 IsDamage = true,
             };

@@ -20,7 +20,7 @@ internal static class LateLog
         }
         catch (TimeoutException late)
         {
-            throw new StoreUnavailableException("the catalog cannot be read", late);
+            throw new StoreUnavailableException("timed out reading the metadata log", late);
         }
     }
 }

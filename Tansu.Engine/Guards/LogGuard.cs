@@ -45,8 +45,8 @@ internal sealed class LogGuard : IDisposable
     public static async Task<string?> FindObjectAsync(
         IBlobStore blobs, string logName, CancellationToken cancellationToken) =>
         await blobs.ListAsync(DataObjectName.Prefix(logName), cancellationToken).AnyAsync(cancellationToken)
-            ? $"the store has objects under {DataObjectName.Prefix(logName)} (if the shard has never taken a record, they are "
-                + "left from a write that was cut short, and the repair loses nothing)"
+            ? $"the store has objects under {DataObjectName.Prefix(logName)} (if the shard has never stored a record, "
+                + "they are left over from an interrupted write, and the repair loses nothing)"
             : null;
 
     /// <summary>Finds the sign that an empty catalog has had entries: an entry in the log of a shard.</summary>
@@ -66,8 +66,8 @@ internal sealed class LogGuard : IDisposable
         if (await log.FindBehindEndAsync(end, cancellationToken) is { } next && next > end + 1)
         {
             throw new StoreRefusedException(
-                $"log {log.Name} lacks the entries {end + 1} to {next - 1}, and has later ones. Put them back from a "
-                + "backup, or see \"A gap in a log\" in docs/operations/corruption.md.");
+                $"log {log.Name} is missing entries {end + 1} to {next - 1}, but has later ones. Restore them from a "
+                + "backup, or see \"Gaps in a log\" in docs/operations/corruption.md.");
         }
 
         if (mark > end)
@@ -201,7 +201,7 @@ internal sealed class LogGuard : IDisposable
         }
         catch (TimeoutException late)
         {
-            throw new StoreUnavailableException($"log {_name} cannot be read to its end now", late);
+            throw new StoreUnavailableException($"timed out reading log {_name} to its end", late);
         }
     }
 

@@ -36,7 +36,7 @@ internal sealed class MarkedBlobs(IBlobStore inner, Func<bool> isMarked, Func<Ta
         token.ThrowIfCancellationRequested();
         if (!isMarked())
         {
-            throw new StoreUnavailableException("the log has no mark yet");
+            throw new StoreUnavailableException("the log's progress marker has not been written yet");
         }
 
         _isMarked = true;

@@ -47,7 +47,7 @@ public sealed class BrokerHealth
         var clock = options.TimeProvider;
         _probes = new StoredKeys(store.FirstBlobs, store.FirstBlobs, clock);
         var writes = new StoreWay("writes to the store", _probes, isWrite: true, peers, clock);
-        _reads = new StoreWay("reads of the store", _probes, isWrite: false, peers, clock);
+        _reads = new StoreWay("reads from the store", _probes, isWrite: false, peers, clock);
         List<StoreWay> ways = [_reads, writes];
         store.Measures?.Watches = (_reads, writes);
         if (store.Data is { } data)
@@ -66,7 +66,8 @@ public sealed class BrokerHealth
     public string? Problem =>
         _isolation.HasLostStore ? "cut off from the store and the other brokers"
         : _registry.IsWithdrawn ? "cut off from the other brokers"
-        : _peers.IsUnwell && _peers.Well.Any() ? $"{_comparison.Doubted} fail or are slow, unlike at other brokers"
+        : _peers.IsUnwell && _peers.Well.Any() ? $"{_comparison.Doubted} are failing or slow on this broker, but not "
+            + "on others"
         : null;
 
     /// <summary>Completes when the store has answered a read of this broker itself.</summary>
@@ -83,7 +84,7 @@ public sealed class BrokerHealth
         }
         catch (OperationCanceledException)
         {
-            throw new TimeoutException("The store did not answer in time.");
+            throw new TimeoutException("The request to the store timed out.");
         }
     }
 
@@ -108,9 +109,9 @@ public sealed class BrokerHealth
         {
             (_told, _steps) = (problem, 0);
             _options.OnNotice?.Invoke(problem is null
-                ? "this broker takes its roles back"
-                : $"this broker is unwell: {problem}. It leaves its roles and clients to the others until that ends. "
-                    + "Check this machine's network, load and credentials");
+                ? "this broker is healthy again and resumes leadership"
+                : $"this broker is unhealthy: {problem}. Leadership and clients move to the other brokers until it "
+                    + "recovers. Check this machine's network, load and credentials");
         }
 
         if (problem is null)

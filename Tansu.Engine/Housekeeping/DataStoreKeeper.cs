@@ -40,7 +40,7 @@ public sealed class DataStoreKeeper
     {
         (_shards, _data, _turn, _limits, _options) = (shards, data, turn, limits, options);
         (_first, _marks) = (store.FirstBlobs, store.Marks ?? store.FirstBlobs);
-        _refusals = new TroubleNotice(options.OnNotice ?? delegate { }, options.TimeProvider) { Counted = "refusals" };
+        _refusals = new TroubleNotice(options.OnNotice ?? delegate { }, options.TimeProvider) { Counted = "rejections" };
         _startedAt = options.TimeProvider.GetUtcNow();
         Job = new Job("data store", _ => RunAsync()) { FirstPause = Pause.Of(LookInterval) };
     }
@@ -69,9 +69,10 @@ public sealed class DataStoreKeeper
             return null;
         }
 
-        var reason = $"{backlog.Bytes >> 20} MiB of records of log {ClusterShard.LogName(shard.Index)} wait for the data "
-            + "store, which is away or too slow. Bring it back, or raise --data-store-backlog";
-        _refusals.Tell($"Producers are refused: {reason}");
+        var reason =
+            $"{backlog.Bytes >> 20} MiB of records of log {ClusterShard.LogName(shard.Index)} are waiting for the data "
+            + "store, which is unavailable or too slow. Restore access to it, or raise --data-store-backlog";
+        _refusals.Tell($"Rejecting produce requests: {reason}");
         return new StateFullException($"{reason}.");
     }
 
@@ -98,7 +99,8 @@ public sealed class DataStoreKeeper
         if (objects > 0)
         {
             _options.OnCompacted?.Invoke(
-                $"moved {objects} objects of {name} with {bytes} bytes to the data store; {(isLeft ? "more follow" : "no older one is left")}");
+                $"moved {objects} objects of {name} ({bytes} bytes) to the data store; "
+                + $"{(isLeft ? "more remain" : "no older objects remain")}");
         }
 
         if (isLeft)

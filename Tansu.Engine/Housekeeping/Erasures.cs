@@ -10,7 +10,7 @@ namespace Tansu.Engine.Housekeeping;
 public sealed class Erasure
 {
     /// <summary>The present step, as words for the operator.</summary>
-    public string Step { get; internal set; } = "waiting for the pass under way";
+    public string Step { get; internal set; } = "waiting for the current maintenance run";
 
     /// <summary>The work so far.</summary>
     public CompactionCounts Counts { get; internal set; }
@@ -106,13 +106,15 @@ public sealed class Erasures
         await erasing.Settled();
         var problem = erasing.IsCompletedSuccessfully ? await erasing
             : erasing.Exception?.InnerException is { } failure ? Failures.Describe(failure)
-            : "the broker stops";
+            : "the broker is shutting down";
         if (problem is null)
         {
             _options.OnCompacted?.Invoke(
                 $"erased all deleted records on request: {erasure.Counts.WrittenBytes} bytes written, "
                 + $"{erasure.Counts.ObjectsDeleted} objects deleted"
-                + (erasure.Remains.Count > 0 ? $"; {erasure.Remains.Count} other places may still have some" : ""));
+                + (erasure.Remains.Count > 0
+                    ? $"; {erasure.Remains.Count} other locations may still hold copies"
+                    : ""));
         }
         else
         {
@@ -128,7 +130,7 @@ public sealed class Erasures
         var backoff = new Backoff(FirstPause, LongestPause, clock, Random.Shared);
         await standby.EraseAsync(EraseSourceAsync, () => problem is null && clock.GetElapsedTime(begun) < MostWait
             ? backoff.WaitAsync(_turn.Stopping)
-            : throw new TimeoutException(problem ?? "the standby keeps old entries; run tansu erase again"));
+            : throw new TimeoutException(problem ?? "the standby still has old entries; run tansu erase again"));
         return problem;
 
         async Task EraseSourceAsync()
@@ -166,7 +168,7 @@ public sealed class Erasures
             }
         }
 
-        return "topics were restored meanwhile, again and again; run tansu erase when no restore runs";
+        return "topic restores repeatedly interrupted the erasure; run tansu erase when no restore is running";
 
         HashSet<TopicId> RemovedTopics() =>
             [.. _shards.All.SelectMany(static shard => shard.Replica.Current.State.RemovedTopics.Keys)];
@@ -214,7 +216,7 @@ public sealed class Erasures
 
         return Array.IndexOf(ends, null) is >= 0 and var failed
             ? $"log {ClusterShard.LogName(failed)} has records that cannot be rewritten; run tansu check"
-            : left.Count > 0 ? $"the store keeps old parts of log {ClusterShard.LogName(left[0].Index)}" : null;
+            : left.Count > 0 ? $"the store still has old parts of log {ClusterShard.LogName(left[0].Index)}" : null;
     }
 
     private async Task EndHoldsAsync(Erasure erasure)

@@ -48,7 +48,7 @@ internal sealed class PassTurn(TimeSpan interval, CancellationToken stopping)
         {
             await Interlocked.Exchange(ref _last, ended.Task);
             _holders++;
-            Invariant.Require(_holders == 1, "a pass, an erasure and urgent compaction never run at once");
+            Invariant.Require(_holders == 1, "a maintenance run, an erasure and urgent compaction never run at once");
             stopping.ThrowIfCancellationRequested();
             return await work();
         }

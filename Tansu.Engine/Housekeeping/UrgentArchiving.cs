@@ -31,8 +31,9 @@ internal sealed class UrgentArchiving(ShardSet shards, StateBudget budget, Commo
             {
                 _hasAdvisedUpgrade = true;
                 options.OnNotice?.Invoke(
-                    "The cluster's state takes more than half of its memory. Run `tansu cluster upgrade`: from format "
-                    + $"level {ArchiveRules.Level} on, idle producers, transactional ids and groups move to the store");
+                    "The cluster's state uses more than half of its memory budget. Run `tansu cluster upgrade`: format "
+                    + $"level {ArchiveRules.Level} and later move idle producers, transactional ids and groups to the "
+                    + "store");
             }
         }
 

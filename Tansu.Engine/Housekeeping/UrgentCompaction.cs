@@ -49,7 +49,7 @@ internal sealed class UrgentCompaction(
             }
             else if (pass.Exception?.InnerException is { } failure)
             {
-                _trouble.Tell($"compaction cannot free the memory of the index: {Failures.Describe(failure)}");
+                _trouble.Tell($"compaction cannot free index memory: {Failures.Describe(failure)}");
             }
         }
 
@@ -94,7 +94,7 @@ internal sealed class UrgentCompaction(
             await work.Settled();
             if (work.Exception?.InnerException is { } failure && !turn.Stopping.IsCancellationRequested)
             {
-                _trouble.Tell($"compaction cannot make room on the disk: {Failures.Describe(failure)}");
+                _trouble.Tell($"compaction cannot free disk space: {Failures.Describe(failure)}");
             }
         }
     }

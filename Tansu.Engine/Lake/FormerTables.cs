@@ -69,7 +69,8 @@ internal sealed class FormerTables(TableOptions options, OwnThreads threads, Mem
 
                 if (attempt == MostAttempts && clearing.Exception?.InnerException is { } failure)
                 {
-                    options.OnNotice?.Invoke($"the table {name} may keep staged files: {Failures.Describe(failure)}");
+                    options.OnNotice?.Invoke(
+                        $"cannot delete the staged files of table {name}: {Failures.Describe(failure)}");
                 }
 
                 await Task.Delay(TimeSpan.FromSeconds(1 << attempt), options.TimeProvider, stopping).Settled();

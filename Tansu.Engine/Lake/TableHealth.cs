@@ -19,9 +19,10 @@ public sealed record TableHealth(
     /// <summary>The reason why the table is not written, or is behind; null if nothing hinders it.</summary>
     public string? Problem => (WriterId, Report) switch
     {
-        (null, { TableLake: "" }) => "No live broker has a lake. Start one with --lake-url.",
-        (null, _) => $"No live broker has the table's lake {Report.TableLake}. Start one with that --lake-url, "
-            + "or set tansu.lake=none and then the format again, for a new table in another lake.",
+        (null, { TableLake: "" }) => "No live broker has a lake configured. Start one with --lake-url.",
+        (null, _) =>
+            $"No live broker has the table's lake {Report.TableLake}. Start one with that --lake-url, or set "
+            + "tansu.lake=none and then set the format again to create a new table in another lake.",
         (_, { TableProblem: "" }) => null,
         _ => Report.TableProblem,
     };
@@ -92,7 +93,8 @@ public sealed record TableHealth(
                 ? "retention and compaction no longer wait for it (tansu.lake.wait.ms)"
                 : $"retention keeps {ExpiredLag} expired offsets for it";
             onNotice?.Invoke(
-                $"the table of topic {Topic.Name} has been behind for {BehindMs / 1000} s, and {effect}. {Problem ?? "See `tansu lake status`."}");
+                $"the table of topic {Topic.Name} has been lagging for {BehindMs / 1000} s, and {effect}. "
+                + $"{Problem ?? "See `tansu lake status`."}");
         }
     }
 }

@@ -302,8 +302,8 @@ internal sealed class TableJob
         if (!_epochs.Contains(epoch))
         {
             throw new LakeException(
-                "A promoted standby has taken the table over. Stop this broker if its store is the old one. "
-                + "Otherwise move the table's folder away: the broker then writes a new table.");
+                "A promoted standby has taken over the table. Stop this broker if its store is the old one. Otherwise "
+                + "move the table's folder away: the broker then writes a new table.");
         }
 
         if (epoch == _epochs[^1] || table.NextOffsets.Count == 0)
@@ -362,8 +362,8 @@ internal sealed class TableJob
             if (_topic.Has(index) && next > StateOf(index).HighWatermark)
             {
                 throw new LakeException(
-                    $"The table has offset {next - 1} of partition {index}, and the topic ends before that. "
-                    + "If the store comes from a backup, move the table's folder away: the broker then writes a new table.");
+                    $"The table has offset {next - 1} of partition {index}, but the topic ends before that. If the "
+                    + "store comes from a backup, move the table's folder away: the broker then writes a new table.");
             }
         }
 
@@ -394,19 +394,23 @@ internal sealed class TableJob
                 : _rowProblem));
         if (_missedOffsets > 0)
         {
-            _options.OnNotice?.Invoke($"the table of topic {_topic.Name} lacks {_missedOffsets} offsets that were deleted before it got them");
+            _options.OnNotice?.Invoke(
+                $"the table of topic {_topic.Name} is missing {_missedOffsets} offsets that were deleted before they "
+                + "were written to it");
             _missedOffsets = 0;
         }
     }
 
     private Task TellAsync(Exception failure, TableConfig config)
     {
-        _options.OnNotice?.Invoke($"the table of topic {_topic.Name} is written later: {(failure is LakeException ? failure.Message : Failures.Describe(failure))}");
+        _options.OnNotice?.Invoke(
+            $"writing the table of topic {_topic.Name} failed and will be "
+            + $"retried: {(failure is LakeException ? failure.Message : Failures.Describe(failure))}");
 
         // A store's own words may name its user or access key, so only the log gets them.
         var problem = failure is LakeException
             ? failure.Message[..Math.Min(failure.Message.Length, MaxProblemLength)]
-            : $"A request to the lake or to the store fails. The log of broker {_options.NodeId} says why.";
+            : $"A request to the lake or the store failed. See the log of broker {_options.NodeId} for the cause.";
         return SubmitAsync(config, known => LakeRules.withProblem(problem, known));
     }
 

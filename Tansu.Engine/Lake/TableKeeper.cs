@@ -59,7 +59,7 @@ internal sealed class TableKeeper : IAsyncDisposable
         {
             OnFailure = (failure, _) =>
             {
-                options.OnTrouble?.Invoke($"tables are written later: {Failures.Describe(failure)}");
+                options.OnTrouble?.Invoke($"writing tables failed and will be retried: {Failures.Describe(failure)}");
                 return Pause.AtMost(TimeSpan.FromMilliseconds(TickMs));
             },
         };

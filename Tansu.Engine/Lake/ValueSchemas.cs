@@ -122,8 +122,8 @@ internal sealed class ValueSchemas
         }
 
         return (record, TakesPlainJson ? null
-            : misfit is null ? $"The value names no schema. Write it with a serializer that uses subject {_subject}."
-            : $"The value fits no version of subject {_subject}: {misfit}");
+            : misfit is null ? $"The value has no schema id. Write it with a serializer that uses subject {_subject}."
+            : $"The value matches no version of subject {_subject}: {misfit}");
     }
 
     private static ReadOnlySpan<byte> HeaderOf(ReadOnlySpan<RecordHeader> headers, bool isKey)
@@ -164,7 +164,9 @@ internal sealed class ValueSchemas
                 ? null
                 : await _registry.Work.RunAsync(
                     async () => await _registry.FindAsync(_state, id, guid, user), CancellationToken.None);
-            known = (found?.Schema, found is null ? $"The value names schema {(object?)guid ?? id}, which the registry does not have." : null);
+            known = (found?.Schema, found is null
+                ? $"The value refers to schema {(object?)guid ?? id}, which is not in the registry."
+                : null);
         }
         catch (Exception invalid) when (invalid is SchemaException or WorkTooLargeException)
         {

@@ -33,7 +33,8 @@ internal sealed class NodeLease
             IsFatal = static failure => failure is StoreRefusedException,
             OnFailure = (failure, _) =>
             {
-                options.OnNotice?.Invoke($"the nodes of the cluster are looked at later: {Failures.Describe(failure)}");
+                options.OnNotice?.Invoke(
+                    $"broker lease update failed and will be retried: {Failures.Describe(failure)}");
                 return UntilLook();
             },
         };

@@ -20,7 +20,7 @@ internal static class ChunkCheck
             var rest = bytes[position..];
             if (!RecordBatchHeader.TryRead(rest, out var header) || header.TotalLength > rest.Length)
             {
-                return $"no whole batch begins at byte {chunk.Position + position}";
+                return $"no complete batch begins at byte {chunk.Position + position}";
             }
 
             if (!header.IsIntact(rest[..header.TotalLength]))
@@ -55,7 +55,7 @@ internal static class ChunkCheck
             if (chunk.BaseOffset < next || chunk.LastOffset < chunk.BaseOffset || chunk.LastOffset > page.LastOffset
                 || chunk.Position < 0 || chunk.Length <= 0 || !StoreNames.IsBlob(chunk.Source.ObjectName!))
             {
-                return $"its chunk after offset {next - 1} is impossible";
+                return $"its chunk after offset {next - 1} is invalid";
             }
 
             next = chunk.LastOffset + 1;
@@ -87,6 +87,6 @@ internal static class ChunkCheck
 
     /// <summary>Describes damaged records, for the log.</summary>
     public static string Describe(Chunk chunk, string logName, string finding) =>
-        $"the records from offset {chunk.BaseOffset} to {chunk.LastOffset} in {PlaceOf(chunk, logName)} are damaged: "
+        $"the records from offset {chunk.BaseOffset} to {chunk.LastOffset} in {PlaceOf(chunk, logName)} are corrupt: "
             + finding;
 }

@@ -180,7 +180,7 @@ public sealed class IndexReader(int shard, IBlobStore blobs, RecordCache cache)
         catch (KafkaFormatException malformed)
         {
             throw Damaged(
-                $"the part of the ledger in object {part.ObjectName} is damaged: {malformed.Message.TrimEnd('.')}");
+                $"the part of the ledger in object {part.ObjectName} is corrupt: {malformed.Message.TrimEnd('.')}");
         }
     }
 
@@ -215,8 +215,9 @@ public sealed class IndexReader(int shard, IBlobStore blobs, RecordCache cache)
             finding = malformed.Message.TrimEnd('.');
         }
 
-        throw Damaged($"the index page of the offsets {page.BaseOffset} to {page.LastOffset} in object "
-            + $"{page.ObjectName} is damaged: {finding}");
+        throw Damaged(
+            $"the index page of the offsets {page.BaseOffset} to {page.LastOffset} in object {page.ObjectName} is "
+            + $"corrupt: {finding}");
     }
 
     private StoreRefusedException Damaged(string message)

@@ -351,7 +351,7 @@ public sealed class RecordsReader(int shard, IEventLog log, IBlobStore blobs, Re
         }
         catch (ArgumentOutOfRangeException)
         {
-            throw Damaged(ChunkCheck.Describe(chunk, log.Name, "the entry has lost its end"));
+            throw Damaged(ChunkCheck.Describe(chunk, log.Name, "the entry is truncated"));
         }
         catch (StoreRefusedException refused) when (refused.IsDamage)
         {

@@ -32,7 +32,8 @@ internal sealed class ArchivedPositions(
         {
             Groups = [.. plan.Groups.Concat(names).Order(StringComparer.Ordinal)],
             Warnings = count > names.Count
-                ? [.. plan.Warnings, $"{count - names.Count} more idle groups get their offsets, and are not listed."]
+                ? [.. plan.Warnings,
+                $"Offsets are also restored for {count - names.Count} more idle groups, which are not listed."]
                 : plan.Warnings,
         };
 

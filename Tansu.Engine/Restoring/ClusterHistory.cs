@@ -149,10 +149,10 @@ public sealed class ClusterHistory
 
         var deleted = _catalog.State.History.DeletedTopics.FindLast(one => one.DeletedName == source);
         var atMs = momentMs ?? deleted?.DeletedAtMs ?? throw new RestoreException(
-            $"no deleted topic has the name {source}. `tansu topic list --deleted` shows those that can come back.");
+            $"there is no deleted topic named {source}. `tansu topic list --deleted` shows the recoverable topics.");
         return await ReadAsync(atMs, async () =>
         {
-            onStep("reading the history");
+            onStep("loading the recovery point");
             var topic = momentMs is null
                 ? await PastTopic.ReadDeletedAsync(_past, deleted!, _shards.Count, cancellationToken)
                 : await PastTopic.ReadAsync(
@@ -187,7 +187,7 @@ public sealed class ClusterHistory
         await _catalog.CatchUpWithShardsAsync(_options.StoreTimeout);
         if (momentMs > _shards.All.Max(static shard => shard.Replica.NowMs) + Cut.MostSkewMs)
         {
-            throw new RestoreException($"{HistoryRules.momentText(momentMs)} lies in the future.");
+            throw new RestoreException($"{HistoryRules.momentText(momentMs)} is in the future.");
         }
 
         var budget = _options.StateBudget;
@@ -195,15 +195,16 @@ public sealed class ClusterHistory
         if (BytesOf(needed) > budget.CapacityBytes)
         {
             throw new RestoreException(
-                "this broker has no memory for a past state beside the present one. Ask a broker with a higher "
-                + "--memory-limit, or use `tansu fork`.");
+                "this broker does not have enough memory to load the recovery point. Use a broker with a higher "
+                + "--memory-limit, or run `tansu fork`.");
         }
 
         try
         {
             return Interlocked.Increment(ref _readers) == 1
                 ? await PastCluster.AtAsync(momentMs, work)
-                : throw new RestoreException("this broker is reading the history for another request. Try again soon.");
+                : throw new RestoreException(
+                    "this broker is loading a recovery point for another request. Try again shortly.");
         }
         finally
         {

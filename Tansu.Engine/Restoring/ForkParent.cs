@@ -31,7 +31,8 @@ internal sealed class ForkParent(SourceStore parent, ClusterObject fork, TimePro
 
         if (store.Data is not null)
         {
-            throw new StoreRefusedException("this cluster is a fork, which has one store: leave --data-store out.");
+            throw new StoreRefusedException(
+                "this cluster is a fork, which cannot have a data store: remove --data-store.");
         }
 
         var parent = await SourceStore.OpenParentAsync(identity, open, cancellationToken);

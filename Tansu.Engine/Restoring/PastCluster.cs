@@ -51,8 +51,8 @@ internal sealed class PastCluster(
 
     /// <summary>Makes the refusal of a moment that the history does not reach.</summary>
     public static RestoreException Unreachable(long momentMs, Exception? cause = null) => new(
-        $"the history does not reach back to {HistoryRules.momentText(momentMs)}. `tansu cluster` shows the oldest "
-            + "moment, and `tansu cluster set-history` keeps more from now on.",
+        $"the recovery window does not reach back to {HistoryRules.momentText(momentMs)}. `tansu cluster` shows the "
+        + "oldest recovery point, and `tansu cluster set-history` extends the window from now on.",
         cause);
 
     /// <summary>Runs work on a moment, and explains a failure for want of its entries or objects.</summary>
@@ -69,8 +69,8 @@ internal sealed class PastCluster(
         catch (BlobMissingException gone)
         {
             throw new RestoreException(
-                $"the store lacks the object {gone.Name}. Either the moment has just left the history (choose a later "
-                    + "one), or the store is damaged (run `tansu check`).",
+                $"object {gone.Name} is missing from the store. Either the recovery point has just expired (choose a "
+                + "later one), or the store is corrupt (run `tansu check`).",
                 gone);
         }
         catch (Codec.Records.RecordFormatException damage)

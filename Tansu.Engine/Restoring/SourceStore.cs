@@ -93,8 +93,9 @@ internal sealed class SourceStore : IAsyncDisposable
         if (fork.HoldId != Guid.Empty && !await Holds.IsLiveAsync(fork.HoldId, now, cancellationToken))
         {
             throw new StoreRefusedException(
-                $"this fork of {fork.ParentUrl} has ended: it has expired or was released, or its parent has erased "
-                + "records. Delete the fork's store, which may have copies of those, and fork again.");
+                $"this fork of {fork.ParentUrl} is no longer usable: it has expired or was released, or its parent has "
+                + "erased records. Delete the fork's store, which may contain copies of erased records, and fork "
+                + "again.");
         }
 
         await RequireOwnHoldAsync(now, cancellationToken);
@@ -107,7 +108,7 @@ internal sealed class SourceStore : IAsyncDisposable
         var label = _data is null ? null : DataStoreLabel.Decode(await _data.FindClusterAsync(cancellationToken));
         if (attached is null ? _data is not null : label?.Id != attached.DataStoreId)
         {
-            throw attached is null ? new StoreRefusedException("the source has no data store: leave --data-store out.")
+            throw attached is null ? new StoreRefusedException("the source has no data store: remove --data-store.")
                 : _data is null ? DataStoreConnection.NotGiven(attached.DataStorePlace)
                 : new StoreRefusedException(
                     $"{_data.Description} is not the source's data store, which is {attached.DataStorePlace}.");

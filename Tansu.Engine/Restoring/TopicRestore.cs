@@ -117,7 +117,7 @@ internal sealed class TopicRestore
         if (_handsTableOver
             && (_options.Lake is not { } lake || (TableLake!.Length > 0 && TableLake != lake.Files.Url)))
         {
-            throw TableUnreachable("this broker does not have its lake");
+            throw TableUnreachable("this broker is not configured with its lake");
         }
     }
 
@@ -141,7 +141,7 @@ internal sealed class TopicRestore
                 await RestoreAsync(shard, blobs, cancellationToken);
             }
 
-            onStep("restoring the offsets of groups");
+            onStep("restoring group offsets");
             foreach (var some in Positions.Chunk(PagesAtOnce))
             {
                 await Archived.SubmitAsync(some, cancellationToken);
@@ -150,7 +150,7 @@ internal sealed class TopicRestore
             await Archived.RestoreAsync(onStep, cancellationToken);
             if (_handsTableOver)
             {
-                onStep("handing the table over");
+                onStep("transferring the table");
                 await HandTableOverAsync(cancellationToken);
             }
 
@@ -173,20 +173,21 @@ internal sealed class TopicRestore
         {
             throw new RestoreException(refusal switch
             {
-                Refusal.TopicAlreadyExists exists => $"the topic {exists.name} exists. Choose another name with --as.",
+                Refusal.TopicAlreadyExists exists =>
+                    $"the topic {exists.name} already exists. Choose another name with --as.",
                 Refusal.InvalidTopicName { reason: var reason } => reason,
                 Refusal.InvalidConfig { reason: var reason } => reason,
                 Refusal.InvalidPartitions { reason: var reason } => reason,
                 Refusal.InvalidRequest { reason: var reason } => reason,
                 Refusal.FormatLevelTooLow { reason: var reason } => reason,
-                _ => "the catalog does not take the topic.",
+                _ => "the topic cannot be added to the metadata log.",
             });
         }
     }
 
     private static RestoreException TableUnreachable(string reason) => new(
         $"the topic has a table, and {reason}. Below format level {LakeRules.OriginsLevel} the restore must commit to "
-        + "the table. Ask a broker that can, run `tansu cluster upgrade`, or choose another name with --as.");
+        + "the table. Use a broker that can, run `tansu cluster upgrade`, or choose another name with --as.");
 
     private async Task HandTableOverAsync(CancellationToken cancellationToken)
     {
@@ -271,7 +272,7 @@ internal sealed class TopicRestore
             {
                 throw shard.Replica.Current.State.RemovedTopics.ContainsKey(Plan.Topic.Id)
                     ? new RestoreException(
-                        "the restore was given up: it has taken too long, or `tansu erase` has ended it.")
+                        "the restore was aborted: it timed out, or `tansu erase` cancelled it.")
                     : PastCluster.Unreachable(Plan.MomentMs);
             }
         }

@@ -44,5 +44,5 @@ internal static class UnusedCopy
     public static StoreRefusedException Unfinished(IStore store) => new(
         $"the restore or fork into {store.Description} has not finished. Run `tansu restore` again, or delete the "
         + "store of a fork and fork again. If the source of a backup is gone, `tansu restore` can copy the backup's "
-        + "last whole moment into another store.");
+        + "last complete recovery point into another store.");
 }

@@ -45,7 +45,7 @@ internal sealed class RollbackRecovery(
 
         options.OnNotice?.Invoke(
             "The store has lost its last commits. Records, committed offsets, topics, ACLs and schemas from that time "
-            + "may be gone. See \"A store that rolls back\" in docs/operations/corruption.md.");
+            + "may be gone. See \"Store rollbacks\" in docs/operations/corruption.md.");
         foreach (var lost in losses)
         {
             options.OnNotice?.Invoke(

@@ -61,7 +61,7 @@ internal static class ContractShape
         var (name, actions) = (TextOf(rule["name"]) ?? "", TextOf(rule["onSuccess"]) + TextOf(rule["onFailure"]));
         var isName = name.Length is > 0 and <= MaxNameLength && (char.IsLetter(name[0]) || name[0] is '_')
             && name.All(static letter => char.IsLetterOrDigit(letter) || letter is '_' or '-');
-        return !isName ? $"needs a name of up to {MaxNameLength} letters, digits, _ and -, with a letter or _ first"
+        return !isName ? $"needs a name of up to {MaxNameLength} letters, digits, _ and -, starting with a letter or _"
             : !names.Add(name) ? "has the name of another rule"
             : TextOf(rule["type"]) is null ? "needs a type, such as CEL"
             : !modes.Contains(mode) ? $"needs one of the modes {string.Join(", ", modes)}"

@@ -219,7 +219,8 @@ public sealed class SchemaRegistrar(SchemaRegistry registry, TimeProvider clock,
         {
             throw new RegistryException(
                 RegistryError.SchemaTooLarge,
-                $"A stored schema has at most {Schema.MaxLength} characters, and its metadata and rules {DataContract.MaxLength}.");
+                $"A stored schema is limited to {Schema.MaxLength} characters, and its metadata and rules to "
+                + $"{DataContract.MaxLength}.");
         }
 
         var whole = Hash(format, content.Text, content.References, content.Metadata, content.RuleSet);
@@ -286,7 +287,7 @@ public sealed class SchemaRegistrar(SchemaRegistry registry, TimeProvider clock,
         var reserved = DataContract.ReservedIn(draft.Content.Metadata);
         var before = last is null ? "" : (await registry.ContentAsync(state, last.SchemaGuid)).Metadata;
         return DataContract.ReservedIn(before).Except(reserved)
-            .Select(static name => $"confluent:reserved has lost the field {name}")
+            .Select(static name => $"the field {name} was removed from confluent:reserved")
             .Concat(reserved.Where(draft.Schema.HasField).Select(static name => $"the field {name} is reserved"));
     }
 
@@ -320,8 +321,9 @@ public sealed class SchemaRegistrar(SchemaRegistry registry, TimeProvider clock,
 
             if (Array.Find([old, draft.Schema], static one => !one.IsReadable) is { } unreadable)
             {
-                problems.Add($"Tansu cannot compare the new schema with version {version.Number} ({unreadable.Flaw}): "
-                    + "register it with force=true, or set the level NONE");
+                problems.Add(
+                    $"Tansu cannot compare the new schema with version {version.Number} ({unreadable.Flaw}): register "
+                    + "it with force=true, or set the compatibility level to NONE");
                 break;
             }
 

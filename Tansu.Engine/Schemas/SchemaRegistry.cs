@@ -301,8 +301,9 @@ public sealed class SchemaRegistry : IAsyncDisposable
                     if (content.Format != format || seen.Count > MaxReferences || length > MaxReferencedLength)
                     {
                         throw new SchemaException(content.Format != format
-                            ? $"the reference {reference.Name} is {content.Format}, and not {format}"
-                            : $"a schema may refer to {MaxReferences} others with {MaxReferencedLength} characters in all");
+                            ? $"the reference {reference.Name} is {content.Format}, not {format}"
+                            : $"a schema may refer to at most {MaxReferences} others, with {MaxReferencedLength} "
+                                + "characters in total");
                     }
 
                     await AddAsync(target, content.References);

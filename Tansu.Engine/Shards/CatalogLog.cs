@@ -152,7 +152,8 @@ internal sealed class CatalogLog(CatalogReplica replica, LogGuard? guard, ShardS
         catch (StoreUnavailableException full)
         {
             // Callers take a refusal to mean that nothing has changed, and the catalog has.
-            throw new TimeoutException($"Not all shards know of a changed setting yet: {full.Message}", full);
+            throw new TimeoutException(
+                $"The configuration change has not reached all shards yet: {full.Message}", full);
         }
     }
 }

@@ -223,7 +223,8 @@ internal sealed class ShardSet(
             }
             catch (StoreUnavailableException failure)
             {
-                options.OnTrouble?.Invoke($"cannot open log {ClusterShard.LogName(Count)}: {failure.Message}; trying again");
+                options.OnTrouble?.Invoke(
+                    $"cannot open log {ClusterShard.LogName(Count)}: {failure.Message}; retrying");
                 await Task.Delay(PauseAfterFailure, options.TimeProvider, _stopping.Token).Settled();
             }
             catch (Exception failure)

@@ -49,7 +49,8 @@ internal sealed class DeadLetters(
 
         if (FindTarget(settings.DeadLetterTopic) is not { } target)
         {
-            Notice($"Share group {groupId} drops its dead letters. Create the topic {settings.DeadLetterTopic} with "
+            Notice(
+                $"Share group {groupId} is dropping its dead letters. Create the topic {settings.DeadLetterTopic} with "
                 + $"errors.deadletterqueue.group.enable=true; its name must begin with {GroupConfig.DeadLetterPrefix}");
             return;
         }

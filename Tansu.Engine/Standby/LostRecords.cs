@@ -25,8 +25,8 @@ public sealed record LostRecords(string Topic, int Partition, long FirstOffset, 
         if (!PairMachine.canCountLosses(before.Facts, now.Facts, await PairAncestry.OfAsync(before, now, token)))
         {
             throw new RestoreException(
-                $"{now.Url} was not promoted in place of {before.Url}. "
-                + "Name the old store first, then the promoted one.");
+                $"{now.Url} was not promoted in place of {before.Url}. Specify the old store first, then the promoted "
+                + "one.");
         }
 
         var lost = new List<LostRecords>();

@@ -125,7 +125,7 @@ public sealed class Promotion(StorePlace place, Actor actor)
         RequirePromotable(own);
         if (own.Epoch != plan.Seen.Epoch)
         {
-            throw new RestoreException($"another command has promoted {own.Url} meanwhile. See `tansu cluster`.");
+            throw new RestoreException($"another command has already promoted {own.Url}. See `tansu cluster`.");
         }
 
         await PairMark.WriteAsync(own, cancellationToken);
@@ -159,12 +159,13 @@ public sealed class Promotion(StorePlace place, Actor actor)
         var step = PairMachine.promote(own.Facts, !own.NotedCut.IsEmpty, Whereabouts.Here, StoreSight.Away);
         if (step == PromotionStep.RejectOpen)
         {
-            throw new RestoreException($"{own.Url} is open already: start a broker on it.");
+            throw new RestoreException($"{own.Url} is already the primary: start a broker on it.");
         }
 
         if (step == PromotionStep.RejectIncomplete)
         {
-            throw new RestoreException($"the first copy into {own.Url} has not finished, so it has no whole moment.");
+            throw new RestoreException(
+                $"the initial copy into {own.Url} has not finished, so it has no complete recovery point.");
         }
     }
 

@@ -93,7 +93,7 @@ public sealed partial class StandbyKeeper
         if (_links is not null && await _links.FindOtherStandbyAsync() is { } other)
         {
             throw new RestoreException(
-                $"another broker has the standby {other}. Give all brokers the same --standby-store, and try again.");
+                $"another broker uses the standby {other}. Give all brokers the same --standby-store, and try again.");
         }
 
         var ready = await WhenCurrentAsync(static _ => Task.CompletedTask);
@@ -151,7 +151,8 @@ public sealed partial class StandbyKeeper
             await flushing.Settled();
             if (!flushing.IsCompletedSuccessfully && !Moved.IsCompleted)
             {
-                _options.OnNotice?.Invoke("the standby may lack the last records until a broker runs again");
+                _options.OnNotice?.Invoke(
+                    "the standby may be missing the latest records until a broker is running again");
             }
         }
     }

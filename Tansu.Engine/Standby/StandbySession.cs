@@ -60,7 +60,8 @@ internal sealed class StandbySession : IAsyncDisposable
 
         if (cluster.Identity.ParentUrl.Length > 0)
         {
-            throw new RestoreException("A fork can have no standby. Make a cluster of it with `tansu restore`.");
+            throw new RestoreException(
+                "A fork cannot have a standby. Convert it to an independent cluster with `tansu restore`.");
         }
 
         var store = await stores.Other.OpenAsync(token);

@@ -49,7 +49,8 @@ public sealed record StorePair(StorePlace Own, StorePlace Other)
             var pair = step is StoreStep.UseFirst or StoreStep.FinishToFirst ? new(first, second)
                 : new StorePair(second, first);
             var problem =
-                $"neither store is open: {words}. If the open store is lost, run `tansu promote` on the other.";
+                $"neither store is the primary: {words}. If the primary store is lost, run `tansu promote` on the "
+                + "other.";
             switch (step)
             {
                 case StoreStep.UseSecond when disowning is not null:
@@ -64,8 +65,8 @@ public sealed record StorePair(StorePlace Own, StorePlace Other)
                     throw new StoreRefusedException(problem);
                 case StoreStep.RefuseDiverged:
                     throw new StoreRefusedException(
-                        $"{first.Name} and {second.Name} have diverged: both are open, and each may have records that "
-                        + $"the other lacks. Neither was changed. `tansu standby lost {first.Name} {second.Name}` "
+                        $"{first.Name} and {second.Name} have diverged: both are primaries, and each may have records "
+                        + $"that the other lacks. Neither was changed. `tansu standby lost {first.Name} {second.Name}` "
                         + "lists those of the first; swap the arguments for the second. Start with the store to keep "
                         + "as --storage-engine, and a new, empty store as --standby-store.");
                 case var _ when first.Clock.GetElapsedTime(begun) < SwitchPatience:
@@ -145,8 +146,8 @@ public sealed record StorePair(StorePlace Own, StorePlace Other)
                 if (one.Catalog.Latest.State.DataStore.TryGet(out var attached) && one.Store.Data is null)
                 {
                     throw new StoreRefusedException(
-                        $"the switch needs the data store {attached.DataStorePlace}. "
-                        + "A broker with all stores finishes it.");
+                        $"the switchover needs the data store {attached.DataStorePlace}. Start a broker with all "
+                        + "stores to complete it.");
                 }
             }
 
@@ -156,7 +157,8 @@ public sealed record StorePair(StorePlace Own, StorePlace Other)
         catch (Exception failure) when (failure is RestoreException or EntryMissingException or BlobMissingException)
         {
             throw new StoreUnavailableException(
-                $"the switch cannot finish: {failure.Message} `tansu promote {closed.Name}` opens the old store again.",
+                $"the switchover cannot finish: {failure.Message} `tansu promote {closed.Name}` makes the old store "
+                + "the primary again.",
                 failure);
         }
     }
@@ -203,7 +205,7 @@ public sealed record StorePair(StorePlace Own, StorePlace Other)
             PairMachine.choose(Of(one, first).Sight, Of(other, second).Sight, Of(other, second).IsMarked);
 
         static Look Of(Task<Look> look, StorePlace place) =>
-            look.IsCompletedSuccessfully ? look.Result : new(StoreSight.Away, $"{place.Name} does not answer");
+            look.IsCompletedSuccessfully ? look.Result : new(StoreSight.Away, $"{place.Name} is unreachable");
     }
 
     /// <summary>Whether the second store was promoted although it no longer was the first one's standby.</summary>

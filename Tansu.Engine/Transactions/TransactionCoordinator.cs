@@ -268,7 +268,8 @@ public sealed class TransactionCoordinator
             && (ended.State.IsPrepareAbort || ended.State.IsCompleteAbort))
         {
             _options.OnNotice?.Invoke(
-                $"a transaction of {transactionalId} was open for longer than its timeout of {transaction.TimeoutMs} ms and is aborted");
+                $"aborted a transaction of {transactionalId} because it exceeded its timeout of "
+                + $"{transaction.TimeoutMs} ms");
         }
     }
 
@@ -341,7 +342,9 @@ public sealed class TransactionCoordinator
         }
         catch (Exception failure) when (failure is TimeoutException or StoreRefusedException or StoreUnavailableException)
         {
-            _options.OnNotice?.Invoke($"a transaction of {transactionalId} is decided, its end is told later: {failure.Message}");
+            _options.OnNotice?.Invoke(
+                $"writing the transaction markers of {transactionalId} failed and will be retried; read_committed "
+                + $"consumers wait until then: {failure.Message}");
         }
     }
 }

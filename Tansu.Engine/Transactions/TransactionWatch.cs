@@ -66,7 +66,8 @@ internal sealed class TransactionWatch
             {
                 if (!isRepeated)
                 {
-                    options.OnNotice?.Invoke($"ending transactions goes on later: {Failures.Describe(failure)}");
+                    options.OnNotice?.Invoke(
+                        $"completing transactions failed and will be retried: {Failures.Describe(failure)}");
                 }
 
                 return pause;

@@ -16,7 +16,7 @@ public sealed class WorkBuffer : IBufferWriter<byte>
     /// <inheritdoc/>
     public Memory<byte> GetMemory(int sizeHint = 0)
     {
-        Workspace.Use(((long)Copies * _bytes.WrittenCount) + sizeHint, "The answer");
+        Workspace.Use(((long)Copies * _bytes.WrittenCount) + sizeHint, "The response");
         return _bytes.GetMemory(sizeHint);
     }
 

@@ -7,7 +7,7 @@ public sealed class WorkTooLargeException(string subject, long limitBytes)
 
 /// <summary>Work has waited for its turn for too long. The message is for the client.</summary>
 public sealed class WorkBusyException()
-    : TimeoutException("The broker's memory is busy with other large requests. Try again.");
+    : TimeoutException("The broker's memory is in use by other large requests. Try again.");
 
 /// <summary>Ends the first run of work that needs a turn. Only <see cref="WorkBudget"/> may catch it.</summary>
 public sealed class TurnNeededException(long bytes) : Exception("The work needs a turn.")

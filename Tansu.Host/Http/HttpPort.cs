@@ -121,7 +121,9 @@ internal sealed class HttpPort : IAsyncDisposable
         var client = HttpConnection.ClientOf(socket);
         if (!_addresses.TryAdd(client.Address))
         {
-            const string Why = "Refusing the connection from {RemoteAddress} to {Listener}: its address has too many open";
+            const string Why =
+                "Rejecting the connection from {RemoteAddress} to {Listener}: too many open connections from this "
+                + "address";
             _complaints.Write(LogEventLevel.Warning, Why, client.ToString(), Address.Url);
             return;
         }

@@ -28,7 +28,9 @@ internal sealed class HttpServer : IHttpApplication<IFeatureCollection>, IAsyncD
     /// <summary>The size of the pieces in which an answer is sent.</summary>
     private const int PieceBytes = 64 * 1024;
 
-    private static readonly HttpAnswer Failed = new("500 Internal Server Error", "the broker's log has the reason\n");
+    private static readonly HttpAnswer Failed = new(
+        "500 Internal Server Error",
+        "internal error; see the broker's log\n");
 
     private readonly Func<string, IHttpSite> _siteOf;
     private readonly Action<Exception> _onBug;

@@ -10,7 +10,9 @@ namespace Tansu.Host.Http;
 /// <summary>Serves metrics, health checks and the console on one <see cref="HttpPort"/>.</summary>
 internal sealed class MetricsListener : IHttpSite, IAsyncDisposable
 {
-    private static readonly HttpAnswer NotFound = new("404 Not Found", "there are /metrics, /health/live and /health/ready\n");
+    private static readonly HttpAnswer NotFound = new(
+        "404 Not Found",
+        "not found; try /metrics, /health/live or /health/ready\n");
 
     private static readonly HttpAnswer NotAllowed = new("405 Method Not Allowed", "GET and HEAD only\n") { Header = "Allow: GET, HEAD\r\n" };
 

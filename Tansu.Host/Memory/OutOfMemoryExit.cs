@@ -30,7 +30,7 @@ internal sealed class OutOfMemoryExit : IDisposable
     /// <summary>Notes that the broker has read its state.</summary>
     /// <param name="isDurable">Whether the store outlasts the process.</param>
     public void OnStarted(bool isDurable) => _line = Encoding.UTF8.GetBytes(
-        $"FTL The broker ran out of memory, with a heap of {_heapMiB} MiB, and ends. "
+        $"FTL The broker ran out of memory, with a heap of {_heapMiB} MiB, and is exiting. "
         + (isDurable ? "No acknowledged record is lost." : "Its store is not durable, so all records are lost.")
         + $" If this happens again, {Remedy}\n");
 

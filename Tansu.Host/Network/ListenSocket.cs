@@ -44,10 +44,11 @@ internal static class ListenSocket
 
     private static string Reason(SocketException error, string flag) => error.SocketErrorCode switch
     {
-        SocketError.AddressAlreadyInUse => $"the port is in use; stop the other program or choose another port with {flag}",
+        SocketError.AddressAlreadyInUse =>
+            $"the port is in use; stop the other process or choose another port with {flag}",
         SocketError.AddressNotAvailable => "this machine does not have that address",
-        SocketError.AccessDenied => "not allowed; ports below 1024 need privileges",
-        SocketError.HostNotFound or SocketError.NoData => "the host name is not known",
+        SocketError.AccessDenied => "permission denied; ports below 1024 need privileges",
+        SocketError.HostNotFound or SocketError.NoData => "the host name cannot be resolved",
         _ => error.Message,
     };
 }

@@ -68,7 +68,7 @@ internal static class LedgerCodec
         ];
         if (Array.Exists(lengths, length => length != part.NeededCount + part.GarbageCount))
         {
-            throw new KafkaFormatException("it has another number of rows than the state says");
+            throw new KafkaFormatException("its row count does not match the state");
         }
 
         var rows = new LedgerRow[lengths[0]];

@@ -103,7 +103,7 @@ internal static class LevelOneCodec
         catch (Exception malformed) when (malformed is FormatException or OverflowException)
         {
             // The exception's own message might quote a key.
-            throw new KafkaFormatException("it holds an ACL, a user, a quota or a listener in an unknown form");
+            throw new KafkaFormatException("it holds an ACL, a user, a quota or a listener in an unknown format");
         }
     }
 

@@ -26,5 +26,5 @@ internal sealed class ObjectTable
     /// <exception cref="KafkaFormatException">The index is out of range.</exception>
     public static string NameOf(string[] names, int index) => (uint)index < (uint)names.Length
         ? names[index]
-        : throw new KafkaFormatException($"something refers to object {index} of {names.Length}");
+        : throw new KafkaFormatException($"invalid reference to object {index} of {names.Length}");
 }

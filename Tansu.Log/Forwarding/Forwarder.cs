@@ -228,7 +228,8 @@ internal sealed class Forwarder<TCommand, TReply>(string service, ReplicaOptions
         var session = _session;
         Invariant.Require(session.IsFenced || session.Unanswered == 0, "only a fence takes commands from the writer");
         bool IsUncommitted(Sent sent) => sent.IsReturned || Sessions.isUncommitted(sent.Known, session);
-        var unknown = new TimeoutException("The writer of the log did not say whether it has stored the command.");
+        var unknown = new TimeoutException(
+            "The request was forwarded to another broker, which did not confirm the write.");
         List<Sent> all = [.. _sent.Values];
         _first.InsertRange(0, all.Where(IsUncommitted).Select(static sent => sent.Command));
         Clear();

@@ -248,9 +248,9 @@ internal sealed class LogLinks<TState, TCommand, TEvent, TReply>(
         if (fold.Current.EntryNumber < entryNumber)
         {
             throw new StoreRolledBackException(
-                $"another broker knows entry {entryNumber} of log {fold.LogName}, but the store ends with entry "
-                + $"{fold.Current.EntryNumber}. The store has lost entries, or shows brokers different contents: run "
-                + "tansu verify-store and tansu check");
+                $"another broker has seen entry {entryNumber} of log {fold.LogName}, but the store ends with entry "
+                + $"{fold.Current.EntryNumber}. The store has lost entries, or returns inconsistent data to different "
+                + "brokers: run tansu verify-store and tansu check");
         }
     }
 

@@ -314,7 +314,9 @@ internal sealed class WriterSide<TCommand, TReply>(
             if (!_codec.TryWriteReply(message, peer, forwarded.Number, forwarded.ParkedReply!))
             {
                 // The failure leaves before the entry's report, so that the command is not sent again.
-                forwarded.Session.TellFailure(forwarded.Number, ForwardFailure.Unknown, "The reply is too new.");
+                forwarded.Session.TellFailure(
+                    forwarded.Number, ForwardFailure.Unknown,
+                    "The response cannot be encoded for a broker of an older version.");
             }
         }
 

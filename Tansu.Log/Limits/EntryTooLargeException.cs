@@ -10,7 +10,7 @@ public sealed class EntryTooLargeException : Exception
     /// <param name="bytes">The size that the entry would have.</param>
     /// <param name="maxBytes">The largest size allowed.</param>
     public EntryTooLargeException(long bytes, long maxBytes)
-        : base($"the request comes to an entry of {bytes} bytes, {maxBytes} are allowed")
+        : base($"the request needs a log entry of {bytes} bytes, but the limit is {maxBytes}")
     {
     }
 

@@ -39,7 +39,8 @@ internal struct RoomWait(ReplicaOptions options, long bytes)
         }
 
         options.Room.TellClients();
-        options.OnNotice?.Invoke($"the store is full, and producers are told so until there is room: {failure.Message}");
+        options.OnNotice?.Invoke(
+            $"the store is full; produce requests are rejected until space is freed: {failure.Message}");
         return true;
     }
 }

@@ -9,7 +9,7 @@ namespace Tansu.Log;
 public sealed class ClusterMovedException(StoreRole role, string otherUrl)
     : StoreRefusedException($"this store {Describe(role, otherUrl)}. " + (role == StoreRole.Promoting
         ? "Run `tansu promote` again."
-        : "Name that store with --standby-store, and the broker uses the one that is open."))
+        : "Specify that store with --standby-store, and the broker will use whichever is the primary."))
 {
     /// <summary>The log's role.</summary>
     public StoreRole Role => role;
@@ -21,10 +21,10 @@ public sealed class ClusterMovedException(StoreRole role, string otherUrl)
     public static string Describe(StoreRole role, string otherUrl) => role switch
     {
         StoreRole.Following => $"is a standby of {otherUrl}",
-        StoreRole.Closed => $"was closed by a switch to {otherUrl}",
-        StoreRole.Fenced => $"was fenced by the promotion of {otherUrl}",
-        StoreRole.Promoting => "has a promotion that has not finished",
-        _ => "is open",
+        StoreRole.Closed => $"was closed by a switchover to {otherUrl}",
+        StoreRole.Fenced => $"was fenced by a failover to {otherUrl}",
+        StoreRole.Promoting => "has an unfinished failover",
+        _ => "is the primary",
     };
 }
 
@@ -33,5 +33,5 @@ public sealed class ReadOnlyStoreException() : StoreUnavailableException(Reason)
 {
     /// <summary>The explanation for clients.</summary>
     public const string Reason =
-        "This store is a standby, and takes no writes. Use a broker of the open store, or run `tansu promote`.";
+        "This store is a read-only standby. Connect to a broker on the primary store, or run `tansu promote`.";
 }

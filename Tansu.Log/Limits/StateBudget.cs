@@ -20,7 +20,7 @@ public sealed class StateBudget(long capacityBytes, TimeProvider timeProvider, A
     private static readonly TimeSpan LookEvery = TimeSpan.FromMilliseconds(20);
 
     private readonly TroubleNotice _waits = new(onNotice ?? delegate { }, timeProvider) { Counted = "waits" };
-    private readonly TroubleNotice _refusals = new(onNotice ?? delegate { }, timeProvider) { Counted = "refusals" };
+    private readonly TroubleNotice _refusals = new(onNotice ?? delegate { }, timeProvider) { Counted = "rejections" };
     private long _indexBytes;
     private long _lastingBytes;
     private long _waitCount;
@@ -67,8 +67,10 @@ public sealed class StateBudget(long capacityBytes, TimeProvider timeProvider, A
         }
 
         Interlocked.Increment(ref _waitCount);
-        _waits.Tell($"Producers wait for compaction, because the index of their batches takes {Size.IndexBytes >> 20} MiB of memory. "
-            + "Send fewer and larger batches (linger.ms, batch.size), or raise --memory-limit");
+        _waits.Tell(
+            "Producers are throttled until compaction catches up, because the batch index uses "
+            + $"{Size.IndexBytes >> 20} MiB of memory. Send fewer and larger batches (linger.ms, batch.size), or raise "
+            + "--memory-limit");
         var begun = timeProvider.GetTimestamp();
         while (MustWait(batches) && timeProvider.GetElapsedTime(begun) < atMost && !stopping.IsCancellationRequested)
         {
@@ -112,12 +114,15 @@ public sealed class StateBudget(long capacityBytes, TimeProvider timeProvider, A
         if (growth.LastingBytes > 0 && after.LastingBytes > mostLasting)
         {
             OnLastingLarge?.Invoke();
-            return Refuse($"Topics, partitions, producers and groups would take more than {mostLasting >> 20} MiB of the broker's memory. "
-                + "Delete topics or groups, or raise --memory-limit");
+            return Refuse(
+                $"Topics, partitions, producers and groups would use more than {mostLasting >> 20} MiB of the broker's "
+                + "memory. Delete topics or groups, or raise --memory-limit");
         }
 
         return IndexShare(after) > 1
-            ? Refuse("The index of batches fills the broker's memory until compaction has caught up. Try again, or raise --memory-limit")
+            ? Refuse(
+                "The batch index has reached its memory limit, and compaction has not caught up yet. Try again, or "
+                + "raise --memory-limit")
             : null;
     }
 
@@ -132,7 +137,7 @@ public sealed class StateBudget(long capacityBytes, TimeProvider timeProvider, A
     private StateFullException Refuse(string reason)
     {
         Interlocked.Increment(ref _refusalCount);
-        _refusals.Tell($"A request was refused. {reason}");
+        _refusals.Tell($"A request was rejected. {reason}");
         return new StateFullException($"{reason}.");
     }
 }

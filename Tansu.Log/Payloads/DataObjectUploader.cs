@@ -64,7 +64,7 @@ internal sealed class DataObjectUploader(
                     return;
                 }
 
-                options.OnTrouble?.Invoke($"cannot upload {content.Name}: {unavailable.Message}; trying again");
+                options.OnTrouble?.Invoke($"cannot upload {content.Name}: {unavailable.Message}; retrying");
                 await backoff.WaitAsync(stopping);
             }
         }

@@ -31,7 +31,7 @@ public sealed class CommandChain
     /// <summary>The exception for the commands behind the abandoned one, none of which has reached the store.</summary>
     internal Exception Reason => _reason ?? GivenUp;
 
-    private static TimeoutException GivenUp => new("A command before it on its connection was given up.");
+    private static TimeoutException GivenUp => new("An earlier request on the same connection failed or timed out.");
 
     /// <summary>Abandons all commands of the chain that have not reached the store.</summary>
     /// <param name="refusal">The store's refusal, if the command certainly did not take effect.</param>

@@ -7,7 +7,7 @@ namespace Tansu.Log;
 public sealed class RequestTicket : IDisposable
 {
     /// <summary>The error message for a stale request.</summary>
-    public const string Reason = "The request waited for too long at this broker, and was dropped.";
+    public const string Reason = "The request was queued for too long on this broker and was dropped.";
 
     private static readonly AsyncLocal<RequestTicket?> Ambient = new();
 

@@ -90,7 +90,7 @@ internal sealed class LogFold<TState, TCommand, TEvent, TReply>
 
     /// <summary>Reports a failed read that will be tried again.</summary>
     public void TellUnreadable(StoreUnavailableException failure) =>
-        _options.OnTrouble?.Invoke($"cannot read log {_log.Name}: {failure.Message}; trying again");
+        _options.OnTrouble?.Invoke($"cannot read log {_log.Name}: {failure.Message}; retrying");
 
     /// <summary>Loads the newest usable snapshot, if there is one, and reads the entries after it.</summary>
     /// <exception cref="StoreUnavailableException">
@@ -356,9 +356,9 @@ internal sealed class LogFold<TState, TCommand, TEvent, TReply>
         }
 
         throw new StoreRefusedException(
-            $"log {_log.Name} no longer holds entry {missing}, and no usable snapshot replaces it: "
-            + "either a newer version of Tansu wrote its snapshots (start that version), or objects were deleted (put "
-                + "them back from a backup, and delete nothing)");
+            $"log {_log.Name} no longer holds entry {missing}, and no usable snapshot replaces it: either a newer "
+            + "version of Tansu wrote its snapshots (start that version), or objects were deleted (restore them from a "
+            + "backup, and delete nothing)");
     }
 
     /// <summary>Makes the newest snapshot the state; false if there is no newer one.</summary>

@@ -58,10 +58,10 @@ public sealed class TcpLinkNetwork(Socket listener, string address, StoredKeys k
                     is SocketError.ConnectionRefused or SocketError.ConnectionReset);
             var cause = failure switch
             {
-                _ when isRefusal => "the connection is refused",
-                OperationCanceledException => "no answer",
+                _ when isRefusal => "connection refused",
+                OperationCanceledException => "connection timed out",
                 IOException or AuthenticationException when isThere =>
-                    "it does not find this broker's key in its store",
+                    "it cannot find this broker's key in its store",
                 _ => failure.Message.TrimEnd('.'),
             };
             throw new LinkException(cause) { IsRefusal = isRefusal };

@@ -209,7 +209,8 @@ internal sealed class AzureContainer(S3Http http, AzureSettings settings) : IObj
             throw new ObjectServerException(
                 0,
                 S3Fault.NotSent,
-                $"{settings.Where} has no address; check the account's name ({settings.Account}), the endpoint and the network.",
+                $"cannot resolve {settings.Where}; check the account name ({settings.Account}), the endpoint and the "
+                + "network.",
                 error);
         }
 

@@ -87,7 +87,8 @@ internal sealed class AzureKey : AzureCredential
         }
         catch (FormatException wrong)
         {
-            throw new StoreRefusedException($"The key of the account {account} is not one (it is not Base64); copy it from the account's access keys.", wrong);
+            throw new StoreRefusedException(
+                $"The key for account {account} is not valid Base64; copy it from the account's access keys.", wrong);
         }
     }
 

@@ -38,22 +38,31 @@ internal static class AzureErrors
     private static string Describe(HttpResponseMessage response, string code, AzureSettings settings) => code switch
     {
         "ContainerNotFound" => $"container {settings.Container} does not exist in account {settings.Account}; create it, or correct the name.",
-        "ContainerBeingDeleted" => $"container {settings.Container} is being deleted; wait until it is gone and create it anew, or use another one.",
+        "ContainerBeingDeleted" =>
+            $"container {settings.Container} is being deleted; wait until it is gone and recreate it, or use another "
+            + "one.",
         "AuthenticationFailed" when response.Headers.Date is { } date && (date - DateTimeOffset.UtcNow).Duration() > MaxSkew =>
-            $"the clock of this machine differs too much from that of {settings.Where}; set it.",
+            $"the clock skew between this machine and {settings.Where} is too large; synchronize the system clock.",
         "InvalidAuthenticationInfo" when settings.Credential is AzureIdentity =>
-            $"{settings.Where} rejects the token; check that the identity and the account have the same tenant.",
+            $"{settings.Where} rejected the token; check that the identity and the account belong to the same tenant.",
         "AuthenticationFailed" or "InvalidAuthenticationInfo" or "NoAuthenticationInformation" =>
-            $"{settings.Where} rejects the credentials; check that AZURE_STORAGE_KEY is a key of account {settings.Account}, or that the shared access signature has not ended.",
+            $"{settings.Where} rejected the credentials; check that AZURE_STORAGE_KEY is a key of account "
+            + $"{settings.Account}, or that the shared access signature has not expired.",
         "KeyBasedAuthenticationNotPermitted" =>
-            $"account {settings.Account} does not allow its keys to be used; use an identity (AZURE_CLIENT_ID and AZURE_FEDERATED_TOKEN_FILE, or a managed one).",
+            $"account {settings.Account} does not allow Shared Key authorization; use an identity (AZURE_CLIENT_ID and "
+            + "AZURE_FEDERATED_TOKEN_FILE, or a managed identity).",
         "AuthorizationPermissionMismatch" or "UnauthorizedBlobOverwrite" or "AuthorizationResourceTypeMismatch" =>
-            $"access to container {settings.Container} is denied; an identity needs the role Storage Blob Data Contributor, a shared access signature the rights to read, create, write, delete and list.",
+            $"access to container {settings.Container} is denied; an identity needs the role Storage Blob Data "
+            + "Contributor, and a shared access signature needs read, create, write, delete and list permissions.",
         "AuthorizationFailure" or "AuthorizationSourceIPMismatch" =>
-            $"account {settings.Account} does not admit this machine with these credentials; check AZURE_STORAGE_KEY (or what is used in its place) and the account's network rules.",
+            $"account {settings.Account} denied access from this machine; check AZURE_STORAGE_KEY (or the credentials "
+            + "that you use instead) and the account's network rules.",
         "BlobImmutableDueToPolicy" or "BlobImmutableDueToLegalHold" =>
-            $"container {settings.Container} has an immutability policy or a legal hold, so that nothing can be replaced or deleted; use a container without.",
+            $"container {settings.Container} has an immutability policy or a legal hold, which prevents overwrites and "
+            + "deletes; use another container.",
         "ServerBusy" => $"{settings.Where} is overloaded ({code}).",
-        _ => $"{settings.Where} answered {(int)response.StatusCode} {code} ({response.ReasonPhrase?.ReplaceLineEndings(" ").TrimEnd('.')}).",
+        _ =>
+            $"{settings.Where} returned HTTP {(int)response.StatusCode} {code} "
+            + $"({response.ReasonPhrase?.ReplaceLineEndings(" ").TrimEnd('.')}).",
     };
 }

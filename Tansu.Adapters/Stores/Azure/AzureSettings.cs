@@ -36,21 +36,24 @@ internal sealed record AzureSettings(string Account, string Container, string Pr
         {
             // Do not repeat the URL: it may contain a key.
             throw new StoreRefusedException(
-                $"The storage engine azure:// takes an account and a container and no host, credentials or parameters but ?env=NAME: {Form}; set AZURE_STORAGE_KEY and AZURE_STORAGE_ENDPOINT.");
+                "An azure:// storage URL cannot contain a host, credentials or parameters other than ?env=NAME. Use "
+                + $"{Form}, and set AZURE_STORAGE_KEY and AZURE_STORAGE_ENDPOINT.");
         }
 
         var parts = place.TrimEnd('/').Split('/', 3);
         if (parts.Length < 2 || !IsName(parts[0], 24, AccountChars) || !IsContainer(parts[1]))
         {
             throw new StoreRefusedException(
-                $"The storage engine azure://{place} names no account and container that can exist (3 to 24 lower-case letters and digits, and 3 to 63 with '-'); give {Form}.");
+                $"The storage URL azure://{place} has an invalid account name (3 to 24 lower-case letters and digits) "
+                + $"or container name (3 to 63, may include '-'); expected {Form}.");
         }
 
         var prefix = parts.Length == 3 ? parts[2] + "/" : string.Empty;
         if (prefix.Length > 0 && (!StoreNames.IsBlob(parts[2]) || prefix.Contains("./", StringComparison.Ordinal)))
         {
             throw new StoreRefusedException(
-                $"The prefix in azure://{place} is not allowed: use letters, digits, '-', '_', '.' (not at the end) and '/'; give {Form}.");
+                $"The prefix in azure://{place} is invalid: use letters, digits, '-', '_', '.' (not at the end) and "
+                + $"'/'; expected {Form}.");
         }
 
         var connection = AzureConnectionString.Parse(environment.Get(ConnectionString), ConnectionString);
@@ -58,7 +61,8 @@ internal sealed record AzureSettings(string Account, string Container, string Pr
         if (named is not null && named != parts[0])
         {
             throw new StoreRefusedException(
-                $"The environment ({ConnectionString}, AZURE_STORAGE_ACCOUNT) is for the account {named}, and azure://{place} names {parts[0]}; correct one of them.");
+                $"The environment ({ConnectionString}, AZURE_STORAGE_ACCOUNT) is for the account {named}, but "
+                + $"azure://{place} specifies {parts[0]}; correct one of them.");
         }
 
         return new AzureSettings(

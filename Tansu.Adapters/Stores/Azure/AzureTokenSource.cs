@@ -69,7 +69,7 @@ internal static class AzureTokenSource
             ? ($"{endpoint}?api-version=2019-08-01&{parameters}", "X-IDENTITY-HEADER", secret)
             : ($"{MachineEndpoint(environment)}/metadata/identity/oauth2/token?api-version=2018-02-01&{parameters}", "Metadata", "true");
         const string Name =
-            "the managed identity of this machine (no other credentials are set: AZURE_STORAGE_KEY, for example)";
+            "this machine's managed identity (used because no other credentials, such as AZURE_STORAGE_KEY, are set)";
         return new TokenSource(Name, isManaged: true, Request, time);
 
         HttpRequestMessage Request()

@@ -104,7 +104,7 @@ internal sealed class DirectoryOwner : IDisposable
                 || SharedFiles.ReadAll(file.FullName).AsSpan().ContainsAnyExcept(HolderBytes)))
         {
             throw new StoreRefusedException(
-                $"{file.FullName} is no file of Tansu. Move it, or name another directory.");
+                $"{file.FullName} was not created by Tansu. Move it, or use another directory.");
         }
     }
 
@@ -188,6 +188,7 @@ internal sealed class DirectoryOwner : IDisposable
     }
 
     private StoreRefusedException Refusal() => new(
-        $"Directory {_directory} is now in use by {Describe(_directory)}, although this broker holds its lock: locks do not work there, or the lock file was deleted. "
-        + "This broker ends, so that nothing is lost; give each broker a directory of its own.");
+        $"Directory {_directory} is now in use by {Describe(_directory)}, although this broker holds its lock: file "
+        + "locking does not work there, or the lock file was deleted. This broker is exiting to prevent data loss; "
+        + "give each broker its own directory.");
 }

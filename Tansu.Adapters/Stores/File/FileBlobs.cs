@@ -59,7 +59,7 @@ internal sealed class FileBlobs(FileStoreContext context, string root) : IBlobSt
             if (!await DurableFile.FillAsync(context.Readers, handle, destination, position, cancellationToken).ConfigureAwait(false)
                 || position > RandomAccess.GetLength(handle) - destination.Length)
             {
-                throw new BlobMissingException(name, $"Object {path} has fewer bytes than were to be read.");
+                throw new BlobMissingException(name, $"Object {path} is too short for the requested range.");
             }
         }
         catch (Exception error) when (error is FileNotFoundException or DirectoryNotFoundException)

@@ -117,7 +117,8 @@ internal sealed class FileLogOpener(FileStoreContext context, string name)
         if (file.NextNumber != next.FirstNumber)
         {
             throw new StoreRefusedException(
-                $"Log {name} has a gap: {file.Path} ends with entry {file.NextNumber - 1} and the next file begins with {next.FirstNumber}. Restore the log's directory from a copy.");
+                $"Log {name} has a gap: {file.Path} ends with entry {file.NextNumber - 1} and the next file begins "
+                + $"with {next.FirstNumber}. Restore the log's directory from a backup.");
         }
     }
 
@@ -250,7 +251,8 @@ internal sealed class FileLogOpener(FileStoreContext context, string name)
             throw FileErrors.Damaged(
                 file.Path,
                 end,
-                $"entry {damagedNumber} is not whole, and entry {after.Number} at byte {after.Position} after it is");
+                $"entry {damagedNumber} is invalid, but is followed by intact entry {after.Number} at "
+                + $"byte {after.Position}");
         }
 
         if (damagedNumber <= _mark)
@@ -258,7 +260,7 @@ internal sealed class FileLogOpener(FileStoreContext context, string name)
             RequireSnapshotsWithin(damagedNumber - 1);
             throw StoreMarks.Lost(
                 $"Log {name} had reached entry {_mark}, but entry {damagedNumber} at byte {end} of {file.Path} is "
-                    + "damaged or missing",
+                + "corrupt or missing",
                 damagedNumber - 1);
         }
 
@@ -269,14 +271,17 @@ internal sealed class FileLogOpener(FileStoreContext context, string name)
 
         if (context.Options.IsReadOnly)
         {
-            context.Notice($"Log {name}: entry {damagedNumber} in {file.Path} is not whole: its write was never completed, and a broker will cut it.");
+            context.Notice(
+                $"Log {name}: entry {damagedNumber} in {file.Path} is incomplete: its write was never completed, and a "
+                + "broker will truncate it at startup.");
             return;
         }
 
         context.Disk.Truncate(handle, end);
         context.Disk.SyncData(handle);
         context.Notice(
-            $"Log {name}: cut {scan.Length - end} bytes from {file.Path} after byte {end}: the write of entry {damagedNumber} was never completed.");
+            $"Log {name}: truncated {scan.Length - end} bytes from {file.Path} after byte {end}: the write of entry "
+            + $"{damagedNumber} was never completed.");
     }
 
     private void RequireSnapshotsWithin(long end)
@@ -285,7 +290,7 @@ internal sealed class FileLogOpener(FileStoreContext context, string name)
         {
             throw new StoreRefusedException(
                 $"Log {name} in {_directory} ends with entry {end}, but there is a snapshot of the state after entry "
-                    + $"{_newestSnapshot}: log files are missing or were cut. Restore the log's directory from a copy.");
+                + $"{_newestSnapshot}: log files are missing or truncated. Restore the log's directory from a backup.");
         }
     }
 }

@@ -250,7 +250,8 @@ internal sealed class FileLogWriter
             CutBack();
             _inDoubt = false;
             _context.Notice(
-                $"Log {_files.Name}: a write to {_active.File.Path} had failed; the file has been cut back to the end of entry {_files.NextNumber - 1} and checked.");
+                $"Log {_files.Name}: recovered from a failed write to {_active.File.Path}; the file was truncated to "
+                + $"the end of entry {_files.NextNumber - 1} and verified.");
         }
 
         return true;
@@ -397,14 +398,15 @@ internal sealed class FileLogWriter
         catch (IOException error)
         {
             _inDoubt = true;
-            _context.Notice($"Log {_files.Name}: it is not known whether the directory is still this broker's: {error.Message}");
+            _context.Notice(
+                $"Log {_files.Name}: cannot verify that this broker still owns the directory: {error.Message}");
             return false;
         }
     }
 
     private StoreRefusedException Refuse(long position)
     {
-        _refusal = FileErrors.Damaged(_active.File.Path, position, "a failed write has damaged entries before it");
+        _refusal = FileErrors.Damaged(_active.File.Path, position, "a failed write corrupted earlier entries");
         return _refusal;
     }
 

@@ -45,8 +45,9 @@ internal sealed class FileSnapshots(FileStoreContext context, string logName, st
                     return new Snapshot(number, read.Content);
                 }
 
-                context.Options.OnDamage?.Invoke($"Log {logName}: the snapshot {PathOf(number)} is damaged; an older "
-                    + "one is used, or the log from its start.");
+                context.Options.OnDamage?.Invoke(
+                    $"Log {logName}: the snapshot {PathOf(number)} is corrupt; falling back to an older snapshot or a "
+                    + "full log replay.");
             }
 
             return null;

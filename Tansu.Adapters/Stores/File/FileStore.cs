@@ -195,7 +195,8 @@ public sealed class FileStore : IStore, IResettableStore
     {
         if (File.Exists(context.Directory))
         {
-            throw new StoreRefusedException($"{context.Directory} is a file; name a directory, which is created if need be.");
+            throw new StoreRefusedException(
+                $"{context.Directory} is a file; specify a directory, which is created if it does not exist.");
         }
 
         if (context.Options.IsReadOnly)

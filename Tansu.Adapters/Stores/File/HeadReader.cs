@@ -76,7 +76,9 @@ internal static class HeadReader
             var entry = buffer.AsMemory((int)(location.Position - start), EntryFrame.Size + location.HeadLength);
             if (!filled || !IsHeadOf(number, location, entry.Span))
             {
-                throw FileErrors.Damaged(open.File.Path, location.Position, $"the head of entry {number} is not whole");
+                throw FileErrors.Damaged(
+                    open.File.Path, location.Position,
+                    $"the head of entry {number} is incomplete or invalid");
             }
 
             heads.Add(new EntryHead(number, entry[EntryFrame.Size..], location.PayloadLength));

@@ -41,7 +41,7 @@ internal sealed record LogFileScan(EntryIndex Index, ulong? FileId, long Length,
         var isReused = EntryFrame.IsBeginning(window.At(0, EntryFrame.Size), out var beginning);
         if (isReused && beginning.Number != firstNumber)
         {
-            throw FileErrors.Damaged(path, 0, $"it begins as one whose first entry is {beginning.Number}");
+            throw FileErrors.Damaged(path, 0, $"it unexpectedly starts with entry {beginning.Number}");
         }
 
         var index = new EntryIndex(isReused ? EntryFrame.BeginningBytes : 0);
@@ -62,7 +62,9 @@ internal sealed record LogFileScan(EntryIndex Index, ulong? FileId, long Length,
 
             if (frame.Number != firstNumber + index.Count || (fileId ?? frame.FileId) != frame.FileId)
             {
-                throw FileErrors.Damaged(path, position, $"it holds entry {frame.Number} where entry {firstNumber + index.Count} belongs");
+                throw FileErrors.Damaged(
+                    path, position,
+                    $"found entry {frame.Number} instead of entry {firstNumber + index.Count}");
             }
 
             var location = new EntryLocation(position, frame.HeadLength, frame.PayloadLength);

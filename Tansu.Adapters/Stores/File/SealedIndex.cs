@@ -52,18 +52,20 @@ internal static class SealedIndex
         var scan = LogFileScan.Read(file.Path, handle, file.FirstNumber, withPayloads: false);
         if (scan.FileTail != FileTail.Zeros)
         {
-            throw FileErrors.Damaged(file.Path, scan.Index.End, $"entry {file.FirstNumber + scan.Index.Count} is not whole");
+            throw FileErrors.Damaged(
+                file.Path, scan.Index.End,
+                $"entry {file.FirstNumber + scan.Index.Count} is incomplete or invalid");
         }
 
         if (context.Options.IsReadOnly)
         {
             context.Options.OnDamage?.Invoke(
-                $"Log {logName}: the index {file.IndexPath} is missing or damaged; a broker makes it again.");
+                $"Log {logName}: the index {file.IndexPath} is missing or corrupt; a broker will rebuild it.");
             return scan.Index;
         }
 
         Save(context, file, scan.Index);
-        context.Notice($"Log {logName}: the index {file.IndexPath} was missing or damaged and has been made again.");
+        context.Notice($"Log {logName}: the index {file.IndexPath} was missing or corrupt and has been rebuilt.");
         return scan.Index;
     }
 }

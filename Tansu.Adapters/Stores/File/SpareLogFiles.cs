@@ -246,7 +246,7 @@ internal sealed class SpareLogFiles : IDisposable
         }
         catch (Exception error) when (error is IOException or UnauthorizedAccessException)
         {
-            _context.Notice($"{spare} is not needed any more and cannot be deleted: {error.Message}");
+            _context.Notice($"Cannot delete the obsolete file {spare}: {error.Message}");
         }
     }
 
@@ -258,7 +258,7 @@ internal sealed class SpareLogFiles : IDisposable
         {
             // The task does not fail: files that cannot be deleted stay, with a notice.
             _ = _context.SharedIo.RunAsync(
-                "Deleting log files that are not needed any more",
+                "Deleting obsolete log files",
                 () =>
                 {
                     dropping();

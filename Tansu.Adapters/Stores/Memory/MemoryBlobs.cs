@@ -38,7 +38,9 @@ internal sealed class MemoryBlobs(
 
         if (position > blob.Bytes.Length - destination.Length)
         {
-            throw new BlobMissingException(name, $"Object {name} has {blob.Bytes.Length} bytes, fewer than were to be read.");
+            throw new BlobMissingException(
+                name,
+                $"Object {name} has {blob.Bytes.Length} bytes, too few for the requested range.");
         }
 
         blob.Bytes.AsSpan((int)position, destination.Length).CopyTo(destination.Span);

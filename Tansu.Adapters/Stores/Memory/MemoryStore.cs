@@ -33,7 +33,7 @@ public sealed class MemoryStore : IStore
     public DiskRoom? Room { get; }
 
     /// <inheritdoc/>
-    public string Description => "memory (nothing is kept)";
+    public string Description => "memory (not persistent)";
 
     /// <inheritdoc/>
     public StoreLimits Limits { get; init; } = new(8 * 1024 * 1024, TimeSpan.Zero);

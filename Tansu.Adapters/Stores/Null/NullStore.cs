@@ -13,7 +13,7 @@ public sealed class NullStore : IStore
     private ReadOnlyMemory<byte> _cluster;
 
     /// <inheritdoc/>
-    public string Description => "null (everything is forgotten at once)";
+    public string Description => "null (all data is discarded)";
 
     /// <inheritdoc/>
     public StoreLimits Limits { get; } = new(8 * 1024 * 1024, TimeSpan.Zero) { IsShared = false, SnapshotEveryEntries = 4096, Forgets = true };

@@ -132,7 +132,9 @@ internal sealed class LogAnnouncer : IAsyncDisposable
                     if (!hasNotified && !_stopping.IsCancellationRequested)
                     {
                         hasNotified = true;
-                        _notice?.Invoke($"{PostgresErrors.WhileRunning("Telling other brokers of appends", error).Message}; trying again");
+                        _notice?.Invoke(
+                            $"{PostgresErrors.WhileRunning("Notifying other brokers of appends", error).Message}; "
+                            + "retrying");
                     }
 
                     await Task.Delay(PauseAfterFailure, _stopping.Token).ConfigureAwait(false);

@@ -78,7 +78,7 @@ internal sealed class LogListener(
                     var translated = connections.Translate("Listening for appends", error, _stopping.Token);
                     if (!isFailing)
                     {
-                        notice?.Invoke($"{translated.Message}; trying again");
+                        notice?.Invoke($"{translated.Message}; retrying");
                     }
                 }
             }

@@ -88,7 +88,7 @@ internal sealed class PostgresBlobs(PostgresConnections connections) : IBlobStor
             ?? throw new BlobMissingException(name, $"There is no object {name}.");
         if (position > length - destination.Length)
         {
-            throw new BlobMissingException(name, $"Object {name} has {length} bytes, fewer than were to be read.");
+            throw new BlobMissingException(name, $"Object {name} has {length} bytes, too few for the requested range.");
         }
     }
 

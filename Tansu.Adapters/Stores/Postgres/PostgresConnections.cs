@@ -328,7 +328,8 @@ internal sealed class PostgresConnections : IAsyncDisposable
         }
 
         before.Pool.Clear();
-        _notice?.Invoke($"{Description}: goes on with {found.Host}{(found.SharesSessions ? ", behind a pooler" : "")}");
+        _notice?.Invoke(
+            $"{Description}: now connected to {found.Host}{(found.SharesSessions ? ", behind a pooler" : "")}");
 
         // Do not dispose this source: a task that has taken its token may begin to wait only now.
         moved.Cancel();
@@ -349,7 +350,7 @@ internal sealed class PostgresConnections : IAsyncDisposable
             PostgresSchema.CheckVersion(Description, version);
             if (row.GetBoolean(1))
             {
-                throw new StoreUnavailableException($"{Description} is a standby that cannot be written to");
+                throw new StoreUnavailableException($"{Description} is a read-only standby");
             }
 
             // In a shared session, another client may have prepared another statement under the same name, which
@@ -358,7 +359,7 @@ internal sealed class PostgresConnections : IAsyncDisposable
                 && PostgresFound.AreSessionsShared(_settings, server.Found.Host, connection, row.GetInt32(2)))
             {
                 Use(server.Found with { SharesSessions = true });
-                throw new StoreUnavailableException($"{Description} is behind a pooler now");
+                throw new StoreUnavailableException($"{Description} is now behind a pooler");
             }
         }
     }

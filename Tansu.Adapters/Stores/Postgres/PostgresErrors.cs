@@ -53,7 +53,7 @@ internal static class PostgresErrors
                 $"{what}: {OneLine(said)}. The tables have been dropped, or changed by a newer version of Tansu: restore them, or start that version.",
                 error),
             PostgresErrorCodes.UniqueViolation => new StoreRefusedException(
-                $"{what}: {OneLine(said)}. The tables contradict one another: restore the database from a backup.",
+                $"{what}: {OneLine(said)}. The tables are inconsistent: restore the database from a backup.",
                 error),
             _ => new StoreUnavailableException($"{what}: {OneLine(said)} ({said.SqlState})", error)
             {
@@ -85,28 +85,34 @@ internal static class PostgresErrors
             && (IsOfFile(cause) || cause is ArgumentException or NotSupportedException or System.Security.Cryptography.CryptographicException))
         {
             return new StoreRefusedException(
-                $"{store}: the driver cannot connect as the storage engine's URL says ({OneLine(cause.Message)}); check the ssl parameters, their files, and how the server wants clients to authenticate.",
+                $"{store}: cannot connect with the settings in the storage URL ({OneLine(cause.Message)}); check the "
+                + "ssl parameters, the files they refer to, and the server's authentication method.",
                 error);
         }
 
         // Without an inner exception, the error is the driver's own judgement: no password was given, or encryption is
         // not available.
         return error is NpgsqlException { InnerException: null } or NpgsqlException { InnerException: System.Security.Authentication.AuthenticationException }
-            ? new StoreRefusedException($"{store}: {Reason(error)}; correct the password or the ssl parameters of the storage engine's URL.", error)
-            : new StoreUnavailableException($"{store} cannot be reached: {Reason(error)}; check host and port in the storage engine's URL, and whether the server runs.", error);
+            ? new StoreRefusedException(
+                $"{store}: {Reason(error)}; correct the password or the ssl parameters of the storage URL.", error)
+            : new StoreUnavailableException(
+                $"{store} cannot be reached: {Reason(error)}; check the host and port in the storage URL, and that the "
+                + "server is running.", error);
     }
 
     private static string? Advice(string sqlState, string user) => sqlState switch
     {
-        PostgresErrorCodes.InvalidPassword => "correct the user or the password in the storage engine's URL (or PGPASSWORD)",
+        PostgresErrorCodes.InvalidPassword => "correct the user or the password in the storage URL (or PGPASSWORD)",
         PostgresErrorCodes.InvalidAuthorizationSpecification =>
-            "correct the user in the storage engine's URL, or let it in with the server's pg_hba.conf",
-        PostgresErrorCodes.InvalidCatalogName => "create it (CREATE DATABASE), or correct the storage engine's URL",
+            "correct the user in the storage URL, or allow it in the server's pg_hba.conf",
+        PostgresErrorCodes.InvalidCatalogName => "create it (CREATE DATABASE), or correct the storage URL",
         PostgresErrorCodes.InsufficientPrivilege or PostgresErrorCodes.InvalidSchemaName =>
-            $"let role {user} create tables in the first schema of its search_path (GRANT CREATE, USAGE ON SCHEMA …), or let their owner start Tansu first and "
-            + "grant SELECT, INSERT, UPDATE and DELETE on the tables whose names begin with tansu_",
-        PostgresErrorCodes.UndefinedObject or PostgresErrorCodes.InvalidParameterValue => "correct the parameter options of the storage engine's URL",
-        PostgresErrorCodes.ReadOnlySqlTransaction => "name a server that can be written to",
+            $"allow role {user} to create tables in the first schema of its search_path (GRANT CREATE, USAGE ON SCHEMA "
+            + "…), or start Tansu once as the schema's owner and grant SELECT, INSERT, UPDATE and DELETE on the tables "
+            + "whose names begin with tansu_",
+        PostgresErrorCodes.UndefinedObject or PostgresErrorCodes.InvalidParameterValue =>
+            "correct the options parameter in the storage URL",
+        PostgresErrorCodes.ReadOnlySqlTransaction => "specify a writable server",
         _ => null,
     };
 
@@ -116,9 +122,12 @@ internal static class PostgresErrors
     private static string? AdviceOnPooler(string said) => said switch
     {
         _ when said.StartsWith("unsupported startup parameter", StringComparison.Ordinal) =>
-            "the pooler takes neither options nor schema in the storage engine's URL: set the role's (ALTER ROLE … SET search_path = …), or connect directly",
-        _ when said.StartsWith("no such database", StringComparison.Ordinal) || said.EndsWith("does not exist", StringComparison.Ordinal) => "correct the database in the storage engine's URL, or the pooler's list",
-        "no such user" or "password authentication failed" or "SASL authentication failed" => "correct the user or the password in the storage engine's URL, or the pooler's list",
+            "the pooler does not support options or schema in the storage URL: set the search path on the role (ALTER "
+            + "ROLE … SET search_path = …), or connect directly",
+        _ when said.StartsWith("no such database", StringComparison.Ordinal) || said.EndsWith("does not exist", StringComparison.Ordinal) =>
+            "correct the database in the storage URL or in the pooler's configuration",
+        "no such user" or "password authentication failed" or "SASL authentication failed" =>
+            "correct the user or the password in the storage URL or in the pooler's configuration",
         _ => null,
     };
 
@@ -126,8 +135,8 @@ internal static class PostgresErrors
     public static string Reason(Exception error) => error switch
     {
         PostgresException said => OneLine(said),
-        OperationCanceledException or TimeoutException => "no answer in time",
-        NpgsqlException { InnerException: TimeoutException or OperationCanceledException } => "no answer in time",
+        OperationCanceledException or TimeoutException => "timed out",
+        NpgsqlException { InnerException: TimeoutException or OperationCanceledException } => "timed out",
         NpgsqlException { InnerException: SocketException or IOException or System.Security.Authentication.AuthenticationException } =>
             OneLine(error.InnerException!.Message),
         _ => OneLine(error.Message),

@@ -334,7 +334,8 @@ internal sealed class PostgresEventLog(
             if ((!row.IsDBNull(2) && row.GetInt64(2) != tail) || (!row.IsDBNull(3) && row.GetInt64(3) > tail))
             {
                 throw new StoreRefusedException(
-                    $"{store}: log {name} is damaged: by table tansu_log it ends with entry {tail}, which tansu_entry or tansu_snapshot contradicts. Restore the database from a backup.");
+                    $"{store}: log {name} is corrupt: according to table tansu_log it ends with entry {tail}, which "
+                    + "tansu_entry or tansu_snapshot contradicts. Restore the database from a backup.");
             }
 
             return row.GetInt32(0);

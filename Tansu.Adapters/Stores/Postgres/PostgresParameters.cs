@@ -30,7 +30,7 @@ internal sealed class PostgresParameters
         ["env"] = static (all, name, value) => all.Variables =
             StoreEnvironment.Of($"?env={value}", Environment.GetEnvironmentVariable) is { HasPrefix: true } named
                 ? named.Credentials
-                : throw Refused(name, "is no prefix of variables: use letters, digits and '_'"),
+                : throw Refused(name, "is not a valid environment variable prefix: use letters, digits and '_'"),
         ["passfile"] = static (all, _, value) => all.Driver.Passfile = value,
         ["application_name"] = static (all, _, value) => all.ApplicationName = value,
         ["fallback_application_name"] = static (all, _, value) => all.FallbackApplicationName = value,
@@ -57,7 +57,7 @@ internal sealed class PostgresParameters
         {
             0 => false,
             1 => true,
-            _ => throw Refused(name, "asks for a check that this program does not make, and that adds no security: leave it out"),
+            _ => throw Refused(name, "requests an unsupported check that adds no security: remove it"),
         },
         ["ssl_min_protocol_version"] = static (all, name, value) =>
             all.Tls.IsNewestOnly = OneOf(name, value, ("TLSv1.3", true), ("TLSv1.2", false), ("TLSv1.1", false), ("TLSv1", false)),
@@ -69,23 +69,42 @@ internal sealed class PostgresParameters
         // Parameters or values that are refused, because they promise something that this program does not do.
         ["target_session_attrs"] = SetWantedServer,
         ["replication"] = Unless(
-            static (name, value) => value is not "database" && !Switch(name, value), "asks for a connection that only replicates: leave it out"),
+            static (name, value) => value is not "database" && !Switch(name, value),
+            "requests a replication connection, which a broker cannot use: remove it"),
         ["gssencmode"] = Unless(
             static (name, value) => !OneOf(name, value, ("disable", false), ("prefer", false), ("require", true)),
-            "asks for encryption by GSSAPI, which this program does not have: leave it out and set sslmode"),
+            "requests GSSAPI encryption, which is not supported: remove it and set sslmode"),
         ["min_protocol_version"] = Unless(
             static (name, value) => !OneOf(name, value, ("3.0", false), ("3.2", true), ("latest", true)),
-            "asks for a newer protocol than this program speaks, which is 3.0: leave it out"),
-        ["sslsni"] = Unless(Switch, "asks to hide the server's name from the network, which this program cannot: leave it out"),
+            "requests a protocol version above 3.0, which is not supported: remove it"),
+        ["sslsni"] = Unless(Switch, "disables SNI, which is not supported: remove it"),
         ["sslaccept"] = Unless(
-            static (name, value) => !OneOf(name, value, ("accept_invalid_certs", false), ("strict", true)), "is another program's word for sslmode=verify-full: write that"),
-        ["sslcrl"] = Unless(null, "asks for a list of revoked certificates, which this program does not read: leave it out, and replace the authority if a certificate was stolen"),
-        ["sslcrldir"] = Unless(null, "asks for lists of revoked certificates, which this program does not read: leave it out, and replace the authority if a certificate was stolen"),
-        ["requirepeer"] = Unless(null, "asks for a check of the server's user that this program does not make: leave it out, and let only that user write to the socket's directory"),
-        ["service"] = Unless(null, "names a group of parameters in a file that this program does not read: write them into the URL"),
-        ["servicefile"] = Unless(null, "names a file of parameters that this program does not read: write them into the URL"),
-        ["scram_client_key"] = Unless(null, "logs in without the password, which this program cannot: give the password"),
-        ["scram_server_key"] = Unless(null, "logs in without the password, which this program cannot: give the password"),
+            static (name, value) => !OneOf(name, value, ("accept_invalid_certs", false), ("strict", true)),
+            "belongs to another driver: use sslmode=verify-full instead"),
+        ["sslcrl"] = Unless(
+            null,
+            "requests certificate revocation lists, which are not supported: remove it, and replace the CA if a "
+            + "certificate is compromised"),
+        ["sslcrldir"] = Unless(
+            null,
+            "requests certificate revocation lists, which are not supported: remove it, and replace the CA if a "
+            + "certificate is compromised"),
+        ["requirepeer"] = Unless(
+            null,
+            "requests a check of the server's OS user, which is not supported: remove it, and allow only that user to "
+            + "write to the socket's directory"),
+        ["service"] = Unless(
+            null,
+            "refers to a connection service file, which is not supported: put the parameters in the URL"),
+        ["servicefile"] = Unless(
+            null,
+            "refers to a connection service file, which is not supported: put the parameters in the URL"),
+        ["scram_client_key"] = Unless(
+            null,
+            "requests authentication with SCRAM keys, which is not supported: specify the password"),
+        ["scram_server_key"] = Unless(
+            null,
+            "requests authentication with SCRAM keys, which is not supported: specify the password"),
         ["oauth_issuer"] = Unless(null, WithoutOAuth),
         ["oauth_client_id"] = Unless(null, WithoutOAuth),
         ["oauth_client_secret"] = Unless(null, WithoutOAuth),
@@ -121,7 +140,8 @@ internal sealed class PostgresParameters
         ["encoding"] = Ignored,
     }.ToFrozenDictionary();
 
-    private const string WithoutOAuth = "logs in by OAuth, which this program cannot: use a role with a password or a client certificate";
+    private const string WithoutOAuth =
+        "requests OAuth authentication, which is not supported: use a role with a password or a client certificate";
 
     /// <summary>The names of all parameters.</summary>
     public static IEnumerable<string> Names => Known.Keys;
@@ -200,7 +220,8 @@ internal sealed class PostgresParameters
     }
 
     /// <summary>Makes the refusal of a parameter. The message does not repeat the value, which may be secret.</summary>
-    public static StoreRefusedException Refused(string name, string why) => new($"The storage engine's parameter {name} {why}.");
+    public static StoreRefusedException Refused(string name, string why) => new(
+        $"The storage URL parameter {name} {why}.");
 
     /// <summary>Returns the meaning of a word, which must be one of those allowed.</summary>
     public static T OneOf<T>(string name, string value, params ReadOnlySpan<(string Word, T Meaning)> allowed)
@@ -216,14 +237,14 @@ internal sealed class PostgresParameters
             words.Add(word);
         }
 
-        throw Refused(name, $"takes one of {string.Join(", ", words)}");
+        throw Refused(name, $"must be one of {string.Join(", ", words)}");
     }
 
     /// <summary>Parses a whole number, which must be within a range.</summary>
     public static int Number(string name, string value, int lowest, int highest) =>
         int.TryParse(value, NumberStyles.None, CultureInfo.InvariantCulture, out var number) && number >= lowest && number <= highest
             ? number
-            : throw Refused(name, $"takes a whole number from {lowest} to {highest}");
+            : throw Refused(name, $"must be an integer from {lowest} to {highest}");
 
     private static bool Switch(string name, string value) =>
         OneOf(name, value, ("1", true), ("0", false), ("true", true), ("false", false), ("on", true), ("off", false), ("yes", true), ("no", false));
@@ -239,7 +260,9 @@ internal sealed class PostgresParameters
         all.Driver.MaxPoolSize = Number(name, value, 1, MaxPoolSize);
         if (all.Driver.MaxPoolSize < FewConnections)
         {
-            all.Notices.Add($"The storage engine's parameter {name}={value} makes the broker slow: without it there are {DefaultPoolSize} connections");
+            all.Notices.Add(
+                $"The storage URL parameter {name}={value} will slow the broker down: the default is {DefaultPoolSize} "
+                + "connections");
         }
     }
 
@@ -248,7 +271,7 @@ internal sealed class PostgresParameters
         var wish = OneOf(name, value, ("any", 0), ("read-write", 0), ("primary", 0), ("prefer-standby", 1), ("read-only", 2), ("standby", 2));
         if (wish == 2)
         {
-            throw Refused(name, "asks for a server that takes no writes, which a broker cannot use: leave it out");
+            throw Refused(name, "requests a read-only server, which a broker cannot use: remove it");
         }
 
         if (wish == 1)
@@ -266,7 +289,7 @@ internal sealed class PostgresParameters
     };
 
     private static void Unused(PostgresParameters all, string name, string value) =>
-        all.Notices.Add($"The storage engine's parameter {name} does nothing here");
+        all.Notices.Add($"The storage URL parameter {name} is ignored");
 
     private static void Ignored(PostgresParameters all, string name, string value)
     {

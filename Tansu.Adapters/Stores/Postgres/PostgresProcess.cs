@@ -14,6 +14,6 @@ internal sealed record PostgresProcess(DateTime StartedAt, long Timeline)
     public static async Task<PostgresProcess> ReadAsync(
         NpgsqlConnection connection, string description, CancellationToken cancellationToken) => new(
         await connection.ScalarAsync(Started, cancellationToken).ConfigureAwait(false) as DateTime?
-            ?? throw new StoreUnavailableException($"{description} is a standby that cannot be written to"),
+            ?? throw new StoreUnavailableException($"{description} is a read-only standby"),
         await PostgresSearch.ReadTimelineAsync(connection, cancellationToken).ConfigureAwait(false));
 }

@@ -132,7 +132,7 @@ internal static class PostgresSchema
                 if (await connection.ScalarAsync(FindDeniedSchema, cancellationToken) is string denied)
                 {
                     throw new StoreRefusedException(
-                        $"{store}: role {settings.User} lacks USAGE on schema {denied}: let its owner GRANT it.");
+                        $"{store}: role {settings.User} lacks USAGE on schema {denied}: ask its owner to GRANT it.");
                 }
 
                 if (options.IsReadOnly)
@@ -146,7 +146,8 @@ internal static class PostgresSchema
             CheckVersion(store, await ReadVersionAsync(connection, cancellationToken).ConfigureAwait(false));
             if (!options.IsReadOnly && await connection.ScalarAsync(MissingRights, cancellationToken).ConfigureAwait(false) is string missing)
             {
-                throw new StoreRefusedException($"{store}: role {settings.User} lacks {missing}: let the owner of the tables GRANT it.");
+                throw new StoreRefusedException(
+                    $"{store}: role {settings.User} lacks {missing}: ask the owner of the tables to GRANT it.");
             }
 
             if (!options.IsReadOnly)
@@ -165,7 +166,8 @@ internal static class PostgresSchema
         if (version != Version)
         {
             throw new StoreRefusedException(version > Version
-                ? $"{store} has tables of version {version}, made by a newer version of Tansu than this one, which knows {Version}: start that version."
+                ? $"{store} has tables of version {version}, created by a newer version of Tansu; this one supports "
+                    + $"version {Version}. Run the newer version."
                 : $"{store} has no version in table tansu_schema: restore the database from a backup.");
         }
     }
@@ -186,18 +188,20 @@ internal static class PostgresSchema
             // Neon's servers keep nothing on their own disks. Its safekeepers, the standby walproposer, do.
             if (row.GetString(2) == "off" && row.GetString(1) != "walproposer")
             {
-                notice?.Invoke($"{store} runs with fsync=off: a crash of its machine loses acknowledged records");
+                notice?.Invoke(
+                    $"{store} runs with fsync=off: a crash of the database host can lose acknowledged records");
             }
 
             if (row.GetBoolean(3))
             {
-                throw new StoreRefusedException($"{store} is a standby that cannot be written to: name the primary server.");
+                throw new StoreRefusedException($"{store} is a read-only standby: specify the primary server.");
             }
 
             if (row.GetString(4) == "on")
             {
                 throw new StoreRefusedException(
-                    $"{store} has default_transaction_read_only=on, so that nothing can be written: set it to off for the server, the database and the role.");
+                    $"{store} has default_transaction_read_only=on, which prevents all writes: set it to off for the "
+                    + "server, the database and the role.");
             }
 
             var sharesSessions = PostgresFound.AreSessionsShared(settings, host, connection, row.GetInt32(5));
@@ -205,8 +209,9 @@ internal static class PostgresSchema
             {
                 CheckSearchPath(settings, row.GetString(6));
                 notice?.Invoke(
-                    $"{store} is behind a pooler, and a direct connection is quicker: without sessions of its own this broker prepares no statements and finds other brokers' appends by looking. "
-                    + "If the pooler is in session mode, add pgbouncer=false to the storage engine's URL");
+                    $"{store} is behind a pooler; a direct connection is faster. Without dedicated sessions, this "
+                    + "broker cannot prepare statements and must poll for other brokers' writes. If the pooler is in "
+                    + "session mode, add pgbouncer=false to the storage URL");
             }
 
             return (row.GetBoolean(0), sharesSessions);
@@ -222,7 +227,8 @@ internal static class PostgresSchema
         if (settings.SearchPath is { } wanted && Plain(wanted) != Plain(actual))
         {
             throw new StoreRefusedException(
-                $"{settings.Description}: the pooler ignores the search_path of the storage engine's URL: set the role's (ALTER ROLE {settings.User} SET search_path = {wanted}), or connect directly.");
+                $"{settings.Description}: the pooler ignores the search_path in the storage URL: set it on the role "
+                + $"(ALTER ROLE {settings.User} SET search_path = {wanted}), or connect directly.");
         }
 
         static string Plain(string path) => path.Replace(" ", "", StringComparison.Ordinal).Replace("\"", "", StringComparison.Ordinal);
@@ -246,8 +252,9 @@ internal static class PostgresSchema
         await MigrateAsync(connection, cancellationToken).ConfigureAwait(false);
         var left = await connection.ScalarAsync(FindExposure, cancellationToken).ConfigureAwait(false) as string;
         notice?.Invoke(left is null
-            ? $"{store} had tables that Supabase's web API could read and change. They are closed now: {revoke}"
-            : $"{store} has tables that Supabase's web API can read and change. Let their owner run: {left}");
+            ? $"{store} had tables that Supabase's web API could read and change. That access has been "
+                + $"revoked: {revoke}"
+            : $"{store} has tables that Supabase's web API can read and change. Run this as their owner: {left}");
     }
 
     private static async Task MigrateAsync(NpgsqlConnection connection, CancellationToken cancellationToken)

@@ -146,7 +146,9 @@ internal static class PostgresSearch
             .ToArray();
         return refusals.Length == answers.Length
             ? refusals[0]
-            : new StoreUnavailableException($"{settings.Description}: no server takes writes: {string.Join("; ", answers.Select(static answer => answer.Finding))}");
+            : new StoreUnavailableException(
+                $"{settings.Description}: no writable server "
+                + $"found: {string.Join("; ", answers.Select(static answer => answer.Finding))}");
     }
 
     /// <param name="Found">The server, if it accepts writes; otherwise null.</param>

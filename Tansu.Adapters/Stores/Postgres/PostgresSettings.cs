@@ -128,7 +128,8 @@ internal sealed partial class PostgresSettings
             || (addresses.Length != count && parameters.Addresses.Length > 0)
             || (ports.Length != count && ports.Length != 1))
         {
-            throw new StoreRefusedException("The storage engine must name as many hosts as numeric addresses (hostaddr), and as many ports or one.");
+            throw new StoreRefusedException(
+                "The storage URL must specify one hostaddr per host, and either a single port or one port per host.");
         }
 
         var hosts = new List<PostgresHost>();
@@ -138,13 +139,15 @@ internal sealed partial class PostgresSettings
             var name = Given(names[Math.Min(i, names.Length - 1)].Trim()) ?? address ?? "localhost";
             if (address is not null && !IPAddress.TryParse(address, out _))
             {
-                throw PostgresParameters.Refused("hostaddr", "takes numeric addresses; a name is a host");
+                throw PostgresParameters.Refused("hostaddr", "accepts only IP addresses; use host for host names");
             }
 
             // The driver would take everything after a colon for a port.
             if (name.Contains(':') && !name.StartsWith('/') && !IPAddress.TryParse(name, out _))
             {
-                throw PostgresParameters.Refused("host", "takes names, addresses or directories of Unix sockets; the port is a parameter of its own");
+                throw PostgresParameters.Refused(
+                    "host",
+                    "accepts host names, IP addresses or Unix socket directories; specify the port separately");
             }
 
             var port = ports[ports.Length == 1 ? 0 : i].Trim();

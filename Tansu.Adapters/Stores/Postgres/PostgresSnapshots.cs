@@ -65,7 +65,9 @@ internal sealed class PostgresSnapshots(PostgresConnections connections, string 
                 return snapshot;
             }
 
-            notice?.Invoke($"{connections.Description}: snapshot {snapshot.Number} of log {name} is damaged; an older one is used");
+            notice?.Invoke(
+                $"{connections.Description}: snapshot {snapshot.Number} of log {name} is corrupt; falling back to an "
+                + "older snapshot");
             belowNumber = snapshot.Number;
         }
     }

@@ -99,7 +99,9 @@ public sealed class PostgresStore : IStore, ILogSignal, IResettableStore
         }
         catch (Exception error) when (error is ArgumentException or NotSupportedException or System.Security.Cryptography.CryptographicException)
         {
-            throw new StoreRefusedException($"{settings.Description}: the driver does not take the parameters of the storage engine's URL; check the ssl parameters.", error);
+            throw new StoreRefusedException(
+                $"{settings.Description}: the driver rejected the parameters in the storage URL; check the ssl "
+                + "parameters.", error);
         }
     }
 
@@ -130,7 +132,7 @@ public sealed class PostgresStore : IStore, ILogSignal, IResettableStore
     {
         ArgumentOutOfRangeException.ThrowIfZero(proposed.Length, nameof(proposed));
         return await _connections.RunAsync(
-            "Reading or creating the cluster's first object",
+            "Reading or creating the cluster object",
             proposed.Length,
             (connection, token) => GetOrCreateClusterAsync(connection, proposed, token),
             cancellationToken).ConfigureAwait(false);
@@ -139,7 +141,7 @@ public sealed class PostgresStore : IStore, ILogSignal, IResettableStore
     /// <inheritdoc/>
     public async ValueTask<byte[]?> FindClusterAsync(CancellationToken cancellationToken) =>
         await _connections.RunAsync(
-            "Reading the cluster's first object", 0, ReadClusterAsync, cancellationToken).ConfigureAwait(false);
+            "Reading the cluster object", 0, ReadClusterAsync, cancellationToken).ConfigureAwait(false);
 
     /// <inheritdoc/>
     public IDisposable Subscribe(Action<string> onAppended, Func<int>? linked = null)
@@ -212,7 +214,7 @@ public sealed class PostgresStore : IStore, ILogSignal, IResettableStore
             PostgresCommands.Parameter(proposed));
         await command.RunAsync(cancellationToken).ConfigureAwait(false);
         return await ReadClusterAsync(connection, cancellationToken).ConfigureAwait(false)
-            ?? throw new StoreUnavailableException("The cluster's first object was deleted while it was created.");
+            ?? throw new StoreUnavailableException("The cluster object was deleted while it was being created.");
     }
 
     private static async Task<byte[]?> ReadClusterAsync(NpgsqlConnection connection, CancellationToken cancellationToken) =>

@@ -63,7 +63,7 @@ internal sealed class PostgresTls
         {
             _highest = version == 2
                 ? SslProtocols.Tls12
-                : throw PostgresParameters.Refused(name, "asks for a version of TLS that is no longer safe: leave it out");
+                : throw PostgresParameters.Refused(name, "requests an insecure TLS version: remove it");
         }
     }
 
@@ -78,7 +78,7 @@ internal sealed class PostgresTls
         {
             if (part.StartsWith('!') != isNegative)
             {
-                throw PostgresParameters.Refused(name, "takes either ways that are allowed or ways that are not, each of these with a '!'");
+                throw PostgresParameters.Refused(name, "cannot mix allowed methods with methods negated by '!'");
             }
 
             var way = PostgresParameters.OneOf(
@@ -99,7 +99,9 @@ internal sealed class PostgresTls
 
         RequireAuth = ways.Count > 0 || isNegative
             ? string.Join(',', ways)
-            : throw PostgresParameters.Refused(name, "allows only OAuth, which this program cannot: use a role with a password or a client certificate");
+            : throw PostgresParameters.Refused(
+                name,
+                "allows only OAuth, which is not supported: use a role with a password or a client certificate");
     }
 
     /// <summary>Writes these parameters into the driver's settings.</summary>

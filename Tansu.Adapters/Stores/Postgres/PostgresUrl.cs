@@ -7,10 +7,11 @@ namespace Tansu.Adapters.Stores;
 /// <remarks>No message repeats the URL, because it may contain a password.</remarks>
 internal static class PostgresUrl
 {
-    private const string Form = "write postgres://user:password@host:port/database?parameter=value";
+    private const string Form = "use postgres://user:password@host:port/database?parameter=value";
 
     private const string Encoding =
-        "with %XX for what is neither letter nor digit in user and password (%40 for '@', %2F for '/', %3F for '?', %23 for '#', %25 for '%')";
+        "with special characters in the user and password percent-encoded (%40 for '@', %2F for '/', %3F for '?', %23 "
+        + "for '#', %25 for '%')";
 
     /// <summary>Reads the settings in a URL.</summary>
     /// <exception cref="StoreRefusedException">
@@ -21,7 +22,7 @@ internal static class PostgresUrl
         var scheme = url.IndexOf("://", StringComparison.Ordinal);
         if (scheme < 0)
         {
-            throw new StoreRefusedException($"The storage engine is not a PostgreSQL URL: {Form}, {Encoding}.");
+            throw new StoreRefusedException($"The storage URL is not a valid PostgreSQL URL: {Form}, {Encoding}.");
         }
 
         var rest = url[(scheme + 3)..].Trim();
@@ -105,7 +106,8 @@ internal static class PostgresUrl
             if ((bracket >= 0 && bracket != name.Length - 1) || port.AsSpan().ContainsAnyExceptInRange('0', '9'))
             {
                 throw new StoreRefusedException(
-                    $"The storage engine has a host or port that cannot be understood: {Form}, {Encoding}, and an IPv6 address in brackets.");
+                    $"The storage URL has an invalid host or port: {Form}, {Encoding}, and an IPv6 address in "
+                    + "brackets.");
             }
 
             names.Add(Decode(bracket < 0 ? name : name[1..^1]));
@@ -121,7 +123,8 @@ internal static class PostgresUrl
         // An '@' here is the end of a password with a '/' in it. The password's beginning was taken for a host.
         if (text.AsSpan().ContainsAny('/', '@'))
         {
-            throw new StoreRefusedException($"The storage engine names more than a database after the host: {Form}, {Encoding}.");
+            throw new StoreRefusedException(
+                $"The storage URL has more than a database name after the host: {Form}, {Encoding}.");
         }
 
         parameters.Database = Decode(text);
@@ -138,7 +141,8 @@ internal static class PostgresUrl
             {
                 // Do not repeat even the name: after an unescaped '?' it is the rest of a password.
                 throw new StoreRefusedException(
-                    $"The storage engine's parameter number {place} is not known: docs/guides/storage-postgres.md lists those that are. If it is no parameter: {Form}, {Encoding}.");
+                    $"The storage URL parameter number {place} is unknown: docs/guides/storage-postgres.md lists the "
+                    + $"supported parameters. If it is not meant as a parameter, {Form}, {Encoding}.");
             }
         }
     }

@@ -67,8 +67,8 @@ public sealed class DiskRoom
 
     /// <summary>The reason for a refused write.</summary>
     internal StoreUnavailableException Refusal => new(
-        $"{_volume.Name} is full ({FreeMiB} MiB are left, for deleting). Delete topics or "
-        + $"records, lower a retention, shorten the history (`tansu cluster set-history 0`), or {_volume.Remedy}.")
+        $"{_volume.Name} is full (the remaining {FreeMiB} MiB are reserved for deletions). Delete topics or records, "
+        + $"reduce retention, shorten the recovery window (`tansu cluster set-history 0`), or {_volume.Remedy}.")
     {
         IsFull = true,
     };
@@ -142,7 +142,7 @@ public sealed class DiskRoom
             if (_level >= RoomLevel.Full && !_isRefusing)
             {
                 _isRefusing = true;
-                _notice($"the store is full, and producers are told so until there is room: {Refusal.Message}");
+                _notice($"the store is full; produce requests are rejected until space is freed: {Refusal.Message}");
             }
         }
     }
@@ -195,16 +195,16 @@ public sealed class DiskRoom
             if (level < RoomLevel.Full && _isRefusing)
             {
                 _isRefusing = false;
-                _notice("the store has room again");
+                _notice("the store has free space again");
             }
         }
 
         if (level > before && before == RoomLevel.Ample)
         {
             _shortage.Tell(
-                $"room is short on {_volume.Name}: {FreeMiB} of {_totalBytes >> 20} MiB are "
-                + "free. Unless `tansu cluster set-history` has set a history, the past is given up, "
-                + $"and deleted topics cannot come back. Below {WorkingBytes >> 20} MiB producers are refused.");
+                $"low space on {_volume.Name}: {FreeMiB} of {_totalBytes >> 20} MiB are free. Recovery points are "
+                + "being discarded and deleted topics cannot be recovered, unless the recovery window was set with "
+                + $"`tansu cluster set-history`. Below {WorkingBytes >> 20} MiB, produce requests are rejected.");
             _volume.ReleaseSpare();
             OnShort?.Invoke();
         }

@@ -9,7 +9,8 @@ namespace Tansu.Adapters.Stores;
 public sealed class BucketPolicies(string name, StoreOptions options)
 {
     /// <summary>The remedy for <see cref="Expiry"/>.</summary>
-    public const string ExpiryRemedy = "Remove the rule, or exclude the store's prefix: the cluster will lose data.";
+    public const string ExpiryRemedy =
+        "Remove the rule, or exclude the store's prefix; otherwise the cluster will lose data.";
 
     private const int MaxHeaderLength = 200;
 

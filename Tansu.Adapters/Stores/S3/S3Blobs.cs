@@ -72,7 +72,7 @@ internal sealed class S3Blobs(S3Client client, string folder) : IBlobStore
     {
         if (isShort)
         {
-            throw new BlobMissingException(name, $"Object {name} ends before the range that was to be read.");
+            throw new BlobMissingException(name, $"Object {name} is too short for the requested range.");
         }
     }
 }

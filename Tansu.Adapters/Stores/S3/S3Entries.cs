@@ -179,7 +179,7 @@ internal sealed class S3Entries(S3Client client, S3Keys keys, string logName)
 
         if (filled < destination.Length)
         {
-            throw Damaged(number, "it is shorter than it says");
+            throw Damaged(number, "it is truncated");
         }
     }
 
@@ -256,7 +256,7 @@ internal sealed class S3Entries(S3Client client, S3Keys keys, string logName)
 
         if (!S3Frame.TryRead(start.Bytes, out var frame) || frame.Kind != S3Kind.Entry || frame.Number != number)
         {
-            throw Damaged(number, "it does not begin like this entry");
+            throw Damaged(number, "its header does not match this entry");
         }
 
         if (frame.Version != S3Frame.CurrentVersion)
@@ -266,7 +266,7 @@ internal sealed class S3Entries(S3Client client, S3Keys keys, string logName)
 
         if (frame.ObjectBytes != start.Length)
         {
-            throw Damaged(number, $"it has {start.Length} bytes in place of {frame.ObjectBytes}");
+            throw Damaged(number, $"it has {start.Length} bytes instead of {frame.ObjectBytes}");
         }
 
         Remember(frame);
@@ -274,8 +274,9 @@ internal sealed class S3Entries(S3Client client, S3Keys keys, string logName)
     }
 
     private StoreRefusedException Damaged(long number, string finding) =>
-        new($"{keys.Entry(number)} in {client.Settings.Holder} is damaged: {finding}. Restore the object from a copy "
-            + "or an older version of it.")
+        new(
+            $"{keys.Entry(number)} in {client.Settings.Holder} is corrupt: {finding}. Restore the object from a backup "
+            + "or an earlier object version.")
         {
             IsDamage = true,
         };

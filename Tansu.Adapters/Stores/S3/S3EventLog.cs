@@ -98,7 +98,8 @@ internal sealed class S3EventLog : IEventLog
                     throw S3Errors.Unavailable($"Writing {_keys.Entry(number)}", _client.Settings, put.Error!);
                 case S3Fault.NotImplemented:
                     throw new StoreRefusedException(
-                        $"{_client.Settings.Where} does not know conditional writes (If-None-Match), which Tansu needs; use a store that does.",
+                        $"{_client.Settings.Where} does not support conditional writes (If-None-Match), which Tansu "
+                        + "needs; use a store that does.",
                         put.Error);
                 default:
                     return AppendOutcome.Unknown;
@@ -278,7 +279,9 @@ internal sealed class S3EventLog : IEventLog
             {
                 if (number < (await ReadHintAsync(cancellationToken).ConfigureAwait(false)).TrimBelow)
                 {
-                    _client.Notice($"Log {Name}: this broker was paused while it wrote entry {number}, which is trimmed by now; what became of it is unknown.");
+                    _client.Notice(
+                        $"Log {Name}: this broker was paused while writing entry {number}, and the log has since been "
+                        + "trimmed past it; the outcome of the write is unknown.");
                     return AppendOutcome.Unknown;
                 }
 

@@ -72,7 +72,7 @@ internal readonly record struct S3Frame(ushort Version, S3Kind Kind, long Number
         if (head.Length + payloadLength > MaxObjectBytes - Size)
         {
             throw new ArgumentException(
-                $"{head.Length + payloadLength} bytes are more than one object may have.", nameof(payload));
+                $"{head.Length + payloadLength} bytes exceed the maximum object size.", nameof(payload));
         }
 
         var bytes = GC.AllocateUninitializedArray<byte>(Size + (int)(head.Length + payload.Length));

@@ -46,7 +46,7 @@ internal sealed class S3Hints(S3Client client, S3Keys keys, string logName, S3Pr
         {
             version = before is null or { ETag: null }
                 ? new S3HintVersion(S3Hint.None, null, DateTimeOffset.MinValue)
-                : await RebuildAsync(null, "is gone", cancellationToken).ConfigureAwait(false);
+                : await RebuildAsync(null, "is missing", cancellationToken).ConfigureAwait(false);
         }
         else
         {
@@ -57,7 +57,7 @@ internal sealed class S3Hints(S3Client client, S3Keys keys, string logName, S3Pr
 
             version = S3Hint.Decode(found.Bytes) is { } hint
                 ? new S3HintVersion(hint, found.ETag, found.LastModified)
-                : await RebuildAsync(found.ETag, "is damaged", cancellationToken).ConfigureAwait(false);
+                : await RebuildAsync(found.ETag, "is corrupt", cancellationToken).ConfigureAwait(false);
         }
 
         _known = version;
@@ -119,7 +119,7 @@ internal sealed class S3Hints(S3Client client, S3Keys keys, string logName, S3Pr
             version = await ReadAsync(cancellationToken).ConfigureAwait(false);
         }
 
-        throw new StoreUnavailableException($"Writing {keys.Hint} failed: too many others are writing it.");
+        throw new StoreUnavailableException($"Writing {keys.Hint} failed: too many concurrent writers.");
     }
 
     /// <summary>Waits until the hint may be written again, if the provider limits writes.</summary>
@@ -146,7 +146,7 @@ internal sealed class S3Hints(S3Client client, S3Keys keys, string logName, S3Pr
     {
         if ((await ListSnapshotsAsync(cancellationToken).ConfigureAwait(false)).Count > 0)
         {
-            _known = await RebuildAsync(null, "is gone", cancellationToken).ConfigureAwait(false);
+            _known = await RebuildAsync(null, "is missing", cancellationToken).ConfigureAwait(false);
         }
     }
 
@@ -223,11 +223,11 @@ internal sealed class S3Hints(S3Client client, S3Keys keys, string logName, S3Pr
         hint = hint with { TrimBelow = Math.Max(isBeyond ? hint.Newest + 1 : first, knownBound) };
         if (client.Options.IsReadOnly)
         {
-            client.Options.OnDamage?.Invoke($"Log {logName}: {keys.Hint} {finding}; a broker makes it again.");
+            client.Options.OnDamage?.Invoke($"Log {logName}: {keys.Hint} {finding}; a broker will rebuild it.");
             return new S3HintVersion(hint, eTag ?? "", client.StoreTime);
         }
 
-        client.Notice($"Log {logName}: {keys.Hint} {finding}; it was made again from what the store holds.");
+        client.Notice($"Log {logName}: {keys.Hint} {finding}; it has been rebuilt from the store's contents.");
         var put = await client.ReplaceAsync(keys.Hint, eTag, hint.Encode(), cancellationToken).ConfigureAwait(false);
         cancellationToken.ThrowIfCancellationRequested();
 

@@ -70,9 +70,10 @@ internal sealed class S3Snapshots(S3Client client, S3Keys keys, S3Hints hints, S
             return new Snapshot(number, content);
         }
 
-        var finding = found is null ? "missing" : "damaged, or of a newer format";
-        client.Options.OnDamage?.Invoke($"Log {logName}: the snapshot {keys.Snapshot(number)} is {finding}; an older "
-            + "one is used, or the log from its start.");
+        var finding = found is null ? "missing" : "corrupt or has a newer format";
+        client.Options.OnDamage?.Invoke(
+            $"Log {logName}: the snapshot {keys.Snapshot(number)} is {finding}; falling back to an older snapshot or a "
+            + "full log replay.");
         return null;
     }
 }

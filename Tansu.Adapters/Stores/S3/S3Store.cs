@@ -175,7 +175,8 @@ public sealed class S3Store : IStore, IScratchLogs, IResettableStore
             await _client.JitterAsync(attempt, cancellationToken).ConfigureAwait(false);
         }
 
-        throw new StoreUnavailableException($"Writing {_clusterKey} failed at {_client.Settings.Where}; it does not confirm.");
+        throw new StoreUnavailableException(
+            $"Writing {_clusterKey} failed at {_client.Settings.Where}: the write was not confirmed.");
     }
 
     /// <inheritdoc/>
@@ -329,7 +330,8 @@ public sealed class S3Store : IStore, IScratchLogs, IResettableStore
         StoreNames.CheckLog(name);
         if (name == "blobs")
         {
-            throw new ArgumentException("The keys under 'blobs' are those of objects: no log can have this name.", nameof(name));
+            throw new ArgumentException(
+                "The name 'blobs' is reserved for objects and cannot be used for a log.", nameof(name));
         }
 
         lock (_gate)
@@ -373,8 +375,9 @@ public sealed class S3Store : IStore, IScratchLogs, IResettableStore
             await foreach (var _ in _client.ListAsync("clusters/", null, pageKeys: 1, cancellationToken).ConfigureAwait(false))
             {
                 _client.Notice(
-                    $"The {_client.Settings.Holder} has data of the Rust Tansu (Nisshi) under clusters/, which this one does not read: it begins with an "
-                    + "empty cluster beside it. docs/guides/storage-s3.md says how to copy topics over.");
+                    $"The {_client.Settings.Holder} contains data from the Rust Tansu (Nisshi) under clusters/. This "
+                    + "broker cannot read it, and creates an empty cluster alongside it. See docs/guides/storage-s3.md "
+                    + "to migrate topics.");
                 break;
             }
         }
@@ -401,6 +404,7 @@ public sealed class S3Store : IStore, IScratchLogs, IResettableStore
 
         return S3Frame.Open(found.Bytes, S3Kind.Cluster, 0)?.ToArray()
             ?? throw new StoreRefusedException(
-                $"{_clusterKey} in {_client.Settings.Holder} is damaged or not Tansu's; choose another prefix, or restore the object.");
+                $"{_clusterKey} in {_client.Settings.Holder} is corrupt or was not written by Tansu; choose another "
+                + "prefix, or restore the object.");
     }
 }

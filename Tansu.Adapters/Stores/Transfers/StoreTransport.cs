@@ -13,7 +13,7 @@ internal readonly record struct TransferRequest(
 
 /// <summary>A request was cancelled because its connection seemed dead. The request may have taken effect.</summary>
 internal sealed class ConnectionDroppedException(Exception cause)
-    : TimeoutException("The connection to the store went silent.", cause);
+    : TimeoutException("The connection to the store stopped responding.", cause);
 
 /// <summary>
 /// Carries all requests to one object store: adapts the bytes in flight in each direction, times requests out on lack

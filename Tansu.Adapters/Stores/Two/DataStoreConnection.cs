@@ -56,7 +56,7 @@ public sealed class DataStoreConnection(Func<CancellationToken, Task<IStore>> op
 
     /// <summary>Makes the refusal of a broker or a check that has not been given the cluster's data store.</summary>
     internal static StoreRefusedException NotGiven(string place) => new(
-        $"this cluster keeps its records in a data store ({place}): name it with --data-store.");
+        $"this cluster keeps its records in a data store ({place}): specify it with --data-store.");
 
     /// <inheritdoc/>
     public async ValueTask PutAsync(string name, ReadOnlySequence<byte> content, CancellationToken cancellationToken) =>
@@ -135,15 +135,17 @@ public sealed class DataStoreConnection(Func<CancellationToken, Task<IStore>> op
             ? (await store.GetOrCreateClusterAsync(new DataStoreLabel(RandomGuid.Next(), owner).Encode(), cancellationToken)).ToArray()
             : await store.FindClusterAsync(cancellationToken);
         var label = DataStoreLabel.Decode(stored);
-        var problem = stored is null ? "is empty, or has lost its label (see \"A lost data store\" in docs/guides/tiered-storage.md)"
+        var problem = stored is null ? "is empty, or has lost its label (see \"Recovering a lost data store\" in "
+            + "docs/guides/tiered-storage.md)"
             : label is null ? "holds the logs of a cluster"
             : label.Owner != owner ? $"belongs to {label.Owner}"
             : Attached is { } attached && label.Id != attached.Id ? "is not the one that this cluster uses"
             : null;
         if (problem is not null)
         {
-            var remedy = Attached is null ? "an empty place" : $"this cluster's data store ({Attached?.Place})";
-            var refusal = new StoreRefusedException($"the data store {store.Description} {problem}. Give --data-store {remedy}.");
+            var remedy = Attached is null ? "an empty location" : $"this cluster's data store ({Attached?.Place})";
+            var refusal = new StoreRefusedException(
+                $"the data store {store.Description} {problem}. Set --data-store to {remedy}.");
             _failure.TrySetException(refusal);
             throw refusal;
         }

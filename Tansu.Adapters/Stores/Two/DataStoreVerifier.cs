@@ -40,7 +40,8 @@ public static class DataStoreVerifier
         await writer.Blobs.PutAsync(name, new ReadOnlySequence<byte>(content), cancellationToken);
         try
         {
-            Require(await TryReadAsync() && content.AsSpan(half.Length).SequenceEqual(half), "does not return a part of a new object");
+            Require(await TryReadAsync() && content.AsSpan(half.Length).SequenceEqual(half),
+            "fails range reads of a new object");
             var listed = await store.Blobs.ListAsync(name, cancellationToken).ToListAsync(cancellationToken);
             Require(listed is [{ Length: ObjectBytes }], "does not list a new object");
         }

@@ -113,7 +113,7 @@ public static class Compression
             DecompressionOutcome.TooLarge => throw new RecordFormatException(
                 $"The records decompress to more than the {maxDecompressedBytes} bytes allowed."),
             _ => throw new RecordFormatException(
-                $"The records are not what codec {(int)codec} writes ({compressed.Length} bytes)."),
+                $"The records cannot be decompressed with codec {(int)codec} ({compressed.Length} bytes)."),
         };
     }
 

@@ -30,7 +30,7 @@ public sealed class RecordCursor : IRecordOutlines, IDisposable
     {
         if (!RecordBatchHeader.TryRead(batch.Span, out var header) || header.TotalLength > batch.Length)
         {
-            throw new RecordFormatException($"The {batch.Length} bytes do not begin with a whole record batch.");
+            throw new RecordFormatException($"The {batch.Length} bytes do not begin with a complete record batch.");
         }
 
         Header = header;
@@ -180,8 +180,8 @@ public sealed class RecordCursor : IRecordOutlines, IDisposable
 
     private RecordFormatException Fault() => new($"The batch at offset {Header.BaseOffset} " + Outcome switch
     {
-        DecompressionOutcome.TooLarge => "decompresses to more than is allowed, in all or at once.",
-        DecompressionOutcome.Malformed => $"is not what codec {(int)Header.Codec} writes.",
+        DecompressionOutcome.TooLarge => "exceeds the decompression size limit.",
+        DecompressionOutcome.Malformed => $"cannot be decompressed with codec {(int)Header.Codec}.",
         _ => $"is malformed in or after record {_count} of {Header.RecordCount}.",
     });
 }

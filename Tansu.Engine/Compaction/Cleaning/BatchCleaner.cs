@@ -208,12 +208,12 @@ public sealed class BatchCleaner
     {
         if (!RecordBatchHeader.TryRead(batch, out var header) || header.TotalLength != batch.Length)
         {
-            throw new RecordFormatException($"The {batch.Length} bytes are not one whole record batch.");
+            throw new RecordFormatException($"The {batch.Length} bytes are not one complete record batch.");
         }
 
         if (!header.IsIntact(batch))
         {
-            throw new RecordFormatException($"The CRC of the batch at offset {header.BaseOffset} is not that of its bytes.");
+            throw new RecordFormatException($"The batch at offset {header.BaseOffset} does not match its CRC.");
         }
 
         // The CRC does not cover the base offset, so check its range.
@@ -222,12 +222,14 @@ public sealed class BatchCleaner
             || header.BaseOffset > long.MaxValue - int.MaxValue)
         {
             throw new RecordFormatException(
-                $"No batch covers {header.LastOffsetDelta} offsets after offset {header.BaseOffset}.");
+                $"The batch at offset {header.BaseOffset} has an invalid offset range (last offset delta "
+                + $"{header.LastOffsetDelta}).");
         }
 
         if (header.RecordCount == 0 && header.TotalLength != RecordBatchHeader.Length)
         {
-            throw new RecordFormatException($"The batch at offset {header.BaseOffset} says it has no records, but it has bytes of some.");
+            throw new RecordFormatException(
+                $"The batch at offset {header.BaseOffset} has a record count of 0, but contains record data.");
         }
 
         return header;

@@ -241,7 +241,8 @@ internal sealed class PartitionCleaner(CompactionScope scope, Cleanups planned)
 
             if (length > BatchCleaner.MaxCleanedBytes(bytes.Length))
             {
-                throw new RecordFormatException($"The {bytes.Length} bytes at offset {chunk.BaseOffset} grow too much when they are compressed anew.");
+                throw new RecordFormatException(
+                    $"The {bytes.Length} bytes at offset {chunk.BaseOffset} grow too much when recompressed.");
             }
         }
 

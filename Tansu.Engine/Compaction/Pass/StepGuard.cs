@@ -74,7 +74,7 @@ internal sealed class StepGuard(CompactionScope scope)
             if (FailedReads++ == 0)
             {
                 scope.Options.OnNotice?.Invoke(
-                    $"log {scope.Log.Name}: {failure.Message.TrimEnd('.')}; what needs it is not compacted");
+                    $"log {scope.Log.Name}: {failure.Message.TrimEnd('.')}; the affected data is not compacted");
             }
 
             return false;

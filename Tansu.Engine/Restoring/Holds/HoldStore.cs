@@ -100,7 +100,7 @@ internal sealed class HoldStore(IBlobStore blobs)
         catch (KafkaFormatException)
         {
             var endMs = DateTimeOffset.MaxValue.ToUnixTimeMilliseconds();
-            return new Hold(id, true, "(its hold is damaged)", new Actor("unknown", "unknown"), 0, [], endMs, endMs);
+            return new Hold(id, true, "(its hold is corrupt)", new Actor("unknown", "unknown"), 0, [], endMs, endMs);
         }
     }
 }

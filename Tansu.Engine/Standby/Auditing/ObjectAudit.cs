@@ -105,7 +105,7 @@ internal sealed class ObjectAudit(
         if (repaired > 0)
         {
             options.OnNotice?.Invoke($"Restored {repaired} corrupt or missing object(s) of {own.Reader.LogName} in the "
-                + (isSource ? "open store from the standby." : "standby from the open store."));
+                + (isSource ? "primary store from the standby." : "standby from the primary store."));
         }
 
         return lost;

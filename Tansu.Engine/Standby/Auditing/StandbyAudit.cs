@@ -186,8 +186,8 @@ internal sealed class StandbyAudit(
             if (attempt == Attempts)
             {
                 throw new RestoreException(
-                    $"The standby has lost {damaged}, and the open store cannot replace that. "
-                    + "Run `tansu check --repair` on the open store.");
+                    $"The standby has lost {damaged}, and cannot be repaired from the primary store. Run `tansu check "
+                    + "--repair` on the primary store.");
             }
 
             await follower.CatchUpAsync();

@@ -79,7 +79,7 @@ internal sealed class FollowProgress(string standby, long startedAtMs, CommonOpt
             return;
         }
 
-        var problem = failure is null ? "The standby no longer has all that was copied to it; trying to refill it."
+        var problem = failure is null ? "The standby has lost replicated data; trying to copy it again."
             : failure is RestoreException ? failure.Message
             : Unreadable;
         if (problem != _auditProblem && problem != _problem)
@@ -122,7 +122,7 @@ internal sealed class FollowProgress(string standby, long startedAtMs, CommonOpt
         _intactAtMs = _intactAtMs > 0 ? _intactAtMs : begunAtMs;
         if (_momentMs == 0 || HasProblem)
         {
-            options.OnCompacted?.Invoke($"the standby {standby} is current");
+            options.OnCompacted?.Invoke($"the standby {standby} has caught up");
         }
 
         (_currentAtMs, _momentMs, _problem) = (begunAtMs, begunAtMs, "");
@@ -135,15 +135,16 @@ internal sealed class FollowProgress(string standby, long startedAtMs, CommonOpt
         // A store's own words may name its user or access key, so only the log gets them.
         var isGone = failure is EntryMissingException or BlobMissingException;
         var problem = failure is RestoreException ? failure.Message
-            : isGone ? "The standby has missed entries that are gone. It begins again, and keeps its objects."
+            : isGone ? "The standby missed log entries that have since been deleted. It is resynchronizing, reusing "
+                + "its existing objects."
             : failure is StoreRefusedException refused
                 && (refused.IsDamage || refused.LogEnd is not null || refused.InnerException is EntryMissingException)
-                ? "A store is corrupt or incomplete. Run `tansu check` on both, and repair the damaged one."
-            : "A store fails. The log of the broker that follows says why.";
+                ? "A store is corrupt or incomplete. Run `tansu check` on both, and repair the affected one."
+            : "A storage request failed. See the log of the replicating broker for the cause.";
         if (problem != _problem)
         {
             var cause = isGone || failure is RestoreException ? problem : Failures.Describe(failure);
-            options.OnNotice?.Invoke($"the standby {standby} falls behind: {cause}");
+            options.OnNotice?.Invoke($"the standby {standby} is falling behind: {cause}");
         }
 
         _problem = problem;

@@ -70,7 +70,8 @@ internal sealed class Follower(FollowScope scope, Func<bool, CancellationToken, 
                 && IsStuck && tries < All.Length)
             {
                 scope.Options.OnNotice?.Invoke(
-                    $"the standby begins again, and keeps its objects, because the source has gone on: {gone.Message}");
+                    "the standby is resynchronizing, reusing its existing objects, because the source no longer has "
+                    + $"the data that it needs next: {gone.Message}");
             }
         }
     }
@@ -287,7 +288,8 @@ internal sealed class Follower(FollowScope scope, Func<bool, CancellationToken, 
         {
             _seenAtMs = await marks.ListAsync(StoreMarks.Prefix, token).AnyAsync(token)
                 ? nowMs
-                : throw new RestoreException($"{Target.Url} was emptied while it was in use. Empty it once more.");
+                : throw new RestoreException(
+                    $"{Target.Url} was emptied while it was in use. Empty it again to restart replication.");
         }
     }
 

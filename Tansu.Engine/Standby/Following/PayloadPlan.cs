@@ -61,7 +61,7 @@ internal sealed class PayloadPlan
                 if (piece.Check(bytes) is { } finding)
                 {
                     var damage = ChunkCheck.Describe((Chunk)piece.Reference, source.Name, finding);
-                    throw new RestoreException($"{damage}. Run `tansu check` on the open store.");
+                    throw new RestoreException($"{damage}. Run `tansu check` on the primary store.");
                 }
             }
 

@@ -232,7 +232,7 @@ internal sealed class TrackedStore
         }
         catch (EntryMissingException lost)
         {
-            throw new StoreRefusedException($"{Url} is damaged: {lost.Message} Run `tansu check` on it.", lost);
+            throw new StoreRefusedException($"{Url} is corrupt: {lost.Message} Run `tansu check` on it.", lost);
         }
     }
 }

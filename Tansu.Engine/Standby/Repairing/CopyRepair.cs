@@ -112,7 +112,7 @@ public sealed class CopyRepair(StorePlace place, DataStoreCheck stores, StorePat
         var follower = new Follower(new(source, target, options), (_, late) => source.RefreshAsync(late));
         if (!await Salvage.SucceedsAsync(FollowAsync))
         {
-            throw new RestoreException($"{from.Name} is damaged or changed during the copy. Check it, and try again.");
+            throw new RestoreException($"{from.Name} is corrupt or changed during the copy. Check it, and try again.");
         }
 
         async Task FollowAsync()
@@ -185,8 +185,10 @@ public sealed class CopyRepair(StorePlace place, DataStoreCheck stores, StorePat
             return finding.Repair is null && !finding.IsRefusal ? finding
                 : _source is not null && finding.ObjectName is null
                     ? Restoring(finding, RepairMethod.Refill, $"log {finding.Log}")
-                : Withholding(finding, $"{_copies.Problem ?? "no matching copy has the data"}, and {_own.Description}. "
-                    + "Repair the open store. If that is lost, promote this store and repeat the repair.");
+                : Withholding(
+                    finding,
+                    $"{_copies.Problem ?? "no matching copy has the data"}, and {_own.Description}. Repair the primary "
+                    + "store. If that is lost, promote this store and repeat the repair.");
         }
 
         if (finding.Repair is null || (finding.Lost is null && finding.LogEnd is null && finding.Run is null))
@@ -220,12 +222,13 @@ public sealed class CopyRepair(StorePlace place, DataStoreCheck stores, StorePat
     }
 
     private Finding Recovering(Finding finding, OffsetSpan offsets, List<OffsetSpan> lost) => lost.Count == 0
-        ? Restoring(finding, RepairMethod.Rewrite, $"the offsets {offsets.First} to {offsets.Last}")
+        ? Restoring(finding, RepairMethod.Rewrite, $"offsets {offsets.First} to {offsets.Last}")
         : finding with
         {
             Lost = new(lost[0].First, lost[^1].Last),
-            Repair = $"Give up the offsets {string.Join(", ", lost.Select(static one => $"{one.First} to {one.Last}"))}"
-                + $", and restore the others from {From}.",
+            Repair =
+                $"Discard offsets {string.Join(", ", lost.Select(static one => $"{one.First} to {one.Last}"))}, and "
+                + $"restore the others from {From}.",
         };
 
     /// <summary>Describes a copy that has what a broken log has lost; null if there is none.</summary>

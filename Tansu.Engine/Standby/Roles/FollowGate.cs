@@ -44,8 +44,8 @@ internal sealed class FollowGate(FollowScope scope)
             FollowStep.Leave => false,
             FollowStep.Copy when Target.Catalog.Latest.State.DataStore.TryGet(out var data)
                 && Target.Store.Data is null => throw new RestoreException(
-                    $"{Target.Url} has a data store ({data.DataStorePlace}). Name the two with --storage-engine and "
-                    + "--data-store, and the open store with --standby-store."),
+                    $"{Target.Url} has a data store ({data.DataStorePlace}). Specify the two with --storage-engine and "
+                    + "--data-store, and the primary store with --standby-store."),
             FollowStep.Copy => true,
             _ => throw new RestoreException(Explain(step)),
         };
@@ -126,8 +126,8 @@ internal sealed class FollowGate(FollowScope scope)
     private string Explain(FollowStep step) => step switch
     {
         FollowStep.FenceTarget =>
-            $"{Target.Url} is from before a promotion, and may have records that only it has. See "
-            + $"`tansu standby lost {Target.Url} {Source.Url}`. Then empty it, and it becomes the standby.",
+            $"{Target.Url} predates a failover, and may have records that were never replicated. See `tansu standby "
+            + $"lost {Target.Url} {Source.Url}`. Then empty it, and it becomes the standby.",
         FollowStep.RejectStranger => ExplainStranger(Target.Url),
         FollowStep.RejectDiverged => ExplainDivergence(),
         FollowStep.RejectCopy or FollowStep.RejectUnverified when _recordedUrl is not "" && _recordedUrl != Source.Url
@@ -135,7 +135,7 @@ internal sealed class FollowGate(FollowScope scope)
         FollowStep.RejectCopy =>
             $"{Source.Url} is a copy of {Target.Url} or of its partner, so nothing is written there. Give the copy a "
             + "new, empty store as --standby-store, or none.",
-        _ => $"{Target.Description}, and so is no standby. Name an empty place.",
+        _ => $"{Target.Description}, so it cannot be used as a standby. Specify an empty location.",
     };
 
     private string ExplainDivergence()

@@ -43,14 +43,15 @@ internal static class LinkPort
         }
         catch (ListenException refusal) when (!isSet)
         {
-            log.Warning("There is no port for links with other brokers: {Reason:l}. Set --link-url", refusal.Message);
+            log.Warning(
+                "Inter-broker connections to this broker are disabled: {Reason:l}. Set --link-url", refusal.Message);
             return null;
         }
 
         var bound = (IPEndPoint)socket.LocalEndPoint!;
         var told = options.Get(BrokerFlags.AdvertisedLinkUrl)
             ?? new Endpoint(IsWildcard(host) ? PrivateAddress() : bound.Address.ToString(), bound.Port);
-        log.Information("Other brokers link with this one at {Link:l}", told.Url);
+        log.Information("Inter-broker listener advertised as {Link:l}", told.Url);
         return new TcpLinkNetwork(socket, told.Text, new(store.FirstBlobs, store.Blobs, TimeProvider.System));
     }
 

@@ -46,7 +46,7 @@ internal static class ProxyHeader
         {
             throw new FormatException(
                 "it does not begin with a PROXY header, which proxy-from in --listener-url requires of this address; "
-                + "turn the PROXY protocol on in the proxy");
+                + "enable the PROXY protocol in the proxy");
         }
 
         return header[0] == 'P'
@@ -87,12 +87,12 @@ internal static class ProxyHeader
             ? address.ToString() == text
             : !text.AsSpan().ContainsAny('[', '%'))
             ? address
-            : throw Malformed("the client's address is no IP address");
+            : throw Malformed("the client's IP address is invalid");
 
     private static ushort PortOf(string text) =>
         ushort.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out var port)
             ? port
-            : throw Malformed("the client's port is no port");
+            : throw Malformed("the client's port is invalid");
 
     private static async Task<IPEndPoint?> ReadBinaryAsync(
         Socket socket, byte[] header, CancellationToken cancellationToken)
@@ -107,7 +107,7 @@ internal static class ProxyHeader
         var length = BinaryPrimitives.ReadUInt16BigEndian(header.AsSpan(FixedBytes - sizeof(ushort)));
         var body = length <= MaxBodyBytes
             ? new byte[length]
-            : throw Malformed($"{length} bytes, and {MaxBodyBytes} are allowed");
+            : throw Malformed($"{length} bytes exceed the limit of {MaxBodyBytes}");
         await FillAsync(socket, body, cancellationToken).ConfigureAwait(false);
         return (command, family) switch
         {

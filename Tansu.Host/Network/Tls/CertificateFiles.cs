@@ -93,7 +93,9 @@ internal sealed class CertificateFiles
                 }
                 else if (isNamed)
                 {
-                    throw new TlsFileException(chain.Count == 0 ? $"{path}: no certificate in PEM form" : $"{path}: the key of this certificate is missing (--tls-key)");
+                    throw new TlsFileException(chain.Count == 0
+                        ? $"{path}: no certificate in PEM format"
+                        : $"{path}: the key of this certificate is missing (--tls-key)");
                 }
             }
 
@@ -115,7 +117,8 @@ internal sealed class CertificateFiles
         X509Certificate2Collection all = [.. _files.SelectMany(static file => Chain(file.Path, file.Text))];
         return all.Count > 0
             ? all
-            : throw new TlsFileException("clients are to show a certificate, and --tls-client-ca names no CA for it");
+            : throw new TlsFileException(
+                "client certificate authentication is enabled, but --tls-client-ca specifies no CA");
     }
 
     /// <summary>Returns all keys in the files, by their public keys.</summary>
@@ -207,7 +210,8 @@ internal sealed class CertificateFiles
 
         if (text.Contains("ENCRYPTED", StringComparison.Ordinal))
         {
-            throw new TlsFileException($"{path}: the key has a password; `openssl pkey -in FILE -out NEW-FILE` writes it without one");
+            throw new TlsFileException(
+                $"{path}: the key is password-protected; `openssl pkey -in FILE -out NEW-FILE` removes the password");
         }
 
         try
@@ -225,7 +229,8 @@ internal sealed class CertificateFiles
         }
         catch (Exception error) when (error is CryptographicException or ArgumentException)
         {
-            throw new TlsFileException($"{path}: the key cannot be read; RSA and ECDSA keys in PEM form are allowed", error);
+            throw new TlsFileException(
+                $"{path}: the key cannot be read; RSA and ECDSA keys in PEM format are supported", error);
         }
     }
 

@@ -27,7 +27,7 @@ internal sealed class ClientCertificates : IDisposable
         _auth = auth;
         _mapping = PrincipalMapping.Parse(options.PrincipalMappingRules);
         _authorities = auth == TlsClientAuth.None ? null : new WatchedFiles<X509Certificate2Collection>(
-            "CAs of clients",
+            "client CAs",
             () => CertificateFiles.Read(options.ClientAuthorities ?? "", keys: null),
             static files => files.LoadAuthorities(),
             log,
@@ -54,7 +54,9 @@ internal sealed class ClientCertificates : IDisposable
     {
         if (certificate is null)
         {
-            return _auth == TlsClientAuth.Required ? "the client has shown no certificate, which --tls-client-auth requires" : null;
+            return _auth == TlsClientAuth.Required
+                ? "the client presented no certificate, but --tls-client-auth requires one"
+                : null;
         }
 
         if (errors == SslPolicyErrors.None || IsFromIntermediate(chain, errors))
@@ -66,7 +68,8 @@ internal sealed class ClientCertificates : IDisposable
         var flags = chain?.ChainStatus.Aggregate(X509ChainStatusFlags.NoError, (all, one) => all | one.Status) ?? X509ChainStatusFlags.NoError;
         if (flags.HasFlag(X509ChainStatusFlags.UntrustedRoot) || flags.HasFlag(X509ChainStatusFlags.PartialChain))
         {
-            return $"the client's certificate ({subject}) is from a CA that --tls-client-ca does not name: {DistinguishedName.Printable(certificate.IssuerName)}";
+            return $"the client's certificate ({subject}) was issued by a CA that is not in "
+                + $"--tls-client-ca: {DistinguishedName.Printable(certificate.IssuerName)}";
         }
 
         if (flags.HasFlag(X509ChainStatusFlags.NotTimeValid))
@@ -77,7 +80,7 @@ internal sealed class ClientCertificates : IDisposable
         }
 
         return flags.HasFlag(X509ChainStatusFlags.NotValidForUsage)
-            ? $"the client's certificate ({subject}) is not for clients (extended key usage)"
+            ? $"the client's certificate ({subject}) is not valid for client authentication (extended key usage)"
             : $"the client's certificate ({subject}) is not valid: {flags}";
     }
 
@@ -87,7 +90,8 @@ internal sealed class ClientCertificates : IDisposable
         _mapping.NameOf(DistinguishedName.Of(certificate.SubjectName)) is { } name
             ? $"User:{name}"
             : throw new TlsRefusedException(
-                $"no rule of --tls-principal-mapping-rules gives the client's certificate a name: {DistinguishedName.Printable(certificate.SubjectName)}");
+                "no rule in --tls-principal-mapping-rules maps the client's certificate to a "
+                + $"principal: {DistinguishedName.Printable(certificate.SubjectName)}");
 
     /// <summary>Stops looking for changed files.</summary>
     public void Dispose() => _authorities?.Dispose();

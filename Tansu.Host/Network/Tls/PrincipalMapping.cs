@@ -45,7 +45,7 @@ internal sealed class PrincipalMapping
             rest = rest.TrimStart();
             if (rest.Length > 0 && rest[0] != ',')
             {
-                throw Malformed($"'{rest}' is no rule");
+                throw Malformed($"'{rest}' is not a valid rule");
             }
 
             rest = rest.TrimStart(',', ' ');

@@ -70,7 +70,7 @@ internal sealed class ServerCertificates : IDisposable
         {
             if (one.Expired is { } expired)
             {
-                log.Warning("The TLS certificate has expired, and clients will refuse it: {Certificate:l}", expired);
+                log.Warning("The TLS certificate has expired, and clients will reject it: {Certificate:l}", expired);
             }
         }
 

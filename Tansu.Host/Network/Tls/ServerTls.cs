@@ -53,7 +53,7 @@ public sealed class ServerTls : IDisposable
         }
         catch (TlsFileException error)
         {
-            throw new ListenException($"cannot speak TLS: {error.Message}", error);
+            throw new ListenException($"cannot enable TLS: {error.Message}", error);
         }
     }
 

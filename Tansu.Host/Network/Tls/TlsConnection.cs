@@ -194,6 +194,6 @@ internal sealed class TlsConnection : IReceiver, ITlsSession
     {
         SocketException or ObjectDisposedException => error.InnerException,
         _ when _transport.IsEnded => new EndOfStreamException(error.Message, error),
-        _ => new KafkaFormatException($"a TLS record that makes no sense ({TlsFailure.Innermost(error).Message})"),
+        _ => new KafkaFormatException($"invalid TLS record ({TlsFailure.Innermost(error).Message})"),
     };
 }

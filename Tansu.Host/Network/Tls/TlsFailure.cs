@@ -58,18 +58,20 @@ internal static partial class TlsFailure
     // Node.js sends no alert if it does not trust the broker.
     private static string GoneWithoutReason(ServerCertificate? certificate) => certificate switch
     {
-        null => "the client ended the TLS handshake without a reason",
-        { Expired: { } expired } => $"the client ended the TLS handshake, and the broker's certificate has expired: {expired}",
-        _ => "the client ended the TLS handshake without a reason; does it trust the CA of the broker's certificate, "
-            + "and is the certificate for the address that it connects to?",
+        null => "the client aborted the TLS handshake without a reason",
+        { Expired: { } expired } =>
+            $"the client aborted the TLS handshake, and the broker's certificate has expired: {expired}",
+        _ =>
+            "the client aborted the TLS handshake without a reason; check that it trusts the broker's CA and that the "
+            + "certificate matches the address it connects to",
     };
 
     private static string NotTls(byte[] first) => first switch
     {
         _ when ProxyHeader.Begins(first) => FrameReader.UnexpectedProxyHeader,
         [(byte)'G', (byte)'E', (byte)'T', ..] or [(byte)'P', (byte)'O' or (byte)'U', ..] or [(byte)'H', (byte)'E', ..] =>
-            "this listener speaks TLS, and the client speaks HTTP",
-        _ => "this listener speaks TLS, and the client does not (Kafka's clients do with security.protocol=SSL or SASL_SSL)",
+            "this listener requires TLS, but the client sent plain HTTP",
+        _ => "this listener requires TLS, but the client sent plaintext (set security.protocol=SSL or SASL_SSL)",
     };
 
     /// <summary>Returns the number of OpenSSL's reason in a text such as "error:0A000418:SSL routines::…".</summary>
@@ -81,16 +83,21 @@ internal static partial class TlsFailure
 
     private static string? Cause(int code, ServerCertificate? certificate) => (code - FirstAlertError) switch
     {
-        >= 42 and <= 49 when certificate?.Expired is { } expired => $"the client refuses the broker's certificate, which has expired: {expired}",
-        42 or 43 or 44 or 46 => "the client refuses the broker's certificate; does it trust the CA, and is the certificate for the address that it connects to?",
-        CertificateExpired => "the client says that the broker's certificate, or one of its CAs, has expired",
-        48 => "the client does not know the CA of the broker's certificate (ssl.truststore.location or ssl.ca.location)",
-        70 => "the client and the broker have no version of TLS in common; the broker speaks 1.2 and 1.3",
-        40 => "the client found no common ground in the TLS handshake",
+        >= 42 and <= 49 when certificate?.Expired is { } expired =>
+            $"the client rejected the broker's certificate, which has expired: {expired}",
+        42 or 43 or 44 or 46 =>
+            "the client rejected the broker's certificate; check that it trusts the CA and that the certificate "
+            + "matches the address it connects to",
+        CertificateExpired => "the client reports that the broker's certificate, or one of its CAs, has expired",
+        48 =>
+            "the client does not trust the CA of the broker's certificate (ssl.truststore.location or ssl.ca.location)",
+        70 => "the client and the broker have no TLS version in common; the broker supports 1.2 and 1.3",
+        40 => "the client could not negotiate TLS parameters (handshake_failure)",
         _ => code switch
         {
             193 => "the client and the broker have no cipher in common",
-            258 or 266 or 267 => "the client and the broker have no version of TLS in common; the broker speaks 1.2 and 1.3",
+            258 or 266 or 267 =>
+                "the client and the broker have no TLS version in common; the broker supports 1.2 and 1.3",
             _ => null,
         },
     };

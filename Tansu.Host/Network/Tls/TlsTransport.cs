@@ -162,7 +162,7 @@ internal sealed class TlsTransport(Socket socket, Receiver receiver, SemaphoreSl
                     FirstBytes = buffer.Span[..Math.Min(received, HeaderBytes)].ToArray();
                 }
 
-                return FirstBytes is [] or [Handshake, ..] ? received : throw new IOException("the client does not speak TLS");
+                return FirstBytes is [] or [Handshake, ..] ? received : throw new IOException("the client is not using TLS");
             }
 
             handshakes.Release();

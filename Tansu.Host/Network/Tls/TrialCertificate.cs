@@ -41,7 +41,9 @@ internal static class TrialCertificate
             throw new TlsFileException($"{directory}: {error.Message}", error);
         }
 
-        log.Warning("The TLS certificate is for trying out. Clients have to trust {Authority:l} (ssl.ca.location, ssl.truststore.location)", authority);
+        log.Warning(
+            "The TLS certificate is for testing only. Clients must trust {Authority:l} (ssl.ca.location, "
+            + "ssl.truststore.location)", authority);
         return directory;
     }
 
@@ -66,7 +68,7 @@ internal static class TrialCertificate
             [CertificateFile, AuthorityFile], name => File.Exists(Path.Combine(directory, name)));
         if (present.Length == 0 ? File.Exists(Path.Combine(directory, KeyFile)) : !Array.TrueForAll(present, IsOwn))
         {
-            throw new IOException("it has a certificate or a key that Tansu did not make. Name another directory.");
+            throw new IOException("it contains a certificate or key that Tansu did not create. Use another directory.");
         }
 
         bool IsOwn(string name)

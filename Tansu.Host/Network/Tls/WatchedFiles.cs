@@ -98,14 +98,14 @@ internal sealed class WatchedFiles<T> : IDisposable
         try
         {
             _loaded = _load(files ?? throw new TlsFileException(found));
-            _log.Information("New {Name:l} are in use: {Files:l}", _name, string.Join(", ", files.Paths));
+            _log.Information("Reloaded the {Name:l}: {Files:l}", _name, string.Join(", ", files.Paths));
         }
 #pragma warning disable CA1031 // An exception on a timer would end the process, and the old certificates still serve.
         catch (Exception error)
 #pragma warning restore CA1031
         {
             _log.Warning(
-                "The {Name:l} stay as they were, since the new ones cannot be used: {Reason:l}", _name, error.Message);
+                "Cannot reload the {Name:l}; the previous ones remain in use: {Reason:l}", _name, error.Message);
         }
     }
 }

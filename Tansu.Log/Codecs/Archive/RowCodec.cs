@@ -64,7 +64,7 @@ internal static class RowCodec
         var reader = new KafkaReader(value);
         if (reader.ReadInt8() != Version || (kind == ArchiveKind.Producers && key.Length != ProducerKeyBytes))
         {
-            throw new KafkaFormatException("a row of the archive has an unknown form");
+            throw new KafkaFormatException("a row of the archive has an unknown format");
         }
 
         var bytes = key.Span;

@@ -202,8 +202,7 @@ internal sealed class EntryCodec<TState, TEvent>(ILogCodec<TState, TEvent> codec
     }
 
     private StoreRefusedException Unreadable(long number, KafkaFormatException malformed) => new(
-        $"entry {number} of log {logName} cannot be read: {malformed.Message.TrimEnd('.')}. "
-        + "Either a newer version of Tansu wrote it (start that version), or it is damaged (restore the store from a "
-        + "backup).",
+        $"entry {number} of log {logName} cannot be read: {malformed.Message.TrimEnd('.')}. Either a newer version of "
+        + "Tansu wrote it (start that version), or it is corrupt (restore the store from a backup).",
         malformed);
 }

@@ -64,6 +64,7 @@ internal static class LevelMark
         var text = firstVersion.Length <= MaxVersionLength ? Encoding.ASCII.GetString(firstVersion) : "";
         throw new KafkaFormatException(level > FormatLevel.Highest && Version.TryParse(text, out var version)
             ? $"it has format level {level}, which needs Tansu {version} or later"
-            : $"its format version is {level} and this version of Tansu knows {FormatLevel.Lowest} to {FormatLevel.Highest}");
+            : $"its format version is {level} and this version of Tansu supports {FormatLevel.Lowest} "
+                + $"to {FormatLevel.Highest}");
     }
 }

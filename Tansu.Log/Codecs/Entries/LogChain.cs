@@ -11,7 +11,7 @@ internal static class LogChain
     /// <summary>Describes an entry that was written after another entry than the one before it in the store.</summary>
     public static string DescribeBreak(string logName, long number) =>
         $"entry {number} of log {logName} does not continue entry {number - 1}: the store mixes two histories of the "
-        + "log. Restore the store from a backup, or see \"A gap in a log\" in docs/operations/corruption.md.";
+        + "log. Restore the store from a backup, or see \"Gaps in a log\" in docs/operations/corruption.md.";
 
     /// <summary>Checks that an entry was written after the given one.</summary>
     /// <exception cref="StoreRefusedException">The entry has another predecessor.</exception>

@@ -38,8 +38,9 @@ internal sealed class DirectoryLock : IDisposable
         catch (IOException error) when (SystemErrors.IsHeld(error))
         {
             var advice = context.Options.IsReadOnly
-                ? "a file store can be looked at only while no broker runs on it: stop that broker first, or ask it with tansu dump -b host:port"
-                : "stop that broker, or give this one a directory of its own";
+                ? "a file store cannot be inspected while a broker is running on it: stop that broker first, or query "
+                    + "it with tansu dump -b host:port"
+                : "stop that broker, or give this one its own directory";
             throw new StoreRefusedException($"Directory {directory} is in use by {DirectoryOwner.Describe(directory)}; {advice}.", error);
         }
 

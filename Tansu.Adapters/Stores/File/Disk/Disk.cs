@@ -24,8 +24,9 @@ internal class Disk
         {
             handle.Dispose();
             throw new StoreRefusedException(
-                $"{path} cannot be locked ({error.Message}), so nothing would keep a second broker from this directory: its file system has no locks. Use a disk of this machine (in Docker a volume, not a bind mount), "
-                + "or a PostgreSQL or S3 store.",
+                $"{path} cannot be locked ({error.Message}): the file system does not support locking, so a second "
+                + "broker could corrupt the directory. Use a local disk (in Docker a volume, not a bind mount), or a "
+                + "PostgreSQL or S3 store.",
                 error);
         }
         catch

@@ -13,15 +13,16 @@ internal static class FileErrors
     public static Exception Translate(string what, Exception error) => error switch
     {
         FileNotFoundException or DirectoryNotFoundException => new StoreRefusedException(
-            $"{what}: {error.Message} Restore the directory from a copy.",
+            $"{what}: {error.Message} Restore the directory from a backup.",
             error),
         UnauthorizedAccessException => new StoreRefusedException(
-            $"{what}: permission denied; let the broker's user read and write there, or choose another directory.",
+            $"{what}: permission denied; grant the broker's user read and write access, or choose another directory.",
             error),
         IOException readOnly when SystemErrors.IsReadOnly(readOnly) => new StoreRefusedException(
-            $"{what}: the file system is read-only; mount it for writing, or choose another directory.",
+            $"{what}: the file system is read-only; mount it read-write, or choose another directory.",
             error),
-        IOException full when SystemErrors.IsFull(full) => new StoreUnavailableException($"{what}: the disk is full; make room.", error) { IsFull = true },
+        IOException full when SystemErrors.IsFull(full) => new StoreUnavailableException(
+            $"{what}: the disk is full; free up disk space.", error) { IsFull = true },
         IOException => new StoreUnavailableException($"{what}: {error.Message}", error),
         _ => error,
     };
@@ -31,7 +32,7 @@ internal static class FileErrors
 
     /// <summary>Creates the exception for acknowledged data that can no longer be read.</summary>
     public static StoreRefusedException Damaged(string path, long position, string finding) =>
-        new($"{path} is damaged at byte {position}: {finding}. Restore the log's directory from a copy.")
+        new($"{path} is corrupt at byte {position}: {finding}. Restore the log's directory from a backup.")
         {
             IsDamage = true,
         };

@@ -29,7 +29,7 @@ internal sealed class FreedSpace : IAsyncDisposable
             try
             {
                 // The task does not fail: space that cannot be freed little by little is freed when the file is closed.
-                _ = _thread.RunAsync("Giving back space", () => GiveBack(file), CancellationToken.None);
+                _ = _thread.RunAsync("Releasing disk space", () => GiveBack(file), CancellationToken.None);
                 return;
             }
             catch (Exception error) when (error is StoreUnavailableException or ObjectDisposedException)
@@ -42,7 +42,7 @@ internal sealed class FreedSpace : IAsyncDisposable
     }
 
     /// <summary>Completes when the files that were handed over before have given their space back.</summary>
-    public Task WaitAsync() => _thread.RunAsync("Giving back space", static () => true, CancellationToken.None);
+    public Task WaitAsync() => _thread.RunAsync("Releasing disk space", static () => true, CancellationToken.None);
 
     /// <summary>Frees all space at once from now on.</summary>
     public void Hurry() => _stopping.Cancel();

@@ -53,7 +53,8 @@ internal sealed class IoThreads(string name, int maxThreads, Action<Thread>? sta
             var isShort = _idle <= _queue.Count && _threads < maxThreads;
             if (isShort && !TryStart() && _threads == 0)
             {
-                throw new StoreUnavailableException($"{what} failed: no thread can be started for it; raise the limit on threads or on memory.");
+                throw new StoreUnavailableException(
+                    $"{what} failed: cannot start a thread; raise the thread or memory limit.");
             }
 
             _queue.Enqueue(item);

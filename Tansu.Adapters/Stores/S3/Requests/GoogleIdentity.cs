@@ -30,6 +30,6 @@ internal static class GoogleIdentity
                 isManaged: true,
                 () => new HttpRequestMessage(HttpMethod.Get, url) { Headers = { { "Metadata-Flavor", "Google" } } },
                 time)
-            : throw new StoreRefusedException("GCE_METADATA_HOST is neither host nor host:port; correct it.");
+            : throw new StoreRefusedException("GCE_METADATA_HOST must be host or host:port.");
     }
 }

@@ -85,7 +85,7 @@ internal sealed class Hedger(TimeProvider clock, S3Requests requests)
         return IsCertain(budget, taken, sent)
             ? await ((Task<T>)taken).ConfigureAwait(false)
             : throw new ObjectServerException(
-                0, S3Fault.Unsure, "the store has confirmed neither a late request nor its repetition.");
+                0, S3Fault.Unsure, "the store confirmed neither the original request nor the hedged request.");
     }
 
     /// <summary>Sends a request and its twins, and returns them in the order in which they have ended.</summary>

@@ -53,7 +53,9 @@ internal static class S3Credentials
         }
         catch (Exception wrong) when (wrong is ArgumentException or UriFormatException)
         {
-            throw new StoreRefusedException($"A variable with a source of AWS credentials is wrong ({S3Errors.OneLine(wrong.Message)}); correct it.", wrong);
+            throw new StoreRefusedException(
+                $"An AWS credentials environment variable is invalid ({S3Errors.OneLine(wrong.Message)}); correct "
+                + "it.", wrong);
         }
     }
 
@@ -64,8 +66,8 @@ internal static class S3Credentials
             return Validated(
                 () => new AssumeRoleWithWebIdentityCredentials(
                     file, role, environment.Get("AWS_ROLE_SESSION_NAME")),
-                $"The web identity in {file} gives no credentials of role {role}",
-                "check AWS_ROLE_ARN, AWS_WEB_IDENTITY_TOKEN_FILE and whom the role trusts");
+                $"The web identity in {file} cannot assume role {role}",
+                "check AWS_ROLE_ARN, AWS_WEB_IDENTITY_TOKEN_FILE and the role's trust policy");
         }
 
         if (environment.HasPrefix)
@@ -86,7 +88,7 @@ internal static class S3Credentials
         {
             return Validated(
                 static () => new GenericContainerCredentials(),
-                $"The container's role, asked for at {container}, gives no credentials",
+                $"Cannot get credentials for the container's role from {container}",
                 "check that the task or the pod has a role");
         }
 
@@ -120,7 +122,7 @@ internal static class S3Credentials
         AWSCredentials? first = DefaultAWSCredentialsIdentityResolver.GetCredentials();
         return new S3NamedCredentials(
             () => Interlocked.Exchange(ref first, null) ?? ReadInstanceRole(),
-            "The instance's role gives no credentials",
+            "Cannot get credentials for the instance's role",
             "check that the instance has a role");
     }
 
@@ -154,14 +156,15 @@ internal static class S3Credentials
         {
             return Validated(
                 () => ReadProfile(name),
-                $"Profile {name} gives no credentials",
+                $"Profile {name} provided no credentials",
                 string.IsNullOrEmpty(profile.Options.SsoAccountId) ? "correct it" : $"run aws sso login --profile {name}");
         }
         catch (Exception unusable) when (unusable is AmazonClientException or InvalidOperationException or ArgumentException or InvalidDataException)
         {
             throw new StoreRefusedException(
-                $"Profile {name} logs in in a way that a broker cannot ({S3Errors.OneLine(unusable.Message)}); run aws configure export-credentials "
-                + $"--profile {name} --format env and set what it prints.",
+                $"Profile {name} uses an unsupported authentication method ({S3Errors.OneLine(unusable.Message)}); run "
+                + $"aws configure export-credentials --profile {name} --format env and set the variables that it "
+                + "prints.",
                 unusable);
         }
     }
@@ -175,7 +178,7 @@ internal static class S3Credentials
         {
             return string.IsNullOrEmpty(role.Options.MfaSerialNumber)
                 ? new AssumedRole(role, Usable(role.SourceCredentials))
-                : throw new InvalidOperationException("it asks for a code of an MFA device");
+                : throw new InvalidOperationException("it requires an MFA code");
         }
 
         return found;

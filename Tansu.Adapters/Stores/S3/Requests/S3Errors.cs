@@ -143,12 +143,13 @@ internal static class S3Errors
 
         if (error is OperationCanceledException or TimeoutException)
         {
-            return $"{settings.Where} did not answer in time; is it reachable from here?";
+            return $"the request to {settings.Where} timed out; check that it is reachable from this machine.";
         }
 
         if (Find<HttpRequestException>(error) is { HttpRequestError: HttpRequestError.SecureConnectionError } insecure)
         {
-            return $"{settings.Where} does not speak TLS as it should ({OneLine(insecure.GetBaseException().Message)}); check https or http in the endpoint, its port and its certificate.";
+            return $"the TLS handshake with {settings.Where} failed ({OneLine(insecure.GetBaseException().Message)}); "
+                + "check the endpoint's scheme (https or http), port and certificate.";
         }
 
         var network = (Exception?)Find<HttpRequestException>(error) ?? error;
@@ -193,25 +194,32 @@ internal static class S3Errors
 
     private static string Describe(S3Settings settings, AmazonServiceException answer) => answer.ErrorCode switch
     {
-        _ when IsFull(answer) => $"{settings.Where} has no room left for bucket {settings.Bucket} ({OneLine(answer.ErrorCode ?? "507")}); make room, or raise the quota.",
+        _ when IsFull(answer) =>
+            $"{settings.Where} has no space left for bucket {settings.Bucket} ({OneLine(answer.ErrorCode ?? "507")}); "
+            + "free up space, or raise the quota.",
         _ when settings.IsNamedInPathForItsDots && (WantsVirtualHost(answer) || answer.StatusCode == HttpStatusCode.Forbidden) =>
-            $"access to bucket {settings.Bucket} is denied; over https {settings.Where} may want a bucket without dots in its name. Otherwise check the key and its rights.",
+            $"access to bucket {settings.Bucket} is denied; over https {settings.Where} may require a bucket without "
+            + "dots in its name. Otherwise check the key and its permissions.",
         _ when WantsVirtualHost(answer) =>
-            $"{settings.Where} wants the bucket's name in the host; set AWS_VIRTUAL_HOSTED_STYLE_REQUEST=true.",
+            $"{settings.Where} requires virtual-hosted-style requests; set AWS_VIRTUAL_HOSTED_STYLE_REQUEST=true.",
         "NoSuchBucket" when settings.Provider is { IsStyleGiven: true, IsVirtualHosted: true } =>
             $"bucket {settings.Bucket} does not exist at {settings.Where}; create it, correct the name, or remove AWS_VIRTUAL_HOSTED_STYLE_REQUEST.",
         "NoSuchBucket" => $"bucket {settings.Bucket} does not exist at {settings.Where}; create it, or correct the name.",
-        "InvalidAccessKeyId" => $"{settings.Where} does not know the access key; check AWS_ACCESS_KEY_ID.",
-        "SignatureDoesNotMatch" => $"{settings.Where} rejects the secret key; check AWS_SECRET_ACCESS_KEY.",
-        "ExpiredToken" or "TokenRefreshRequired" or "InvalidToken" => "the session token is not valid any more; renew AWS_SESSION_TOKEN and the keys.",
-        "RequestTimeTooSkewed" => $"the clock of this machine differs too much from that of {settings.Where}; set it.",
+        "InvalidAccessKeyId" => $"{settings.Where} does not recognize the access key; check AWS_ACCESS_KEY_ID.",
+        "SignatureDoesNotMatch" => $"{settings.Where} rejected the secret key; check AWS_SECRET_ACCESS_KEY.",
+        "ExpiredToken" or "TokenRefreshRequired" or "InvalidToken" =>
+            "the session token is no longer valid; renew AWS_SESSION_TOKEN and the keys.",
+        "RequestTimeTooSkewed" =>
+            $"the clock skew between this machine and {settings.Where} is too large; synchronize the system clock.",
         "AccessDenied" or "AuthenticationRequired" when settings.GoogleTokens is not null =>
             $"access to bucket {settings.Bucket} is denied; the workload's identity needs roles/storage.objectUser there.",
         "AccessDenied" when answer.Message.Contains("kms:", StringComparison.Ordinal) =>
-            $"the KMS key of bucket {settings.Bucket} may not be used; allow kms:GenerateDataKey and kms:Decrypt on it.",
+            $"access to the KMS key of bucket {settings.Bucket} is denied; allow kms:GenerateDataKey and kms:Decrypt "
+            + "on it.",
         "AccessDenied" when answer.Message.Contains("s3:PutObject", StringComparison.Ordinal)
             && answer.Message.Contains("explicit deny", StringComparison.Ordinal) =>
-            $"a policy denies writes to bucket {settings.Bucket}; if it demands encryption, set its headers in S3_HEADERS.",
+            $"a policy denies writes to bucket {settings.Bucket}; if it requires encryption, set the encryption "
+            + "headers in S3_HEADERS.",
         "AccessDenied" or "AllAccessDisabled" or "AccountProblem" =>
             settings.Provider.ListsInOrder
                 ? $"access to bucket {settings.Bucket} is denied; the key needs s3:GetObject, s3:PutObject, s3:DeleteObject and s3:ListBucket there."
@@ -220,15 +228,22 @@ internal static class S3Errors
             $"bucket {settings.Bucket} is not in region {settings.Region}; set AWS_REGION to the bucket's region.",
         "InvalidObjectState" =>
             $"an object in bucket {settings.Bucket} has been archived; restore it, and remove the lifecycle rule that archives it.",
-        "InvalidRegionName" => $"{settings.Where} has no region {settings.Region}; set AWS_REGION to one that it has (Cloudflare R2: auto).",
-        "SlowDown" or "ServiceUnavailable" => $"{settings.Where} is overloaded ({answer.ErrorCode}).",
-        _ when Classify(answer) == S3Fault.TooMany => $"{settings.Where} takes no more requests for the moment ({(int)answer.StatusCode} {OneLine(answer.ErrorCode ?? string.Empty)}).",
+        "InvalidRegionName" =>
+            $"{settings.Where} has no region {settings.Region}; set AWS_REGION to a supported region (Cloudflare R2: "
+            + "auto).",
+        "SlowDown" or "ServiceUnavailable" =>
+            $"{settings.Where} is throttling requests or overloaded ({answer.ErrorCode}).",
+        _ when Classify(answer) == S3Fault.TooMany =>
+            $"{settings.Where} is throttling requests ({(int)answer.StatusCode} "
+            + $"{OneLine(answer.ErrorCode ?? string.Empty)}).",
         _ when answer.StatusCode == HttpStatusCode.NotImplemented =>
             $"{settings.Where} does not implement this request (501); check the endpoint, or use a store with conditional writes.",
         _ when answer.StatusCode is HttpStatusCode.MovedPermanently or HttpStatusCode.TemporaryRedirect =>
             $"bucket {settings.Bucket} is not in region {settings.Region}; set AWS_REGION to the bucket's region.",
         _ when answer.StatusCode == HttpStatusCode.Forbidden =>
-            $"access to bucket {settings.Bucket} is denied; check the key and its rights.",
-        _ => $"{settings.Where} answered {(int)answer.StatusCode} {OneLine(answer.ErrorCode ?? string.Empty)} ({OneLine(answer.Message)}).",
+            $"access to bucket {settings.Bucket} is denied; check the key and its permissions.",
+        _ =>
+            $"{settings.Where} returned HTTP {(int)answer.StatusCode} {OneLine(answer.ErrorCode ?? string.Empty)} "
+            + $"({OneLine(answer.Message)}).",
     };
 }

@@ -79,18 +79,24 @@ internal sealed class S3Form(S3Provider provider, Func<S3Provider, S3Driver> con
 
         if (!form.IsVirtualHosted && !form.IsStyleGiven && S3Errors.WantsVirtualHost(refusal))
         {
-            return (form with { IsVirtualHosted = true }, "The S3 server refuses requests that name the bucket in the path; from now on they name it in the host.");
+            return (
+                form with { IsVirtualHosted = true },
+                "The S3 server rejects path-style requests; switching to virtual-hosted-style requests.");
         }
 
         if (!form.SignsPayloads && isPut && WantsSignedPayload(refusal))
         {
-            return (form with { SignsPayloads = true }, "The S3 server refuses content that is not signed; from now on it is.");
+            return (
+                form with { SignsPayloads = true },
+                "The S3 server rejects unsigned payloads; signing payloads from now on.");
         }
 
         // The driver adds a checksum to a deletion of many objects. A server that names the header in its refusal of
         // that request does not support it.
         return !form.SendsChecksums && isPut && WantsChecksum(refusal)
-            ? (form with { SendsChecksums = true }, "The S3 server refuses content without a checksum; from now on it has one.")
+            ? (
+                form with { SendsChecksums = true },
+                "The S3 server rejects uploads without a checksum; sending checksums from now on.")
             : null;
     }
 

@@ -8,7 +8,7 @@ namespace Tansu.Adapters.Stores;
 internal readonly record struct S3Header(string Name, string Value)
 {
     private const string Variable = "S3_HEADERS";
-    private const string Form = "write 'Name: value', with ';' between several";
+    private const string Form = "use 'Name: value', and separate headers with ';'";
 
     /// <summary>Characters that HTTP allows in a header's name.</summary>
     private static readonly SearchValues<char> NameChars =
@@ -55,17 +55,19 @@ internal readonly record struct S3Header(string Name, string Value)
             var value = part[(colon + 1)..].TrimStart();
             if (name.Length == 0 || name.AsSpan().ContainsAnyExcept(NameChars))
             {
-                throw new StoreRefusedException($"What stands before the ':' of {place} is no header's name; {Form}.");
+                throw new StoreRefusedException($"The name of {place} is invalid; {Form}.");
             }
 
             if (value.Length == 0 || value.AsSpan().ContainsAnyExceptInRange(' ', '~'))
             {
-                throw new StoreRefusedException($"The value of {place} is empty or has characters that no header can have; {Form}.");
+                throw new StoreRefusedException(
+                    $"The value of {place} is empty or contains invalid characters; {Form}.");
             }
 
             if (Array.Find(OurOwn, own => own.Equals(name, StringComparison.OrdinalIgnoreCase)) is { } own)
             {
-                throw new StoreRefusedException($"{own} cannot be set by {Variable}, as every request has its own; remove it.");
+                throw new StoreRefusedException(
+                    $"{own} cannot be set by {Variable} because it is set per request; remove it.");
             }
 
             headers.Add(new S3Header(name, value));

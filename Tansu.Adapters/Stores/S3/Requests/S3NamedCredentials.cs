@@ -131,7 +131,7 @@ internal sealed class S3NamedCredentials(Func<AWSCredentials> open, string failu
     {
         var reason = S3Errors.Find<OperationCanceledException>(error) is null
             ? S3Errors.OneLine((S3Errors.Find<AmazonServiceException>(error) ?? error.GetBaseException()).Message)
-            : "no answer in time";
+            : "timed out";
         return new ObjectServerException(0, IsRefusal(error) ? S3Fault.Denied : S3Fault.NotSent, $"{failure} ({reason}); {advice}.", error);
     }
 

@@ -55,19 +55,22 @@ internal sealed record S3Settings(string Bucket, string Prefix, Uri? Endpoint, s
         {
             // Do not repeat the URL: it may contain a password.
             throw new StoreRefusedException(
-                $"The storage engine s3:// takes a bucket and no host, credentials or parameters but ?env=NAME: {Form}; set AWS_ENDPOINT_URL and AWS_ACCESS_KEY_ID.");
+                "An s3:// storage URL cannot contain a host, credentials or parameters other than ?env=NAME. Use "
+                + $"{Form}, and set AWS_ENDPOINT_URL and AWS_ACCESS_KEY_ID.");
         }
 
         if (bucket.Length is < 3 or > 63 || bucket.AsSpan().ContainsAnyExcept(BucketChars))
         {
             throw new StoreRefusedException(
-                $"The storage engine s3://{bucketAndPrefix} names no bucket that can exist (3 to 63 lower-case letters, digits, '.' and '-'); give {Form}.");
+                $"The storage URL s3://{bucketAndPrefix} has an invalid bucket name (3 to 63 lower-case letters, "
+                + $"digits, '.' and '-'); expected {Form}.");
         }
 
         if (prefix.Length > 0 && !StoreNames.IsBlob(prefix))
         {
             throw new StoreRefusedException(
-                $"The prefix in s3://{bucketAndPrefix} is not allowed: use letters, digits, '-', '_', '.' and '/'; give {Form}.");
+                $"The prefix in s3://{bucketAndPrefix} is invalid: use letters, digits, '-', '_', '.' and '/'; "
+                + $"expected {Form}.");
         }
 
         var tokens = GoogleIdentity.Of(environment.Credentials, TimeProvider.System);
@@ -122,7 +125,7 @@ internal sealed record S3Settings(string Bucket, string Prefix, Uri? Endpoint, s
     /// <summary>Returns the given region, or else that of the profile or the instance.</summary>
     private static string RegionOf(string? given) =>
         (given is null ? FallbackRegionFactory.GetRegionEndpoint() : RegionEndpoint.GetBySystemName(given))?.SystemName
-        ?? throw new StoreRefusedException("No AWS region is known; set AWS_REGION to the bucket's region.");
+        ?? throw new StoreRefusedException("No AWS region is configured; set AWS_REGION to the bucket's region.");
 
     private AmazonS3Config ConfigFor(S3Provider provider, HttpMessageHandler sender)
     {

@@ -125,7 +125,7 @@ internal sealed class TokenSource(string name, bool isManaged, Func<HttpRequestM
         }
         catch (OperationCanceledException error)
         {
-            throw Failed(S3Fault.NotSent, "no answer in time", error);
+            throw Failed(S3Fault.NotSent, "timed out", error);
         }
         catch (Exception error)
             when (error is HttpRequestException or IOException or UnauthorizedAccessException or FormatException)
@@ -141,7 +141,7 @@ internal sealed class TokenSource(string name, bool isManaged, Func<HttpRequestM
         var lifetime = (Seconds(Property(body, "expires_on")) - now) ?? Seconds(Property(body, "expires_in"));
         return lifetime is not null && Property(body, "access_token") is { ValueKind: JsonValueKind.String } text
             ? new Token(text.ToString(), time.GetTimestamp(), lifetime.Value)
-            : throw Failed(S3Fault.NotSent, "the answer lacks the token or its time of expiry", null);
+            : throw Failed(S3Fault.NotSent, "the response is missing the token or its expiry time", null);
     }
 
     private ObjectServerException RefusalOf(HttpResponseMessage response, byte[] body)
@@ -155,7 +155,7 @@ internal sealed class TokenSource(string name, bool isManaged, Func<HttpRequestM
     }
 
     private ObjectServerException Failed(S3Fault fault, string reason, Exception? error) =>
-        new(0, fault, $"there is no token for {name}: {reason.ReplaceLineEndings(" ")}", error);
+        new(0, fault, $"cannot get a token for {name}: {reason.ReplaceLineEndings(" ")}", error);
 
     private sealed record Token(string Text, long ReceivedAt, TimeSpan Lifetime);
 }
