@@ -63,7 +63,7 @@ internal sealed class SubscriptionAccess(BrokerAccess common) : TopicAccess(comm
             var outcome = compiled.ResultValue.Match(name);
             if (outcome.IsTooCostly)
             {
-                return ([], "it takes too many steps for the cluster's topics");
+                return ([], "matching it against the cluster's topics is too expensive");
             }
 
             if (outcome.IsMatch)

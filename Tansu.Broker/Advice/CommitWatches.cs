@@ -36,7 +36,7 @@ internal sealed class CommitWatches(ClientAdvice advice, Func<bool> isStoreSlow)
             advice.Give(
                 context,
                 "consumer",
-                "commits its partitions one by one, and waits for the store each time.",
+                "commits its partitions one by one, waiting for storage each time.",
                 Cures.JointCommits(ClientFamilies.Of(context)));
         }
     }

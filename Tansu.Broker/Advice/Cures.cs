@@ -8,18 +8,18 @@ internal static class Cures
     public const string MoreAliases = OnePartition + "Raise the broker's --node-aliases" + OrNoIdempotence;
 
     public const string MoreConnections = OnePartition
-        + "Make room for its aliases with --memory-limit, --max-connections or --max-connections-per-ip"
+        + "Allow more alias connections by raising --memory-limit, --max-connections or --max-connections-per-ip"
         + OrNoIdempotence;
 
     public const string NewerLibrary = OnePartition + "Use librdkafka 2.10 or later" + OrNoIdempotence;
 
-    public const string OpenNetwork = OnePartition + "Let it open more connections to this broker" + OrNoIdempotence;
+    public const string OpenNetwork = OnePartition + "Allow it to open more connections to this broker" + OrNoIdempotence;
 
     /// <summary>Java takes a whole batch per partition out of 32 MB, and blocks when they are used up.</summary>
     private const string MoreMemory = ". Above 15 partitions, also raise buffer.memory to 2 MB per partition";
 
-    private const string OnePartition = "It sends one partition in a request. ";
-    private const string OrNoIdempotence = ", or set enable.idempotence=false if it may write a record twice";
+    private const string OnePartition = "It sends one partition per request. ";
+    private const string OrNoIdempotence = ", or set enable.idempotence=false if duplicates are acceptable";
 
     /// <summary>The cure for full batches.</summary>
     public static string LargerBatches(ClientFamily family) => "Its batches are full, so " + family switch
@@ -48,7 +48,7 @@ internal static class Cures
     public static string JointCommits(ClientFamily family) => family switch
     {
         ClientFamily.KafkaJs => "Pass partitionsConsumedConcurrently: 50, or its number of partitions, to run()",
-        ClientFamily.Java => "Call commitSync() once for each poll(), or use commitAsync()",
+        ClientFamily.Java => "Call commitSync() once per poll(), or use commitAsync()",
         ClientFamily.Unknown =>
             "Commit all partitions in one request. With KafkaJS, pass partitionsConsumedConcurrently: 50 to run()",
         _ => "Commit all partitions in one request, or commit asynchronously",

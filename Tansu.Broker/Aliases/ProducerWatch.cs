@@ -210,7 +210,7 @@ internal sealed class ProducerWatch(ProducerWatches watches, ConnectionInfo conn
             watches.Advice.Give(
                 context,
                 "producer",
-                "burns CPU, since librdkafka spins while five records of a partition are in flight.",
+                "is wasting CPU, because librdkafka busy-waits while five records of a partition are in flight.",
                 Cures.LongerLinger(Pace.lingerMs(_window.Latency)));
         }
     }
@@ -229,7 +229,7 @@ internal sealed class ProducerWatch(ProducerWatches watches, ConnectionInfo conn
     private void AdviseOnWindow(RequestContext context, string cure)
     {
         var requests = _window.Depth == 1 ? "1 request" : $"{_window.Depth} requests";
-        watches.Advice.Give(context, "producer", $"is held up by its window of {requests}.", cure);
+        watches.Advice.Give(context, "producer", $"is limited by max.in.flight ({requests}).", cure);
     }
 
     /// <summary>Moves a spinning producer to fewer aliases. False if it has none to lose.</summary>

@@ -115,7 +115,7 @@ internal static class ConfigAlteration
             ConfigResourceType.Group => CheckGroupLimits(broker, resource, replacesAll),
             ConfigResourceType.Broker => new AlteredResult(ErrorCode.None, null),
             ConfigResourceType.BrokerLogger => Invalid("The log level is set by --log-level when the broker starts; it cannot be changed while it runs."),
-            _ => Invalid("This broker asks for no client metrics."),
+            _ => Invalid("This broker does not collect client metrics."),
         };
     }
 

@@ -48,7 +48,7 @@ internal sealed class Auditor(Cluster cluster, TimeSpan recordTimeout, ILogger l
         }
         catch (Exception failure) when (Errors.IsStoreAway(failure) || failure is EntryTooLargeException)
         {
-            log.Warning("The audit trail may lack the last change of {Principal:l}, since the store has not taken it", actor.ActingPrincipal);
+            log.Warning("Failed to write the audit trail to the store; the last change by {Principal:l} may be missing from it", actor.ActingPrincipal);
         }
     }
 

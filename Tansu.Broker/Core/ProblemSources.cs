@@ -10,7 +10,7 @@ internal sealed class ProblemSources
 
     /// <summary>The problem of a store that is away, which a question may be the first to notice.</summary>
     public static ProblemReport StoreAway { get; } =
-        new("store", "The store does not answer.", "Check that it runs, and that the broker can reach it.");
+        new("store", "The store is unavailable.", "Check that it is running and reachable from the broker.");
 
     /// <summary>The kinds of all problems that this broker may have.</summary>
     public IEnumerable<string> Kinds => _sources.Select(static source => source.Kind).Distinct();

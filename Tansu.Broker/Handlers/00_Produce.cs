@@ -160,8 +160,9 @@ internal sealed class ProduceHandler(
     /// <summary>Times a request out unsent. Later batches of its connection must not take its place.</summary>
     private ProduceResponse? RejectAsOverloaded(RequestContext context, ProduceRequest request)
     {
-        const string Reason = "Records arrive faster than the link to the object store carries them. "
-            + "Produce less, enable compression, or add bandwidth.";
+        const string Reason =
+            "The produce rate exceeds the available bandwidth to object storage. Reduce the rate, enable "
+            + "compression, or add bandwidth.";
         context.Connection.Commands.Break();
         if (recordAccess.MayLogRefusal())
         {
@@ -194,7 +195,7 @@ internal sealed class ProduceHandler(
         {
             // The broker gave up an earlier command of this connection, so a later idempotent batch could count as its
             // producer's first. On a new connection the client sends both again, in order.
-            throw new KafkaFormatException("an earlier produce request was given up, so the connection is closed for the client to begin again");
+            throw new KafkaFormatException("an earlier produce request was abandoned, so the client must reconnect and retry");
         }
 
         var plan = new ProducePlan(recordAccess, transactionAccess, context, context.Version >= FirstVersionWithTopicIds)
@@ -236,8 +237,10 @@ internal sealed class ProduceHandler(
     /// <summary>Refuses every partition of a request whose records the broker has not kept.</summary>
     private ProduceResponse RefuseAsTooLarge(RequestContext context, ProduceRequest request)
     {
-        var message = $"The request has {context.Length} bytes, and this broker takes at most "
-            + $"{recordAccess.Settings.MaxRequestBytes}: send less, or raise --memory-limit or --max-request-bytes.";
+        var message =
+            $"The request is {context.Length} bytes, but this broker accepts at most "
+            + $"{recordAccess.Settings.MaxRequestBytes}: send smaller requests, or raise --memory-limit or "
+            + "--max-request-bytes.";
         return RefuseAll(request, ErrorCode.MessageTooLarge, message);
     }
 

@@ -42,8 +42,9 @@ internal sealed class UpdateFeaturesHandler(ClusterAccess access) : Handler<Upda
         {
             return new AlteredResult(
                 ErrorCode.InvalidUpdateVersion,
-                $"Invalid update version {changed.MaxVersionLevel} for feature {changed.Feature}. "
-                + $"Its level is {Features.LevelOf(changed.Feature, level)}; it comes with the program and the format level, and cannot be changed.");
+                $"Invalid update version {changed.MaxVersionLevel} for feature {changed.Feature}. Its level is "
+                + $"{Features.LevelOf(changed.Feature, level)}; it is determined by the Tansu version and the "
+                + "format level, and cannot be changed.");
         }
 
         // Raise the level first: shards can be added only at level 2.
@@ -82,7 +83,7 @@ internal sealed class UpdateFeaturesHandler(ClusterAccess access) : Handler<Upda
         }
         catch (Exception failure) when (CatalogCalls.FailureOf(failure) is { } known)
         {
-            return new AlteredResult(known.Error, "The upgrade has begun, and brokers finish it when the store takes writes again.");
+            return new AlteredResult(known.Error, "The upgrade has started. Brokers will complete it when the store accepts writes again.");
         }
     }
 }

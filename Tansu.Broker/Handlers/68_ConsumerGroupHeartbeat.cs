@@ -61,7 +61,7 @@ internal sealed class ConsumerGroupHeartbeatHandler(GroupAccess groupAccess, Sub
         }
         catch (EntryTooLargeException)
         {
-            return Refuse(ErrorCode.InvalidRequest, "The group's subscriptions or assignment do not fit into an entry. Split the group.");
+            return Refuse(ErrorCode.InvalidRequest, "The group's subscriptions or assignment exceed the maximum log entry size. Split the group.");
         }
     }
 

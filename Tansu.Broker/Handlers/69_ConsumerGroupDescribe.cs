@@ -92,7 +92,7 @@ internal sealed class ConsumerGroupDescribeHandler(GroupAccess groupAccess, Topi
         var names = consumers.Topics.Values.Where(static topic => topic.PartitionCount > 0).ToDictionary(static topic => topic.Id, static topic => topic.Name);
         if (names.Values.Any(name => topicAccess.Check(context, Operation.Describe, ResourceType.Topic, name) != ErrorCode.None))
         {
-            return Refuse(groupId, ErrorCode.TopicAuthorizationFailed, "The group has topics that the client may not describe.");
+            return Refuse(groupId, ErrorCode.TopicAuthorizationFailed, "The group has topics that the client is not authorized to describe.");
         }
 
         return new DescribedGroup

@@ -82,7 +82,7 @@ internal sealed class StreamsGroupHeartbeatHandler(GroupAccess groupAccess, Subs
         }
         catch (EntryTooLargeException)
         {
-            return Refuse(ErrorCode.InvalidRequest, "The group's topology or assignment does not fit into an entry. Split the application.");
+            return Refuse(ErrorCode.InvalidRequest, "The group's topology or assignment exceeds the maximum log entry size. Split the application.");
         }
     }
 

@@ -152,7 +152,7 @@ internal sealed class StreamsGroupDescribeHandler(GroupAccess groupAccess, Topic
 
         if (streams.Active.Topics.Keys.Any(name => topicAccess.Check(context, Operation.Describe, ResourceType.Topic, name) != ErrorCode.None))
         {
-            return Refuse(groupId, ErrorCode.TopicAuthorizationFailed, "The group has topics that the client may not describe.");
+            return Refuse(groupId, ErrorCode.TopicAuthorizationFailed, "The group has topics that the client is not authorized to describe.");
         }
 
         var isDescribed = request.IncludeTopologyDescription && streams.Description.Length > 0;

@@ -29,7 +29,7 @@ internal sealed class StreamsGroupTopologyDescriptionUpdateHandler(GroupAccess g
         if (context.Length > MaxBytes)
         {
             return Answer(
-                ErrorCode.StreamsTopologyDescriptionUpdateFailed, "The description has more than 512 KiB. The application runs without it.");
+                ErrorCode.StreamsTopologyDescriptionUpdateFailed, "The description is larger than 512 KiB. The application runs without it.");
         }
 
         using var writer = new KafkaWriter();

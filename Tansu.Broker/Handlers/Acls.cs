@@ -74,8 +74,8 @@ internal static class Acls
         if (acls.Length > 0 && access.Check(context, Operation.Alter, ResourceType.Cluster, name: null) != ErrorCode.None)
         {
             access.Log.Warning(
-                "{Principal:l} from {Address} has changed ACLs, and may now change no more of them. "
-                + "To give this right back, restart the brokers with SUPER_USERS={SuperUser:l}",
+                "{Principal:l} from {Address} changed ACLs and is no longer authorized to change them. To recover "
+                + "access, restart the brokers with SUPER_USERS={SuperUser:l}",
                 context.Connection.Principal, context.Connection.Address, context.Connection.Principal);
         }
 

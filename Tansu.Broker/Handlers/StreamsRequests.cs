@@ -29,14 +29,15 @@ internal static class StreamsRequests
                 "Regular expressions for source topics are not supported yet.",
             _ when named.Sum(static one => (long)one.Partitions.Length) > StreamsLayoutModule.MaxTasks
                 || Array.Exists(offsets, static all => all.Length > StreamsLayoutModule.MaxTasks) =>
-                $"The member names more than the {StreamsLayoutModule.MaxTasks} tasks that a group may have.",
+                $"The member reports more tasks than the limit of {StreamsLayoutModule.MaxTasks} per group.",
             _ when ids.Any(static id => id.Length > StreamsLayoutModule.MaxIdLength) =>
                 $"A subtopology's id has more than {StreamsLayoutModule.MaxIdLength} characters.",
             _ => null,
         };
         return reason is not null ? Refusal.NewInvalidRequest(reason)
             : request.Topology?.Subtopologies.All(HasItsCopartitions) is false
-                ? Refusal.NewInvalidTopology("A copartition group names a topic that its subtopology does not read.")
+                ? Refusal.NewInvalidTopology(
+                    "A copartition group refers to a topic that its subtopology does not read.")
             : null;
     }
 

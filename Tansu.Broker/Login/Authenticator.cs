@@ -92,14 +92,15 @@ internal sealed class Authenticator : IDisposable
         if (!login.IsDone || login.Exchange is not null)
         {
             throw new KafkaFormatException(
-                $"{handler.Name} came before a login, which this listener requires (clients: security.protocol=SASL_SSL or SASL_PLAINTEXT)");
+                $"{handler.Name} was sent before SASL authentication, which this listener requires (clients: "
+                + "security.protocol=SASL_SSL or SASL_PLAINTEXT)");
         }
 
         _sessions.RequireUser(login);
         if (login.EndsAt is { } end && _timeProvider.GetTimestamp() > end)
         {
             Interlocked.Increment(ref _expiredCount);
-            throw new KafkaFormatException("its session has ended, and the client has not logged in again");
+            throw new KafkaFormatException("the session expired and the client did not re-authenticate");
         }
     }
 
@@ -118,7 +119,7 @@ internal sealed class Authenticator : IDisposable
             return new SaslHandshakeResponse { Mechanisms = [.. _settings.Mechanisms] };
         }
 
-        await FailAsync(context.Connection.RemoteAddress, context.Connection.Address, now, $"{Names.Printable(mechanism)} is none of the mechanisms {string.Join(", ", _settings.Mechanisms)}", cancellationToken);
+        await FailAsync(context.Connection.RemoteAddress, context.Connection.Address, now, $"{Names.Printable(mechanism)} is not one of the enabled mechanisms: {string.Join(", ", _settings.Mechanisms)}", cancellationToken);
         context.EndConnection();
         return new SaslHandshakeResponse { ErrorCode = ErrorCode.UnsupportedSaslMechanism, Mechanisms = [.. _settings.Mechanisms] };
     }
@@ -155,7 +156,7 @@ internal sealed class Authenticator : IDisposable
         var (step, _) = await AnswerAsync(connection, message, cancellationToken);
         if (step.Problem is not null)
         {
-            throw new KafkaFormatException("its login has failed");
+            throw new KafkaFormatException("authentication failed");
         }
 
         var writer = new KafkaWriter();
@@ -241,7 +242,7 @@ internal sealed class Authenticator : IDisposable
 
         _failureDelays.Forget(connection.Address);
         Interlocked.Increment(ref _successCount);
-        _log.Debug("{Principal:l} has logged in from {RemoteAddress} by {Mechanism:l}", connection.Principal, connection.RemoteAddress, exchange.Mechanism);
+        _log.Debug("{Principal:l} authenticated from {RemoteAddress} with {Mechanism:l}", connection.Principal, connection.RemoteAddress, exchange.Mechanism);
         return (step, lifetime ?? default);
 
         static LoginStep Refuse(string why) => LoginStep.Fail(why, why);
@@ -275,7 +276,7 @@ internal sealed class Authenticator : IDisposable
     private async ValueTask FailAsync(string remoteAddress, IPAddress address, long begun, string problem, CancellationToken cancellationToken)
     {
         Interlocked.Increment(ref _failureCount);
-        _complaints.Write(LogEventLevel.Warning, "A login from {RemoteAddress} has failed: {Problem:l}", remoteAddress, problem.ReplaceLineEndings(" "));
+        _complaints.Write(LogEventLevel.Warning, "Authentication failed for {RemoteAddress}: {Problem:l}", remoteAddress, problem.ReplaceLineEndings(" "));
         var left = _failureDelays.Next(address) - _timeProvider.GetElapsedTime(begun);
         if (left > TimeSpan.Zero)
         {

@@ -30,20 +30,20 @@ internal sealed class BearerExchange(TokenSettings settings, TokenKeySource sour
         var field = parts.Skip(1).FirstOrDefault(static part => part.StartsWith(Scheme, StringComparison.OrdinalIgnoreCase));
         if (field is null || parts[0].Split(',') is not ["n" or "y", var asked, ""])
         {
-            return Refuse("a malformed OAUTHBEARER message");
+            return Refuse("malformed OAUTHBEARER message");
         }
 
         try
         {
             var step = await JudgeAsync(field[Scheme.Length..].Trim(), cancellationToken).ConfigureAwait(false);
             return step.User is null || asked is "" or "a=" || asked == $"a={step.User}" ? step : LoginStep.Fail(
-                $"user {Names.Printable(step.User)} wants to be another one",
+                $"user {Names.Printable(step.User)} requested a different authorization id",
                 "Authentication failed: Client requested an authorization id that is different from the token's principal name");
         }
         catch (Exception malformed) when (malformed is JsonException or FormatException or InvalidOperationException
             or ArgumentException or OverflowException)
         {
-            return Refuse("a malformed token");
+            return Refuse("malformed token");
         }
     }
 
@@ -52,23 +52,23 @@ internal sealed class BearerExchange(TokenSettings settings, TokenKeySource sour
         // An encrypted token has five parts, and is kept from the library's code that decrypts and decompresses.
         if (text.AsSpan().Count('.') != 2)
         {
-            return Refuse("a token that is not signed");
+            return Refuse("unsigned token");
         }
 
         var token = new JsonWebToken(text);
         if (token.TryGetHeaderValue<object>("crit", out _))
         {
-            return Refuse("a token with an extension that the broker does not know");
+            return Refuse("the token has an unsupported critical extension");
         }
 
         if (await source.GetAsync(TokenKeys.IdOf(token), cancellationToken).ConfigureAwait(false) is not { } keys)
         {
-            return Refuse("there are no keys to check tokens with");
+            return Refuse("no keys are available to verify tokens");
         }
 
         if (!await keys.HaveSignedAsync(token).ConfigureAwait(false))
         {
-            return Refuse("a token without a valid signature by a known key");
+            return Refuse("the token has no valid signature from a known key");
         }
 
         // Take the claims with the types that they were signed with. The library makes a user of a number.
@@ -89,27 +89,27 @@ internal sealed class BearerExchange(TokenSettings settings, TokenKeySource sour
         var now = timeProvider.GetUtcNow();
         if (TimeOf(claims, "exp") is not { } expires)
         {
-            return Refuse("a token that never expires");
+            return Refuse("the token has no expiration time");
         }
 
         if (expires + settings.ClockSkew <= now)
         {
-            return Refuse("an expired token");
+            return Refuse("expired token");
         }
 
         if (IsEarly(claims))
         {
-            return Refuse("a token that is not valid yet");
+            return Refuse("the token is not valid yet");
         }
 
         if (settings.Issuer is not null && TextOf(claims, "iss") != settings.Issuer)
         {
-            return Refuse("a token of another issuer");
+            return Refuse("wrong token issuer");
         }
 
         if (settings.Audiences.Count > 0 && !settings.Audiences.Any(one => HasAudience(claims, one)))
         {
-            return Refuse("a token for another audience");
+            return Refuse("wrong token audience");
         }
 
         if (GroupsClaim.Read(claims, settings.GroupsClaim, out var groups) is { } problem)
@@ -119,7 +119,7 @@ internal sealed class BearerExchange(TokenSettings settings, TokenKeySource sour
 
         return TextOf(claims, settings.PrincipalClaim) is { Length: > 0 } user
             ? LoginStep.Succeed(user, [], (expires + settings.ClockSkew).ToUnixTimeMilliseconds()) with { Groups = groups }
-            : Refuse($"a token without the claim {settings.PrincipalClaim}");
+            : Refuse($"the token is missing the claim {settings.PrincipalClaim}");
     }
 
     private static string? TextOf(JsonElement claims, string name) =>

@@ -26,7 +26,7 @@ internal static class GroupsClaim
             // Microsoft Entra replaces too many groups by one of these claims.
             var isLeftOut = Find(claims, $"_claim_names.{name}") is not null
                 || (name == "groups" && Find(claims, "hasgroups") is not null);
-            return isLeftOut ? "a token whose issuer has left out the groups; let it send fewer" : null;
+            return isLeftOut ? "the issuer omitted the groups from the token; configure it to send fewer groups" : null;
         }
 
         var names = new List<string>();
@@ -34,7 +34,7 @@ internal static class GroupsClaim
         {
             if (item.ValueKind != JsonValueKind.String || names.Count == MaxGroups)
             {
-                return $"a token whose claim {name} is neither a text nor a list of at most {MaxGroups} texts";
+                return $"the token's claim {name} is neither a string nor a list of at most {MaxGroups} strings";
             }
 
             names.Add(item.GetString()!);

@@ -51,8 +51,10 @@ internal sealed class HalfChangedPasswords(UserDirectory users, ILogger log, Tim
         {
             log.Warning(
                 isDeleted
-                    ? "User {User:l} was deleted for {Mechanism:l} only, and can still log in by {Other:l} and PLAIN"
-                    : "User {User:l} has a new password for {Mechanism:l} and PLAIN only, and the earlier one is still valid for {Other:l}",
+                    ? "User {User:l} was deleted for {Mechanism:l} only, and can still authenticate with {Other:l} "
+                        + "and PLAIN"
+                    : "User {User:l} has a new password for {Mechanism:l} and PLAIN only; the old password is still "
+                        + "valid for {Other:l}",
                 Names.Printable(user), change.Mechanism.Name, other.Name);
         }
     }

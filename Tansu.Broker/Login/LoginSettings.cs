@@ -58,14 +58,15 @@ internal sealed record LoginSettings
         if (Tokens.Issuer is null)
         {
             log.Warning(
-                "Tokens of any issuer that signs with the keys of --oauth-jwks-url are accepted, such as other tenants "
-                + "of Microsoft Entra. Set --oauth-issuer to the issuer of this cluster's tokens");
+                "Tokens from any issuer that signs with the keys of --oauth-jwks-url are accepted, such as other "
+                + "tenants of Microsoft Entra. Set --oauth-issuer to the issuer of this cluster's tokens");
         }
 
         if (Tokens.Audiences.Count == 0)
         {
             log.Warning(
-                "Tokens for any service of their issuer are accepted as logins. Set --oauth-audience to the audience of this cluster's tokens");
+                "Tokens for any audience are accepted, even those issued for other services. Set --oauth-audience "
+                + "to the audience of this cluster's tokens");
         }
     }
 

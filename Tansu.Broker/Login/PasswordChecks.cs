@@ -44,7 +44,7 @@ internal sealed class PasswordChecks(int places, int maxWaiting = PasswordChecks
         {
             if (Interlocked.Increment(ref _waiting) > maxWaiting)
             {
-                throw new KafkaFormatException("too many clients are logging in by PLAIN");
+                throw new KafkaFormatException("too many concurrent PLAIN authentications");
             }
 
             await _places.WaitAsync(cancellationToken).ConfigureAwait(false);

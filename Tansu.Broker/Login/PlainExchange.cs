@@ -19,23 +19,23 @@ internal sealed class PlainExchange(UserDirectory users, PasswordChecks checks) 
     {
         if (message.Length > MaxMessageBytes)
         {
-            return LoginStep.Fail($"a PLAIN message of {message.Length} bytes");
+            return LoginStep.Fail($"PLAIN message too large ({message.Length} bytes)");
         }
 
         // The message has the user to become, the user and the password, with zero bytes between.
         if (Encoding.UTF8.GetString(message.Span).Split('\0') is not [var asked, var user, var password])
         {
-            return LoginStep.Fail("a malformed PLAIN message", "Invalid SASL/PLAIN response: expected 3 tokens");
+            return LoginStep.Fail("malformed PLAIN message", "Invalid SASL/PLAIN response: expected 3 tokens");
         }
 
         if (user.Length == 0)
         {
-            return LoginStep.Fail("no user", "Authentication failed: username not specified");
+            return LoginStep.Fail("missing username", "Authentication failed: username not specified");
         }
 
         if (password.Length == 0)
         {
-            return LoginStep.Fail("no password", "Authentication failed: password not specified");
+            return LoginStep.Fail("missing password", "Authentication failed: password not specified");
         }
 
         var known = users.FindNewest(user);
@@ -43,13 +43,13 @@ internal sealed class PlainExchange(UserDirectory users, PasswordChecks checks) 
         if (!await checks.MatchAsync(user, mechanism, keys, password, cancellationToken).ConfigureAwait(false) || known is null)
         {
             return LoginStep.Fail(
-                known is null ? "an unknown user" : $"a wrong password for user {Names.Printable(user)}",
+                known is null ? "unknown user" : $"wrong password for user {Names.Printable(user)}",
                 "Authentication failed: Invalid username or password");
         }
 
         return asked.Length > 0 && asked != user
             ? LoginStep.Fail(
-                $"user {Names.Printable(user)} wants to be another one",
+                $"user {Names.Printable(user)} requested a different authorization id",
                 "Authentication failed: Client requested an authorization id that is different from username")
             : LoginStep.Succeed(user, []);
     }

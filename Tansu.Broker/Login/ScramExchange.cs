@@ -27,7 +27,7 @@ internal sealed class ScramExchange(ScramMechanism mechanism, UserDirectory user
     {
         if (message.Length > MaxMessageBytes)
         {
-            return new ValueTask<LoginStep>(LoginStep.Fail($"a SCRAM message of {message.Length} bytes"));
+            return new ValueTask<LoginStep>(LoginStep.Fail($"SCRAM message too large ({message.Length} bytes)"));
         }
 
         var text = Encoding.UTF8.GetString(message.Span);
@@ -41,7 +41,7 @@ internal sealed class ScramExchange(ScramMechanism mechanism, UserDirectory user
         if (parts.Length < 4 || parts[0] is not ("n" or "y") || !IsName(parts[1], "a=", mayBeMissing: true, out var asked)
             || !IsName(parts[2], "n=", mayBeMissing: false, out var user) || !parts[3].StartsWith("r=", StringComparison.Ordinal) || parts[3].Length == 2)
         {
-            return LoginStep.Fail("a malformed first SCRAM message");
+            return LoginStep.Fail("malformed SCRAM client-first message");
         }
 
         var keys = users.Find(user, mechanism);
@@ -71,7 +71,7 @@ internal sealed class ScramExchange(ScramMechanism mechanism, UserDirectory user
         if (proofAt < 0 || parts[0] != first.Binding || !parts[1].StartsWith("r=", StringComparison.Ordinal)
             || !parts[1].EndsWith(first.Nonce, StringComparison.Ordinal))
         {
-            return LoginStep.Fail("a malformed last SCRAM message");
+            return LoginStep.Fail("malformed SCRAM client-final message");
         }
 
         var signed = Encoding.UTF8.GetBytes(first.Transcript + message[..proofAt]);
@@ -86,12 +86,12 @@ internal sealed class ScramExchange(ScramMechanism mechanism, UserDirectory user
         var isRight = CryptographicOperations.FixedTimeEquals(mechanism.Hash(proof), first.Keys.StoredKey);
         if (!isProof || !isRight || !first.IsKnown)
         {
-            return LoginStep.Fail(first.IsKnown ? $"a wrong password for user {Names.Printable(first.User)}" : $"an unknown user, or one without keys for {Mechanism}");
+            return LoginStep.Fail(first.IsKnown ? $"wrong password for user {Names.Printable(first.User)}" : $"unknown user, or no {Mechanism} credentials for the user");
         }
 
         return first.Asked.Length > 0 && first.Asked != first.User
             ? LoginStep.Fail(
-                $"user {Names.Printable(first.User)} wants to be another one",
+                $"user {Names.Printable(first.User)} requested a different authorization id",
                 "Authentication failed: Client requested an authorization id that is different from username")
             : LoginStep.Succeed(first.User, Encoding.UTF8.GetBytes("v=" + Convert.ToBase64String(mechanism.Sign(first.Keys.ServerKey, signed))));
     }

@@ -79,7 +79,7 @@ internal sealed class TokenKeySource(Uri url, ILogger log, TimeProvider timeProv
         catch (Exception failure) when (
             failure is IOException or UnauthorizedAccessException or JsonException or FormatException)
         {
-            log.Warning("The keys for OAUTHBEARER at {Url} cannot be read, earlier ones stay in force: {Reason:l}", url.GetComponents(UriComponents.SchemeAndServer | UriComponents.Path, UriFormat.UriEscaped), failure.Message);
+            log.Warning("Cannot read the OAUTHBEARER keys at {Url}; previously loaded keys remain in use: {Reason:l}", url.GetComponents(UriComponents.SchemeAndServer | UriComponents.Path, UriFormat.UriEscaped), failure.Message);
         }
     }
 
@@ -88,5 +88,5 @@ internal sealed class TokenKeySource(Uri url, ILogger log, TimeProvider timeProv
 
     private async Task<byte[]> ReadFileAsync() => new FileInfo(url.LocalPath).Length <= MaxBytes
         ? await File.ReadAllBytesAsync(url.LocalPath).ConfigureAwait(false)
-        : throw new IOException($"it has more than {MaxBytes} bytes");
+        : throw new IOException($"it is larger than {MaxBytes} bytes");
 }

@@ -35,13 +35,13 @@ internal sealed class TokenKeys
             || keys.ValueKind != JsonValueKind.Array
             || keys.GetArrayLength() > MaxKeys)
         {
-            throw new FormatException("it is no JWKS document, or has too many keys");
+            throw new FormatException("it is not a JWKS document, or has too many keys");
         }
 
         _keys = [.. keys.EnumerateArray().SelectMany(Read).Where(IsUsable)];
         if (_keys.Count == 0 && keys.GetArrayLength() > 0)
         {
-            throw new FormatException("it has no key that the broker can use");
+            throw new FormatException("it contains no supported key");
         }
     }
 

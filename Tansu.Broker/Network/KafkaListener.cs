@@ -121,7 +121,7 @@ public sealed class KafkaListener : IAsyncDisposable
         }
         catch (TimeoutException)
         {
-            _log.Warning("{Count} connections were closed with requests unanswered", ConnectionCount);
+            _log.Warning("{Count} connections were closed with requests still in flight", ConnectionCount);
             foreach (var connection in _connections.Values)
             {
                 connection.Wire.Abort();
@@ -153,7 +153,7 @@ public sealed class KafkaListener : IAsyncDisposable
             return false;
         }
 
-        const string Why = "Refusing the connection from {RemoteAddress}: {Count} are open";
+        const string Why = "Rejecting the connection from {RemoteAddress}: connection limit reached ({Count} open)";
         Refuse(connection, Why, peer.ToString(), _resources.ConnectionCount);
         return true;
     }
@@ -165,7 +165,7 @@ public sealed class KafkaListener : IAsyncDisposable
         var (address, remote) = (client.Address, client.ToString());
         if (!_resources.Addresses.TryAdd(address))
         {
-            const string Why = "Refusing the connection from {RemoteAddress}: its address has {Count} open";
+            const string Why = "Rejecting the connection from {RemoteAddress}: per-IP limit reached ({Count} open)";
             Refuse(transport, Why, remote, _options.MaxConnectionsPerAddress);
         }
         else if (processor.Admit(address) is { Ticks: > 0 } delay)
@@ -215,7 +215,8 @@ public sealed class KafkaListener : IAsyncDisposable
                     Interlocked.Increment(ref _refusedConnectionCount);
                     _complaints.Write(
                         LogEventLevel.Warning,
-                        "Closing the oldest connection without a login, from {RemoteAddress}: {Count} such connections are open",
+                        "Closing the oldest unauthenticated connection, from {RemoteAddress}: {Count} such "
+                        + "connections are open",
                         closed.RemoteAddress,
                         _options.MaxStrangers);
                 }
@@ -250,7 +251,8 @@ public sealed class KafkaListener : IAsyncDisposable
     {
         _complaints.Write(
             LogEventLevel.Warning,
-            "Refusing the connection from {RemoteAddress}: its address has opened too many, and gets the next one in {DelayMs} ms",
+            "Rejecting the connection from {RemoteAddress}: per-IP connection rate exceeded; the next connection is "
+            + "allowed in {DelayMs} ms",
             remote,
             (long)delay.TotalMilliseconds);
         if (Interlocked.Increment(ref _delayedCount) > MaxDelayed)

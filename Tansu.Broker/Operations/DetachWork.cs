@@ -28,7 +28,7 @@ internal static class DetachWork
         if (cluster.Standby is { Stores: var stores })
         {
             throw OperationRefusal.Of(
-                $"this broker still updates {stores.Other.Name}: first restart all brokers with "
+                $"this broker is still replicating to {stores.Other.Name}: first restart all brokers with "
                 + $"--storage-engine {stores.Own.Name} and without --standby-store");
         }
 

@@ -31,7 +31,7 @@ internal sealed class DumpWork
     {
         if (dump is { From: < 0 } or { Count: < 0 } or { Part: < 0 })
         {
-            throw OperationRefusal.Of(ErrorCode.InvalidRequest, "a number of the dump is negative");
+            throw OperationRefusal.Of(ErrorCode.InvalidRequest, "dump parameters must not be negative");
         }
 
         // The budget for responses is half of the limit, so at most two pages are made at a time.
@@ -41,7 +41,8 @@ internal sealed class DumpWork
         if (snapshotBytes > limitBytes)
         {
             throw OperationRefusal.Of(
-                "the broker has too little memory to read its snapshots: dump the store itself, with --storage-engine");
+                "the broker does not have enough memory to read its snapshots: dump the store directly with "
+                + "--storage-engine");
         }
 
         try
@@ -70,7 +71,7 @@ internal sealed class DumpWork
             // A store's own words may name its user or access key, so only the log gets them.
             access.Log.Warning("Cannot read the store for a dump: {Reason:l}", failure.Message);
             throw OperationRefusal.Of(
-                ErrorCode.KafkaStorageError, "the broker cannot read its store: its log says why");
+                ErrorCode.KafkaStorageError, "the broker cannot read its store: see the broker log for the cause");
         }
     }
 

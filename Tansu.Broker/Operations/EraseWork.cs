@@ -11,7 +11,7 @@ internal static class EraseWork
 {
     /// <summary>The limits of erasures. The tool pauses between its requests, so none waits here.</summary>
     public static readonly JobKind Kind =
-        new(16, TimeSpan.Zero, "too many erasures are under way: try again when they have ended");
+        new(16, TimeSpan.Zero, "too many erasures are in progress: try again when they have finished");
 
     /// <summary>The most restores, and the most places of one kind, that a report names.</summary>
     private const int MostNamed = 100;
@@ -36,7 +36,7 @@ internal static class EraseWork
         // A store's own words may name its user or access key, so only the log gets them.
         return await erasure.Completion.WaitAsync(job.Ending.Token)
             ? ReportOf(erasure)
-            : throw OperationRefusal.Of("some deleted records are not erased: the broker's log says why");
+            : throw OperationRefusal.Of("some deleted records are not erased: see the broker log for the cause");
     }
 
     private static ErasureReport ReportOf(Erasure erasure) => new(

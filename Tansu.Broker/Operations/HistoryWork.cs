@@ -21,7 +21,7 @@ internal sealed class HistoryWork(
 {
     /// <summary>The limits of jobs on the history.</summary>
     public static readonly JobKind Kind =
-        new(32, TimeSpan.FromMilliseconds(250), "too many requests read the history: try again later");
+        new(32, TimeSpan.FromMilliseconds(250), "too many concurrent recovery requests: try again later");
 
     private ClusterHistory History => cluster.History;
 
@@ -116,7 +116,7 @@ internal sealed class HistoryWork(
     {
         if (refusal is not null)
         {
-            throw new RestoreException(Errors.Describe(refusal) ?? "the catalog does not take the change");
+            throw new RestoreException(Errors.Describe(refusal) ?? "the change was rejected by the metadata log");
         }
     }
 }

@@ -29,7 +29,7 @@ internal static class LagWork
         {
             return denied == Codec.ErrorCode.None
                 ? []
-                : throw OperationRefusal.Of(denied, "the lag needs an ACL for Describe on the group");
+                : throw OperationRefusal.Of(denied, "reading the lag needs an ACL for Describe on the group");
         }
 
         await access.Messages.HoldResponseAsync(

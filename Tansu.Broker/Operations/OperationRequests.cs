@@ -53,7 +53,7 @@ internal sealed class OperationRequests(
         var (_, error) = await AnswerAsync(
             ServiceFor(context, mayStartChange: true),
             () => OperationForm.CallOf(one.ResourceName, [.. one.Configs.Select(static item => item.Value ?? "")])
-                is { Operation.Changes: true } call ? call : throw new FormatException("the operation is no change"));
+                is { Operation.Changes: true } call ? call : throw new FormatException("the operation is read-only"));
         var result = new IncrementalAlterConfigsResponse.AlterConfigsResourceResponse
         {
             ErrorCode = error?.Code ?? ErrorCode.None,

@@ -61,14 +61,16 @@ internal sealed class OperationService(
         {
             ReadDump dump =>
                 new(await DumpWork.ReadAsync(Enter(Operation.Alter, "a dump").Cluster, access, context, dump)),
-            ReadAudit audit => new(await ReadAuditAsync(Enter(Operation.DescribeConfigs, "the audit trail"), audit)),
+            ReadAudit audit =>
+                new(await ReadAuditAsync(Enter(Operation.DescribeConfigs, "reading the audit trail"), audit)),
             Survey survey => new(await SurveyAsync(SurveyWork.QuestionOf(survey))),
             CloseConnection close => await CloseAsync(call, Enter(Operation.Alter, "closing a connection"), close),
             ReadLagTimes read => new(await LagWork.ReadAsync(topics, context, read)),
             ListTables => new(await ListTablesAsync()),
             PreviewTable preview => new(await PreviewWork.RunAsync(topics, context, preview)),
-            DescribeStandby => new(await StandbyWork.DescribeAsync(Enter(Operation.DescribeConfigs, "the standby"))),
-            SwitchStore order => await SwitchAsync(call, order, Enter(Operation.Alter, "a switch")),
+            DescribeStandby =>
+                new(await StandbyWork.DescribeAsync(Enter(Operation.DescribeConfigs, "reading the standby status"))),
+            SwitchStore order => await SwitchAsync(call, order, Enter(Operation.Alter, "a switchover")),
             DetachStandby order => await DetachAsync(call, order, Enter(Operation.Alter, "detaching the standby")),
             PlanErasure => new(await EraseWork.PlanAsync(Enter(Operation.Alter, "an erasure").Cluster)),
             Erase => await EraseAsync(call, Enter(Operation.Alter, "an erasure")),
@@ -182,13 +184,13 @@ internal sealed class OperationService(
     private Task<OperationAnswer> OnHistoryAsync<TReport>(OperationCall call, Func<HistoryWork, Task<TReport>> run)
         where TReport : class
     {
-        var admin = Enter(Operation.Alter, "the history");
+        var admin = Enter(Operation.Alter, "point-in-time recovery");
         var submit = access.SubmitterFor(context);
         return FollowAsync(call, JobOf(call, admin, HistoryWork.Kind, Start, out _));
 
         Task<object> Start(OperationJob job)
         {
-            job.Tell("reading the history");
+            job.Tell("reading recovery data");
             return Task.Run<object>(async () => await run(new HistoryWork(admin.Cluster, access, submit, job)));
         }
     }
@@ -236,13 +238,14 @@ internal sealed class OperationService(
 
         if (failure is null or RestoreException or StateFullException or EntryTooLargeException)
         {
-            return OperationRefusal.Of(failure?.Message ?? "the broker stops");
+            return OperationRefusal.Of(failure?.Message ?? "the broker is shutting down");
         }
 
         // A store's own words may name its user or access key, so only the log gets them.
-        access.Log.Warning("Cannot work on the history: {Kind:l}: {Reason:l}", failure.GetType().Name, failure.Message);
+        access.Log.Warning("Recovery operation failed: {Kind:l}: {Reason:l}", failure.GetType().Name, failure.Message);
         return OperationRefusal.Of(operation.Changes
-            ? "the broker has failed: its log says why, and `tansu audit` shows whether the change was made"
-            : "the broker cannot read the history: its log says why");
+            ? "the operation failed: see the broker log for the cause, and `tansu audit` for whether the change was "
+                + "made"
+            : "the broker cannot read the recovery data: see the broker log for the cause");
     }
 }

@@ -15,7 +15,7 @@ namespace Tansu.Broker.Operations;
 internal static class StandbyWork
 {
     /// <summary>The limits of switches. No request waits, since the switch closes its connection.</summary>
-    public static readonly JobKind Kind = new(1, TimeSpan.Zero, "another switch is under way");
+    public static readonly JobKind Kind = new(1, TimeSpan.Zero, "another switchover is in progress");
 
     /// <summary>A standby counts as behind from this lag on.</summary>
     private const long BehindMs = 30_000;
@@ -26,7 +26,7 @@ internal static class StandbyWork
         if (cluster.StandbyNote is { } note)
         {
             log.Warning(
-                "This broker refuses writes, because its store {Role:l}",
+                "This broker rejects writes because its store {Role:l}",
                 ClusterMovedException.Describe(note.Role, note.OtherUrl));
         }
 
@@ -36,7 +36,7 @@ internal static class StandbyWork
         {
             problems.Add(
                 "standby",
-                "Run `tansu standby status`, and read the log of this broker.",
+                "Run `tansu standby status` and check this broker's log.",
                 () => standby.IsFollowing ? ProblemOf(standby.Status) : null);
         }
     }
@@ -90,7 +90,8 @@ internal static class StandbyWork
         if (StoreUrl.DirectoryOf(standby.Stores.Other.Url) is not null
             && (cluster.Nodes.All.Count > 1 || cluster.Peers is { Linked.Count: > 0 }))
         {
-            throw OperationRefusal.Of("a directory serves one broker: stop the others before the switch");
+            throw OperationRefusal.Of(
+                "a directory store supports only one broker: stop the others before the switchover");
         }
 
         try
@@ -105,8 +106,9 @@ internal static class StandbyWork
         catch (Exception failure) when (failure is not RestoreException && !cluster.Completion.IsCompleted)
         {
             // A store's own words may name its user or access key, so only the log gets them.
-            log.Warning("Cannot switch to the standby: {Reason:l}", failure.Message);
-            throw OperationRefusal.Of("a store has failed: the broker's log says why. See `tansu standby status`");
+            log.Warning("Switchover to the standby failed: {Reason:l}", failure.Message);
+            throw OperationRefusal.Of(
+                "a storage request failed: see the broker log for the cause, and run `tansu standby status`");
         }
 
         job.Tell("opening the standby");

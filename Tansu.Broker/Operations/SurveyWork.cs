@@ -14,10 +14,10 @@ internal sealed class SurveyWork(ISurveyor? surveyor, TopicAccess topics, Reques
         new(16, TimeSpan.FromMilliseconds(500), "too many connections are being closed: try again");
 
     private const int MostWords = 16;
-    private const string Unknown = "the question is not known";
+    private const string Unknown = "unknown diagnostic query";
 
     private ISurveyor Brokers => surveyor ?? throw OperationRefusal.Of(
-        ErrorCode.UnsupportedVersion, "a broker within a test's process answers no surveys");
+        ErrorCode.UnsupportedVersion, "an in-process test broker does not support diagnostic queries");
 
     /// <summary>Validates a client's survey, and returns its question.</summary>
     public static SurveyQuestion QuestionOf(Survey survey) =>
@@ -28,11 +28,11 @@ internal sealed class SurveyWork(ISurveyor? surveyor, TopicAccess topics, Reques
     /// <summary>The ACL on the cluster that a question needs, and its name in a refusal.</summary>
     public static (Operation Needed, string Subject) NeedOf(SurveyQuestion question) => question switch
     {
-        SurveyQuestion.Problems => (Operation.Describe, "the list of problems"),
-        SurveyQuestion.Cost => (Operation.Describe, "the bill"),
+        SurveyQuestion.Problems => (Operation.Describe, "listing problems"),
+        SurveyQuestion.Cost => (Operation.Describe, "a cost estimate"),
 
         // Clients have users and addresses, as the audit trail does.
-        SurveyQuestion.Top or SurveyQuestion.Connections => (Operation.DescribeConfigs, "a list of clients"),
+        SurveyQuestion.Top or SurveyQuestion.Connections => (Operation.DescribeConfigs, "listing clients"),
         SurveyQuestion.Support => (Operation.Alter, "a support bundle"),
         _ => throw OperationRefusal.Of(ErrorCode.InvalidRequest, Unknown),
     };
@@ -66,7 +66,7 @@ internal sealed class SurveyWork(ISurveyor? surveyor, TopicAccess topics, Reques
         if (report.Connections is not [var closed])
         {
             throw OperationRefusal.Of(report.Missing.Length > 0
-                ? $"the connection was not found, but broker {string.Join(", ", report.Missing)} has not answered"
+                ? $"the connection was not found, but broker {string.Join(", ", report.Missing)} did not respond"
                 : "no broker has this connection: `tansu connections` lists the ids");
         }
 

@@ -107,7 +107,7 @@ internal sealed class ProducePlan(
         {
             foreach (var batch in part.Batches.Where(static batch => batch.Recompression is { Result: null }))
             {
-                const string message = "With the topic's compression.type the batch is above max.message.bytes.";
+                const string message = "The batch exceeds max.message.bytes with the topic's compression.type.";
                 Refuse(batch.Answer, ErrorCode.MessageTooLarge, message);
             }
 
@@ -395,7 +395,7 @@ internal sealed class ProducePlan(
         var producer = _transaction.Producer;
         if (producer.ProducerId != header.ProducerId || producer.Epoch != header.ProducerEpoch)
         {
-            Refuse(answer, ErrorCode.InvalidProducerIdMapping, "The transactional batches of a request must be of one producer.");
+            Refuse(answer, ErrorCode.InvalidProducerIdMapping, "All transactional batches in a request must come from the same producer.");
             return false;
         }
 

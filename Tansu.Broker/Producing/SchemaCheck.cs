@@ -57,11 +57,11 @@ internal sealed record SchemaCheck(
         {
             var isLate = failure is OperationCanceledException or TimeoutException;
             all[done].Answer.ErrorMessage = isLate
-                ? "The records could not be compared with their schemas in time."
-                : "The broker cannot read the topic's schemas now.";
+                ? "Schema validation timed out."
+                : "The topic's schemas are temporarily unavailable.";
             if (!isLate && recordAccess.MayLogRefusal())
             {
-                recordAccess.Log.Warning("Records are refused, since their schemas cannot be read: {Reason}", failure.Message);
+                recordAccess.Log.Warning("Rejecting records because their schemas cannot be read: {Reason}", failure.Message);
             }
 
             foreach (var check in all.Skip(done))
@@ -79,7 +79,7 @@ internal sealed record SchemaCheck(
             if (!warned.ContainsKey(id) && access.MayLogRefusal() && warned.TryAdd(id, true))
             {
                 access.Log.Warning(
-                    "Topic {Topic} validates without the pattern {Pattern} of schema {Id}: Tansu cannot run it.",
+                    "Validation of topic {Topic} ignores the unsupported pattern {Pattern} in schema {Id}.",
                     Topic, pattern, id);
             }
         }
@@ -94,8 +94,9 @@ internal sealed record SchemaCheck(
         if (bytes > budget.LimitBytes)
         {
             Answer.ErrorCode = ErrorCode.MessageTooLarge;
-            Answer.ErrorMessage = $"With schema validation a batch may decompress to {budget.LimitBytes / BufferCopies} "
-                + "bytes: send smaller batches, or raise --memory-limit.";
+            Answer.ErrorMessage =
+                $"With schema validation a batch may decompress to at most {budget.LimitBytes / BufferCopies} bytes: "
+                + "send smaller batches, or raise --memory-limit.";
             return;
         }
 
@@ -124,7 +125,7 @@ internal sealed record SchemaCheck(
         // Most clients show no reason, and only the operator can remove this one.
         if (validator.Unchecked is { } gap && access.MayLogRefusal())
         {
-            access.Log.Warning("A record is refused: {Reason}", gap);
+            access.Log.Warning("Schema validation rejected a record: {Reason}", gap);
         }
 
         if (faults is [var first, ..])

@@ -84,7 +84,7 @@ internal sealed class SchemaValidator(SchemaRegistry registry)
 
                 if (problem is not null)
                 {
-                    faults.Add((place.Index, faults.Count < MostReasons ? Reason(rule, problem) : "Invalid too."));
+                    faults.Add((place.Index, faults.Count < MostReasons ? Reason(rule, problem) : "Also invalid."));
                     break;
                 }
             }
@@ -111,7 +111,7 @@ internal sealed class SchemaValidator(SchemaRegistry registry)
         var framing = new Framing(0, null, payload, IsFramed: false);
         if (rule.NamesSchema && !Framing.TryRead(record, rule.IsAboutKeys, out framing))
         {
-            return $"names no schema. Write it with a serializer that uses subject {SubjectText(rule)}";
+            return $"has no schema ID. Produce it with a serializer that uses subject {SubjectText(rule)}";
         }
 
         var found = _last[rule.IsAboutKeys ? 0 : 1];
@@ -151,13 +151,14 @@ internal sealed class SchemaValidator(SchemaRegistry registry)
 
         if (gap is not null)
         {
-            var refusal = $"cannot be validated by schema {known.Id} of subject {SubjectText(rule)}. "
-                + $"Change the schema, or let the topic validate only ids: {gap}";
+            var refusal =
+                $"cannot be validated against schema {known.Id} of subject {SubjectText(rule)}. Change the schema, "
+                + $"or configure the topic to validate only ids: {gap}";
             Unchecked ??= Reason(rule, refusal);
             return refusal;
         }
 
-        return problem is null ? null : $"does not fit schema {known.Id}: {problem}";
+        return problem is null ? null : $"does not match schema {known.Id}: {problem}";
     }
 
     private async ValueTask<Found> FindAsync(SchemaRule rule, int id, Guid? guid)
@@ -217,8 +218,9 @@ internal sealed class SchemaValidator(SchemaRegistry registry)
         private (string? Name, bool IsThere) _lastType;
 
         public string Absence => Rule.NamesSchema
-            ? $"names schema {(object?)Guid ?? Id}, which subject {SubjectText(Rule)} does not have. Register it there"
-            : $"must fit subject {Rule.RuleSubject}, which has no schema. Register one";
+            ? $"uses schema {(object?)Guid ?? Id}, which is not registered under subject {SubjectText(Rule)}. "
+                + "Register it there"
+            : $"must match subject {Rule.RuleSubject}, which has no schema. Register one";
 
         /// <summary>Whether the subject that is named after a datum's type has the schema.</summary>
         public bool IsOfTypesSubject(in Framing framing, RegistryState state)

@@ -66,14 +66,14 @@ internal sealed class AclVerdicts
     {
         if (IsOpen && !before.IsOpen)
         {
-            return $"{(before.HasAcls ? "The last ACL was deleted" : "A broker has opened the cluster")}, so every "
-                + "client that can connect may now read, write and delete everything. To close the cluster, create an "
-                + "ACL, or restart the brokers with SUPER_USERS or ALLOW_EVERYONE_IF_NO_ACL_FOUND=false";
+            return $"{(before.HasAcls ? "The last ACL was deleted" : "A broker was started with --open-cluster")}, "
+                + "so every client that can connect may now read, write and delete everything. To restrict access, "
+                + "create an ACL, or restart the brokers with SUPER_USERS or ALLOW_EVERYONE_IF_NO_ACL_FOUND=false";
         }
 
         if (_allowsWithoutAcl && !before._allowsWithoutAcl)
         {
-            return "A broker has opened the cluster, so everybody may now use each resource that has no ACL";
+            return "A broker was started with --open-cluster, so any client may now use any resource that has no ACL";
         }
 
         var bare = _allowsWithoutAcl && !ReferenceEquals(_acls, before._acls)
@@ -81,8 +81,8 @@ internal sealed class AclVerdicts
             : [];
         return bare is [var first, ..]
             ? $"The last ACL of {first.Type} {first.Name}{(bare.Length > 1 ? $" and of {bare.Length - 1} more" : "")} "
-                + "was deleted. With ALLOW_EVERYONE_IF_NO_ACL_FOUND=true, everybody may use "
-                + "a resource that no ACL covers"
+                + "was deleted. With ALLOW_EVERYONE_IF_NO_ACL_FOUND=true, any client may use a resource that no ACL "
+                + "covers"
             : null;
     }
 

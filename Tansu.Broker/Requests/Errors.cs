@@ -116,8 +116,8 @@ internal static class Errors
     public static string Describe(RecordBatchOutcome outcome) => outcome switch
     {
         RecordBatchOutcome.Empty => "A produce request must carry exactly one record batch per partition; this one carries none.",
-        RecordBatchOutcome.Truncated => "The record batch is shorter than its length says.",
-        RecordBatchOutcome.BadLength => "The record batch's length is impossible.",
+        RecordBatchOutcome.Truncated => "The record batch is shorter than its declared length.",
+        RecordBatchOutcome.BadLength => "The record batch's length is invalid.",
         RecordBatchOutcome.OldMagic => "Only record batches of magic 2 are accepted.",
         RecordBatchOutcome.UnknownMagic => "The record batch's magic is unknown.",
         RecordBatchOutcome.CodecNotAllowed => "zstd needs Produce version 7 or newer.",
@@ -128,7 +128,7 @@ internal static class Errors
         RecordBatchOutcome.UnknownCodec => "The record batch's compression codec is unknown.",
         RecordBatchOutcome.BadCount => "The record batch's record count does not match its records.",
         RecordBatchOutcome.ControlBatchFromClient => "Clients may not write control batches.",
-        RecordBatchOutcome.BadSequence => "The record batch's producer id, epoch and sequence contradict each other.",
+        RecordBatchOutcome.BadSequence => "The record batch's producer id, epoch and sequence are inconsistent.",
         RecordBatchOutcome.BadTimestamp => "A record's timestamp is out of the range that the topic allows.",
         RecordBatchOutcome.BadCompression => "The record batch cannot be decompressed.",
         RecordBatchOutcome.DecompressedTooLarge => "The record batch decompresses to more than 128 MiB, or has a zstd window or a snappy block above 32 MiB.",

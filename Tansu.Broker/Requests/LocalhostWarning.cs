@@ -32,8 +32,9 @@ internal sealed class LocalhostWarning(IReadOnlyList<Listener> listeners, ILogge
         {
             var name = listeners.Count > 1 ? client.Listener + "=" : "";
             log.Warning(
-                "The client at {RemoteAddress} is told to connect to {Host:l}:{Port}, which is its own machine and not broker {NodeId}. "
-                + "Start that broker with --advertised-listener-url {Name:l}tcp://<name or IP address of its machine>:{Port}",
+                "The client at {RemoteAddress} was given the advertised address {Host:l}:{Port}, which points to "
+                + "the client's own machine instead of broker {NodeId}. Start that broker with "
+                + "--advertised-listener-url {Name:l}tcp://<name or IP address of its machine>:{Port}",
                 client.RemoteAddress, node.Host, node.Port, node.Id, name, node.Port);
         }
     }

@@ -112,12 +112,13 @@ internal sealed class RequestDispatcher(ApiTable apis, ILogger log) : IRequestPr
     {
         if (!apis.TryFind(apiKey, out var handler))
         {
-            throw new KafkaFormatException($"API {apiKey} is not served");
+            throw new KafkaFormatException($"API {apiKey} is not supported");
         }
 
         return handler.Serves(version) || handler is IVersionRefuser
             ? handler
             : throw new KafkaFormatException(
-                $"{handler.Name} version {version} is not served, {handler.LowestVersion} to {handler.HighestVersion} are");
+                $"{handler.Name} version {version} is not supported; the supported versions are "
+                + $"{handler.LowestVersion} to {handler.HighestVersion}");
     }
 }

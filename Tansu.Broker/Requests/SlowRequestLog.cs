@@ -25,13 +25,14 @@ internal sealed class SlowRequestLog(TimeSpan threshold, RateLimitedLog log)
                 "Slow request: {Request:l} took {Times:l}",
                 string.Create(
                     CultureInfo.InvariantCulture,
-                    $"{handler.Name} version {context.Version} of {Printable(context.ClientId)} at {context.Connection.RemoteAddress}"),
+                    $"{handler.Name} version {context.Version} from {Printable(context.ClientId)} at "
+                    + $"{context.Connection.RemoteAddress}"),
                 times.ToString());
         }
     }
 
     /// <summary>A client's id on one line, since it may contain any character.</summary>
     private static string Printable(string? clientId) => clientId is null
-        ? "a client without a name"
+        ? "a client with no client.id"
         : string.Concat(clientId.Take(MaxClientIdLength).Select(static letter => char.IsControl(letter) ? '?' : letter));
 }

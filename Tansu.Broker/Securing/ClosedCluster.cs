@@ -26,15 +26,16 @@ internal sealed class ClosedCluster(Cluster cluster, BrokerSettings settings, Au
         {
             await StoreAsync(isClosed: false);
             log.Warning(
-                "--open-cluster has opened a cluster that required authentication. Unless there are ACLs, every client that can connect may read, "
-                + "write and delete everything");
+                "--open-cluster removed this cluster's authentication requirement. Unless there are ACLs, every "
+                + "client that can connect may read, write and delete everything");
         }
         else if (Security.isClosed(catalog.Security))
         {
             log.Warning(
-                "This cluster is closed, since one of its brokers required authentication or ACLs, and this broker requires neither. Its clients may "
-                + "do only what ACLs and SUPER_USERS allow User:ANONYMOUS. Give it the settings of the other brokers, or open the cluster to "
-                + "everybody with --open-cluster true");
+                "This cluster requires authentication because one of its brokers was configured with "
+                + "authentication or ACLs, but this broker has neither. Its clients may do only what ACLs and "
+                + "SUPER_USERS allow User:ANONYMOUS. Configure it like the other brokers, or remove the "
+                + "requirement with --open-cluster true");
         }
     }
 
@@ -54,7 +55,7 @@ internal sealed class ClosedCluster(Cluster cluster, BrokerSettings settings, Au
         }
         catch (TimeoutException failure)
         {
-            throw new StoreUnavailableException($"The store has not taken in time that the cluster is {(isClosed ? "closed" : "open")}.", failure);
+            throw new StoreUnavailableException($"Timed out storing that authentication is {(isClosed ? "required" : "not required")}.", failure);
         }
     }
 }

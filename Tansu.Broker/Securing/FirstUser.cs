@@ -29,8 +29,8 @@ internal sealed class FirstUser(Cluster cluster, UserDirectory users, Auditor au
         if (!users.IsEmpty)
         {
             log.Warning(
-                "User {User} was not created, since the cluster has other users. Create it with `tansu user create`; "
-                + "if nobody may do that, see \"Getting back in\" in docs/guides/security.md", user);
+                "User {User} was not created because the cluster already has users. Create it with `tansu user "
+                + "create`; if no user is authorized to, see \"Recovering access\" in docs/guides/security.md", user);
             return;
         }
 
@@ -49,7 +49,7 @@ internal sealed class FirstUser(Cluster cluster, UserDirectory users, Auditor au
         }
         catch (TimeoutException failure)
         {
-            throw new StoreUnavailableException($"The store has not taken the first user, {user}, in time.", failure);
+            throw new StoreUnavailableException($"Timed out writing the first user, {user}, to the store.", failure);
         }
 
         // Another broker that started at the same time may have created the user.

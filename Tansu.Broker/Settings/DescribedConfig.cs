@@ -87,7 +87,7 @@ internal sealed record DescribedConfig(
     public static DescribedConfig OfRootLogger(LogLevel level) => new(
         "root",
         ConfigType.String,
-        "What is written to the log (--log-level).",
+        "The log level (--log-level).",
         IsReadOnly: true,
         LevelName(level),
         [new ConfigSynonym("root", LevelName(level), ConfigSource.BrokerLogger)]);

@@ -72,7 +72,8 @@ internal static class ShareRequests
     {
         var (session, code) = broker.Sessions.Enter(request.GroupId!, request.MemberId!, request.Epoch, added, forgotten, connection);
         return (session, new(code, code == ErrorCode.ShareSessionLimitReached
-            ? "The broker has no room for more share sessions. Use fewer consumers, more brokers, or a larger --memory-limit."
+            ? "The broker has reached its share session limit. Use fewer consumers, more brokers, or a larger "
+                + "--memory-limit."
             : null));
     }
 
@@ -99,9 +100,9 @@ internal static class ShareRequests
     public static ShareError ErrorOf(ShareOutcome outcome) => outcome switch
     {
         ShareOutcome.LockLost or ShareOutcome.NotHolder => new(
-            ErrorCode.InvalidRecordState, "The member does not have the lock on a record: the lock has run out, or its broker has gone."),
+            ErrorCode.InvalidRecordState, "The member does not hold the record's lock: the lock expired, or its broker is unavailable."),
         ShareOutcome.RenewalForbidden => new(ErrorCode.InvalidRecordState, "Renewing acquisition locks is not enabled for the group."),
-        ShareOutcome.Unavailable => new(ErrorCode.KafkaStorageError, "The store did not answer in time."),
+        ShareOutcome.Unavailable => new(ErrorCode.KafkaStorageError, "The storage request timed out."),
         ShareOutcome.TooManyLocks => new(
             ErrorCode.KafkaStorageError, "The broker has no memory for more locks. Acknowledge records, or use a larger --memory-limit."),
         _ => default,

@@ -365,7 +365,7 @@ module Catalog =
                 HistoryChanged(RestoreFinished(topic.Id, sourceId))
             ]
         else
-            Error(InvalidRequest "The restore was given up: it has taken too long, or `tansu erase` has ended it.")
+            Error(InvalidRequest "The restore was aborted because it took too long or `tansu erase` cancelled it.")
 
     let private judgeNewPartitions settings (state: CatalogState) (request: PartitionsToAdd) =
         match state.TopicsByName.TryGetValue request.Topic with
@@ -514,7 +514,7 @@ module Catalog =
         | _ when wanted = present -> Ok [||]
         | ValueSome refusal -> Error refusal
         | ValueNone when wanted < present ->
-            Error(InvalidUpdateVersion $"The cluster has {present} shards, and none can be removed.")
+            Error(InvalidUpdateVersion $"The cluster has {present} shards. Shards cannot be removed.")
         | ValueNone when wanted > MaxShardCount ->
             Error(InvalidUpdateVersion $"The cluster has {present} shards, and can have at most {MaxShardCount}.")
         | ValueNone -> Ok [| ShardsAdded(wanted - present) |]
@@ -661,7 +661,7 @@ module Catalog =
           }
         | AlterSecurity(SetClosed _, _) when state.Level < 2 -> {
             Events = [||]
-            Reply = ChangeJudged(FormatLevel.require 2 "Closing and opening a cluster" state.Level)
+            Reply = ChangeJudged(FormatLevel.require 2 "Changing whether a cluster requires authentication" state.Level)
           }
         | AlterSecurity(command, validateOnly) ->
             Security.decide state.Security command

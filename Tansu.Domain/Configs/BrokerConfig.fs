@@ -27,7 +27,7 @@ module BrokerConfig =
         match definitions |> Array.tryFind (fun definition -> definition.Name = name) with
         | None ->
             Error
-                $"Cannot update these configs dynamically: [{name}]. A broker's own are set by flags and environment when it starts; defaults of topics can be changed for all brokers."
+                $"Cannot update these configs dynamically: [{name}]. Broker configs are set at startup by flags and environment variables; topic defaults can be changed cluster-wide."
         | Some definition -> TopicConfig.validateBy definition value
 
     /// Validates the configurations of a broker and returns them in the form in which they are stored.

@@ -97,7 +97,7 @@ module TopicConfig =
                     "false"
                     null
                     Anything
-                    $"Whether each {part} must name a schema of the topic's subject, in Confluent's framing."
+                    $"Whether each {part} must carry the ID of a schema in the topic's subject, in the Confluent wire format."
 
                 define
                     $"confluent.{part}.subject.name.strategy"
@@ -105,7 +105,7 @@ module TopicConfig =
                     TopicNameStrategy
                     null
                     (OneOf [ TopicNameStrategy; RecordNameStrategy; TopicRecordNameStrategy ])
-                    $"How confluent.{part}.schema.validation finds the subject: by the topic, the record's type, or both."
+                    $"How confluent.{part}.schema.validation derives the subject name: from the topic, the record type, or both."
 
                 define
                     $"tansu.{part}.schema.subject"
@@ -113,7 +113,7 @@ module TopicConfig =
                     ""
                     null
                     SubjectOrNone
-                    $"The subject for each {part}. Without confluent.{part}.schema.validation, a {part} has no framing and must fit the latest version."
+                    $"The subject for each {part}. Without confluent.{part}.schema.validation, a {part} has no framing and must match the latest version."
 
             define
                 "tansu.schema.validation"
@@ -121,7 +121,7 @@ module TopicConfig =
                 "id"
                 null
                 (OneOf [ "id"; "data" ])
-                "Whether a record need only name a schema (id), or must also fit it (data)."
+                "Whether to validate only a record's schema ID (id) or also its content (data)."
         |]
         |> Array.map (fun definition -> { definition with IsInternal = true })
 
@@ -143,7 +143,8 @@ module TopicConfig =
                 "tansu.lake.mode"
                 "auto"
                 (OneOf [ "auto"; "append"; "upsert"; "cdc" ])
-                "Whether the table has every record (append), the newest of each key (upsert), or the rows of Debezium's change events (cdc). With auto, compacted topics have upserts."
+                "Whether the table contains every record (append), the latest record per key (upsert), or rows from \
+                 Debezium change events (cdc). With auto, compacted topics use upsert."
             text
                 "tansu.lake.partition.by"
                 "day"
@@ -153,17 +154,18 @@ module TopicConfig =
                 "tansu.lake.schema"
                 "auto"
                 (OneOf [ "auto"; "id"; "infer"; "none" ])
-                "Whether values become columns: if the topic has a subject (auto), by the schema that each value names (id), also from plain JSON (infer), or never (none)."
+                "When to map values to columns: if the topic has a subject (auto), by each value's schema ID (id), \
+                 also by inference from plain JSON (infer), or never (none)."
             time
                 "tansu.lake.commit.ms"
                 "60000"
                 (Between(100.0, 86400000.0))
-                "The least time between two commits of new records to the table, in milliseconds."
+                "The minimum interval between commits of new records to the table, in milliseconds."
             time
                 "tansu.lake.retention.ms"
                 "-1"
                 (AtLeast -1.0)
-                "The age at which the table deletes a row, in milliseconds; -1 for never."
+                "How long the table retains rows, in milliseconds; -1 for no limit."
             time
                 "tansu.lake.history.ms"
                 "900000"
@@ -173,14 +175,14 @@ module TopicConfig =
                 "tansu.lake.wait.ms"
                 "604800000"
                 (AtLeast 0.0)
-                "How much longer retention and compaction keep records that the table lacks, in milliseconds."
+                "How much longer retention and compaction keep records that are not yet in the table, in milliseconds."
             define
                 "tansu.lake.deletion.vectors"
                 ConfigType.Boolean
                 "true"
                 null
                 Anything
-                "Whether a new Delta table with upserts has deletion vectors. Without them, upserts rewrite its files."
+                "Whether a new Delta upsert table uses deletion vectors. Without them, upserts rewrite data files."
         |]
         |> Array.map (fun definition -> { definition with IsInternal = true })
 
@@ -191,7 +193,8 @@ module TopicConfig =
             "delete"
             "log.cleanup.policy"
             (OneOf [ "compact"; "delete" ])
-            "What becomes of old records: dropped by age and size (delete), reduced to the last one per key (compact), or both."
+            "The cleanup policy: delete old records by age and size (delete), keep the latest record per key \
+             (compact), or both."
         define
             "compression.gzip.level"
             ConfigType.Int
@@ -269,7 +272,7 @@ module TopicConfig =
             "4096"
             "log.index.interval.bytes"
             (AtLeast 0.0)
-            "Accepted for compatibility; the index holds every batch run."
+            "Accepted for compatibility; every run of batches is indexed."
         define
             "leader.replication.throttled.replicas"
             ConfigType.List
@@ -283,28 +286,28 @@ module TopicConfig =
             "-2"
             "log.local.retention.bytes"
             (AtLeast -2.0)
-            "Accepted for compatibility; there is no tier between brokers and the store."
+            "Accepted for compatibility; brokers have no local storage tier."
         define
             "local.retention.ms"
             ConfigType.Long
             "-2"
             "log.local.retention.ms"
             (AtLeast -2.0)
-            "Accepted for compatibility; there is no tier between brokers and the store."
+            "Accepted for compatibility; brokers have no local storage tier."
         define
             "max.compaction.lag.ms"
             ConfigType.Long
             maxLong
             "log.cleaner.max.compaction.lag.ms"
             (AtLeast 1.0)
-            "The longest a record may stay uncompacted, in milliseconds."
+            "The maximum time that a record may remain uncompacted, in milliseconds."
         define
             "max.decompressed.message.bytes"
             ConfigType.Int
             "2147483639"
             "max.decompressed.message.bytes"
             (AtLeast 1.0)
-            "Accepted for compatibility; what the broker has to look into may decompress to 128 MiB."
+            "Accepted for compatibility; a batch that the broker must inspect may decompress to at most 128 MiB."
         define
             "max.message.bytes"
             ConfigType.Int
@@ -339,21 +342,21 @@ module TopicConfig =
             "0.5"
             "log.cleaner.min.cleanable.ratio"
             (Between(0.0, 1.0))
-            "The share of uncompacted bytes from which a compacted topic is compacted again."
+            "The minimum ratio of uncompacted bytes at which a topic becomes eligible for compaction."
         define
             "min.compaction.lag.ms"
             ConfigType.Long
             "0"
             "log.cleaner.min.compaction.lag.ms"
             (AtLeast 0.0)
-            "The least time a record stays uncompacted, in milliseconds."
+            "The minimum time that a record remains uncompacted, in milliseconds."
         define
             "min.insync.replicas"
             ConfigType.Int
             "1"
             "min.insync.replicas"
             (AtLeast 1.0)
-            "Accepted for compatibility; the store makes records durable, whatever acks asks for."
+            "Accepted for compatibility; the store makes records durable regardless of acks."
         define
             "preallocate"
             ConfigType.Boolean
@@ -367,49 +370,49 @@ module TopicConfig =
             "-1"
             "log.remote.copy.lag.bytes"
             (AtLeast -1.0)
-            "Accepted for compatibility; there is no tier between brokers and the store."
+            "Accepted for compatibility; brokers have no local storage tier."
         define
             "remote.copy.lag.ms"
             ConfigType.Long
             "0"
             "log.remote.copy.lag.ms"
             (AtLeast -1.0)
-            "Accepted for compatibility; there is no tier between brokers and the store."
+            "Accepted for compatibility; brokers have no local storage tier."
         define
             "remote.log.copy.disable"
             ConfigType.Boolean
             "false"
             null
             Anything
-            "Accepted for compatibility; there is no tier between brokers and the store."
+            "Accepted for compatibility; brokers have no local storage tier."
         define
             "remote.log.delete.on.disable"
             ConfigType.Boolean
             "false"
             null
             Anything
-            "Accepted for compatibility; there is no tier between brokers and the store."
+            "Accepted for compatibility; brokers have no local storage tier."
         define
             "remote.storage.enable"
             ConfigType.Boolean
             "false"
             null
             Anything
-            "Accepted for compatibility; there is no tier between brokers and the store."
+            "Accepted for compatibility; brokers have no local storage tier."
         define
             "retention.bytes"
             ConfigType.Long
             "-1"
             "log.retention.bytes"
             Anything
-            "The size a partition is cut back to by deleting from its start, in bytes; -1 for no limit."
+            "The maximum size of a partition before its oldest records are deleted, in bytes; -1 for no limit."
         define
             "retention.ms"
             ConfigType.Long
             "604800000"
             "log.retention.ms"
             (AtLeast -1.0)
-            "How long records are kept, in milliseconds; -1 for ever."
+            "How long records are kept, in milliseconds; -1 for no limit."
         |> withOlder ("log.retention.hours", "168")
         define
             "segment.bytes"
@@ -417,7 +420,7 @@ module TopicConfig =
             "1073741824"
             "log.segment.bytes"
             (AtLeast 1048576.0)
-            "The most bytes of a partition's newest records that compaction leaves alone."
+            "The maximum size of the active segment (the newest records, which are not compacted), in bytes."
         define
             "segment.index.bytes"
             ConfigType.Int
@@ -439,7 +442,8 @@ module TopicConfig =
             "604800000"
             "log.roll.ms"
             (AtLeast 1.0)
-            "The longest time for which compaction leaves new records alone, or a record stays after retention.ms, in milliseconds."
+            "The maximum time that new records are exempt from compaction, or that a record outlives retention.ms, \
+             in milliseconds."
         |> withOlder ("log.roll.hours", "168")
         define
             "unclean.leader.election.enable"
@@ -569,9 +573,9 @@ module TopicConfig =
         | StartOffset when not (isStartOffset value) ->
             Some "The value must be either 'earliest', 'latest' or of the format 'by_duration:<PnDTnHnMn.nS>'."
         | SubjectOrNone when value.Length > 512 || String.exists Char.IsControl value ->
-            Some "A subject has at most 512 characters, and no control characters."
+            Some "A subject name must have at most 512 characters and no control characters."
         | PartitionTerms when not (arePartitionTerms value) ->
-            Some "Give none, or up to four terms such as day, month(ordered_at) or country, with commas between them."
+            Some "Specify none, or up to four comma-separated terms such as day, month(ordered_at) or country."
         | _ -> None
 
     let private numberProblem (rule: ConfigRule) (number: float) =
@@ -659,7 +663,8 @@ module TopicConfig =
             Error $"conflict topic config setting min.compaction.lag.ms ({least}) > max.compaction.lag.ms ({most})"
         elif List.exists (namesSubjectTwice configs) [ "key"; "value" ] then
             Error
-                "A subject name strategy contradicts tansu.key.schema.subject or tansu.value.schema.subject. Delete one of them."
+                "A subject name strategy conflicts with tansu.key.schema.subject or tansu.value.schema.subject. \
+                 Delete one of them."
         elif
             configs.TryFind "tansu.schema.validation" = Some "data"
             && validatesNothing configs
@@ -671,7 +676,8 @@ module TopicConfig =
             && List.contains (configs.TryFind "tansu.lake.mode") [ Some "upsert"; Some "cdc" ]
         then
             Error
-                "Parquet files alone cannot delete rows. For tansu.lake.mode=upsert or cdc, set tansu.lake to iceberg or delta."
+                "Plain Parquet tables do not support row deletes. For tansu.lake.mode=upsert or cdc, set tansu.lake \
+                 to iceberg or delta."
         else
             Ok configs
 

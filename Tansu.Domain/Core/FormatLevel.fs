@@ -34,28 +34,29 @@ module FormatLevel =
             FirstVersion = "0.2.0"
             Brings = [|
                 "the audit trail"
-                "a history, with undelete, restore to a moment, and fork"
+                "point-in-time recovery, with undelete, restore and fork"
                 "the schema registry"
                 "topics as Iceberg or Delta tables (tansu.lake)"
                 "consumer groups with group.protocol=consumer (KIP-848)"
                 "streams groups with group.protocol=streams (KIP-1071)"
-                "lists of objects and of older index pages in the store, so that retained bytes cost no memory"
-                "more shards (`tansu cluster add-shards`), and a second store for records (--data-store)"
-                "a stored mark that the cluster is closed, also if only client certificates or super users close it"
+                "object lists and older index pages kept in the store, so that retained data uses no memory"
+                "more shards (`tansu cluster add-shards`), and tiered storage (--data-store)"
+                "a stored marker that authentication is required, even if only client certificates or super users \
+                 are configured"
                 "a checksum for each entry, which PostgreSQL lacks at level 1"
-                "events of their own for ACLs, users, quotas, listeners, broker configs and replication factors"
+                "dedicated events for ACLs, users, quotas, listeners, broker configs and replication factors"
             |]
         }
         {
             LevelNumber = 3
             FirstVersion = "0.3.0"
             Brings = [|
-                "retention epochs, so that no broker destroys records by a setting that has been changed"
-                "the retention times that clients give their committed offsets"
+                "retention epochs, so that no broker deletes records based on an outdated setting"
+                "client-specified retention times for committed offsets"
                 "the origins of restored topics, so that any broker can undelete a topic with a table"
                 "a standby in another store (--standby-store)"
-                "tables from plain JSON and from change events, and upserts by the fields of a key"
-                "a new leader epoch in each restore and fork, so that running consumers notice where its records end"
+                "tables from plain JSON and from change events, and upserts by key fields"
+                "a new leader epoch in each restore and fork, so that running consumers detect the truncation"
             |]
         }
         {
@@ -87,9 +88,9 @@ module FormatLevel =
             ValueSome(InvalidUpdateVersion $"Invalid update version {wanted} for feature {Feature}. {reason}")
 
         if wanted < present then
-            refuse $"The level is {present}, and cannot be lowered: the store already has entries of that level."
+            refuse $"The format level is {present} and cannot be lowered, because the store already contains entries in that format."
         elif wanted > Highest then
-            refuse $"This broker supports the levels {Lowest} to {Highest}. Install a newer version of Tansu first."
+            refuse $"This broker supports format levels {Lowest} to {Highest}. Install a newer version of Tansu first."
         else
             ValueNone
 

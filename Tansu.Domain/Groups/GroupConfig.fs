@@ -28,189 +28,189 @@ module GroupConfig =
             "1000"
             "group.consumer.assignment.interval.ms"
             (WithinLimits(0.0, 15000.0))
-            "The least time between two assignments; of consumer groups (KIP-848)."
+            "The minimum interval between assignments in a consumer group (KIP-848)."
         defineInternal
             "consumer.assignor.offload.enable"
             ConfigType.Boolean
             "true"
             "group.consumer.assignor.offload.enable"
             Anything
-            "Whether assignments are computed beside the coordinator; of consumer groups (KIP-848)."
+            "Whether consumer group assignments are computed in the background (KIP-848)."
         define
             "consumer.heartbeat.interval.ms"
             ConfigType.Int
             "5000"
             "group.consumer.heartbeat.interval.ms"
             (WithinLimits(1.0, 86400000.0))
-            "How often members beat their hearts, in milliseconds; of consumer groups (KIP-848)."
+            "The heartbeat interval of consumer group members, in milliseconds (KIP-848)."
         define
             "consumer.session.timeout.ms"
             ConfigType.Int
             "45000"
             "group.consumer.session.timeout.ms"
             (WithinLimits(1.0, 86400000.0))
-            "After which silence a member is removed, in milliseconds; of consumer groups (KIP-848)."
+            "The session timeout of consumer group members, in milliseconds (KIP-848)."
         define
             "errors.deadletterqueue.copy.record.enable"
             ConfigType.Boolean
             "false"
             "errors.deadletterqueue.copy.record.enable"
             Anything
-            "Whether records that nobody could process are copied; of share groups (KIP-932)."
+            "Whether a share group's dead letters include a copy of the original record (KIP-932)."
         define
             "errors.deadletterqueue.topic.name"
             ConfigType.String
             ""
             "errors.deadletterqueue.topic.name"
             Anything
-            "The topic for records that nobody could process; of share groups (KIP-932)."
+            "The dead-letter topic for records that a share group could not process (KIP-932)."
         define
             "share.assignment.interval.ms"
             ConfigType.Int
             "1000"
             "group.share.assignment.interval.ms"
             (WithinLimits(0.0, 15000.0))
-            "The least time between two assignments; of share groups (KIP-932)."
+            "The minimum interval between assignments in a share group (KIP-932)."
         defineInternal
             "share.assignor.offload.enable"
             ConfigType.Boolean
             "true"
             "group.share.assignor.offload.enable"
             Anything
-            "Whether assignments are computed beside the coordinator; of share groups (KIP-932)."
+            "Whether share group assignments are computed in the background (KIP-932)."
         define
             "share.auto.offset.reset"
             ConfigType.String
             "latest"
             "share.auto.offset.reset"
             StartOffset
-            "Where the group begins to read; of share groups (KIP-932)."
+            "Where a share group starts reading a partition (KIP-932)."
         define
             "share.delivery.count.limit"
             ConfigType.Int
             "5"
             "group.share.delivery.count.limit"
             (WithinLimits(2.0, 25.0))
-            "How often a record is delivered at most; of share groups (KIP-932)."
+            "The maximum number of delivery attempts per record in a share group (KIP-932)."
         define
             "share.heartbeat.interval.ms"
             ConfigType.Int
             "5000"
             "group.share.heartbeat.interval.ms"
             (WithinLimits(1.0, 86400000.0))
-            "How often members beat their hearts, in milliseconds; of share groups (KIP-932)."
+            "The heartbeat interval of share group members, in milliseconds (KIP-932)."
         define
             "share.isolation.level"
             ConfigType.String
             "read_uncommitted"
             "share.isolation.level"
             (OneOf [ "read_committed"; "read_uncommitted" ])
-            "Whether records of open and aborted transactions are read; of share groups (KIP-932)."
+            "Whether a share group reads records of open and aborted transactions (KIP-932)."
         define
             "share.partition.max.record.locks"
             ConfigType.Int
             "2000"
             "group.share.partition.max.record.locks"
             (WithinLimits(100.0, 10000.0))
-            "How many records of a partition may be locked; of share groups (KIP-932)."
+            "The maximum number of record locks per partition in a share group (KIP-932)."
         define
             "share.record.lock.duration.ms"
             ConfigType.Int
             "30000"
             "group.share.record.lock.duration.ms"
             (WithinLimits(1000.0, 3600000.0))
-            "How long a record is locked for a member, in milliseconds; of share groups (KIP-932)."
+            "How long a share group member holds a record lock, in milliseconds (KIP-932)."
         define
             "share.renew.acknowledge.enable"
             ConfigType.Boolean
             "true"
             "share.renew.acknowledge.enable"
             Anything
-            "Whether members may renew locks; of share groups (KIP-932)."
+            "Whether share group members may renew locks (KIP-932)."
         define
             "share.session.timeout.ms"
             ConfigType.Int
             "45000"
             "group.share.session.timeout.ms"
             (WithinLimits(1.0, 86400000.0))
-            "After which silence a member is removed, in milliseconds; of share groups (KIP-932)."
+            "The session timeout of share group members, in milliseconds (KIP-932)."
         defineInternal
             "streams.acceptable.recovery.lag"
             ConfigType.Long
             "10000"
             "group.streams.acceptable.recovery.lag"
             (AtLeast 0.0)
-            "How far behind a task may be to count as caught up; of streams groups (KIP-1071)."
+            "The maximum lag at which a streams group task counts as caught up (KIP-1071)."
         define
             "streams.assignment.interval.ms"
             ConfigType.Int
             "1000"
             "group.streams.assignment.interval.ms"
             (WithinLimits(0.0, 15000.0))
-            "The least time between two assignments; of streams groups (KIP-1071)."
+            "The minimum interval between assignments in a streams group (KIP-1071)."
         define
             "streams.assignor.name"
             ConfigType.String
             "sticky"
             "group.streams.assignors"
             (OneOf [ "sticky" ])
-            "Who assigns tasks; of streams groups (KIP-1071)."
+            "The task assignor of a streams group (KIP-1071)."
         defineInternal
             "streams.assignor.offload.enable"
             ConfigType.Boolean
             "true"
             "group.streams.assignor.offload.enable"
             Anything
-            "Whether assignments are computed beside the coordinator; of streams groups (KIP-1071)."
+            "Whether streams group assignments are computed in the background (KIP-1071)."
         define
             "streams.heartbeat.interval.ms"
             ConfigType.Int
             "5000"
             "group.streams.heartbeat.interval.ms"
             (WithinLimits(1.0, 86400000.0))
-            "How often members beat their hearts, in milliseconds; of streams groups (KIP-1071)."
+            "The heartbeat interval of streams group members, in milliseconds (KIP-1071)."
         define
             "streams.initial.rebalance.delay.ms"
             ConfigType.Int
             "3000"
             "group.streams.initial.rebalance.delay.ms"
             (AtLeast 0.0)
-            "How long the first rebalance waits for members, in milliseconds; of streams groups (KIP-1071)."
+            "How long a streams group's first rebalance waits for members, in milliseconds (KIP-1071)."
         define
             "streams.num.standby.replicas"
             ConfigType.Int
             "0"
             "group.streams.num.standby.replicas"
             (WithinLimits(0.0, 2.0))
-            "How many standby replicas a task has; of streams groups (KIP-1071)."
+            "The number of standby replicas per task in a streams group (KIP-1071)."
         defineInternal
             "streams.num.warmup.replicas"
             ConfigType.Int
             "2"
             "group.streams.num.warmup.replicas"
             (WithinLimits(0.0, 20.0))
-            "How many tasks may warm up elsewhere; of streams groups (KIP-1071)."
+            "The maximum number of warm-up replicas in a streams group (KIP-1071)."
         define
             "streams.rack.aware.assignment.tags"
             ConfigType.List
             ""
             "group.streams.rack.aware.assignment.tags"
             Anything
-            "Tags of clients by which standby replicas are spread; of streams groups (KIP-1071)."
+            "The client tags used to distribute a streams group's standby replicas (KIP-1071)."
         define
             "streams.session.timeout.ms"
             ConfigType.Int
             "45000"
             "group.streams.session.timeout.ms"
             (WithinLimits(1.0, 86400000.0))
-            "After which silence a member is removed, in milliseconds; of streams groups (KIP-1071)."
+            "The session timeout of streams group members, in milliseconds (KIP-1071)."
         defineInternal
             "streams.task.offset.interval.ms"
             ConfigType.Int
             "60000"
             "group.streams.task.offset.interval.ms"
             (AtLeast 15000.0)
-            "How often members tell the offsets of their tasks, in milliseconds; of streams groups (KIP-1071)."
+            "How often streams group members report task offsets, in milliseconds (KIP-1071)."
     |]
 
     let private validate (name: string) (value: string) =
@@ -242,7 +242,7 @@ module GroupConfig =
         match configs.TryFind setting with
         | Some name when name <> "" && current.TryFind setting <> Some name ->
             match TopicName.validate name with
-            | Error reason -> Error $"{setting} must be the name of a topic: {reason}"
+            | Error reason -> Error $"{setting} must be a valid topic name: {reason}"
             | Ok() when name.StartsWith(DeadLetterPrefix, System.StringComparison.Ordinal) -> Ok configs
             | Ok() -> Error $"{setting} must begin with '{DeadLetterPrefix}', such as {DeadLetterPrefix}{name}"
         | _ -> Ok configs

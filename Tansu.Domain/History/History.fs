@@ -135,10 +135,10 @@ module HistoryRules =
 
     /// Judges a new length of the history.
     let judgeLength (level: int) (state: HistoryState) (keptMs: int64 voption) =
-        match FormatLevel.require Level "A history" level with
+        match FormatLevel.require Level "Point-in-time recovery" level with
         | ValueSome refusal -> Error refusal
         | ValueNone when keptMs |> ValueOption.exists (fun ms -> ms < 0L || ms > MostKeptMs) ->
-            Error(InvalidRequest "The history must be from 0 to 366 days.")
+            Error(InvalidRequest "The recovery window must be between 0 and 366 days.")
         | ValueNone when keptMs = state.KeptMs -> Ok [||]
         | ValueNone -> Ok [| HistorySet keptMs |]
 

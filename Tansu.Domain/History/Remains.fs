@@ -31,7 +31,7 @@ module Remains =
     let table (place: string) = {
         RemainKind = "table"
         RemainPlace = place
-        RemainAdvice = "delete the rows, or the table's folder and that of its dead letters"
+        RemainAdvice = "delete the rows, or the folders of the table and its dead-letter table"
     }
 
     /// A standby that the broker was started without.
@@ -59,7 +59,7 @@ module Remains =
     let lake (url: string) = {
         RemainKind = "table"
         RemainPlace = url
-        RemainAdvice = "this broker could not look there: delete the folders of deleted topics"
+        RemainAdvice = "this broker could not inspect it: delete the folders of deleted topics"
     }
 
     /// The topics with deleted records that may have had a table. The catalog forgets a table with its topic.
@@ -112,7 +112,7 @@ module Remains =
             table $"{report.TableLake}/{topic.Name}"
 
         if cleanup.KeptFrom.IsSome && Seq.exists waits indexes then
-            remain "expired and replaced records wait for its table: see `tansu lake status`, and erase again"
+            remain "expired and replaced records are waiting to be written to its table: see `tansu lake status`, and erase again"
 
         match LakeRules.originsOf state topic.Id |> Array.tryFindBack hasMoreThan with
         | Some origin ->
@@ -129,7 +129,7 @@ module Remains =
             [
                 "copy cluster",
                 "backup",
-                "release its forks (`tansu fork list`) and renew it, or delete it; if brokers run on it, erase there"
+                "release its forks (`tansu fork list`) and refresh it, or delete it; if brokers run on it, erase there"
                 "fork cluster", "fork", "delete its store"
                 "fork from", "source", "this cluster was forked from there: erase there too"
                 "restore from", "source", "this cluster was restored from there: erase there too, or delete it"

@@ -119,7 +119,7 @@ module TopicParts =
             yield! Seq.map ReturnStep.GivePositions fitting
             if changed.Length > 0 then
                 let names = listed (changed |> Seq.map _.PositionsOf)
-                ReturnStep.Warn $"These groups have another type now, and get no offsets: {names}."
+                ReturnStep.Warn $"Offsets are not restored for these groups, because their type has changed: {names}."
         ]
 
     let private ofTable (facts: TopicReturn) =
@@ -143,7 +143,7 @@ module TopicParts =
 
             if hasTable && isRenamed facts then
                 ReturnStep.Warn
-                    $"The records also fill a table named {name}. The table of {source.Name} stays as it is."
+                    $"The records are also written to a table named {name}. The table of {source.Name} is unchanged."
             elif hasTable then
                 ReturnStep.ContinueTable (LakeRules.reportOf facts.PastCatalog source).TableLake
 
@@ -151,7 +151,7 @@ module TopicParts =
                     let kept = if isRewound then "keys" else "rows"
 
                     ReturnStep.Warn
-                        $"The table keeps the {kept} that came after that moment. For a table without them, first move its folder away."
+                        $"The table keeps the {kept} written after the recovery point. For a table without them, first move its folder elsewhere."
         ]
 
     let private ofSubjects (facts: TopicReturn) = [
@@ -169,11 +169,11 @@ module TopicParts =
 
             if was = is then
                 if not (after.AppendsTypeName || exists is) then
-                    ReturnStep.Warn $"The subject {is} is gone. The topic refuses each {part} until you register it."
+                    ReturnStep.Warn $"The subject {is} no longer exists. The topic rejects every {part} until you register it."
             elif after.AppendsTypeName then
-                ReturnStep.Warn $"Each new {part} needs a subject that begins with {is}, and no longer with {was}."
+                ReturnStep.Warn $"Each new {part} needs a subject that begins with {is} instead of {was}."
             elif exists is then
-                ReturnStep.Warn $"Each new {part} is validated by the subject {is}, and no longer by {was}."
+                ReturnStep.Warn $"Each new {part} is validated against the subject {is} instead of {was}."
             else
                 ReturnStep.SetConfig($"tansu.{part}.schema.subject", was)
 
@@ -185,7 +185,7 @@ module TopicParts =
             && not (exists $"{made.Name}-value")
         then
             ReturnStep.Warn
-                $"The new table has no columns of the subject {source.Name}-value, unless you first register {made.Name}-value."
+                $"The new table will have no columns from the subject {source.Name}-value, unless you first register {made.Name}-value."
     ]
 
     let private ofDeadLetterGroups (facts: TopicReturn) =
@@ -230,7 +230,7 @@ module TopicParts =
                 let others = principals ((ofSource - ofNew) + (ofNew - ofSource))
 
                 ReturnStep.Warn
-                    $"The name {name} has other ACLs than {source.Name}, for {others}. Compare them with `tansu acl list --topic`."
+                    $"The ACLs of {name} differ from those of {source.Name} for {others}. Compare them with `tansu acl list --topic`."
             elif not lost.IsEmpty then
                 ReturnStep.Warn
                     $"The name {name} lacks ACLs that the topic had, for {principals lost}. `tansu audit acl` shows their deletion."

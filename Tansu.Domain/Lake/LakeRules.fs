@@ -195,7 +195,8 @@ let requireLake (state: CatalogState) (before: Map<string, string>) (configs: Ma
     then
         ValueSome(
             InvalidConfig
-                "tansu.lake needs a lake, and no broker has one. Start the brokers with --lake-url, such as s3://bucket/lake or file://./lake."
+                "tansu.lake requires a lake, but no broker has one configured. Start the brokers with --lake-url, \
+                 such as s3://bucket/lake or file://./lake."
         )
     else
         ValueNone

@@ -52,13 +52,14 @@ module TableDelay =
         let reason =
             match cause with
             | DelayCause.OtherTables ->
-                "it waits for other tables of its broker. Raise --memory-limit or tansu.lake.commit.ms, or add brokers."
+                "it is waiting for other tables on its broker. Raise --memory-limit or tansu.lake.commit.ms, or add \
+                 brokers."
             | DelayCause.ManyPartitions files ->
-                "its last commit had "
+                "its last commit wrote "
                 + string files
                 + " files. Choose a tansu.lake.partition.by with fewer values, or raise tansu.lake.commit.ms."
             | DelayCause.OwnWork ->
-                "its commits take longer, because many records wait or the lake is slow. \
-                 If the lag does not fall, check the lake, or give the broker more processor time."
+                "its commits are slow because of a large backlog or a slow lake. If the lag does not decrease, check \
+                 the lake or give the broker more CPU."
 
         Opening + string (limitMs config / 1000L) + " s: " + reason

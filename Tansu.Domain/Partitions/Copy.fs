@@ -35,7 +35,7 @@ module internal Copy =
             if index = copy.Runs.Length then
                 Ok endOffset
             elif copy.Runs[index].RunOffset < endOffset then
-                Error(InvalidRequest "The offsets of copied batches must rise.")
+                Error(InvalidRequest "The offsets of copied batches must increase.")
             else
                 after (index + 1) (copy.Runs[index].RunOffset + int64 copy.Runs[index].OffsetCount)
 

@@ -188,7 +188,7 @@ type internal PatternParser(text: string, maxDepth: int) =
     /// RE2 adds the other case first, and then takes the complement.
     let named isNegated (found: CharacterSet option) =
         if found.IsNone then
-            fail "it names an unknown class of characters"
+            fail "it uses an unknown character class"
 
         let set = cased (defaultArg found CharacterSets.everything)
         if isNegated then CharacterSet.Except set else set
@@ -275,7 +275,7 @@ type internal PatternParser(text: string, maxDepth: int) =
             items.Add(classItem ())
 
         if not (take "]") then
-            fail "it lacks a closing ]"
+            fail "it is missing a closing ]"
 
         let set = CharacterSet.AnyOf(items.ToArray())
         if isNegated then CharacterSet.Except set else set
@@ -325,7 +325,7 @@ type internal PatternParser(text: string, maxDepth: int) =
         let cleared = if take "-" then Some(letters ()) else None
 
         if cleared = Some "" || not (isAt ":" || isAt ")") then
-            fail "it has a kind of group that RE2 lacks, such as a look-ahead"
+            fail "it uses a group type that RE2 does not support, such as a look-ahead"
 
         let isOn (flag: char) =
             (flags.Contains flag || set.Contains flag)
@@ -340,7 +340,7 @@ type internal PatternParser(text: string, maxDepth: int) =
             takeWhile text.Length (fun letter -> Char.IsAsciiLetterOrDigit letter || letter = '_')
 
         if name = "" || not (take ">" && names.Add name) then
-            fail "it has a malformed or repeated name of a group, or a look-behind"
+            fail "it has a malformed or duplicate group name, or a look-behind"
 
     let simpleAtom () =
         let anchor ofLine ofText =
@@ -394,9 +394,9 @@ type internal PatternParser(text: string, maxDepth: int) =
             let limits = repetition ()
 
             match limits with
-            | Some _ when parts.Count = 0 || wasRepetition -> fail "it has a repetition of nothing, or of a repetition"
+            | Some _ when parts.Count = 0 || wasRepetition -> fail "it has a dangling or nested repetition operator"
             | Some(least, most) when max least most > 1000 || (most >= 0 && most < least) ->
-                fail "it has a count above 1000, or counts in the wrong order"
+                fail "it has a repeat count above 1000, or a minimum above the maximum"
             | Some(least, most) -> parts[parts.Count - 1] <- PatternTree.Repetition(parts[parts.Count - 1], least, most)
             | None when take "(" -> group depth |> Option.iter parts.Add
             | None when take "\\Q" ->
@@ -430,7 +430,7 @@ type internal PatternParser(text: string, maxDepth: int) =
             flags <- outerFlags
 
             if not (take ")") then
-                fail "it lacks a closing )"
+                fail "it is missing a closing )"
 
             Some inner
 
@@ -439,7 +439,7 @@ type internal PatternParser(text: string, maxDepth: int) =
         let tree = choice 0
 
         if not (isAtEnd ()) then
-            fail "it has a ) that closes nothing"
+            fail "it has an unmatched )"
 
         match problem with
         | Some reason -> Error reason

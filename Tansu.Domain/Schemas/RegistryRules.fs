@@ -17,12 +17,12 @@ module RegistryRules =
 
     let private readOnly (scope: string) =
         let what = if scope = "" then "The registry" else $"Subject {scope}"
-        refuse RegistryError.NotPermitted $"{what} is in read-only mode. Set the mode READWRITE first."
+        refuse RegistryError.NotPermitted $"{what} is in read-only mode. Set the mode to READWRITE first."
 
     let private invalidName () =
         refuse
             RegistryError.InvalidSubject
-            $"A subject has 1 to {SubjectName.MaxLength} characters, and no control characters."
+            $"A subject name must have 1 to {SubjectName.MaxLength} characters and no control characters."
 
     let private hasHash (hash: Guid) (state: RegistryState) (schemaGuid: Guid) =
         match state.Schemas.TryGetValue schemaGuid with
@@ -42,7 +42,7 @@ module RegistryRules =
             Registered { Number = number; Id = id; SchemaGuid = schemaGuid; IsDeleted = false }
 
         if number <= 0 || id <= 0 then
-            refuse RegistryError.NotPermitted $"Ids and versions go from 1 to {Int32.MaxValue}. Use another context."
+            refuse RegistryError.NotPermitted $"IDs and versions must be between 1 and {Int32.MaxValue}. Use another context."
         elif not (state.Schemas.ContainsKey schemaGuid) then
             decided [| SchemaStored(schemaGuid, wanted.ContentHashes, wanted.Content); added |] reply
         elif hasHash wanted.ContentHashes.Whole state schemaGuid then
@@ -75,7 +75,7 @@ module RegistryRules =
         | _, Some version ->
             refuse
                 RegistryError.NotPermitted
-                $"Version {version.Number} of subject {wanted.Subject} has the id {version.Id}, and cannot get the id {id}."
+                $"Version {version.Number} of subject {wanted.Subject} already has id {version.Id} and cannot be assigned id {id}."
         | (true, known), None -> add state wanted number id known
         | _, None -> add state wanted number id (defaultValueArg wanted.WantedGuid (guidOf hash state))
 
@@ -128,9 +128,9 @@ module RegistryRules =
         | ValueSome _, _ ->
             refuse
                 RegistryError.NotPermitted
-                $"Subject {subject} is not in import mode. Leave the id out, or set IMPORT."
+                $"Subject {subject} is not in import mode. Omit the id, or set the mode to IMPORT."
         | ValueNone, _ when isImport ->
-            refuse RegistryError.NotPermitted $"Subject {subject} is in import mode. Name an id, or set READWRITE."
+            refuse RegistryError.NotPermitted $"Subject {subject} is in import mode. Specify an id, or set the mode to READWRITE."
         | _ when
             hasChanged false subject
             || Registry.config subject state <> wanted.CheckedConfig

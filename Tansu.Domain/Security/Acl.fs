@@ -131,7 +131,7 @@ module Acl =
             Error "Host pattern cannot be null or empty"
         elif isRange host && (tryRange host).IsNone then
             Error
-                $"Invalid CIDR notation '{host}': an address and the length of its prefix are needed, such as 10.0.0.0/8"
+                $"Invalid CIDR notation '{host}': expected an address and a prefix length, such as 10.0.0.0/8"
         else
             Ok()
 

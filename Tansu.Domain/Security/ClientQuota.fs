@@ -106,7 +106,7 @@ module ClientQuota =
                 // Kafka's own text has the same slip.
                 Error "Invalid quota entity combination, IP entity shouldnot be combined with User or ClientId"
             | ValueSome(OneName address) when not (fst (IPAddress.TryParse address)) ->
-                Error $"{address} is not an IP address, and names of hosts are not looked up."
+                Error $"{address} is not an IP address. Host names are not resolved."
             | _ -> Ok entity)
 
     let private whole name most typeName value =

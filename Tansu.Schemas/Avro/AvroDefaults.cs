@@ -14,8 +14,9 @@ internal sealed class AvroDefaults
         from type in types
         from field in type.Fields
         where field.Default is { } value && !Fits(field.Type, value)
-        select $"the default {AvroType.Brief(field.Default!.Value.GetRawText())} of the field {type.FullName}."
-            + $"{field.Name} is no {field.Type}: change it, or make the type a union that has it").FirstOrDefault();
+        select $"the default {AvroType.Brief(field.Default!.Value.GetRawText())} of the field "
+            + $"{type.FullName}.{field.Name} is not a valid {field.Type}: change it, or make the type a union that "
+            + "includes it").FirstOrDefault();
 
     private bool Fits(AvroType type, JsonElement value) => --_steps < 0 || (type.Kind, value.ValueKind) switch
     {

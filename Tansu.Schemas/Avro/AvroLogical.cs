@@ -41,16 +41,16 @@ internal sealed record AvroLogical(
     public string Advice => Kind switch
     {
         LogicalKind.Date => "write a date such as \"2026-01-31\"",
-        LogicalKind.Time => $"write a time such as \"12:30:45{Fraction}\", with no more digits",
+        LogicalKind.Time => $"write a time such as \"12:30:45{Fraction}\", with no additional digits",
         LogicalKind.Timestamp =>
-            $"write a time with its zone, such as \"2026-01-31T12:30:45{Fraction}Z\", with no more digits",
+            $"write a time with its zone, such as \"2026-01-31T12:30:45{Fraction}Z\", with no additional digits",
         LogicalKind.LocalTimestamp =>
-            $"write a time without a zone, such as \"2026-01-31T12:30:45{Fraction}\", with no more digits",
+            $"write a time without a zone, such as \"2026-01-31T12:30:45{Fraction}\", with no additional digits",
         LogicalKind.Decimal =>
-            $"write a number with at most {Precision - Scale} digits before its point and {Scale} after it",
+            $"write a number with at most {Precision - Scale} digits before the decimal point and {Scale} after it",
         LogicalKind.BigDecimal => "write a number such as 4.50",
         LogicalKind.Uuid => "write a UUID such as \"123e4567-e89b-12d3-a456-426614174000\"",
-        _ => "a duration, or a decimal without a valid precision and scale, takes only bytes: write each as \\u00XX",
+        _ => "a duration, or a decimal without a valid precision and scale, accepts only bytes: write each as \\u00XX",
     };
 
     private string Fraction => Written.Fraction((int)(123_456_789 / UnitNanos * UnitNanos));

@@ -47,7 +47,7 @@ internal sealed class AvroParser
     {
         if (depth > Schema.MaxDepth)
         {
-            throw new SchemaException($"types are nested more than {Schema.MaxDepth} deep: define some side by side");
+            throw new SchemaException($"types are nested more than {Schema.MaxDepth} deep: flatten the definitions");
         }
 
         return json.ValueKind switch
@@ -158,7 +158,8 @@ internal sealed class AvroParser
         return fullName.Length <= MaxNameLength && NamesLength <= MaxNamesLength
             ? fullName
             : throw new SchemaException(
-                $"a full name may have {MaxNameLength} characters, and all together {MaxNamesLength}: shorten them");
+                $"a full name may have at most {MaxNameLength} characters, and all names together {MaxNamesLength}: "
+                + "shorten them");
     }
 
     /// <summary>Makes a full name. A leading dot stands for the empty namespace.</summary>
@@ -174,8 +175,9 @@ internal sealed class AvroParser
             && !char.IsDigit(name[0])
             && name.All(static letter => letter == '_' || char.IsLetterOrDigit(letter)))
             ? name
-            : throw Wrong(json, $"\"{AvroType.Brief(name)}\" is not a name: "
-                + $"use up to {MaxNameLength} letters, digits and _, and begin with no digit");
+            : throw Wrong(json,
+                $"\"{AvroType.Brief(name)}\" is not a valid name: use up to {MaxNameLength} letters, digits and _, "
+                + "and do not start with a digit");
 
     private static Dictionary<string, int> PositionsOf(JsonElement json, string noun, IEnumerable<string> names)
     {

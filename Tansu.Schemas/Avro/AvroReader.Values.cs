@@ -36,7 +36,7 @@ internal ref partial struct AvroReader
         var record = reader.Boxed(type, 0) as AvroRecord;
         input = record is not null && reader._rest.Length < input.Length
             ? input[^reader._rest.Length..]
-            : throw new InvalidDataException("the datum is no record");
+            : throw new InvalidDataException("the datum is not a record");
         return record;
     }
 
@@ -74,7 +74,7 @@ internal ref partial struct AvroReader
             case AvroKind.Boolean when Take(1, out bytes) && (bytes[0] <= 1 || Fail("a boolean is neither 0 nor 1")):
                 sink.Number(bytes[0]);
                 break;
-            case AvroKind.Int when Number(out number) && (number == (int)number || Fail("an int has over 32 bits")):
+            case AvroKind.Int when Number(out number) && (number == (int)number || Fail("an int exceeds 32 bits")):
             case AvroKind.Long when Number(out number):
                 WalkNumber(node, number, sink);
                 break;

@@ -96,7 +96,7 @@ internal ref partial struct AvroReader
             case AvroKind.Boolean when Take(1, out bytes) && (bytes[0] <= 1 || Fail("a boolean is neither 0 nor 1")):
                 _json?.WriteBooleanValue(bytes[0] == 1);
                 return true;
-            case AvroKind.Int when Number(out number) && (number == (int)number || Fail("an int has over 32 bits")):
+            case AvroKind.Int when Number(out number) && (number == (int)number || Fail("an int exceeds 32 bits")):
             case AvroKind.Long when Number(out number):
                 if (_isReadable && type.Logical?.TextOf(number) is { } time)
                 {
@@ -195,9 +195,9 @@ internal ref partial struct AvroReader
     }
 
     private bool EndsAt(long? end) =>
-        end is null || end == _rest.Length || Fail("a block has another length than it says");
+        end is null || end == _rest.Length || Fail("a block does not match its declared length");
 
-    private bool CountValue() => --_valuesLeft >= 0 || Fail("the datum has too many values that take no bytes");
+    private bool CountValue() => --_valuesLeft >= 0 || Fail("the datum has too many zero-length values");
 
     private bool Key()
     {
@@ -263,7 +263,7 @@ internal ref partial struct AvroReader
         var overflows = Varint.Overflows(_rest[..length]);
         number = Varint.FromZigZag(zigzag);
         _rest = _rest[length..];
-        return overflows ? Fail("a number has over 64 bits") : isWhole || Fail("the datum ends too early");
+        return overflows ? Fail("a number exceeds 64 bits") : isWhole || Fail("the datum is truncated");
     }
 
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
@@ -272,7 +272,7 @@ internal ref partial struct AvroReader
         if ((ulong)length > (ulong)_rest.Length)
         {
             bytes = default;
-            return Fail(length < 0 ? "a length is negative" : "the datum ends too early");
+            return Fail(length < 0 ? "a length is negative" : "the datum is truncated");
         }
 
         bytes = _rest[..(int)length];
@@ -297,7 +297,7 @@ internal ref partial struct AvroReader
     private bool MayEnter(int depth) => depth < Schema.MaxDepth || Fail(AvroSchema.TooDeep);
 
     private bool HasRoom() =>
-        _json is null || _json.BytesCommitted + _json.BytesPending <= _jsonEnd || Fail("the JSON has over 32 MiB");
+        _json is null || _json.BytesCommitted + _json.BytesPending <= _jsonEnd || Fail("the JSON exceeds 32 MiB");
 
     private bool FailIndex(AvroType type, long index) =>
         Fail($"{type} has no {(type.Kind == AvroKind.Enum ? "symbol" : "branch")} with the index {index}");

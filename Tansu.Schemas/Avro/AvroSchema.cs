@@ -43,7 +43,7 @@ internal sealed class AvroSchema : Schema
         Text = AvroPrinter.Print(_root, _referenced, sorts: false);
         if (Text.Length > MaxLength)
         {
-            throw new SchemaException($"the stored schema has over {MaxLength} characters: split it with references");
+            throw new SchemaException($"the stored schema exceeds {MaxLength} characters: split it with references");
         }
 
         Flaw = new AvroDefaults().ProblemOf(parser.Named.Values.ExceptBy(_referenced, static type => type.FullName));

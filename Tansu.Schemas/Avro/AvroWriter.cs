@@ -50,8 +50,9 @@ internal sealed class AvroWriter
         _stepsLeft -= 1 + type.Fields.Length;
         if (_stepsLeft < 0 || _bytes.Count > _maxBytes)
         {
-            throw new SchemaException("the value takes too much work to encode: name the branches of its unions, "
-                + "and leave fewer fields to their defaults");
+            throw new SchemaException(
+                "the value is too expensive to encode: specify the branches of its unions, and leave fewer fields "
+                + "to their defaults");
         }
 
         return (type.Kind, value.ValueKind) switch
@@ -224,7 +225,7 @@ internal sealed class AvroWriter
     private bool Bytes(AvroType type, string text)
     {
         _stepsLeft -= text.Length / 64;
-        return text.AsSpan().ContainsAnyExceptInRange('\0', '\u00FF') ? Fail("a byte is a character up to \\u00FF")
+        return text.AsSpan().ContainsAnyExceptInRange('\0', '\u00FF') ? Fail("a byte must be a character up to \\u00FF")
             : type.Kind == AvroKind.Fixed && text.Length != type.Size ? Fail($"{type} has {type.Size} bytes")
             : (type.Kind == AvroKind.Fixed || Number(text.Length)) && Raw(Encoding.Latin1.GetBytes(text));
     }
@@ -238,7 +239,7 @@ internal sealed class AvroWriter
 
     private bool Real(AvroType type, JsonElement value, double real) =>
         _defaults == 0 && Written.IsChanged(value.GetRawText(), real, type.Kind == AvroKind.Float)
-            ? Advise(value, $"a {type} would make it {real.ToString(CultureInfo.InvariantCulture)}")
+            ? Advise(value, $"a {type} would round it to {real.ToString(CultureInfo.InvariantCulture)}")
             : Real(type, real);
 
     private bool Real(AvroType type, double real)
@@ -272,10 +273,10 @@ internal sealed class AvroWriter
         return AvroType.Brief(Encoding.UTF8.GetString(raw[..Math.Min(raw.Length, 404)]));
     }
 
-    private bool Mismatch(AvroType type, JsonElement value) => Fail($"{Brief(value)} does not fit {type}");
+    private bool Mismatch(AvroType type, JsonElement value) => Fail($"{Brief(value)} does not match {type}");
 
     private bool Advise(JsonElement value, string advice) =>
-        Fail($"{Brief(value)} does not fit: {advice}", isAdvice: true);
+        Fail($"{Brief(value)} is invalid: {advice}", isAdvice: true);
 
     private bool Within(string step)
     {

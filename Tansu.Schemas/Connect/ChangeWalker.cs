@@ -11,8 +11,9 @@ namespace Tansu.Schemas.Connect;
 public sealed class ChangeWalker : DatumWalker
 {
     /// <summary>The reason why a value of another form is refused.</summary>
-    public const string NoEvent = "the value is no change event with a text \"op\" and a struct \"after\": "
-        + "for rows without Debezium's envelope, use the mode upsert";
+    public const string NoEvent =
+        "the value is not a change event with a string \"op\" and a struct \"after\": for rows without Debezium's "
+        + "envelope, use the mode upsert";
 
     /// <summary>The operation of logical decoding messages, which also stands for other events without a row.</summary>
     public const string Message = "m";

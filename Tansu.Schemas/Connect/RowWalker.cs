@@ -17,7 +17,7 @@ public sealed class RowWalker : DatumWalker
         _payloads = new(schema);
         _row = _payloads.Type.Kind == DataKind.Struct
             ? LogicalValues.OfParts(_payloads.Type, mayBeText)
-            : throw new SchemaException("the part \"schema\" describes no struct");
+            : throw new SchemaException("the \"schema\" field does not describe a struct");
     }
 
     /// <inheritdoc/>

@@ -16,7 +16,7 @@ internal sealed partial class Comparison
                 CompareCounts("Length", writer.Length, reader.Length, reader);
                 if (reader.Pattern is { } pattern && pattern.Source != writer.Pattern?.Source)
                 {
-                    Report(reader, () => $"the reader has the pattern {JsonText.Short(pattern.Source)}, and the writer has not");
+                    Report(reader, () => $"the reader has the pattern {JsonText.Short(pattern.Source)}, but the writer does not");
                 }
 
                 break;
@@ -51,7 +51,7 @@ internal sealed partial class Comparison
 
         if (reader.Divisor is { } divisor && writer.Divisor?.Exact.IsMultipleOf(divisor.Exact) != true)
         {
-            Report(reader, () => $"the reader takes only multiples of {divisor.Text}, but the writer allows other numbers");
+            Report(reader, () => $"the reader accepts only multiples of {divisor.Text}, but the writer allows other numbers");
         }
     }
 
@@ -93,7 +93,7 @@ internal sealed partial class Comparison
             _effort.Spend((member.Needs?.Length ?? 0) + (own?.Needs?.Length ?? 0));
             if (member.Needs?.Except(own?.Needs ?? []).FirstOrDefault() is { } needed)
             {
-                Report(reader, () => $"the reader requires {JsonText.Short(needed)} beside {JsonText.Short(name)}, and the writer does not");
+                Report(reader, () => $"the reader requires {JsonText.Short(needed)} together with {JsonText.Short(name)}, and the writer does not");
             }
 
             CompareRest(own?.Implies, member.Implies, "objects with this property");
@@ -112,8 +112,9 @@ internal sealed partial class Comparison
             }
             else if (value.Types != JsonTypes.None && !isLenient)
             {
-                Report(reader, () => $"the reader lacks the writer's property {JsonText.Short(name)}, and has closed content: "
-                    + "it refuses properties that it does not declare (PROPERTY_REMOVED_FROM_CLOSED_CONTENT_MODEL)");
+                Report(reader, () =>
+                    $"the reader lacks the writer's property {JsonText.Short(name)}, and has closed content: it "
+                    + "rejects properties that it does not declare (PROPERTY_REMOVED_FROM_CLOSED_CONTENT_MODEL)");
             }
         }
 
@@ -149,10 +150,11 @@ internal sealed partial class Comparison
         }
         else if (!isLenient && !IsOpen(value) && (declared is not null || writer.PatternProperties.Length == 0))
         {
-            Report(value, () => "the reader adds this property, but the writer has open content: it allows any property that it does not declare. "
-                + $"So its records may already have {JsonText.Short(name)}, with a value that the reader refuses. "
-                + "To add optional properties, set \"additionalProperties\": false from the first version on, "
-                + "or use the compatibility level FORWARD or the compatibilityPolicy LENIENT "
+            Report(value, () =>
+                "the reader adds this property, but the writer has open content: it allows any property that it "
+                + $"does not declare. So its records may already have {JsonText.Short(name)}, with a value that "
+                + "the reader rejects. To add optional properties, set \"additionalProperties\": false from the "
+                + "first version on, or use the compatibility level FORWARD or the compatibilityPolicy LENIENT "
                 + "(PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL)");
         }
     }
@@ -166,13 +168,13 @@ internal sealed partial class Comparison
             CompareRest(ItemAt(writer, index), ItemAt(reader, index), $"item {index}");
         }
 
-        CompareRest(writer.Items, reader.Items, count > 0 ? "further items" : "items");
+        CompareRest(writer.Items, reader.Items, count > 0 ? "additional items" : "items");
         CompareRest(writer.UnevaluatedItems, reader.UnevaluatedItems, "unevaluated items");
         CompareCounts("Items", writer.ItemCount, reader.ItemCount, reader);
         CompareCounts("Contains", writer.ContainsCount, reader.ContainsCount, reader);
         if (reader.HasUniqueItems && !writer.HasUniqueItems)
         {
-            Report(reader, () => "the reader wants unique items, and the writer does not");
+            Report(reader, () => "the reader requires unique items, and the writer does not");
         }
 
         static Rules? ItemAt(Rules rules, int index) =>

@@ -34,7 +34,7 @@ internal sealed partial class Comparison(bool isLenient)
         }
         catch (Exception beyond) when (beyond is SchemaException or InsufficientExecutionStackException)
         {
-            return ["the schemas are too intricate to compare: simplify them, or set the compatibility level NONE"];
+            return ["the schemas are too complex to compare: simplify them, or set the compatibility level to NONE"];
         }
     }
 
@@ -139,7 +139,7 @@ internal sealed partial class Comparison(bool isLenient)
             && !(writer.Rules.IsConnectBytes && reader.Rules.IsConnectBytes)
             && !ExplainBy(pairs))
         {
-            Report(reader.Rules, () => $"the reader takes {reader.Name}, but the writer has {writer.Name}");
+            Report(reader.Rules, () => $"the reader accepts {reader.Name}, but the writer has {writer.Name}");
         }
     }
 
@@ -187,7 +187,7 @@ internal sealed partial class Comparison(bool isLenient)
         else if (written.Length - lonely.Length < Math.Min(written.Length, read.Length)
             && !ExplainBy(read.Where((_, index) => partners[index] < 0).Select(part => (written[lonely[0]], part))))
         {
-            Report(reader.Rules, () => $"no part of the reader's {reader.Name} takes the writer's {Describe(written[lonely[0]])}");
+            Report(reader.Rules, () => $"no part of the reader's {reader.Name} accepts the writer's {Describe(written[lonely[0]])}");
         }
 
         static string Describe(Shape part) => $"{part.Name} at {part.Rules.Location}";

@@ -29,7 +29,7 @@ internal sealed class JsonSchema : Schema
         }
         catch (InvalidOperationException)
         {
-            throw new SchemaException("the schema has a string with half a surrogate pair");
+            throw new SchemaException("the schema has a string with an unpaired surrogate");
         }
 
         (_alternatives, NeedsLevel3) = (reader.Alternatives, reader.NeedsLevel3);
@@ -77,7 +77,7 @@ internal sealed class JsonSchema : Schema
         }
         catch (InvalidOperationException)
         {
-            throw new SchemaException("the record has a string with half a surrogate pair");
+            throw new SchemaException("the record has a string with an unpaired surrogate");
         }
     }
 
@@ -117,7 +117,7 @@ internal sealed class JsonSchema : Schema
         catch (JsonException wrong)
         {
             var place = $"line {wrong.LineNumber + 1}, byte {wrong.BytePositionInLine + 1}";
-            verdict = ($"the bytes are not JSON of at most {MaxDepth} levels: see {place}", null);
+            verdict = ($"the bytes are not JSON, or are nested more than {MaxDepth} levels deep: see {place}", null);
             return null;
         }
     }

@@ -47,6 +47,6 @@ internal sealed partial class JsonWalker
             MemberOf(one, "field") is { ValueKind: JsonValueKind.String } text
             && Encoding.UTF8.GetString(PlainJson.TextOf(text)) is var name && names.Add(name)
                 ? ConnectNodeOf(name, one, depth)
-                : throw new SchemaException("a field in the part \"schema\" has no name of its own"))];
+                : throw new SchemaException("a field in \"schema\" has a missing or duplicate name"))];
     }
 }

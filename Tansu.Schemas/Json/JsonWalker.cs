@@ -38,7 +38,7 @@ internal sealed partial class JsonWalker : DatumWalker
 
     private static long Whole(JsonElement value) => value.TryGetInt64(out var number) ? number
         : Unscaled(value, 0) is var large && large == (long)large ? (long)large
-        : throw new SchemaException("the integer has over 64 bits");
+        : throw new SchemaException("the integer exceeds 64 bits");
 
     private static long TimeOf(DataKind kind, JsonElement value)
     {
@@ -46,7 +46,7 @@ internal sealed partial class JsonWalker : DatumWalker
         var text = JsonText.Raw(value);
         if (text.IndexOf("\\uD"u8) >= 0 || text.IndexOf("\\ud"u8) >= 0 || !value.TryGetDateTime(out var time))
         {
-            throw new SchemaException("the string is no date or time as in RFC 3339");
+            throw new SchemaException("the string is not an RFC 3339 date or time");
         }
 
         time = time.Kind == DateTimeKind.Local && value.TryGetDateTimeOffset(out var zoned) ? zoned.UtcDateTime : time;
@@ -72,7 +72,7 @@ internal sealed partial class JsonWalker : DatumWalker
                 break;
             case (DataKind.Long, JsonValueKind.Number) when _schema is null && !value.TryGetInt64(out _)
                 && !(Written.Unscaled(value.GetRawText(), 0)?.GetBitLength() < 64):
-                sink.Unfit(JsonMarshal.GetRawUtf8Value(value), "the number is no integer of 64 bits");
+                sink.Unfit(JsonMarshal.GetRawUtf8Value(value), "the number is not a 64-bit integer");
                 break;
             case (DataKind.Long, JsonValueKind.Number):
                 sink.Number(Whole(value));
@@ -118,7 +118,7 @@ internal sealed partial class JsonWalker : DatumWalker
                 sink.End();
                 break;
             default:
-                sink.Unfit(JsonMarshal.GetRawUtf8Value(value), "the value has another type than the schema describes");
+                sink.Unfit(JsonMarshal.GetRawUtf8Value(value), "the value's type does not match the schema");
                 break;
         }
     }

@@ -52,7 +52,7 @@ internal sealed partial class PatternReader
         {
             _text = text;
             var whole = Whole();
-            var pattern = _at < text.Length ? throw Wrong("has a ) too many") : Build(whole, isBackward: false);
+            var pattern = _at < text.Length ? throw Wrong("has an unmatched )") : Build(whole, isBackward: false);
             (pattern.MaxLength, pattern.SlotCount) = (_maxLength, _refersBack ? _slotCount : 0);
             return pattern;
         }
@@ -197,7 +197,7 @@ internal sealed partial class PatternReader
         var start = _at;
         if (Take("{") && Count() is >= 0 and var least && (Take(",") ? Count() : least) is var most && Take("}"))
         {
-            return most >= 0 && most < least ? throw Wrong("has counts in the wrong order") : (least, most);
+            return most >= 0 && most < least ? throw Wrong("has repeat counts out of order") : (least, most);
         }
 
         _at = start;
@@ -230,7 +230,7 @@ internal sealed partial class PatternReader
 
         if (_text[_at] is '*' or '+' or '?' || Counts() is not null)
         {
-            throw Wrong("repeats nothing");
+            throw Wrong("has a quantifier with nothing to repeat");
         }
 
         var compound = Backreference() ?? (Take("(") ? Group(depth) : null);
@@ -263,7 +263,7 @@ internal sealed partial class PatternReader
 
         var inner = Alternatives(depth + 1);
         _flags = outerFlags;
-        return !Take(")") ? throw Wrong("lacks a )")
+        return !Take(")") ? throw Wrong("is missing a )")
             : slot >= 0 ? Captured(inner, slot)
             : look is null ? inner
             : Single(new(look[^1] == '=' ? StateKind.Look : StateKind.NoLook, 0, Look: Build(inner, look[1] == '<')));
@@ -292,7 +292,7 @@ internal sealed partial class PatternReader
             }
         }
 
-        throw Wrong("lacks a )");
+        throw Wrong("is missing a )");
     }
 
     /// <summary>Adds ascending ranges, or the gaps between them.</summary>
@@ -329,7 +329,7 @@ internal sealed partial class PatternReader
     private string Until(char end)
     {
         var (start, stop) = (_at, _text.IndexOf(end, _at));
-        _at = stop < 0 ? throw Wrong($"lacks a {end}") : stop + 1;
+        _at = stop < 0 ? throw Wrong($"is missing a {end}") : stop + 1;
         return _text[start..stop];
     }
 
@@ -371,7 +371,7 @@ internal sealed partial class PatternReader
     private int Member(List<(int, int)> ranges, ref uint categories)
     {
         var isEscaped = Take(@"\");
-        var letter = _at < _text.Length ? _text[_at++] : throw Wrong("ends too early");
+        var letter = _at < _text.Length ? _text[_at++] : throw Wrong("ends unexpectedly");
         switch (isEscaped ? letter : ' ')
         {
             case 'd' or 'w' or 's' or 'D' or 'W' or 'S':
@@ -412,5 +412,5 @@ internal sealed partial class PatternReader
     private int Hex(string digits) =>
         uint.TryParse(digits, NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture, out var point) && point <= CharacterSet.Highest
             ? (int)point
-            : throw Wrong(@"has a wrong \x or \u");
+            : throw Wrong(@"has an invalid \x or \u");
 }

@@ -335,7 +335,7 @@ internal sealed partial class RulesReader
         {
             var count = Bound(1, isExclusive: false) is { Exact: { Sign: >= 0, Exponent: >= 0 } } bound
                 ? (int)Math.Min(bound.Rounded, int.MaxValue)
-                : throw MustBe("a whole number from 0");
+                : throw MustBe("a non-negative integer");
             return Name[1] == 'i' ? (count, range.Most) : (range.Least, count);
         }
     }

@@ -187,11 +187,12 @@ internal sealed partial class RulesReader(bool isLenient) : IDisposable
         {
             return joined is { Host: "json-schema.org", Segments: [.., "schema"] or [.., "meta/", _] }
                 ? (MetaSchemaAt(from.Resource, fragment), null)
-                : Unknown($"{JsonText.Short(address)} is not among the references, and nothing is fetched: "
+                : Unknown(
+                    $"{JsonText.Short(address)} is not among the references, and remote schemas are not fetched: "
                     + "register that schema, and add a reference with this name");
         }
 
-        var missing = $"{JsonText.Short(reference)} points to nothing";
+        var missing = $"{JsonText.Short(reference)} cannot be resolved";
         if (!fragment.StartsWith('/'))
         {
             var target = fragment.Length == 0 ? found.Rules : found.Rules.Resource.Anchors.GetValueOrDefault(fragment);

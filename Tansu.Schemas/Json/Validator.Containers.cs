@@ -109,7 +109,7 @@ internal sealed partial class Validator
                 if (!present[rules.Members![needed].Index])
                 {
                     return _explains
-                        && (Fail($"the property is required beside {JsonText.Short(name)}") || FailBelow($".{JsonText.Short(needed)}"));
+                        && (Fail($"the property is required together with {JsonText.Short(name)}") || FailBelow($".{JsonText.Short(needed)}"));
                 }
             }
 
@@ -148,7 +148,7 @@ internal sealed partial class Validator
         }
 
         return rules.Contains is null || IsWithin(contained, rules.ContainsCount)
-            || FailCount("items that fit the schema under contains", contained, rules.ContainsCount);
+            || FailCount("items that match the schema under contains", contained, rules.ContainsCount);
     }
 
     /// <summary>Checks the properties or items that no keyword has evaluated. Then all count as evaluated.</summary>

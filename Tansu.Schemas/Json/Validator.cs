@@ -80,7 +80,7 @@ internal sealed partial class Validator
         : JsonText.Of(value, JsonForm.Comparable);
 
     private static string Describe(Rules place, Pattern? pattern) => pattern is null
-        ? $"{place.Location} refers to {place.UnknownReference}, which the registry lacks"
+        ? $"{place.Location} refers to {place.UnknownReference}, which is not in the registry"
         : $"Tansu cannot run the pattern {JsonText.Short(pattern.Source)} of {place.Location}"
             + $" on more than {pattern.MaxLength} characters";
 
@@ -149,7 +149,7 @@ internal sealed partial class Validator
 
         if (++_nesting > MaxNesting)
         {
-            throw new SchemaException($"more than {MaxNesting} schemas apply one inside the other: look for a $ref to itself");
+            throw new SchemaException($"more than {MaxNesting} schemas are nested: check for a circular $ref");
         }
 
         var enters = rules.Resource.DynamicAnchors.Count > 0;
@@ -287,7 +287,7 @@ internal sealed partial class Validator
         return (rules.AnyOf.Length == 0 || FitsChoice(rules.AnyOf, value, seen, isExclusive: false))
             && (rules.OneOf.Length == 0 || FitsChoice(rules.OneOf, value, seen, isExclusive: true))
             && (rules.Not is null || Try(rules.Not, value, null) != true
-                || (_explains && Fail($"the value must not fit {rules.Not.Location}")))
+                || (_explains && Fail($"the value must not match {rules.Not.Location}")))
             && (rules.If is null || Try(rules.If, value, seen) is not { } holds
                 || (holds ? rules.Then : rules.Else) is not { } branch || Fits(branch, value, seen));
     }
@@ -321,7 +321,7 @@ internal sealed partial class Validator
 
             if (isExclusive && fitting is not null)
             {
-                return _explains && Fail($"the value fits both {fitting.Location} and {choice.Location}, but must fit only one");
+                return _explains && Fail($"the value matches both {fitting.Location} and {choice.Location}, but must match only one");
             }
 
             fitting = choice;
@@ -338,5 +338,5 @@ internal sealed partial class Validator
     private bool FailChoice(Rules[] choices, JsonElement value, bool isExclusive) =>
         Array.FindAll(choices, choice => ((choice.Reference ?? choice).Types & TypeOf(value)) != 0) is [var only]
             ? Fits(only, value, null)
-            : Fail($"the value fits none of the {choices.Length} schemas of {(isExclusive ? "oneOf" : "anyOf")}");
+            : Fail($"the value matches none of the {choices.Length} schemas of {(isExclusive ? "oneOf" : "anyOf")}");
 }

@@ -6,7 +6,7 @@ namespace Tansu.Schemas.Protobuf;
 /// <summary>Checks that bytes are a message of a type. Bytes that fit cost no allocation.</summary>
 internal static class Checker
 {
-    private const string CutOff = "is cut off";
+    private const string CutOff = "is truncated";
 
     /// <summary>Says which field does not fit, and why; null if all fit.</summary>
     public static string? ProblemOf(Message message, ReadOnlySpan<byte> bytes) =>
@@ -34,7 +34,7 @@ internal static class Checker
         {
             if (!Varint.TryRead(bytes, ref at, out var tag) || tag is < 8 or > uint.MaxValue)
             {
-                return new("", "has bytes that are no field");
+                return new("", "has bytes that are not a valid field");
             }
 
             var (number, wire) = ((int)(tag >> 3), (WireType)(tag & 7));
@@ -89,7 +89,7 @@ internal static class Checker
                     at += used;
                     break;
                 default:
-                    return new("", "has bytes that are no field");
+                    return new("", "has bytes that are not a valid field");
             }
 
             if (problem is not null)

@@ -30,7 +30,7 @@ internal sealed record Features(
     {
         if (field.Label is Label.Optional or Label.Required || field.Type == FieldType.Group)
         {
-            throw Linker.Invalid(field, "an edition has no optional, required or group: use features instead");
+            throw Linker.Invalid(field, "editions do not allow optional, required or group: use features instead");
         }
 
         field.Label = field is { Label: Label.None, Oneof: null } ? Presence : field.Label;

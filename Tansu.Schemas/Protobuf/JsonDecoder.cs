@@ -116,7 +116,7 @@ internal sealed class JsonDecoder(Utf8JsonWriter json, bool isReadable = false)
     {
         if (json.BytesCommitted + json.BytesPending - _start > MaxBytes)
         {
-            throw new SchemaException($"the record has more than {MaxBytes >> 20} MiB as JSON");
+            throw new SchemaException($"the record exceeds {MaxBytes >> 20} MiB as JSON");
         }
 
         switch (field.Type)

@@ -81,7 +81,7 @@ internal sealed class Lexer
     public int Integer() =>
         Scalars.Integer(Word()) is { } number && number == (int)number
             ? (int)number
-            : throw Error("expected a whole number of 32 bits before this place");
+            : throw Error("expected a 32-bit integer before this position");
 
     public string Text() => Encoding.UTF8.GetString(Bytes());
 
@@ -96,7 +96,7 @@ internal sealed class Lexer
                 var run = _text.AsSpan(_at).IndexOfAny(Token[0], '\\', '\n');
                 if (run < 0 || _text[_at + run] == '\n')
                 {
-                    throw Error("the string does not end in its line");
+                    throw Error("unterminated string");
                 }
 
                 bytes.AddRange(Encoding.UTF8.GetBytes(_text, _at, run));
@@ -212,7 +212,7 @@ internal sealed class Lexer
             else if (Peek() == '/' && Peek(1) == '*')
             {
                 var end = _text.IndexOf("*/", _at + 2, StringComparison.Ordinal);
-                _at = end >= 0 ? end + 2 : throw Error("the comment does not end");
+                _at = end >= 0 ? end + 2 : throw Error("unterminated comment");
             }
             else
             {

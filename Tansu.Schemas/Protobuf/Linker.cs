@@ -43,7 +43,7 @@ internal sealed class Linker(IReadOnlyDictionary<string, string> references)
         if (file.FullName != ""
             && (parts.Length > MaxPackageParts || !Array.TrueForAll(parts, part => Lexer.IsName(part))))
         {
-            throw new SchemaException($"the package must be at most {MaxPackageParts} names with dots between them");
+            throw new SchemaException($"the package must be at most {MaxPackageParts} dot-separated names");
         }
 
         List<Declaration> all = [file];
@@ -110,7 +110,8 @@ internal sealed class Linker(IReadOnlyDictionary<string, string> references)
         HeapBytes += bytes;
         if (HeapBytes > MaxBytes)
         {
-            throw new SchemaException($"the schema and its imports need more than {MaxBytes >> 20} MiB: declare less");
+            throw new SchemaException(
+                $"the schema and its imports need more than {MaxBytes >> 20} MiB: remove some declarations");
         }
     }
 
@@ -158,7 +159,8 @@ internal sealed class Linker(IReadOnlyDictionary<string, string> references)
         if (depth > Schema.MaxDepth || _files.Count >= MaxFiles)
         {
             throw new SchemaException(
-                $"imports are more than {MaxFiles} files, or nested more than {Schema.MaxDepth} deep");
+                $"there are more than {MaxFiles} imported files, or imports are nested more than {Schema.MaxDepth} "
+                + "deep");
         }
 
         // The well-known types have JSON forms that rely on their fields, so no reference replaces them.
@@ -211,7 +213,9 @@ internal sealed class Linker(IReadOnlyDictionary<string, string> references)
 
             if (!Lexer.IsName(child.Name) || child.FullName.Length > MaxNameLength)
             {
-                throw Invalid(child, $"a name has letters, digits and _, and at most {MaxNameLength} with its scopes");
+                throw Invalid(child,
+                    $"a name must consist of letters, digits and _, with at most {MaxNameLength} characters when "
+                    + "fully qualified");
             }
 
             if (!_symbols.TryAdd(child.FullName, (child, file)))

@@ -6,7 +6,7 @@ namespace Tansu.Schemas.Protobuf;
 /// <summary>A .proto file with its imports.</summary>
 internal sealed class ProtobufSchema : Schema
 {
-    private const string NoMessage = "the record does not begin with the indexes of a message of the schema";
+    private const string NoMessage = "the record does not begin with valid message indexes for the schema";
 
     private readonly ProtoFile _file;
 

@@ -284,7 +284,7 @@ internal sealed class ProtobufWalker : DatumWalker
                 else
                 {
                     var json = System.Text.Encoding.ASCII.GetBytes($"\"{year}-{month}-{day}\"");
-                    sink.Unfit(json, "the date is no day of the years 1 to 9999");
+                    sink.Unfit(json, "the date is not a valid day in the years 1 to 9999");
                 }
 
                 break;

@@ -29,7 +29,7 @@ internal static class Rules
                 Require(
                     type.Names.Count == type.Values.Count || type.Flag(AllowAliasOption) == true,
                     type,
-                    "two values have one number: change one, or set option allow_alias = true");
+                    "two values have the same number: change one, or set option allow_alias = true");
                 CheckReserved(
                     type, type.Reserved.Ranges, type.Reserved, type.Values.Select(v => ((Declaration)v, v.Number)));
                 break;
@@ -38,7 +38,8 @@ internal static class Rules
 
     private static void CheckMessage(ProtoFile file, Message message)
     {
-        Require(!file.IsProto3 || message.ExtensionRanges.Count == 0, message, "proto3 has no extension ranges");
+        Require(!file.IsProto3 || message.ExtensionRanges.Count == 0, message,
+            "proto3 does not allow extension ranges");
         List<NumberRange> ranges = [.. message.Reserved.Ranges, .. message.ExtensionRanges];
         Require(
             ranges.TrueForAll(range => range.First > 0 && range.Last <= Field.MaxNumber),
@@ -49,7 +50,7 @@ internal static class Rules
         foreach (var field in message.Fields)
         {
             Require(message.Find(field.Number) == field, field, "another field has the same number");
-            Require(jsonNames.Add(field.JsonName) || !file.IsProto3, field, "another field has the same name in JSON");
+            Require(jsonNames.Add(field.JsonName) || !file.IsProto3, field, "another field has the same JSON name");
             if (field.Message is { } inner && (field.IsMap || field.Type == FieldType.Group))
             {
                 CheckInline(field, inner);
@@ -69,7 +70,7 @@ internal static class Rules
                     && field.Name.Equals(inner.Name, StringComparison.OrdinalIgnoreCase)
                     && !field.Name.Any(char.IsAsciiLetterUpper),
                 field,
-                "the name of a group begins with a capital");
+                "a group name must begin with a capital letter");
             return;
         }
 
@@ -77,12 +78,12 @@ internal static class Rules
             field.Label == Label.Repeated && inner.Name == field.EntryName && inner.Fields.Count == 2
                 && inner.Find(2) is { Label: not Label.Repeated, IsMap: false, Type: not FieldType.Group },
             field,
-            "its type is no valid map entry: write map<key, value>");
+            "its type is not a valid map entry: write map<key, value>");
         Require(
             inner.Find(1) is { Label: not Label.Repeated, Message: null, Enum: null } key
                 && key.Type is not (FieldType.Float or FieldType.Double or FieldType.Bytes),
             field,
-            "the key of a map is a whole number, a bool or a string");
+            "a map key must be an integer, a bool or a string");
 
         // An entry without a value holds an empty message, which lacks its required fields.
         if (inner.Find(2) is { Message.Required.Length: > 0 } value)
@@ -97,7 +98,7 @@ internal static class Rules
             field.Number is (>= 1 and < 19000) or (>= 20000 and <= Field.MaxNumber),
             field,
             "the number must be 1 to 536870911, but not 19000 to 19999");
-        Require(field.Oneof is null || field.Label == Label.None, field, "a oneof has no labels and no maps");
+        Require(field.Oneof is null || field.Label == Label.None, field, "a oneof cannot contain labels or maps");
         Require(
             !file.IsProto2 || field.Oneof is not null || field.Label != Label.None,
             field,
@@ -105,7 +106,7 @@ internal static class Rules
         Require(
             !file.IsProto3 || field is { Label: not Label.Required, Default: null, Type: not FieldType.Group },
             field,
-            "proto3 has no required fields, defaults or groups");
+            "proto3 does not allow required fields, defaults or groups");
         Require(
             field.Extendee is null || field is { IsMap: false, Type: not FieldType.Group, Label: not Label.Required },
             field,
@@ -118,7 +119,7 @@ internal static class Rules
             Require(
                 item is { } some && field.Enum?.Names.ContainsKey((int)some.Value) != false,
                 field,
-                "the default does not fit");
+                "the default is not valid for the field's type");
             field.DefaultText = Scalars.LiteralOf(field, item!.Value);
         }
     }

@@ -183,5 +183,5 @@ internal static class Wire
         }
     }
 
-    private static SchemaException Malformed() => new("the bytes are not in Protobuf's encoding of their type");
+    private static SchemaException Malformed() => new("the bytes are not a valid Protobuf encoding of their type");
 }

@@ -41,7 +41,7 @@ internal static class JsonTags
 
         if (scope.Length > MaxScopeLength)
         {
-            throw new SchemaException($"for tags, the path of a field may have {MaxScopeLength} characters");
+            throw new SchemaException($"for tags, the path of a field may have at most {MaxScopeLength} characters");
         }
 
         // A list of types counts as alternatives.

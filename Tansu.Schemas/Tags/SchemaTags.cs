@@ -74,6 +74,7 @@ public static class SchemaTags
         var length = 0L;
         return [.. places.Select(place => (length += place.Entity.Path.Length) <= MaxPathsLength
             ? place
-            : throw new SchemaException($"for tags, the paths of all fields may have {MaxPathsLength} characters"))];
+            : throw new SchemaException(
+                $"for tags, the paths of all fields may have at most {MaxPathsLength} characters"))];
     }
 }

@@ -50,7 +50,7 @@ public static class Decimals
     /// <summary>Multiplies by a power of ten. The result must be whole, and have at most this many digits.</summary>
     internal static Int128 Shift(Int128? number, long exponent, int precision) =>
         TryShift(number, exponent, precision)
-        ?? throw new SchemaException("the number has more digits than its column");
+        ?? throw new SchemaException("the number has more digits than its column allows");
 
     /// <summary>Does the same, but returns null if the result does not fit.</summary>
     internal static Int128? TryShift(Int128? number, long exponent, int precision) => (number, exponent) switch

@@ -68,21 +68,21 @@ internal sealed class BrokerMetrics(string version, DateTimeOffset startedAt, IR
         }
         catch (Exception failure) when (failure is TimeoutException or StoreRefusedException)
         {
-            return "the store does not answer";
+            return "the store is unavailable";
         }
 
         try
         {
             return await cluster.FindWriteFailureAsync(ProbeTimeout) switch
             {
-                { IsFull: true } => "the store is full and takes no writes",
-                { } => "the store takes no writes",
+                { IsFull: true } => "the store is full and is rejecting writes",
+                { } => "the store is not accepting writes",
                 null => _isStopping ? "stopping" : null,
             };
         }
         catch (Exception failure) when (failure is TimeoutException or StoreRefusedException or ObjectDisposedException)
         {
-            return _isStopping ? "stopping" : "the store takes no writes";
+            return _isStopping ? "stopping" : "the store is not accepting writes";
         }
     }
 
@@ -108,19 +108,20 @@ internal sealed class BrokerMetrics(string version, DateTimeOffset startedAt, IR
         if (_opened is { } opened)
         {
             WriteRequests(text, opened.Apis);
-            text.Counter("tansu_throttled_total", "Requests and connections that exceeded a client quota, by quota; their clients were held back.");
+            text.Counter("tansu_throttled_total", "Requests and connections throttled by a client quota, by quota.");
             for (var kind = 0; kind < ClientQuota.Names.Length; kind++)
             {
                 text.Sample(opened.Broker.Quotas.Throttled[(QuotaKind)kind], ("quota", ClientQuota.Names[kind]));
             }
 
-            text.Gauge("tansu_aliased_producers", "Producers that are told aliases of the nodes (--node-aliases).")
+            text.Gauge("tansu_aliased_producers", "Producers to which node aliases are advertised (--node-aliases).")
                 .Sample(opened.Broker.AliasGrants.Count);
             WriteLogs(text, [.. opened.Broker.Cluster.Logs]);
             WriteStore(text, opened.Broker.StoreMeasures, opened.Broker.Bucket?.Requests);
             WriteDataStore(text, opened.Broker.Cluster.DataStore);
             WriteLinks(text, opened.Broker.Cluster.Peers);
-            text.Gauge("tansu_unwell", "1 while this broker leaves its roles and clients to the others.")
+            text.Gauge("tansu_unwell",
+                "1 while this broker is unhealthy and has handed its roles and clients to other brokers.")
                 .Sample(opened.Broker.Cluster.Health?.Problem is null ? 0 : 1);
             WriteCache(text, opened.Broker.Cluster.Cache);
             WriteState(text, opened.Broker.Cluster.StateBudget);
@@ -135,13 +136,13 @@ internal sealed class BrokerMetrics(string version, DateTimeOffset startedAt, IR
             WriteLogins(text, opened.Broker.Logins);
         }
 
-        text.Counter("tansu_request_errors_total", "Requests that ended their connection: malformed, of an API or version that is not served, or failed.")
+        text.Counter("tansu_request_errors_total", "Requests that closed their connection: malformed, unsupported API or version, or failed.")
             .Sample(listeners.Sum(static listener => listener.RequestErrorCount));
-        text.Counter("tansu_malformed_requests_total", "Of these, bytes that are no request; the log names the addresses, at a bounded rate.")
+        text.Counter("tansu_malformed_requests_total", "Malformed requests, a subset of tansu_request_errors_total. Client addresses are logged, with a rate limit.")
             .Sample(listeners.Sum(static listener => listener.MalformedRequestCount));
-        text.Counter("tansu_slow_clients_total", "Connections closed because the client took too little of its replies for too long (--slow-client-ms).")
+        text.Counter("tansu_slow_clients_total", "Connections closed because the client read responses too slowly (--slow-client-ms).")
             .Sample(listeners.Sum(static listener => listener.SlowClientCount));
-        text.Counter("tansu_connections_refused_total", "Connections closed at once because there were too many (--max-connections, --max-connections-per-ip).")
+        text.Counter("tansu_connections_refused_total", "Connections rejected by a connection limit (--max-connections, --max-connections-per-ip).")
             .Sample(listeners.Sum(static listener => listener.RefusedConnectionCount));
         text.Gauge("tansu_connections", "Open client connections.").Sample(listeners.Sum(static listener => listener.ConnectionCount));
         WriteProcess(text);
@@ -157,19 +158,19 @@ internal sealed class BrokerMetrics(string version, DateTimeOffset startedAt, IR
             text.Sample(handler.RequestCount, ("api", handler.Name));
         }
 
-        text.Counter("tansu_request_bytes_total", "Bytes of the requests, by API.");
+        text.Counter("tansu_request_bytes_total", "Request bytes, by API.");
         foreach (var handler in used)
         {
             text.Sample(handler.RequestBytes, ("api", handler.Name));
         }
 
-        text.Counter("tansu_response_bytes_total", "Bytes of the responses, by API.");
+        text.Counter("tansu_response_bytes_total", "Response bytes, by API.");
         foreach (var handler in used)
         {
             text.Sample(handler.ResponseBytes, ("api", handler.Name));
         }
 
-        text.Counter("tansu_response_errors_total", "Error codes in responses, by API: one for each partition or the like that failed.");
+        text.Counter("tansu_response_errors_total", "Error codes in responses, by API: one per failed partition or other resource.");
         foreach (var handler in used)
         {
             foreach (var (error, count) in handler.ErrorCounts)
@@ -178,13 +179,13 @@ internal sealed class BrokerMetrics(string version, DateTimeOffset startedAt, IR
             }
         }
 
-        text.Histogram("tansu_request_seconds", "Time from reading a request until its reply is ready, by API; what Fetch and JoinGroup wait for is in it.");
+        text.Histogram("tansu_request_seconds", "Time from reading a request until its response is ready, by API. Includes Fetch and JoinGroup wait time.");
         foreach (var handler in used)
         {
             text.Sample(handler.Latency, PrometheusText.MicrosecondsPerSecond, ("api", handler.Name));
         }
 
-        text.Histogram("tansu_request_part_seconds", "Where the time of requests whose reply has left went, by API, in the parts of Kafka's metrics.");
+        text.Histogram("tansu_request_part_seconds", "Latency of completed requests, by API, broken down as in Kafka's request metrics.");
         foreach (var handler in used)
         {
             Part("request_queue", handler.Parts.RequestQueue);
@@ -201,7 +202,7 @@ internal sealed class BrokerMetrics(string version, DateTimeOffset startedAt, IR
     private static void WriteProblems(PrometheusText text, ProblemSources problems)
     {
         var current = problems.Current.ToLookup(static problem => problem.Kind);
-        text.Gauge("tansu_problems", "Problems that this broker sees, by kind; `tansu cluster` has their cures.");
+        text.Gauge("tansu_problems", "Problems detected by this broker, by kind; `tansu cluster` shows remedies.");
         foreach (var kind in problems.Kinds)
         {
             text.Sample(current[kind].Count(), ("kind", kind));
@@ -210,7 +211,8 @@ internal sealed class BrokerMetrics(string version, DateTimeOffset startedAt, IR
 
     private static void WriteLinks(PrometheusText text, Peers? peers)
     {
-        text.Gauge("tansu_link_peers", "Other brokers that this one is linked with.").Sample(peers?.Linked.Count ?? 0);
+        text.Gauge("tansu_link_peers",
+            "Other brokers that this broker is connected to.").Sample(peers?.Linked.Count ?? 0);
         text.Counter("tansu_link_sent_bytes_total", "Bytes sent to other brokers, by their rack.");
         foreach (var (rack, traffic) in peers?.Traffic.ToArray() ?? [])
         {
@@ -220,27 +222,28 @@ internal sealed class BrokerMetrics(string version, DateTimeOffset startedAt, IR
 
     private static void WriteLogs(PrometheusText text, LogStatus[] logs)
     {
-        Each(text.Gauge("tansu_log_entry", "The newest entry that this broker knows, by log."), static log => log.EntryNumber);
+        Each(text.Gauge("tansu_log_entry", "The latest entry known to this broker, by log."), static log => log.EntryNumber);
         Each(
-            text.Gauge("tansu_log_age_seconds", "Time since this broker last knew that it had read all of a log; a log that nobody asks for is not read."),
+            text.Gauge("tansu_log_age_seconds", "Time since this broker last confirmed that it was caught up with a log. Unused logs are not read."),
             static log => log.Age.TotalSeconds);
         Each(
-            text.Gauge("tansu_log_writer", "1 if this broker wrote the newest entry that it knows, by log."),
+            text.Gauge("tansu_log_writer", "1 if this broker wrote the latest known entry, by log."),
             static log => log.IsWriter ? 1 : 0);
         Each(
-            text.Counter("tansu_forwarded_commands_total", "Commands that this broker handed to the writer, by log."),
+            text.Counter("tansu_forwarded_commands_total",
+                "Commands that this broker forwarded to the writer, by log."),
             static log => log.Commits.Forwarded);
         Each(text.Counter("tansu_commit_commands_total", "Commands in the entries that this broker committed, by log."), static log => log.Commits.Commands);
-        Each(text.Counter("tansu_commit_conflicts_total", "Entries decided again because another broker's came first, by log."), static log => log.Commits.Conflicts);
+        Each(text.Counter("tansu_commit_conflicts_total", "Commits retried because another broker wrote the entry first, by log."), static log => log.Commits.Conflicts);
         Each(
-            text.Counter("tansu_commit_retries_total", "Attempts repeated because the store failed or did not say what became of an entry, by log."),
+            text.Counter("tansu_commit_retries_total", "Commits retried after a storage failure or an unknown outcome, by log."),
             static log => log.Commits.Retries);
         Each(
-            text.Counter("tansu_commit_undecidable_total", "Entries of which nobody can tell any more whether they were committed, by log."),
+            text.Counter("tansu_commit_undecidable_total", "Commits whose outcome can no longer be determined, by log."),
             static log => log.Commits.Undecidable);
-        Sizes(text.Histogram("tansu_commit_seconds", "Time that the store took for an entry of this broker's, retries and all."), static log => log.Commits.Latency, PrometheusText.MicrosecondsPerSecond);
-        Sizes(text.Histogram("tansu_commit_wait_seconds", "Time from a command's arrival to its commit's end."), static log => log.Commits.Wait, PrometheusText.MicrosecondsPerSecond);
-        Sizes(text.Histogram("tansu_commit_bytes", "Size of an entry of this broker's, with what it put into data objects."), static log => log.Commits.Bytes, 1);
+        Sizes(text.Histogram("tansu_commit_seconds", "Storage latency of this broker's commits, including retries."), static log => log.Commits.Latency, PrometheusText.MicrosecondsPerSecond);
+        Sizes(text.Histogram("tansu_commit_wait_seconds", "Time from a command's arrival until it is committed."), static log => log.Commits.Wait, PrometheusText.MicrosecondsPerSecond);
+        Sizes(text.Histogram("tansu_commit_bytes", "Size of this broker's commits, including data objects."), static log => log.Commits.Bytes, 1);
 
         void Each(PrometheusText metric, Func<LogStatus, double> value) => Array.ForEach(logs, log => metric.Sample(value(log), ("log", log.Name)));
 
@@ -252,19 +255,19 @@ internal sealed class BrokerMetrics(string version, DateTimeOffset startedAt, IR
     {
         if (measures is not null)
         {
-            text.Histogram("tansu_store_seconds", "Time that the store took, by what it was asked for; failures are not in it.");
+            text.Histogram("tansu_store_seconds", "Latency of successful storage requests, by operation.");
             foreach (var kind in StoreMeasures.Kinds)
             {
                 text.Sample(measures.Of(kind).Latency, PrometheusText.MicrosecondsPerSecond, ("operation", NameOf(kind)));
             }
 
-            text.Counter("tansu_store_bytes_total", "Bytes written to and read from the store, by what it was asked for.");
+            text.Counter("tansu_store_bytes_total", "Bytes written to and read from the store, by operation.");
             foreach (var kind in StoreMeasures.Kinds)
             {
                 text.Sample(measures.Of(kind).Bytes, ("operation", NameOf(kind)));
             }
 
-            text.Counter("tansu_store_errors_total", "Failures of the store, by what it was asked for; nearly all are tried again.");
+            text.Counter("tansu_store_errors_total", "Failed storage requests, by operation. Nearly all are retried.");
             foreach (var kind in StoreMeasures.Kinds)
             {
                 text.Sample(measures.Of(kind).Errors, ("operation", NameOf(kind)));
@@ -273,13 +276,14 @@ internal sealed class BrokerMetrics(string version, DateTimeOffset startedAt, IR
 
         if (requests?.Snapshot() is { } counts)
         {
-            text.Counter("tansu_store_requests_total", "Requests sent to S3 or Azure, by kind; a retry counts again.")
+            text.Counter("tansu_store_requests_total", "Requests sent to S3 or Azure, by kind, including retries.")
                 .Sample(counts.Put, ("kind", "put"))
                 .Sample(counts.Get, ("kind", "get"))
                 .Sample(counts.Head, ("kind", "head"))
                 .Sample(counts.List, ("kind", "list"))
                 .Sample(counts.Delete, ("kind", "delete"));
-            text.Counter("tansu_store_hedged_requests_total", "Late requests to S3 or Azure that were sent again.")
+            text.Counter("tansu_store_hedged_requests_total",
+                "Hedged requests sent to S3 or Azure because the first request was slow.")
                 .Sample(requests.Twins);
         }
     }
@@ -292,46 +296,46 @@ internal sealed class BrokerMetrics(string version, DateTimeOffset startedAt, IR
         }
 
         StoreRequestKind[] kinds = [StoreRequestKind.PutObject, StoreRequestKind.ReadObject, StoreRequestKind.DeleteObjects];
-        text.Gauge("tansu_data_store_backlog_bytes", "Records that wait in the first store for the data store.").Sample(keeper.BacklogBytes);
-        text.Histogram("tansu_data_store_seconds", "Time of the requests to the data store, by what it was asked for.");
+        text.Gauge("tansu_data_store_backlog_bytes", "Record bytes in the log store waiting to move to the data store.").Sample(keeper.BacklogBytes);
+        text.Histogram("tansu_data_store_seconds", "Latency of data store requests, by operation.");
         Array.ForEach(kinds, kind => text.Sample(keeper.Measures.Of(kind).Latency, PrometheusText.MicrosecondsPerSecond, ("operation", NameOf(kind))));
         text.Counter("tansu_data_store_bytes_total", "Bytes written to and read from the data store.");
         Array.ForEach(kinds, kind => text.Sample(keeper.Measures.Of(kind).Bytes, ("operation", NameOf(kind))));
-        text.Counter("tansu_data_store_errors_total", "Failures of the data store.");
+        text.Counter("tansu_data_store_errors_total", "Failed data store requests.");
         Array.ForEach(kinds, kind => text.Sample(keeper.Measures.Of(kind).Errors, ("operation", NameOf(kind))));
     }
 
     private static void WriteBackground(PrometheusText text, JobCounts[] jobs)
     {
-        text.Counter("tansu_background_runs_total", "Runs of background jobs, such as housekeeping.");
+        text.Counter("tansu_background_runs_total", "Runs of background jobs, such as maintenance.");
         Array.ForEach(jobs, job => text.Sample(job.Runs, ("name", job.Name)));
-        text.Counter("tansu_background_failures_total", "Runs of background jobs that failed and are repeated.");
+        text.Counter("tansu_background_failures_total", "Failed runs of background jobs. They are retried.");
         Array.ForEach(jobs, job => text.Sample(job.Failures, ("name", job.Name)));
     }
 
     private static void WriteState(PrometheusText text, StateBudget budget)
     {
-        text.Gauge("tansu_state_bytes", "Memory of the state: the index, which compaction shortens, and the lasting rest.")
+        text.Gauge("tansu_state_bytes", "Memory used by cluster state: the index, which compaction shrinks, and long-lived state.")
             .Sample(budget.Size.IndexBytes, ("part", "index"))
             .Sample(budget.Size.LastingBytes, ("part", "lasting"));
-        text.Gauge("tansu_state_limit_bytes", "The most memory that the state may take.").Sample(budget.CapacityBytes);
-        text.Counter("tansu_state_waits_total", "Produce requests that waited for compaction to shorten the index.").Sample(budget.WaitCount);
-        text.Counter("tansu_state_refusals_total", "Commands that were refused because the state had no room.").Sample(budget.RefusalCount);
+        text.Gauge("tansu_state_limit_bytes", "Memory limit for cluster state.").Sample(budget.CapacityBytes);
+        text.Counter("tansu_state_waits_total", "Produce requests that waited for compaction to shrink the index.").Sample(budget.WaitCount);
+        text.Counter("tansu_state_refusals_total", "Commands rejected because cluster state reached its memory limit.").Sample(budget.RefusalCount);
     }
 
     private static void WriteCache(PrometheusText text, RecordCache cache)
     {
-        text.Counter("tansu_cache_hits_total", "Blocks of records that were found in memory.").Sample(cache.Hits);
-        text.Counter("tansu_cache_misses_total", "Blocks of records that were not, and had to be read.").Sample(cache.Misses);
-        text.Gauge("tansu_cache_bytes", "Records in memory.").Sample(cache.Bytes);
-        text.Gauge("tansu_read_ahead_bytes", "Records in memory for consumers that are behind.").Sample(cache.Ahead.Bytes);
+        text.Counter("tansu_cache_hits_total", "Record blocks served from the cache.").Sample(cache.Hits);
+        text.Counter("tansu_cache_misses_total", "Record blocks read from the store after a cache miss.").Sample(cache.Misses);
+        text.Gauge("tansu_cache_bytes", "Size of the record cache.").Sample(cache.Bytes);
+        text.Gauge("tansu_read_ahead_bytes", "Record bytes prefetched for lagging consumers.").Sample(cache.Ahead.Bytes);
     }
 
     private static void WriteLogins(PrometheusText text, Authenticator logins)
     {
-        text.Counter("tansu_logins_total", "Successful logins of clients.").Sample(logins.SuccessCount);
-        text.Counter("tansu_login_failures_total", "Failed logins; the log names the addresses, at a bounded rate.").Sample(logins.FailureCount);
-        text.Counter("tansu_sessions_expired_total", "Connections closed because their clients did not log in again in time (--connections-max-reauth-ms).")
+        text.Counter("tansu_logins_total", "Successful client authentications.").Sample(logins.SuccessCount);
+        text.Counter("tansu_login_failures_total", "Failed client authentications. Client addresses are logged, with a rate limit.").Sample(logins.FailureCount);
+        text.Counter("tansu_sessions_expired_total", "Connections closed because their clients did not re-authenticate in time (--connections-max-reauth-ms).")
             .Sample(logins.ExpiredCount);
     }
 
@@ -362,41 +366,42 @@ internal sealed class BrokerMetrics(string version, DateTimeOffset startedAt, IR
             (objects, garbage) = (objects + needed, garbage + waiting);
         }
 
-        text.Counter("tansu_compaction_passes_total", "Compaction passes of this broker that found something to do.").Sample(done.Passes);
-        text.Counter("tansu_compaction_read_requests_total", "Requests for records that compaction sent to the store.").Sample(done.Reads);
+        text.Counter("tansu_compaction_passes_total", "Maintenance runs on this broker that had work to do.").Sample(done.Passes);
+        text.Counter("tansu_compaction_read_requests_total", "Record read requests that compaction sent to the store.").Sample(done.Reads);
         text.Counter("tansu_compaction_read_bytes_total", "Bytes that compaction read from the store.").Sample(done.ReadBytes);
         text.Counter("tansu_compaction_objects_written_total", "Segments and index pages that compaction wrote.").Sample(done.ObjectsWritten);
-        text.Counter("tansu_compaction_written_bytes_total", "Bytes in them.").Sample(done.WrittenBytes);
-        text.Counter("tansu_compaction_jobs_for_others_total", "Jobs of merging that this broker did for other brokers.").Sample(done.JobsForOthers);
-        text.Gauge("tansu_compaction_backlog_bytes", "Records that merging has yet to move into segments.")
+        text.Counter("tansu_compaction_written_bytes_total",
+            "Bytes of segments and index pages that compaction wrote.").Sample(done.WrittenBytes);
+        text.Counter("tansu_compaction_jobs_for_others_total", "Merge jobs that this broker ran for other brokers.").Sample(done.JobsForOthers);
+        text.Gauge("tansu_compaction_backlog_bytes", "Record bytes waiting to be merged into segments.")
             .Sample(cluster.Shards.Sum(static shard => shard.Compactor.FreshBytes));
-        text.Counter("tansu_compaction_chunks_replaced_total", "Chunks whose records were written elsewhere.").Sample(done.ChunksReplaced);
-        text.Counter("tansu_compaction_records_removed_total", "Records that compaction by key has removed.").Sample(done.RecordsRemoved);
-        text.Counter("tansu_retention_partitions_cut_total", "Partitions cut back by retention.ms or retention.bytes, each time.").Sample(done.PartitionsCut);
-        text.Counter("tansu_objects_deleted_total", "Objects deleted after nothing referred to them any more.").Sample(done.ObjectsDeleted);
+        text.Counter("tansu_compaction_chunks_replaced_total", "Chunks whose records were rewritten.").Sample(done.ChunksReplaced);
+        text.Counter("tansu_compaction_records_removed_total", "Records removed by log compaction.").Sample(done.RecordsRemoved);
+        text.Counter("tansu_retention_partitions_cut_total", "Times that retention.ms or retention.bytes deleted records from a partition.").Sample(done.PartitionsCut);
+        text.Counter("tansu_objects_deleted_total", "Unreferenced objects deleted.").Sample(done.ObjectsDeleted);
         text.Counter(
-            "tansu_damaged_reads_total", "Reads that found stored records damaged or missing; run tansu check.")
+            "tansu_damaged_reads_total", "Reads that found corrupt or missing records; run tansu check.")
             .Sample(cluster.Shards.Sum(static shard => shard.Reader.DamagedReads));
         text.Gauge("tansu_objects", "Data objects, segments and index pages in use.").Sample(objects);
-        text.Gauge("tansu_objects_garbage", "Objects that nothing refers to, waiting to be deleted.").Sample(garbage);
+        text.Gauge("tansu_objects_garbage", "Unreferenced objects awaiting deletion.").Sample(garbage);
     }
 
     private void WriteProcess(PrometheusText text)
     {
-        text.Gauge("tansu_build_info", "The version of the program.").Sample(1, ("version", version));
+        text.Gauge("tansu_build_info", "The Tansu version.").Sample(1, ("version", version));
         text.Gauge("process_resident_memory_bytes", "Physical memory that the process uses.").Sample(Environment.WorkingSet);
-        text.Gauge("process_start_time_seconds", "When the program was entered, in seconds since 1970.")
+        text.Gauge("process_start_time_seconds", "Process start time, in seconds since the Unix epoch.")
             .Sample(startedAt.ToUnixTimeMilliseconds() / 1000.0);
-        text.Gauge("dotnet_gc_heap_bytes", "Bytes on the managed heap, with garbage that was not collected yet.").Sample(GC.GetTotalMemory(forceFullCollection: false));
-        text.Counter("dotnet_gc_collections_total", "Garbage collections of a generation; those of an older one are counted here as well.");
+        text.Gauge("dotnet_gc_heap_bytes", "Managed heap size, including uncollected garbage.").Sample(GC.GetTotalMemory(forceFullCollection: false));
+        text.Counter("dotnet_gc_collections_total", "Garbage collections, by generation. Includes collections of older generations.");
         for (var generation = 0; generation <= GC.MaxGeneration; generation++)
         {
             text.Sample(GC.CollectionCount(generation), ("generation", generation.ToString(CultureInfo.InvariantCulture)));
         }
 
         text.Counter("dotnet_gc_allocated_bytes_total", "Bytes allocated on the managed heap.").Sample(GC.GetTotalAllocatedBytes());
-        text.Counter("dotnet_gc_pause_seconds_total", "Time for which garbage collections stopped the program.").Sample(GC.GetTotalPauseDuration().TotalSeconds);
-        text.Counter("process_cpu_seconds_total", "Processor time, user and system.").Sample(Environment.CpuUsage.TotalTime.TotalSeconds);
+        text.Counter("dotnet_gc_pause_seconds_total", "Total garbage collection pause time.").Sample(GC.GetTotalPauseDuration().TotalSeconds);
+        text.Counter("process_cpu_seconds_total", "Total user and system CPU time.").Sample(Environment.CpuUsage.TotalTime.TotalSeconds);
     }
 
     private sealed record Opened(BrokerCore Broker, ApiTable Apis);

@@ -30,15 +30,15 @@ internal static class ContentMetrics
     {
         var nodes = cluster.Nodes;
         var led = cluster.LedShards.ToArray();
-        text.Gauge("tansu_brokers", "Brokers that are there, as far as this one knows.").Sample(nodes.All.Count);
-        text.Gauge("tansu_topics", "Topics of the cluster.").Sample(cluster.Catalog.TopicsById.Count);
+        text.Gauge("tansu_brokers", "Live brokers known to this broker.").Sample(nodes.All.Count);
+        text.Gauge("tansu_topics", "Topics in the cluster.").Sample(cluster.Catalog.TopicsById.Count);
         text.Gauge("tansu_partitions", "Partitions with records, in the shards that this broker leads.")
             .Sample(led.Sum(static shard => shard.Replica.Current.State.Partitions.Count));
         WriteSizes(text, cluster.Catalog, led);
         WriteGroups(text, cluster.Catalog, new Ends(cluster, topics), led);
         text.Gauge("tansu_transactional_ids", "Transactional ids, in the shards that this broker leads.")
             .Sample(led.Sum(static shard => shard.Replica.Current.State.Transactions.Count));
-        text.Gauge("tansu_transactions_open", "Transactions that have begun and not ended, in the shards that this broker leads.")
+        text.Gauge("tansu_transactions_open", "Open transactions, in the shards that this broker leads.")
             .Sample(led.Sum(static shard => shard.Replica.Current.State.Transactions.Values
                 .Count(static transaction => TransactionModule.isOngoing(transaction) || TransactionModule.isPrepared(transaction))));
     }
@@ -57,13 +57,13 @@ internal static class ContentMetrics
             }
         }
 
-        text.Gauge("tansu_topic_bytes", $"Bytes of a topic's record batches, in the shards that this broker leads; the {MaxTopicSizes} largest are told.");
+        text.Gauge("tansu_topic_bytes", $"Bytes of a topic's record batches, in the shards that this broker leads; the {MaxTopicSizes} largest are reported.");
         foreach (var topic in sizes.Keys.OrderByDescending(topic => sizes[topic]).Take(MaxTopicSizes))
         {
             text.Sample(sizes[topic], ("topic", topic));
         }
 
-        text.Gauge("tansu_all_topics_bytes", "The same for all topics together, told or not.").Sample(sizes.Values.Sum());
+        text.Gauge("tansu_all_topics_bytes", "Bytes of all topics, in the shards that this broker leads.").Sample(sizes.Values.Sum());
     }
 
     private static void WriteGroups(PrometheusText text, CatalogState catalog, Ends ends, ClusterShard[] led)
@@ -93,14 +93,15 @@ internal static class ContentMetrics
             text.Sample(count, ("state", state));
         }
 
-        text.Gauge("tansu_group_members", "Members of these groups.").Sample(members);
-        text.Gauge("tansu_group_lag", $"A group's unread records in a topic, also in partitions without a commit; at most {MaxLags} are told.");
+        text.Gauge("tansu_group_members", "Group members, in the shards that this broker leads.").Sample(members);
+        text.Gauge("tansu_group_lag", $"Consumer lag in records, by group and topic, including partitions with no committed offset; at most {MaxLags} series.");
         foreach (var (group, topic, lag) in lags)
         {
             text.Sample(lag, ("group", group), ("topic", topic));
         }
 
-        text.Gauge("tansu_group_lags", "Pairs of group and topic with committed offsets, told or not.").Sample(pairs);
+        text.Gauge("tansu_group_lags",
+            "Group and topic pairs with committed offsets, including those omitted from tansu_group_lag.").Sample(pairs);
     }
 
     /// <summary>Adds the lags of a group while there is room. Returns the number of its topics.</summary>

@@ -17,11 +17,11 @@ internal sealed class HttpLogin(MetricsAuth auth, BrokerMetrics metrics)
     private const string Scheme = "Basic ";
     private const string TokenScheme = "Bearer ";
 
-    private static readonly HttpAnswer Starting = new("503 Service Unavailable", "starting: the users are not known yet\n");
+    private static readonly HttpAnswer Starting = new("503 Service Unavailable", "starting: users are not loaded yet\n");
 
-    private static readonly HttpAnswer NoLogin = Unauthorized("send a user of the cluster and the password by HTTP Basic (Prometheus: basic_auth, curl: --user)\n");
+    private static readonly HttpAnswer NoLogin = Unauthorized("authenticate as a cluster user with HTTP Basic (Prometheus: basic_auth, curl: --user)\n");
 
-    private static readonly HttpAnswer WrongLogin = Unauthorized("wrong user or password (`tansu user create` makes a user, or gives one a new password)\n");
+    private static readonly HttpAnswer WrongLogin = Unauthorized("invalid username or password (`tansu user create` creates a user or resets a password)\n");
 
     /// <summary>Judges a request for a page.</summary>
     /// <param name="request">The request.</param>

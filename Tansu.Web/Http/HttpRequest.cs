@@ -89,7 +89,7 @@ internal sealed class HttpRequest
 
         return long.TryParse(Required(name), NumberStyles.AllowLeadingSign, CultureInfo.InvariantCulture, out var number) && number >= least && number <= most
             ? number
-            : throw new FormatException($"{name} must be a whole number from {least} to {most}");
+            : throw new FormatException($"{name} must be an integer from {least} to {most}");
     }
 
     private static string WithoutPort(string host) => host.LastIndexOf(':') is var colon && colon > host.LastIndexOf(']') ? host[..colon] : host;

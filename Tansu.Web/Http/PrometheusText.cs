@@ -72,7 +72,7 @@ internal sealed class PrometheusText
 
     private void Line(string suffix, ReadOnlySpan<(string Name, string Value)> labels, string? bound, double value)
     {
-        Workspace.Use((long)BytesPerCharacter * _text.Length, "The page of metrics");
+        Workspace.Use((long)BytesPerCharacter * _text.Length, "The metrics page");
         _text.Append(_name).Append(suffix);
         var separator = '{';
         foreach (var (name, labelValue) in labels)

@@ -9,7 +9,8 @@ internal static class StandbyMetrics
     public static void Write(PrometheusText text, StandbyKeeper? standby)
     {
         StandbyStatus[] own = standby is { IsFollowing: true } ? [standby.Status] : [];
-        text.Gauge("tansu_standby_lag_seconds", "Time for which the standby has lacked acknowledged changes.");
+        text.Gauge("tansu_standby_lag_seconds",
+            "Replication lag: how long the standby has been missing acknowledged changes.");
         Array.ForEach(own, status => text.Sample(status.LagMs / 1000.0));
         text.Gauge("tansu_standby_status_age_seconds", "Time since the standby was last read and found intact.");
         if (own is [{ AgeMs: { } ageMs }])

@@ -30,14 +30,15 @@ internal static class TableMetrics
             Array.ForEach(tables, table => text.Sample(value(table), ("topic", table.Topic.Name)));
         }
 
-        Gauge("tansu_lake_lag", "Offsets of committed records that a topic's table lacks.", static table => table.Lag);
-        Gauge("tansu_lake_expired_lag", "Of these, the offsets that are due for retention.", static table => table.ExpiredLag);
-        Gauge("tansu_lake_behind_seconds", "Time for which the table has lacked some records, as passes see it.", static table => table.BehindMs / 1000);
-        Gauge("tansu_lake_missed_offsets", "Offsets that were deleted before the table got them.", static table => table.Report.TableMissed);
-        Gauge("tansu_lake_failing", "1 if the table cannot be written, is behind or is incomplete; `tansu lake status` says why.", static table => table.Problem is null ? 0 : 1);
-        Gauge("tansu_lake_rows", "Rows of the table.", static table => table.Report.TableRows);
+        Gauge("tansu_lake_lag",
+            "Offsets of committed records not yet written to the topic's table.", static table => table.Lag);
+        Gauge("tansu_lake_expired_lag", "Offsets in tansu_lake_lag that are past retention.", static table => table.ExpiredLag);
+        Gauge("tansu_lake_behind_seconds", "How long the table has been behind its topic, as seen by maintenance runs.", static table => table.BehindMs / 1000);
+        Gauge("tansu_lake_missed_offsets", "Offsets deleted before they were written to the table.", static table => table.Report.TableMissed);
+        Gauge("tansu_lake_failing", "1 if the table cannot be written, is behind or is incomplete; `tansu lake status` shows the cause.", static table => table.Problem is null ? 0 : 1);
+        Gauge("tansu_lake_rows", "Rows in the table.", static table => table.Report.TableRows);
         Gauge("tansu_lake_files", "Files that a reader of the table opens.", static table => table.Report.TableFiles);
-        Gauge("tansu_lake_bytes", "Bytes of these files.", static table => table.Report.TableBytes);
+        Gauge("tansu_lake_bytes", "Total size of the table's files.", static table => table.Report.TableBytes);
         Gauge("tansu_lake_dead_letters", "Records that went to the dead-letter table.", static table => table.Report.TableDeadLetters);
     }
 }

@@ -26,7 +26,8 @@ internal static class UsageMetrics
     /// <summary>Writes the clients that create the most, but only while the state's memory is filling.</summary>
     public static void WriteCreators(PrometheusText text, BrokerUsage usage, bool isFilling)
     {
-        text.Gauge("tansu_state_created", "Producers, groups or partitions of the client that creates the most.");
+        text.Gauge("tansu_state_created",
+            "Producers, groups or partitions created by the client that creates the most.");
         foreach (var (things, client, count) in isFilling ? usage.TopCreators : [])
         {
             text.Sample(count, ("kind", things), ("client", client.Id), ("user", client.User));

@@ -61,7 +61,7 @@ internal sealed class RegistryApi(
         }
         catch (JsonException malformed)
         {
-            return RegistryAnswer.Error(400, $"The body cannot be read: {malformed.Message}");
+            return RegistryAnswer.Error(400, $"Cannot parse the request body: {malformed.Message}");
         }
         catch (StateFullException)
         {
@@ -74,10 +74,11 @@ internal sealed class RegistryApi(
         catch (Exception failure) when (Errors.IsStoreAway(failure))
         {
             // A store's own words may name its user or access key, so only the log gets them.
-            refusals.Write(LogEventLevel.Warning, "The schema registry fails to {Method:l}: {Reason:l}", call.Method, failure.Message);
+            refusals.Write(LogEventLevel.Warning, "Schema registry {Method:l} request failed: {Reason:l}", call.Method, failure.Message);
             return failure is TimeoutException
-                ? RegistryAnswer.Error(TimedOut, "The operation has timed out, and may still take effect. Try again.")
-                : RegistryAnswer.Error(StoreFailed, "The broker cannot use its store: its log says why.");
+                ? RegistryAnswer.Error(TimedOut, "The operation timed out but may still take effect. Try again.")
+                : RegistryAnswer.Error(StoreFailed,
+                    "The broker cannot use its store: see the broker log for the cause.");
         }
     }
 

@@ -42,7 +42,8 @@ internal static partial class RegistryJson
         {
             throw new RegistryException(
                 RegistryError.SchemaTooLarge,
-                $"A schema has at most {Schema.MaxLength} characters and {SchemaRegistry.MaxReferences} references.");
+                $"A schema may have at most {Schema.MaxLength} characters and {SchemaRegistry.MaxReferences} "
+                + "references.");
         }
 
         var (added, removed) = (ReadTags(body, "schemaTagsToAdd"), ReadTags(body, "schemaTagsToRemove"));
@@ -194,7 +195,8 @@ internal static partial class RegistryJson
         if (tokens > DataContract.MaxLength || text.Length > 6 * DataContract.MaxLength)
         {
             throw new RegistryException(
-                RegistryError.SchemaTooLarge, $"Metadata and rules have at most {DataContract.MaxLength} characters.");
+                RegistryError.SchemaTooLarge,
+                $"Metadata and rules may have at most {DataContract.MaxLength} characters.");
         }
 
         Workspace.Keep((200 * tokens) + (8L * text.Length), "The metadata");
@@ -214,7 +216,7 @@ internal static partial class RegistryJson
     private static string ReadPolicy(string sent) => sent.ToUpperInvariant() is ("STRICT" or "LENIENT") and var policy
         ? policy
         : throw new RegistryException(
-            RegistryError.InvalidCompatibility, "Invalid compatibility policy. Tansu has STRICT and LENIENT.");
+            RegistryError.InvalidCompatibility, "Invalid compatibility policy. Valid values are STRICT and LENIENT.");
 
     private static string ReadLevel(string sent) => Array.Find(Levels, level => level.Equals(sent, StringComparison.OrdinalIgnoreCase))
         ?? throw new RegistryException(

@@ -71,7 +71,7 @@ internal sealed class RegistrySite(Func<RegistryBackend?> backendOf, BrokerOptio
         // A foreign page can make a browser send a POST, with the password that the browser remembers.
         if (!request.IsSameOrigin)
         {
-            return RegistryAnswer.Error(403, "The request comes from a page of another site.");
+            return RegistryAnswer.Error(403, "Cross-origin requests are not allowed.");
         }
 
         // The port lets in no more than the Kafka listeners do. Without SASL there, passwords count for nothing here.
@@ -82,18 +82,18 @@ internal sealed class RegistrySite(Func<RegistryBackend?> backendOf, BrokerOptio
         if (user is null && (acls.HasLogin || options.Tls.ClientAuth == TlsClientAuth.Required))
         {
             return RegistryAnswer.Error(
-                Unauthorized, "Unauthorized. Authenticate as at the Kafka port: by password (HTTP Basic), token or certificate.");
+                Unauthorized, "Unauthorized. Authenticate as on the Kafka listener: with a password (HTTP Basic), token or certificate.");
         }
 
         if (user is null && MayBeRebound(request))
         {
             return RegistryAnswer.Error(
-                403, "A page of another site could send this request. Name the registry by localhost or an IP address, or use tls://.");
+                403, "This request could be a cross-site request. Address the registry as localhost or by IP address, or use tls://.");
         }
 
         if (!await request.TryReadBodyAsync(MaxBodyBytes))
         {
-            return RegistryAnswer.Error(413, $"The body has more than {MaxBodyBytes >> 20} MiB. Split the schema with references.");
+            return RegistryAnswer.Error(413, $"The request body exceeds {MaxBodyBytes >> 20} MiB. Split the schema with references.");
         }
 
         var sender = new Requester(user?.Principal ?? ConnectionInfo.Anonymous, request.Client.Address);

@@ -165,7 +165,7 @@ internal sealed class SchemaRoutes(RegistryRequest asked)
             if (json.BytesCommitted + json.BytesPending > MaxListBytes)
             {
                 return RegistryAnswer.Error(
-                    413, $"The list has more than {MaxListBytes >> 20} MiB. Ask for a part, with offset and limit.");
+                    413, $"The list exceeds {MaxListBytes >> 20} MiB. Paginate with offset and limit.");
             }
         }
 

@@ -34,11 +34,11 @@ internal sealed class KnownProblems
         var hasRefused = Watch(Lately, () => listeners.Sum(static listener => listener.RefusedConnectionCount));
         problems.Add(
             "connections",
-            "Find their client with `tansu connections`, or raise --max-connections or --max-connections-per-ip.",
-            () => hasRefused() ? "Too many connections: some were refused in the last five minutes." : null);
+            "Find the client with `tansu connections`, or raise --max-connections or --max-connections-per-ip.",
+            () => hasRefused() ? "Too many connections: some were rejected in the last five minutes." : null);
         problems.Add(
             "certificate",
-            "Replace its files. The broker reads them without a restart.",
+            "Replace the certificate files. The broker reloads them without a restart.",
             () => certificateExpiry() is { } end
                 ? $"A TLS certificate is valid only until {end:yyyy-MM-dd HH:mm} UTC."
                 : null);
@@ -60,12 +60,12 @@ internal sealed class KnownProblems
         problems.Add(away.Kind, away.Cure, () => measures?.Outage?.IsAway == true ? away.Text : null);
         problems.Add(
             "writes",
-            "The broker's log has the store's reason.",
-            () => cluster.WriteFailure is { IsFull: false } ? "The store takes no writes." : null);
+            "See the broker log for the storage error.",
+            () => cluster.WriteFailure is { IsFull: false } ? "The store is not accepting writes." : null);
         problems.Add(
             "space",
-            "Give the store more space, or delete topics or records.",
-            () => cluster.WriteFailure is { IsFull: true } ? "The store is full and takes no records."
+            "Add storage capacity, or delete topics or records.",
+            () => cluster.WriteFailure is { IsFull: true } ? "The store is full and is rejecting records."
                 : cluster.Disk is { IsShort: true } ? "The store's disk is nearly full."
                 : null);
 
@@ -77,16 +77,17 @@ internal sealed class KnownProblems
         var (data, limitBytes) = (cluster.DataStore, settings.Get(BrokerFlags.DataStoreBacklog));
         problems.Add(
             "data-store",
-            "Check that the broker reaches it. Producers are refused when the backlog is above --data-store-backlog.",
-            () => data?.Measures.Outage?.IsAway == true ? "The data store does not answer."
-                : data?.BacklogBytes > limitBytes / 2 ? "The backlog of the data store is above half of its limit."
+            "Check that the broker can reach it. Produce requests are rejected once the backlog exceeds "
+            + "--data-store-backlog.",
+            () => data?.Measures.Outage?.IsAway == true ? "The data store is unavailable."
+                : data?.BacklogBytes > limitBytes / 2 ? "The data store backlog exceeds half of its limit."
                 : null);
 
         var isDamaged = Watch(TimeSpan.FromHours(1), () => cluster.Shards.Sum(static one => one.Reader.DamagedReads));
         problems.Add(
             "damage",
             "Run `tansu check` on the store.",
-            () => isDamaged() ? "Reads have found damaged or missing records in the last hour." : null);
+            () => isDamaged() ? "Reads found corrupt or missing records in the last hour." : null);
     }
 
     private void AddWork(Cluster cluster, ProblemSources problems)
@@ -94,12 +95,12 @@ internal sealed class KnownProblems
         problems.Add(
             "unwell",
             "Check its machine and network, or replace it. The other brokers serve its clients.",
-            () => cluster.Health?.Problem is { } cause ? $"A broker is unwell: {cause}." : null);
+            () => cluster.Health?.Problem is { } cause ? $"A broker is unhealthy: {cause}." : null);
         problems.Add(
             "links",
-            "Check that it runs, and that brokers reach each other at the port of --link-url.",
+            "Check that it is running and that brokers can reach each other on the --link-url port.",
             () => cluster.Peers is not null && UnlinkedNodes(cluster) is [_, ..] ids
-                ? $"There is no link to broker {string.Join(", ", ids)}."
+                ? $"No inter-broker connection to broker {string.Join(", ", ids)}."
                 : null);
 
         var state = cluster.StateBudget;
@@ -107,22 +108,23 @@ internal sealed class KnownProblems
         problems.Add(
             "memory",
             "Raise --memory-limit on all brokers, or delete topics and groups.",
-            () => hasRefused() ? "The state has filled its memory: changes were refused in the last five minutes."
-                : state.IsLastingLarge ? "The state will soon have filled its memory."
+            () => hasRefused()
+                ? "Cluster state reached its memory limit: changes were rejected in the last five minutes."
+                : state.IsLastingLarge ? "Cluster state is approaching its memory limit."
                 : null);
         problems.Add(
             "jobs",
-            "The broker tries again, and its log says why.",
-            () => cluster.FailingJobs is [_, ..] names ? $"Background work fails: {string.Join(", ", names)}." : null);
+            "The broker keeps retrying. See its log for the cause.",
+            () => cluster.FailingJobs is [_, ..] names ? $"Background jobs are failing: {string.Join(", ", names)}." : null);
         problems.Add(
             OfTables,
-            "`tansu lake status` has the reason for each.",
+            "Run `tansu lake status` to see the cause.",
             () => TableHealth.TopicsOf(cluster.Catalog)
                 .Count(topic => cluster.TableOf(topic, _clock.NowMs()).Problem is not null) switch
             {
                 0 => null,
-                1 => "1 table fails or is behind.",
-                var count => $"{count} tables fail or are behind.",
+                1 => "1 table is failing or lagging.",
+                var count => $"{count} tables are failing or lagging.",
             });
     }
 

@@ -57,7 +57,8 @@ internal sealed class StorageCosts(
         {
             costs.Add(Cost(Past, history.Bytes / StorePrices.GigabyteBytes, "storage", store));
             var half = HistoryText.Length((long)cluster.History.Length.TotalMilliseconds / 2);
-            savings.Add(new($"a history of {half}", "Older mistakes cannot be undone.", Past, costs[^1].Quantity / 2));
+            savings.Add(new(
+                $"a recovery window of {half}", "Older mistakes cannot be undone.", Past, costs[^1].Quantity / 2));
         }
 
         if (cluster.Standby?.Stores.Other is { } standby)

@@ -34,7 +34,7 @@ internal sealed class Surveyor(Cluster cluster, LocalReports local, LoadMeter lo
             await Task.Yield();
             return Read<ClusterOperation>(request) is Survey survey && SurveyQuestion.FromWire(survey) is { } question
                 ? BytesOf(await AnswerAsync(question))
-                : throw new FormatException("the question is not known");
+                : throw new FormatException("unknown diagnostic query");
         });
     }
 

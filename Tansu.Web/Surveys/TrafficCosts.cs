@@ -180,7 +180,7 @@ internal sealed class TrafficCosts
             // A node renews its lease three times in each lease time.
             yield return new(
                 $"--node-lease-ms {2 * (long)lease.TotalMilliseconds}",
-                "Clients then hear later of a broker that has died.",
+                "Clients then take longer to learn that a broker has crashed.",
                 Writes,
                 Month / lease * 3 / 2 / 1000);
         }

@@ -53,7 +53,7 @@ internal sealed class CatalogLogin(BrokerSettings settings, Authenticator logins
             : null;
         return token is null
             ? Error(
-                401, "invalid_client", "Send a user of the cluster as client_id, and the password as client_secret.")
+                401, "invalid_client", "Send a cluster username as client_id and its password as client_secret.")
             : (200, JsonOutput.ObjectBytes(json =>
             {
                 json.WriteString("access_token", token);

@@ -70,7 +70,7 @@ internal sealed class LakeCatalogSite(
         catch (Exception failure) when (failure is StoreUnavailableException or StoreRefusedException or TimeoutException)
         {
             // The store's own words may name an access key.
-            return Error(503, "ServiceUnavailableException", "The lake cannot be read now. Try again.");
+            return Error(503, "ServiceUnavailableException", "The lake is temporarily unavailable. Try again.");
         }
         finally
         {
@@ -112,7 +112,7 @@ internal sealed class LakeCatalogSite(
 
         if (await login.SenderOfAsync(request, cancellationToken) is not { } user)
         {
-            return Error(401, "NotAuthorizedException", "Authenticate as at the Kafka port: by password (HTTP Basic), token or certificate.");
+            return Error(401, "NotAuthorizedException", "Authenticate as on the Kafka listener: with a password (HTTP Basic), token or certificate.");
         }
 
         var context = RequestContext.OfHttp(user.Principal, request.Client.Address, user.Groups, clock);

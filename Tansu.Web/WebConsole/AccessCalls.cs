@@ -71,7 +71,7 @@ internal sealed class AccessCalls(
             ? new AlterClientQuotasRequest.OpData { Key = quota.Name, Remove = true }
             : new AlterClientQuotasRequest.OpData { Key = quota.Name, Value = LimitOf(quota.Name, quota.Text) });
         return entity.Length == 0 || changes.Length == 0
-            ? throw new FormatException("name a user, a client id or an address, and at least one quota")
+            ? throw new FormatException("specify a user, a client id or an address, and at least one quota")
             : new QuotaCommands(client, answer.AsOutput()).AlterAsync(entity, changes, "set", cancellationToken);
     }
 
@@ -103,7 +103,7 @@ internal sealed class AccessCalls(
     {
         var shuts = settings.Acls.HasLogin
             ? ""
-            : "The console then shuts, because this broker has no authentication";
+            : "The console will become inaccessible, because this broker has no authentication";
         return BrokerConfigs.FirstAcl(authorizer.IsOpenToAll, settings).Value == "true"
             ? $"{AclCommands.FirstAclWarning}. {shuts}".TrimEnd()
             : authorizer.IsOpenToAll && shuts.Length > 0 ? $"this is the cluster's first ACL. {shuts}"

@@ -93,7 +93,9 @@ internal sealed class ClusterCalls(
         const int maxBodyBytes = 16 * 1024;
         if (request.Body.Length is 0 or > maxBodyBytes)
         {
-            return request.Body.Length == 0 ? [] : throw new FormatException($"the body may have {maxBodyBytes} bytes");
+            return request.Body.Length == 0
+                ? []
+                : throw new FormatException($"the body must be at most {maxBodyBytes} bytes");
         }
 
         try
@@ -104,7 +106,7 @@ internal sealed class ClusterCalls(
         }
         catch (Exception malformed) when (malformed is JsonException or InvalidOperationException)
         {
-            throw new FormatException("the body must be a JSON object whose values are texts or null", malformed);
+            throw new FormatException("the body must be a JSON object whose values are strings or null", malformed);
         }
     }
 

@@ -20,9 +20,10 @@ namespace Tansu.Web.WebConsole;
 internal sealed record Visitor(ConnectionInfo? User)
 {
     /// <summary>The reason why a visitor has no user.</summary>
-    public const string NotLocal = "without a login the console shows topics, records and groups only at http://localhost on the broker's own machine, "
-        + "and not through a proxy or a container's published port. "
-        + "Use an SSH tunnel, or start the broker with --web-console-token random (docs/operations/console.md)";
+    public const string NotLocal =
+        "without authentication, the console shows topics, records and groups only at http://localhost on the "
+        + "broker's own machine, and not through a proxy or a container's published port. Use an SSH tunnel, or "
+        + "start the broker with --web-console-token random (docs/operations/console.md)";
 
     /// <summary>Returns the user, or refuses the request.</summary>
     public ConnectionInfo RequireUser() => User ?? throw new ConsoleException(ConsoleException.Forbidden, NotLocal);
@@ -60,8 +61,8 @@ internal sealed class ConsoleAccess(
         if (consoleToken is not null && IsProtected)
         {
             log.Warning(
-                "--web-console-token has no effect, because this broker has authentication or ACLs. "
-                + "The console takes only users of the cluster");
+                "--web-console-token has no effect, because this broker has authentication or ACLs. The console "
+                + "accepts only cluster users");
         }
     }
 
@@ -71,7 +72,7 @@ internal sealed class ConsoleAccess(
     {
         if (!request.IsSameOrigin)
         {
-            throw new ConsoleException(ConsoleException.Forbidden, "the request comes from a page of another site, or a proxy has changed its Host");
+            throw new ConsoleException(ConsoleException.Forbidden, "the request is cross-origin, or a proxy changed its Host header");
         }
 
         // Another broker may have taken the first permission.
@@ -89,7 +90,7 @@ internal sealed class ConsoleAccess(
             });
         return request.Method == "GET" || HasToken(request, visitor.RequireUser())
             ? visitor
-            : throw new ConsoleException(ConsoleException.Forbidden, "a change needs the token of /api/session in the header X-Tansu-Token");
+            : throw new ConsoleException(ConsoleException.Forbidden, "changes require the token from /api/session in the X-Tansu-Token header");
     }
 
     /// <summary>Writes the visitor's principal, token and listeners, or the reason why there are none.</summary>
@@ -113,7 +114,7 @@ internal sealed class ConsoleAccess(
         if (request.Header("Authorization") is null || (!takesPasswords && consoleToken is null))
         {
             throw new ConsoleException(
-                ConsoleException.Forbidden, "a login begins with a password or the console's token");
+                ConsoleException.Forbidden, "logging in requires a password or the console token");
         }
 
         var (ticket, header) = takesPasswords
@@ -171,7 +172,8 @@ internal sealed class ConsoleAccess(
         {
             throw new ConsoleException(
                 ConsoleException.Forbidden,
-                "the console is shut: this broker is protected, and has no listener at which you could log in with a password (docs/operations/console.md)");
+                "the console is unavailable: this broker restricts access but has no listener with password "
+                + "authentication (docs/operations/console.md)");
         }
 
         // With a token the address counts for nothing: a proxy on this machine may look like a local browser.
@@ -186,11 +188,11 @@ internal sealed class ConsoleAccess(
             return UserPrefix + _userLogin.RequireUser(request);
         }
 
-        var (user, password) = HttpLogin.Read(request) ?? throw new ConsoleException(Unauthorized, "log in as a user of the cluster");
+        var (user, password) = HttpLogin.Read(request) ?? throw new ConsoleException(Unauthorized, "log in as a cluster user");
         try
         {
             return await logins.CheckAsync(request.Client, user, password, cancellationToken)
-                ?? throw new ConsoleException(Unauthorized, "wrong user or password");
+                ?? throw new ConsoleException(Unauthorized, "invalid username or password");
         }
         catch (KafkaFormatException busy)
         {

@@ -69,7 +69,8 @@ internal sealed class ConsoleLogin(Func<string, byte[]?> secretOf, TimeProvider 
         return Array.Exists(cookies, IsExpected) ? user : null;
     }
 
-    private static ConsoleException Ended() => new(ConsoleException.Unauthorized, "the login has ended: log in again");
+    private static ConsoleException Ended() => new(ConsoleException.Unauthorized,
+        "the session has expired: log in again");
 
     // All ports of a host share their cookies, and tunnels to several clusters differ only in the port.
     private static string CookieNameOf(HttpRequest request) =>

@@ -59,7 +59,8 @@ internal sealed class ConsoleSite(
 
         if (!await request.TryReadBodyAsync(MaxBodyBytes))
         {
-            return JsonAnswer.Failure("413 Content Too Large", $"a body may have at most {MaxBodyBytes} bytes");
+            return JsonAnswer.Failure("413 Content Too Large",
+                $"the request body must be at most {MaxBodyBytes} bytes");
         }
 
         try
@@ -93,11 +94,11 @@ internal sealed class ConsoleSite(
         catch (Exception failure) when (failure is StoreUnavailableException or StoreRefusedException)
         {
             // The store's own words may name an access key.
-            return JsonAnswer.Failure(ConsoleException.Unavailable, "the schemas cannot be read from the store: run tansu check if this lasts");
+            return JsonAnswer.Failure(ConsoleException.Unavailable, "the schemas cannot be read from the store: run tansu check if this persists");
         }
         catch (TimeoutException)
         {
-            return JsonAnswer.Failure(ConsoleException.Unavailable, "the store did not answer in time; a change may still take effect");
+            return JsonAnswer.Failure(ConsoleException.Unavailable, "the storage request timed out; a change may still take effect");
         }
     }
 

@@ -48,7 +48,7 @@ internal sealed class ConsoleToken(string token, RateLimitedLog refusals)
             }
 
             // A client can sign a login with a token that it guesses.
-            Warn(request, "a login that has ended, or was made with a wrong token");
+            Warn(request, "the session has expired or was created with an invalid token");
         }
 
         var header = request.Header("Authorization");
@@ -59,13 +59,14 @@ internal sealed class ConsoleToken(string token, RateLimitedLog refusals)
 
         if (!CryptographicOperations.FixedTimeEquals(HashOf(header[Scheme.Length..].Trim()), _hash))
         {
-            Warn(request, "a wrong token");
-            throw Refusal("wrong token");
+            Warn(request, "invalid token");
+            throw Refusal("invalid token");
         }
     }
 
     private void Warn(HttpRequest request, string reason) => refusals.Write(
-        LogEventLevel.Warning, "The console refuses {RemoteAddress}: {Reason:l}", request.Client.ToString(), reason);
+        LogEventLevel.Warning,
+        "The console rejected a request from {RemoteAddress}: {Reason:l}", request.Client.ToString(), reason);
 
     private static byte[] HashOf(string text) => SHA256.HashData(Encoding.UTF8.GetBytes(text));
 

@@ -92,7 +92,7 @@ internal sealed class ConsoleTopics(
             // The store's own words may name an access key.
             throw new ConsoleException(
                 ConsoleException.Unavailable,
-                failure is LakeException ? failure.Message : "the lake cannot be read now: try again");
+                failure is LakeException ? failure.Message : "the lake is temporarily unavailable: try again");
         }
     }
 
@@ -102,14 +102,14 @@ internal sealed class ConsoleTopics(
     private static string Validate(string name, string text)
     {
         var result = TopicConfig.validate(name, Units.configValue(name, text));
-        var hint = name.EndsWith(".ms", StringComparison.Ordinal) ? ". Write a time such as 90s, 30m, 12h, 3d or 2w"
-            : name.EndsWith(".bytes", StringComparison.Ordinal) ? ". Write a size such as 512KiB, 100MB or 2GiB"
+        var hint = name.EndsWith(".ms", StringComparison.Ordinal) ? ". Enter a duration such as 90s, 30m, 12h, 3d or 2w"
+            : name.EndsWith(".bytes", StringComparison.Ordinal) ? ". Enter a size such as 512KiB, 100MB or 2GiB"
             : "";
         return result.IsOk ? result.ResultValue : throw new FormatException(result.ErrorValue.TrimEnd('.') + hint);
     }
 
     private static ConsoleException StoreAway() =>
-        new(ConsoleException.Unavailable, "the records cannot be read, since the store does not answer: try again");
+        new(ConsoleException.Unavailable, "cannot read records because the store is unavailable: try again");
 
     private async Task<Topic> RequireTopicAsync(string name, Operation needed)
     {
@@ -122,7 +122,7 @@ internal sealed class ConsoleTopics(
         return !await directory.CatchUpCatalogAsync() || !await directory.CatchUpAsync(TimeSpan.Zero, cluster.Shards)
             ? throw StoreAway()
             : directory.Find(name)
-                ?? throw new ConsoleException(ConsoleException.Refused, $"there is no topic {name}");
+                ?? throw new ConsoleException(ConsoleException.Refused, $"topic {name} does not exist");
     }
 
     private async Task<long> CountDeletedAsync(

@@ -38,7 +38,7 @@ internal sealed class ConsoleTurns(TimeProvider timeProvider)
     {
         if (!await _places.WaitAsync(LongestWait, cancellationToken))
         {
-            throw new ConsoleException(ConsoleException.TooMany, "the console is busy, or waits for the store: try again");
+            throw new ConsoleException(ConsoleException.TooMany, "the console is busy or waiting for the store: try again");
         }
 
         try
@@ -71,7 +71,7 @@ internal sealed class ConsoleTurns(TimeProvider timeProvider)
         {
             _heldBack.RemoveAll(static earlier => earlier.HeldBackMs == 0);
             return _heldBack.Find(earlier => earlier.Principal == user.Principal) is { } held
-                ? throw new ConsoleException(ConsoleException.TooMany, $"a quota holds {user.Principal} back for {held.HeldBackMs} ms")
+                ? throw new ConsoleException(ConsoleException.TooMany, $"{user.Principal} is throttled by a quota for {held.HeldBackMs} ms")
                 : TimeSpan.FromTicks(Math.Max(0, (_restEnd - Now - Credit).Ticks));
         }
     }

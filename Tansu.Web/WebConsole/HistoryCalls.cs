@@ -31,7 +31,8 @@ internal sealed class HistoryCalls(HttpRequest request, JsonAnswer answer, Local
             "default" => null,
             "0" => 0,
             var text => Units.tryTime(text)?.Value
-                ?? throw new FormatException("the length must be a time with a unit, such as 12h or 7d; 0; or default"),
+                ?? throw new FormatException(
+                    "the recovery window must be a duration with a unit, such as 12h or 7d; 0; or default"),
         };
         return RunAsync(new SetHistoryLength(lengthMs, Executes), WriteChange, cancellationToken);
     }

@@ -114,7 +114,7 @@ internal sealed class Connection
         catch (Exception error)
 #pragma warning restore CA1031
         {
-            Log.Error(error, "The connection from {RemoteAddress} has failed");
+            Log.Error(error, "The connection from {RemoteAddress} failed");
             Wire.Abort();
         }
 
@@ -161,8 +161,8 @@ internal sealed class Connection
     {
         Log.IsTooSlow |= isInReply;
         Log.Closing(
-            "it has stopped {Activity:l}, and others wait for the memory",
-            isInReply ? "taking its replies" : "sending its request");
+            "the client stopped {Activity:l} while other requests are waiting for memory",
+            isInReply ? "reading responses" : "sending its request");
         Wire.Abort();
     }
 
@@ -295,9 +295,9 @@ internal sealed class Connection
     {
         var frame = await Wire.Reader.ReadOutlineAsync(length, Wire.Closed).ConfigureAwait(false);
         Log.Warn(
-            "Refusing a produce request from {RemoteAddress}: {Reason}",
-            $"it has {length} bytes, and {_options.MaxRequestBytes} are allowed; "
-                + "raise --memory-limit or --max-request-bytes");
+            "Rejecting a produce request from {RemoteAddress}: {Reason}",
+            $"its size of {length} bytes exceeds the limit of {_options.MaxRequestBytes}; raise --memory-limit or "
+            + "--max-request-bytes");
         return frame;
     }
 

@@ -52,7 +52,7 @@ internal sealed class Deadlines(
             if (left <= TimeSpan.Zero)
             {
                 log.Closing(
-                    "its client has not logged in within {AllowedMs} ms",
+                    "the client did not authenticate within {AllowedMs} ms",
                     (long)options.LoginTimeout.TotalMilliseconds);
                 return null;
             }
@@ -66,7 +66,7 @@ internal sealed class Deadlines(
             {
                 log.IsTooSlow = true;
                 log.Closing(
-                    "it does not take its replies ({AllowedMs} ms are allowed)",
+                    "the client is reading responses too slowly (timeout {AllowedMs} ms)",
                     (long)allowed.TotalMilliseconds);
                 return null;
             }
@@ -85,7 +85,7 @@ internal sealed class Deadlines(
             {
                 // The client has given the request up long ago, and other clients wait behind it.
                 log.Closing(
-                    "its request has waited for {AllowedMs} ms for memory that others hold",
+                    "its request timed out after waiting {AllowedMs} ms for memory",
                     (long)options.StallTimeout.TotalMilliseconds);
                 return null;
             }

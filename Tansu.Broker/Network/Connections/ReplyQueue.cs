@@ -143,7 +143,7 @@ internal sealed class ReplyQueue(Wire wire, ConnectionOptions options, Connectio
         catch (Exception error)
 #pragma warning restore CA1031
         {
-            log.Error(error, "Closing the connection from {RemoteAddress}: a reply cannot be sent");
+            log.Error(error, "Closing the connection from {RemoteAddress}: failed to send a response");
             return false;
         }
         finally

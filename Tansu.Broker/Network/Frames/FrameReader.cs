@@ -16,8 +16,8 @@ internal sealed class FrameReader : IDisposable
 {
     /// <summary>The cause for the log if a PROXY header comes where none is expected.</summary>
     public const string UnexpectedProxyHeader =
-        "this looks like the PROXY protocol, which this listener does not take from this address "
-        + "(name the proxy in --listener-url, as in tcp://[::]:9092?proxy-from=10.0.0.0/8)";
+        "this looks like the PROXY protocol, which this listener does not accept from this address (specify the "
+        + "proxy in --listener-url, as in tcp://[::]:9092?proxy-from=10.0.0.0/8)";
 
     private const int LengthBytes = 4;
     private const int ApiBytes = 4;
@@ -125,7 +125,7 @@ internal sealed class FrameReader : IDisposable
         var isOutlined = ReadsOutlines && Login is not { IsDone: false } && length <= ProduceOutline.MaxRequestBytes;
         if (length < least || (length > most && (!isOutlined || Guess(length) is not null)))
         {
-            throw new KafkaFormatException(Guess(length) ?? $"a request of {length} bytes; {least} to {most} are allowed");
+            throw new KafkaFormatException(Guess(length) ?? $"invalid request size of {length} bytes; the allowed range is {least} to {most}");
         }
 
         return length;
@@ -206,7 +206,8 @@ internal sealed class FrameReader : IDisposable
             if (!await new ProduceOutline(frame.Free, length, TakeAsync).TryReadAsync().ConfigureAwait(false))
             {
                 throw new KafkaFormatException(
-                    $"a request of {length} bytes; {ConnectionOptions.MinRequestBytes} to {_maxRequestBytes} are allowed");
+                    $"invalid request size of {length} bytes; the allowed range is "
+                    + $"{ConnectionOptions.MinRequestBytes} to {_maxRequestBytes}");
             }
 
             frame.Advance(frame.Length);
@@ -396,9 +397,10 @@ internal sealed class FrameReader : IDisposable
     // Recognize the first four bytes of protocols that clients often send to a wrong port.
     private static string? Guess(int length) => (uint)length switch
     {
-        0x47455420 or 0x504f5354 or 0x48454144 or 0x50555420 => "this looks like HTTP, and the listener speaks Kafka's protocol",
+        0x47455420 or 0x504f5354 or 0x48454144 or 0x50555420 => "this looks like HTTP, but the listener expects the Kafka protocol",
         (>= 0x15030000 and <= 0x150304ff) or (>= 0x16030000 and <= 0x160304ff) =>
-            "this looks like TLS, which this listener does not speak (clients: security.protocol=PLAINTEXT or SASL_PLAINTEXT)",
+            "this looks like TLS, which is not enabled on this listener (clients: security.protocol=PLAINTEXT or "
+            + "SASL_PLAINTEXT)",
         0x50524f58 or 0x0d0a0d0a => UnexpectedProxyHeader,
         _ => null,
     };

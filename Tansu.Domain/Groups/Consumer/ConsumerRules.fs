@@ -69,7 +69,7 @@ module ConsumerRules =
         else
             ValueSome(
                 FencedMemberEpoch
-                    $"The member has epoch {beat.Epoch}, and the group has {progress.Epoch} for it. The member must abandon all its partitions and rejoin."
+                    $"The member has epoch {beat.Epoch}, but the group coordinator expects {progress.Epoch}. The member must abandon all its partitions and rejoin."
             )
 
     let internal holderOf (beat: ConsumerHeartbeat) (group: Group) =

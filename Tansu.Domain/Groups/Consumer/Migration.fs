@@ -56,7 +56,8 @@ module internal Migration =
         | None ->
             Error(
                 WrongGroupType
-                    "The classic group cannot become a consumer group: its members are no consumers, or use an assignor of their own. Stop them first."
+                    "Cannot upgrade the classic group to a consumer group: its members are not consumers, or use a \
+                     custom assignor. Stop them first."
             )
         // The broker did not know all members when it looked their topics up.
         | Some _ when not (Array.forall topics.ContainsKey (topicsOf group)) -> Error CommitOvertaken

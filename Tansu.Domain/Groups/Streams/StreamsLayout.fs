@@ -127,7 +127,7 @@ module StreamsLayout =
             + (part.Copartitions |> Array.sumBy (fun names -> max 1 names.Length))
 
         if Array.sumBy nameCount parts > MaxNames then
-            Some $"The topology names more than {MaxNames} subtopologies and topics. Split the application."
+            Some $"The topology contains more than {MaxNames} subtopologies and topics. Split the application."
         elif topology.Epoch < 0 then
             Some "Topology epoch must be non-negative."
         elif (parts |> Array.distinctBy _.Id).Length < parts.Length then
@@ -212,7 +212,7 @@ module StreamsLayout =
         | _ when taskCount > int64 MaxTasks || partitionCount > int64 MaxPartitions ->
             notReady
                 StreamsStatusCode.IncorrectlyPartitionedTopics
-                $"The topology has {taskCount} tasks with {partitionCount} partitions, and a group may have {MaxTasks} with {MaxPartitions}. Use fewer partitions, or split the application."
+                $"The topology has {taskCount} tasks with {partitionCount} partitions, but the limit per group is {MaxTasks} with {MaxPartitions}. Use fewer partitions, or split the application."
         | Some topic ->
             notReady
                 StreamsStatusCode.IncorrectlyPartitionedTopics

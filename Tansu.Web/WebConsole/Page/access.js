@@ -14,11 +14,11 @@ const OPERATIONS = {
 };
 
 const QUOTAS = {
-    producer_byte_rate: 'Bytes produced a second',
-    consumer_byte_rate: 'Bytes consumed a second',
-    request_percentage: 'Percent of a thread',
-    controller_mutation_rate: 'Partitions created or deleted a second',
-    connection_creation_rate: 'New connections a second',
+    producer_byte_rate: 'Bytes produced per second',
+    consumer_byte_rate: 'Bytes consumed per second',
+    request_percentage: 'Request time (% of a thread)',
+    controller_mutation_rate: 'Partitions created or deleted per second',
+    connection_creation_rate: 'New connections per second',
 };
 
 const ENTITIES = { user: 'User', 'client-id': 'Client id', ip: 'Address' };
@@ -36,19 +36,19 @@ function setPassword(known, onDone) {
     ask(known ? `New password for ${known}` : 'New user', [
         !known && nameField('Name', { name: 'user', required: true, autocomplete: 'off' }),
         secret('Password', 'password'),
-        secret('The same again', 'again'),
-        note(known ? "The user's logins to the console end." : 'The user needs ACLs to do anything.'),
+        secret('Confirm password', 'again'),
+        note(known ? 'The user will be logged out of the console.' : 'The user needs ACLs to do anything.'),
     ], known ? 'Save' : 'Create', async ({ user = known, password, again }) => {
-        if (password !== again) throw new Error('the passwords differ');
+        if (password !== again) throw new Error('the passwords do not match');
         const taken = known ? [] : (await get('users')).users.map(({ name }) => name);
-        if (taken.includes(user)) throw new Error('this user exists already');
+        if (taken.includes(user)) throw new Error('this user already exists');
         await change('POST', 'users', { user }, { password });
         await onDone();
     });
 }
 
 const removeUser = (user, onDone) => agree(`Delete ${user}`,
-    [note("The user's clients lose their connections. The user's ACLs and quotas stay.")],
+    [note("The user's clients will be disconnected. The user's ACLs and quotas are kept.")],
     'Delete', () => change('DELETE', 'users', { user }).then(onDone));
 
 const users = (rows, keep, onDone) => table(keep(rows), none(rows, 'No users.'), {
@@ -65,7 +65,8 @@ async function createAcls(acl, onDone) {
         await change('POST', 'acls', acl).then(onDone);
     } catch (error) {
         if (error.status !== 409) throw error;
-        agree('Close the cluster?', [element('p.banner.warning', sentence(error.message))], 'Create and close',
+        agree(
+            'Restrict access to the cluster?', [element('p.banner.warning', sentence(error.message))], 'Create and restrict',
             () => change('POST', 'acls', { ...acl, confirmed: true }).then(onDone));
     }
 }
@@ -81,7 +82,7 @@ function addAcls(onDone) {
             choice('Match', 'pattern', [['Literal', 'is named'], ['Prefixed', 'begins with']]),
             nameField('Name', { name: 'resource', required: true, placeholder: 'orders, or * for all' })),
         operations,
-        field('From the address', { name: 'host', placeholder: 'anywhere' }),
+        field('Host', { name: 'host', placeholder: 'anywhere' }),
     ], 'Create', async ({ user, permission, resourceType, pattern, resource = 'kafka-cluster', host }) => {
         const operation = new FormData(form).getAll('operation').join();
         if (!operation) throw new Error('choose an operation');
@@ -123,7 +124,7 @@ const changeQuotas = (entity, values) => change('PATCH', 'quotas',
 
 function editQuotas(known, onDone) {
     const shown = quota => (isOfBytes(quota) ? sizeWithUnit : String)(known?.values[quota] ?? '');
-    const hint = quota => (isOfBytes(quota) ? 'no limit, or such as 10MB' : 'no limit');
+    const hint = quota => (isOfBytes(quota) ? 'no limit, or a size such as 10MB' : 'no limit');
     const names = Object.entries(ENTITIES)
         .map(([name, label]) => nameField(label, { name, placeholder: 'the default' }));
     const form = ask(known ? `Quotas of ${entityText(known)}` : 'New quota', [

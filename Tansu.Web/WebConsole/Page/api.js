@@ -30,10 +30,10 @@ async function send(path, parameters, options) {
     const query = new URLSearchParams(Object.entries(parameters).filter(([, value]) => value !== undefined));
     for (let attempt = 1; ; attempt++) {
         const response = await fetch(`api/${path}?${query}`, options).catch(() => {
-            throw new Error('the broker does not answer');
+            throw new Error('the broker is unreachable');
         });
         if (response.headers.has('Content-Disposition')) return response.blob();
-        const answer = await response.json().catch(() => ({ errors: [`the broker answers ${response.status}`] }));
+        const answer = await response.json().catch(() => ({ errors: [`the broker returned HTTP ${response.status}`] }));
         if (answer.errors.length === 0) return answer;
         if (response.status === 401) wantsToken = /^Bearer/.test(response.headers.get('WWW-Authenticate'));
         if (response.status !== 429 || attempt === 3) {
@@ -63,7 +63,7 @@ export async function logIn({ user, password, token }) {
     storage()?.setItem(TICKET, ticket);
     await get('session').catch(error => {
         throw error.status === 401
-            ? new Error('the login needs cookies and site data: allow them for this address')
+            ? new Error('logging in requires cookies and site data: allow them for this address')
             : error;
     });
 }

@@ -64,7 +64,7 @@ export function readers({ name: topic, live }) {
 
 function confirmPlan(parameters, plan, onDone) {
     const work = progress();
-    agree('The plan', [
+    agree('Preview', [
         note(`Nothing has changed yet. These are the offsets of ${parameters.group}.`),
         ...(plan.notices ?? []).map(text => element('p.banner.warning', sentence(withoutFlags(text)))),
         table(plan.groups[0].partitions, 'No partitions.', {
@@ -81,7 +81,7 @@ function confirmPlan(parameters, plan, onDone) {
 function askForReset(heading, group, fields, targetOf, onDone) {
     const work = progress();
     const topicField = field('Topic', { name: 'topic', placeholder: 'all with committed offsets' });
-    return ask(heading, [topicField, ...fields, work], 'Show the plan', async values => {
+    return ask(heading, [topicField, ...fields, work], 'Show preview', async values => {
         const parameters = { group, topic: values.topic || undefined, ...targetOf(values) };
         confirmPlan(parameters, await work.get('reset', parameters), onDone);
     });
@@ -89,7 +89,7 @@ function askForReset(heading, group, fields, targetOf, onDone) {
 
 // Gives a group the offsets that it had committed just before a time, and then shows the group.
 export const resetAsOf = (group, timeMs) => askForReset(`Restore the offsets of ${group}`, group,
-    [note(`The group gets the offsets that it had committed just before ${time(timeMs)}.`)],
+    [note(`Resets the group to the offsets that it had committed just before ${time(timeMs)}.`)],
     () => ({ to: 'as-of', value: timeMs }),
     () => (location.hash = address('group', group)));
 
@@ -114,7 +114,7 @@ function lagSummary({ totalLag, lagMs }, lags) {
     const growth = totalLag - (lags.values('total')[first] ?? totalLag);
     const change = growth === 0
         ? 'The lag has not changed'
-        : `The group has ${growth > 0 ? 'fallen back by' : 'gained'} ${counted(Math.abs(growth), 'record')}`;
+        : `The group has ${growth > 0 ? 'fallen behind by' : 'caught up by'} ${counted(Math.abs(growth), 'record')}`;
     return element('p', counted(totalLag, 'unread record'), lagMs > 0 && `, the oldest from ${duration(lagMs)} ago`, '. ',
         spanMs > 0 && `${change} in the last ${duration(spanMs)}.`);
 }
@@ -138,7 +138,7 @@ export function group({ name, live }) {
                 'Over time': [null, (_, row) => plot(keyOf(row), lags.times, { lag: lags.values(keyOf(row)) }, number)],
                 '#Committed': [row => row.committed, number],
                 '#End': [row => row.latest, number],
-                '#Behind by': [row => row.lagMs, duration],
+                '#Time lag': [row => row.lagMs, duration],
                 '#Last commit': [row => row.commitTimeMs ?? -1, time],
             })),
             card('Members', table(described.members, 'No members.', {

@@ -15,16 +15,17 @@ function confirmLength(length, { previous, lengthMs, wantedMs, oldestMs }, onDon
     const warnings = [
         lengthMs < wantedMs && `The broker's --erase-within does not allow ${duration(wantedMs)}.`,
         oldestMs > previous.oldestMs
-            && `This gives up the past from ${time(previous.oldestMs)} to ${time(oldestMs)}, for good.`,
-        lengthMs === 0 && 'Without a history, no deletion can be undone.',
+            && `This permanently discards the recovery points from ${time(previous.oldestMs)} to ${time(oldestMs)}.`,
+        lengthMs === 0 && 'Without a recovery window, deletions cannot be undone.',
         lengthMs > 0 && lengthMs < previous.lengthMs
             && `A mistake can then be undone only within ${duration(lengthMs)}.`,
     ];
-    agree('Change the history?', [
+    agree('Change the recovery window?', [
         element('p', 'From ', element('b', lengthText(previous.lengthMs)), ' to ',
             element('b', lengthText(lengthMs)), '.'),
         ...warnings.filter(Boolean).map(text => element('p.banner.warning', text)),
-        lengthMs > previous.lengthMs && note(`The history grows from ${time(previous.oldestMs)} on. `,
+        lengthMs > previous.lengthMs && note(
+            `The recovery window will grow, starting from ${time(previous.oldestMs)}. `,
             `Deleted records stay in the store ${duration(lengthMs - previous.lengthMs)} longer.`),
         work,
     ], 'Save', () => work.post('history-length', { length }).then(onDone));
@@ -32,12 +33,12 @@ function confirmLength(length, { previous, lengthMs, wantedMs, oldestMs }, onDon
 
 function setLength({ isDefault, wantedMs }, onDone) {
     const work = progress();
-    ask('Length of the history', [
-        field('Length, or nothing for the default',
+    ask('Recovery window', [
+        field('Length (empty for the default)',
             { name: 'typed', value: isDefault ? '' : timeWithUnit(wantedMs), autocapitalize: 'none' }),
-        element('small', 'A time such as 12h or 7d. 0 keeps no history.'),
+        element('small', 'A duration such as 12h or 7d. 0 disables point-in-time recovery.'),
         work,
-    ], 'Show the plan', async ({ typed }) => {
+    ], 'Show preview', async ({ typed }) => {
         const length = typed.trim() || 'default';
         confirmLength(length, await work.get('history-length', { length }), onDone);
     });
@@ -56,11 +57,11 @@ export function past({ once }) {
         return [
             card(null, table([described], '', {
                 Length: [null, (_, row) => lengthCell(row)],
-                'Oldest moment': [null, (_, row) => time(row.oldestMs)],
-                'Cost in the store': [null, (_, row) => `about ${bytes(row.estimatedBytes)}`],
+                'Earliest recovery point': [null, (_, row) => time(row.oldestMs)],
+                'Storage used': [null, (_, row) => `about ${bytes(row.estimatedBytes)}`],
                 '#': () => rowButton('Change', 'the length', () => setLength(described, content.refresh)),
             })),
-            card('Forks and running restores', table(described.holds, 'None. "tansu fork" makes a fork.', {
+            card('Forks and running restores', table(described.holds, 'None. "tansu fork" creates a fork.', {
                 Store: hold => hold.store,
                 Kind: hold => (hold.isFork ? 'fork' : 'restore'),
                 By: hold => hold.principal,
@@ -71,8 +72,8 @@ export function past({ once }) {
         ];
     });
     return [
-        title('History'),
-        note('Mistakes within the history can be undone: see ', link('audit', undefined, 'the audit trail'),
+        title('Recovery'),
+        note('Mistakes within the recovery window can be undone: see ', link('audit', undefined, 'the audit trail'),
             ' and ', link('deleted', undefined, 'the deleted topics'), '.'),
         work,
         content,
@@ -82,7 +83,7 @@ export function past({ once }) {
 export function deleted({ once }) {
     const work = progress();
     const draw = ({ topics }, keep) => card(null,
-        table(keep(topics), none(topics, 'No topic was deleted within the history.'), {
+        table(keep(topics), none(topics, 'No topic was deleted within the recovery window.'), {
             Topic: topic => topic.name,
             Id: topic => topic.id,
             '#Partitions': topic => topic.partitions,
@@ -104,7 +105,7 @@ const WAYS_BACK = new Map([
 
 function wayBack({ action, subject, timeMs }, oldestMs) {
     if (!WAYS_BACK.has(action) || oldestMs === undefined) return null;
-    if (timeMs < oldestMs) return element('small', 'Older than the history');
+    if (timeMs < oldestMs) return element('small', 'Outside the recovery window');
     const [text, open] = WAYS_BACK.get(action);
     return rowButton(text, `${subject} as before ${time(timeMs)}`, () => open(subject, timeMs));
 }
@@ -125,11 +126,11 @@ export function audit({ live, once }) {
     const reach = once(() => work.get('history').then(described => {
         ({ oldestMs } = described);
         list.refresh();
-        return note(link('history', undefined, 'The history'), ` reaches back to ${time(oldestMs)}.`);
+        return note(link('history', undefined, 'The recovery window'), ` starts at ${time(oldestMs)}.`);
     }, error => note(`Nothing can be undone from here: ${error.message}`)));
     return [
         title('Audit', filter),
-        note('The last 200 administrative changes, the newest first. "tansu audit" shows more.'),
+        note('The last 200 administrative changes, newest first. "tansu audit" shows more.'),
         work,
         reach,
         list,

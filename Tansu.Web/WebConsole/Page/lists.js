@@ -12,7 +12,7 @@ const listPage = (heading, remark, load, whenEmpty, columns) => ({ live }) => {
 
 const listOf = path => async () => (await get(path))[path];
 
-const NO_TABLES = "No tables. Change tansu.lake in a topic's settings to give it one.";
+const NO_TABLES = "No tables. Set tansu.lake in a topic's settings to create one.";
 
 export const tables = listPage('Tables', null, listOf('tables'), NO_TABLES, {
     Topic: row => link('records', row.topic),
@@ -29,7 +29,7 @@ export const tables = listPage('Tables', null, listOf('tables'), NO_TABLES, {
 // Reading a table costs requests to the lake, so this page does not renew itself.
 export const letters = ({ name: topic, once }) => [
     title(`Dead letters of ${topic}`),
-    note(`Up to 50 recent ones. The table ${topic}~dead-letters has all, with their keys and values.`),
+    note(`Up to 50 recent dead letters. The table ${topic}~dead-letters contains all of them, with keys and values.`),
     once(async () => card(null, table((await get('dead-letters', { topic })).deadLetters, 'No dead letters.', {
         '#Partition': row => row.partition,
         '#Offset': [row => row.offset,
@@ -48,9 +48,9 @@ export const transactions = listPage('Transactions', null, listOf('transactions'
     '#Epoch': row => row.producerEpoch,
 });
 
-const WARNINGS = "The last 100 of this broker. Where a line ends in …, the broker's log has the rest.";
+const WARNINGS = "This broker's last 100 warnings. For lines that end in …, see the broker log for the full text.";
 
-export const warnings = listPage('Warnings', WARNINGS, listOf('warnings'), 'No warnings since the start.', {
+export const warnings = listPage('Warnings', WARNINGS, listOf('warnings'), 'No warnings since startup.', {
     '#Time': [line => line.timeMs, time],
     Text: line => [line.level === 'error' && badge('error', '.bad'), ' ', line.text],
 });

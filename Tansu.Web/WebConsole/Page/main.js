@@ -69,7 +69,7 @@ function showPage(session) {
     const section = Object.keys(SECTIONS).find(one => Object.hasOwn(SECTIONS[one], wanted));
     const [page, make] = section ? [wanted, SECTIONS[section][wanted]] : ['overview', overview];
     const name = parameters.name ?? '';
-    document.title = `${name ? visible(name) : sentence(page)} · Tansu`;
+    document.title = `${name ? visible(name) : sentence(page === 'history' ? 'recovery' : page)} · Tansu`;
     for (const tab of document.querySelectorAll('header nav a')) {
         tab.ariaCurrent = tab.hash === `#${section ?? page}` ? 'page' : null;
     }
@@ -87,7 +87,7 @@ function askForLogin() {
     main.replaceChildren(element('div.card.login', form([
         title('Log in'),
         wantsToken
-            ? note('The token is in WEB_CONSOLE_TOKEN. If that is "random", the broker showed it at its start.')
+            ? note('The token is in WEB_CONSOLE_TOKEN. If that is "random", the broker printed the token at startup.')
             : field('User', { name: 'user', required: true, autocomplete: 'username', autocapitalize: 'none' }),
         field(sentence(secret), { name: secret, type: 'password', required: true, autocomplete: 'current-password' }),
         !isSecureContext && note(`This connection is not encrypted: others on the network can read your ${secret}.`),

@@ -10,11 +10,11 @@ const DETAILS = { tables: 'tables', connections: 'connections' };
 
 function health({ problem, problems, storeMicroseconds, answeringBrokers, silentBrokers, history: { timeMs, commits } }) {
     if (problem) return element('p.banner.bad', `No writes since ${clock(timeMs[commits.indexOf(commits.at(-1))])}: ${problem}.`);
-    if (problems.length > 0) return element('p.banner.bad', `Takes writes, but has ${counted(problems.length, 'problem')}.`);
-    const well = `Takes writes; the store answers in ${duration(storeMicroseconds / 1000)}.`;
+    if (problems.length > 0) return element('p.banner.bad', `Accepting writes, but ${counted(problems.length, 'problem')} detected.`);
+    const well = `Accepting writes; storage latency is ${duration(storeMicroseconds / 1000)}.`;
     return silentBrokers > 0
-        ? element('p.banner.warning', `${well} Nothing is known of ${counted(silentBrokers, 'other broker')}.`)
-        : element('p.banner.good', `${well} No problems at ${counted(answeringBrokers, 'broker')}.`);
+        ? element('p.banner.warning', `${well} No response from ${counted(silentBrokers, 'other broker')}.`)
+        : element('p.banner.good', `${well} No problems on ${counted(answeringBrokers, 'broker')}.`);
 }
 
 const withCode = text => text.split(/(`[^`]*`|--[a-z-]+)/)
@@ -22,12 +22,12 @@ const withCode = text => text.split(/(`[^`]*`|--[a-z-]+)/)
 
 const problemList = ({ problems }) => problems.length > 0 && card('Problems', table(problems, '', {
     Problem: one => element('a', { href: `#${DETAILS[one.kind] ?? 'warnings'}` }, one.text),
-    Cure: one => withCode(one.cure),
-    'At broker': one => one.brokers.join(', ') || '–',
+    Remedy: one => withCode(one.cure),
+    'Reported by': one => one.brokers.join(', ') || '–',
 }));
 
 const chartScope = ({ answeringBrokers, silentBrokers }) => answeringBrokers + silentBrokers > 1
-    && note('The charts show this broker alone. ', element('a', { href: '#top' }, 'See the load of all brokers'), '.');
+    && note('The charts show only this broker. ', element('a', { href: '#top' }, 'See the load of all brokers'), '.');
 
 function charts(history) {
     const times = history.timeMs;
@@ -39,10 +39,10 @@ function charts(history) {
     };
     const rates = counts => ratios(counts, times, 1000);
     return [
-        chart('Records a second', times, { in: rates(history.recordsIn), out: rates(history.recordsOut) }, number),
-        chart('Bytes a second', times, { in: rates(history.bytesIn), out: rates(history.bytesOut) }, bytes),
+        chart('Records per second', times, { in: rates(history.recordsIn), out: rates(history.recordsOut) }, number),
+        chart('Bytes per second', times, { in: rates(history.bytesIn), out: rates(history.bytesOut) }, bytes),
         chart('Commit latency', times, { mean: ratios(history.commitMicroseconds, history.commits, 0.001) }, duration),
-        chart('Errors a second', times, { 'produce, fetch, store': rates(history.errors) }, number),
+        chart('Errors per second', times, { 'produce, fetch, store': rates(history.errors) }, number),
     ];
 }
 
@@ -57,8 +57,8 @@ const shards = list => (list.length > 4 ? `${list.length} shards` : `shard${list
 
 function roles({ mergesShards, writesShards, writesCatalog }) {
     const texts = [
-        !writesShards && 'not linked',
-        writesCatalog && 'writes the catalog',
+        !writesShards && 'not connected',
+        writesCatalog && 'writes the metadata log',
         writesShards?.length > 0 && `writes ${shards(writesShards)}`,
         mergesShards.length > 0 && `merges ${shards(mergesShards)}`,
     ];
@@ -69,18 +69,19 @@ function members({ brokers, clusterId, version, formatLevel, highestFormatLevel,
     // Brokers behind one address are one node, and each gets a row.
     const rows = brokers.flatMap(node => (node.processes.length > 0 ? node.processes.map(one => ({ ...node, ...one })) : [node]));
     return card('Brokers',
-        table(rows, 'No broker is live.', {
+        table(rows, 'No live brokers.', {
             '#Id': broker => broker.id,
             Address: broker => [broker.address, ' ', broker.self && badge('this broker')],
             Zone: broker => broker.rack ?? '–',
             Role: roles,
-            '#In a second': [broker => broker.bytesInPerSecond, bytes],
-            '#Out a second': [broker => broker.bytesOutPerSecond, bytes],
-            '#Requests a second': [broker => broker.requestsPerSecond, number],
+            '#Bytes in/s': [broker => broker.bytesInPerSecond, bytes],
+            '#Bytes out/s': [broker => broker.bytesOutPerSecond, bytes],
+            '#Requests/s': [broker => broker.requestsPerSecond, number],
         }),
         note(`Cluster ${clusterId} · Tansu ${version} · format level ${formatLevel}`),
         formatLevel < highestFormatLevel && element('p', element('code', 'tansu cluster upgrade'),
-            ` raises the format level to ${highestFormatLevel}, which brings ${upgradeBrings.join('; ')}. Older brokers then end.`));
+            ` raises the format level to ${highestFormatLevel}, which enables ${upgradeBrings.join('; ')}. Older `
+            + `brokers will then exit.`));
 }
 
 export const overview = ({ session, live }) => [

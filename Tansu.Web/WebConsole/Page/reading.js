@@ -118,7 +118,7 @@ export async function readPieces(query, ranges, signal) {
     const { pieces } = await get('pieces', parameters, signal);
     const starts = new Map(ranges.map(range => [range.partition, range.from]));
     if (pieces.every(({ partition, next, end }) => next <= starts.get(partition) && next < end)) {
-        throw new Error('the broker has no memory for records just now');
+        throw new Error('the broker currently has no free memory for reading records');
     }
     return new Map(pieces.map(({ partition, records, ...piece }) =>
         [partition, { ...piece, records: records.map(record => ({ ...record, partition })) }]));

@@ -36,7 +36,7 @@ function folded(text, selector) {
     const more = `Show ${number(text.length - beginning.length)} more characters`;
     const shown = element(selector);
     const show = isOpen => fill(shown, isOpen ? text : `${beginning}…`, ' ',
-        button(isOpen ? 'Fold' : more, () => show(!isOpen), '.small'));
+        button(isOpen ? 'Collapse' : more, () => show(!isOpen), '.small'));
     if (beginning === text) fill(shown, text);
     else show(false);
     return shown;
@@ -92,7 +92,7 @@ async function download(topic, { partition, offset }, part) {
 async function readWhole({ topic, formats }, { partition, offset }) {
     const { records: [record] } = await get('records',
         { topic, partition, from: offset, to: +offset + 1, bytes: MAX_BYTES, decode: true, ...formats });
-    if (!record) throw new Error('no committed record is at this offset');
+    if (!record) throw new Error('there is no committed record at this offset');
     return { ...record, partition };
 }
 
@@ -104,7 +104,7 @@ function details({ topic, formats, listener }, record, ...actions) {
         fieldOf(record, 'key', formats.keyAs),
         fieldOf(record, 'value', formats.valueAs),
         table(record.headers, 'No headers.', { Header: header => textOf(header, 'key'), Value: header => textOf(header, 'value') }),
-        record.cut && note('The record is longer than this. A download has all of its key or value.'),
+        record.cut && note('The record is truncated here. Download the key or value to see all of it.'),
         failure,
         element('div.row.middle',
             copyButton('Copy as a command', readCommand(listener, topic, record.partition, record.offset)),

@@ -29,13 +29,13 @@ function write(topic, onWritten) {
         fill(choices, made);
         choices.hidden = !made.some(Boolean);
     });
-    const form = ask('Write a record', [
+    const form = ask('Produce a record', [
         field('Key', { name: 'key', placeholder: 'null' }),
         field('Value', { name: 'value', rows: 6 }, 'textarea'),
         choices,
-        field('Headers, one in each line', { name: 'headers', placeholder: 'source=console' }, 'textarea'),
-        field('Partition', { name: 'partition', type: 'number', min: 0, placeholder: 'by the key' }),
-    ], 'Write', async ({ key, value, partition, headers }) => {
+        field('Headers, one per line', { name: 'headers', placeholder: 'source=console' }, 'textarea'),
+        field('Partition', { name: 'partition', type: 'number', min: 0, placeholder: 'by key' }),
+    ], 'Produce', async ({ key, value, partition, headers }) => {
         await loading;
         const [keySubject, valueSubject] = [form.keySubject, form.valueSubject].map(chosen => chosen?.value || undefined);
         const record = { key: key || null, value, partition, headers: pairs(headers).map(([key, value]) => ({ key, value })) };
@@ -182,7 +182,7 @@ class RecordList {
         this.status.textContent = [
             counted(this.lines.childElementCount, 'record'),
             reading?.query.search && `${Math.floor(100 * reading.progress)} % searched`,
-            reading?.skipped && `${counted(reading.skipped, 'record')} left out, in batches too large for the console`,
+            reading?.skipped && `${counted(reading.skipped, 'record')} skipped, in batches too large for the console`,
         ].filter(Boolean).join(' · ');
     }
 
@@ -204,7 +204,7 @@ class RecordList {
         let { ranges } = await rangesOf(this.topic, { partition }, signal);
         const positions = new Map(ranges.map(range => [range.partition, range.to]));
         for (let missed = 0; !signal.aborted;) {
-            this.status.textContent = `Following new records${missed ? ` · ${counted(missed, 'record')} left out` : ''}`;
+            this.status.textContent = `Following new records${missed ? ` · ${counted(missed, 'record')} skipped` : ''}`;
             await pause(1000);
             // Short transactions are the normal course, so tell only of those that were open in the round before.
             const heldAt = new Map(ranges.filter(range => range.stable < range.latest)
@@ -240,7 +240,7 @@ export function records({ name: topic, parameters, session, signal }) {
     const list = new RecordList(topic, parameters, session.listeners[0], signal);
     list.browse();
     return [
-        topicHead(topic, 'records', button('Write a record', () => write(topic, () => list.isFollowing || list.browse()), '.primary')),
+        topicHead(topic, 'records', button('Produce a record', () => write(topic, () => list.isFollowing || list.browse()), '.primary')),
         list.form,
         list.failure,
         list.held,

@@ -14,10 +14,10 @@ function listed(names) {
 const fact = (name, text) => element('p', element('b', `${name}: `), text);
 
 function confirmPlan(action, parameters, plan) {
-    const work = progress('The broker goes on if you close this.');
-    const source = parameters.at === undefined ? 'as it was deleted at' : 'as it was just before';
+    const work = progress('The restore continues if you close this dialog.');
+    const source = parameters.at === undefined ? 'as it was when deleted at' : 'as it was just before';
     const copied = plan.copiedBytes > 0 ? `, of which ${bytes(plan.copiedBytes)} are copied` : '';
-    agree('The plan', [
+    agree('Preview', [
         note('Nothing has changed yet.'),
         element('div.stack.tight',
             fact('New topic', plan.name),
@@ -25,8 +25,8 @@ function confirmPlan(action, parameters, plan) {
             fact('Content', `${counted(plan.offsets, 'record')} in ${counted(plan.partitions, 'partition')}`),
             fact('Size', `${bytes(plan.bytes)}${copied}`),
             fact('Settings', listed(Object.entries(plan.configs).map(pair => pair.join('=')))),
-            fact('Groups that get their offsets', listed(plan.groups))),
-        element('p.banner.warning', 'The topic gets a new id, and its retention applies at once.'),
+            fact('Groups with restored offsets', listed(plan.groups))),
+        element('p.banner.warning', 'The topic gets a new id, and its retention applies immediately.'),
         ...plan.warnings.map(warning => element('p.banner.warning', warning)),
         work,
     ], action, async () => {
@@ -42,12 +42,12 @@ const nameField = value =>
 export function restore(topic, timeMs) {
     const work = progress();
     ask(`Restore ${topic}`, [
-        note(`Makes a new topic from ${topic} as it was just before ${timeMs ? time(timeMs) : 'a time'}. `,
-            'No existing topic changes.'),
+        note(`Creates a new topic from ${topic} as it was just before ${timeMs ? time(timeMs) : 'a point in time'}. `,
+            'Existing topics are not changed.'),
         !timeMs && field('Time', { name: 'typed', type: 'datetime-local', step: 1, required: true }),
         nameField(`${topic}-restored`),
         work,
-    ], 'Show the plan', async ({ as, typed }) => {
+    ], 'Show preview', async ({ as, typed }) => {
         const parameters = { topic, as, at: timeMs ?? Date.parse(typed) };
         confirmPlan('Restore', parameters, await work.get('restore', parameters));
     });
@@ -56,10 +56,10 @@ export function restore(topic, timeMs) {
 export function undelete(topic, deletedAtMs) {
     const work = progress();
     ask(`Undelete ${topic}`, [
-        note(`Brings back the topic that was deleted at ${time(deletedAtMs)}.`),
+        note(`Recovers the topic that was deleted at ${time(deletedAtMs)}.`),
         nameField(topic),
         work,
-    ], 'Show the plan', async ({ as }) => {
+    ], 'Show preview', async ({ as }) => {
         // The broker undeletes only a name's last deletion. Any other is a restore as of just before it.
         const last = (await work.get('deleted')).topics.find(one => one.name === topic);
         const parameters = { topic, as, at: last?.deletedAtMs === deletedAtMs ? undefined : deletedAtMs };

@@ -26,7 +26,7 @@ function register(name, latest, onDone) {
         !latest && field('Subject', { name: 'subject', required: true, placeholder: 'orders-value' }),
         choiceOf('Format', 'format', ['AVRO', 'JSON', 'PROTOBUF']),
         field('Schema', { name: 'schema', rows: 14, required: true, spellcheck: false, value }, 'textarea'),
-        field('References, one in each line',
+        field('References, one per line',
             { name: 'references', placeholder: 'name=subject:version', value: used }, 'textarea'),
     ], 'Register', async values => {
         const subject = name ?? values.subject.trim();
@@ -41,7 +41,7 @@ function configure(subject, latest, onDone) {
     const form = ask('Settings', [
         choiceOf('Compatibility level', 'compatibility', LEVELS),
         choiceOf('Mode', 'mode', ['READWRITE', 'READONLY', 'IMPORT', latest.mode]),
-        check('Import although the subject has versions', 'force', 'true'),
+        check('Import even if the subject has versions', 'force', 'true'),
     ], 'Save', values => {
         // A value that stays may be inherited, and must not become the subject's own.
         const changed = Object.entries(values).filter(([name, value]) => value !== latest[name]);
@@ -65,7 +65,7 @@ export function schemas({ live }) {
         let search, answer;
         while (search !== filter.value) answer = await get('subjects', { search: search = filter.value });
         const { subjects, total } = answer;
-        return card(null, table(subjects, search ? 'No such subjects.' : 'No subjects.', {
+        return card(null, table(subjects, search ? 'No matching subjects.' : 'No subjects.', {
             Subject: row => link('subject', row.subject),
             '#Versions': [row => row.versions, number],
             '#Latest version': row => row.version,

@@ -33,7 +33,7 @@ const CHOICES = {
 };
 
 const UNITS = {
-    ms: { exact: timeWithUnit, rounded: duration, hint: 'A time such as 90s, 30m, 12h, 3d or 2w' },
+    ms: { exact: timeWithUnit, rounded: duration, hint: 'A duration such as 90s, 30m, 12h, 3d or 2w' },
     bytes: { exact: sizeWithUnit, rounded: bytes, hint: 'A size such as 512KiB, 100MB or 2GiB' },
 };
 
@@ -52,9 +52,9 @@ function valueCell({ name, value }) {
 
 function retention(configs) {
     const [ms, size, policy] = USUAL.slice(0, 3).map(name => configs.find(config => config.name === name).value);
-    const limits = [ms >= 0 && `for ${duration(+ms)}`, size >= 0 && `up to ${bytes(+size)} in each partition`];
+    const limits = [ms >= 0 && `for ${duration(+ms)}`, size >= 0 && `up to ${bytes(+size)} per partition`];
     const kept = policy.includes('compact') ? "each key's newest record" : 'records';
-    return `Keeps ${kept} ${(policy.includes('delete') && limits.filter(Boolean).join(', ')) || 'for ever'}.`;
+    return `Keeps ${kept} ${(policy.includes('delete') && limits.filter(Boolean).join(', ')) || 'forever'}.`;
 }
 
 function valueField({ name, value, type }) {
@@ -65,7 +65,7 @@ function valueField({ name, value, type }) {
     }
     const unit = unitOf(name);
     return [
-        field('Value, or nothing for the default',
+        field('Value (empty for the default)',
             { name: 'value', value: unit?.exact(value) ?? value, autocapitalize: 'none' }),
         unit && element('small', `${unit.hint}.`),
     ];
@@ -75,7 +75,7 @@ const edit = (config, save) => ask(config.name,
     [note(config.documentation), valueField(config)].flat(),
     'Save', ({ value }) => save(config, value.trim()));
 
-const settingsTable = (configs, save) => table(configs, 'Nothing fits the filter.', {
+const settingsTable = (configs, save) => table(configs, 'Nothing matches the filter.', {
     Setting: config => config.name,
     Value: valueCell,
     From: config => badge(SOURCES[config.source] ?? config.source, isOwn(config) ? '.good' : ''),
@@ -119,12 +119,13 @@ function lossOf(topic) {
 
 // Tells whether the deletion can be undone. The first sentence stays for a user who may not ask about the history.
 function wayBack() {
-    const way = note('It can be undone only if the cluster keeps a history, by a user with Alter on the cluster.');
+    const way = note(
+        'It can be undone only if the cluster has a recovery window, by a user with Alter on the cluster.');
     const work = progress();
     work.get('history').then(({ lengthMs }) => {
         way.textContent = lengthMs > 0
             ? `For ${duration(lengthMs)} you can undo this under "Deleted topics".`
-            : 'The cluster keeps no history, so this cannot be undone.';
+            : 'The cluster has no recovery window, so this cannot be undone.';
     }, () => {});
     return [way, work];
 }
@@ -134,7 +135,7 @@ const remove = topic => ask(`Delete ${topic}`, [
     ...wayBack(),
     field("Type the topic's name", { name: 'typed', autocomplete: 'off' }),
 ], 'Delete', async ({ typed }) => {
-    if (typed !== topic) throw new Error('the name differs');
+    if (typed !== topic) throw new Error('the name does not match');
     await change('DELETE', 'topics', { topic });
     location.hash = '#topics';
 });
@@ -147,7 +148,7 @@ export function settings({ name: topic, live }) {
         const matching = some => keep(some, config => [config.name, config.value]);
         return [
             card(retention(configs), rows(matching(first))),
-            card('Further settings', rows(matching(others.filter(config => !isOwn(config))))),
+            card('Other settings', rows(matching(others.filter(config => !isOwn(config))))),
         ];
     });
     return [topicHead(topic, 'settings', filter, button('Delete topic', () => remove(topic), '.bad')), list];
@@ -159,10 +160,10 @@ const valueOf = (configs, name) => configs.find(config => config.name === name)?
 const refusal = error => element('p.banner.warning', sentence(error.message));
 
 async function deadLettersIn(topic) {
-    if (!topic) return note('Records that the group gives up are dropped. Set errors.deadletterqueue.topic.name.');
+    if (!topic) return note('Unprocessable records are dropped. Set errors.deadletterqueue.topic.name to keep them.');
     const enable = 'errors.deadletterqueue.group.enable';
     return valueOf((await get('configs', { topic })).configs, enable) === 'true'
-        ? element('p', link('records', topic), ` has ${await recordsIn(topic)}. Headers name their group and reason.`)
+        ? element('p', link('records', topic), ` has ${await recordsIn(topic)}. Headers show the group and reason.`)
         : element('p.banner.warning', 'They are dropped until ', link('settings', topic), ` has ${enable}=true.`);
 }
 

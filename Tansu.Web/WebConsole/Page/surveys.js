@@ -40,7 +40,7 @@ function clientsPage(page, live, draw) {
 }
 
 export const busiest = ({ live }) => clientsPage('top', live, answer => [
-    note(`Rates a second at ${covered(answer)}, over the last ${duration(answer.measuredMs)}.`),
+    note(`Rates per second on ${covered(answer)}, over the last ${duration(answer.measuredMs)}.`),
     card('By client', table(answer.clients, 'No requests.', {
         Client: row => row.name || '–',
         User: row => [userName(row.user), ' ', element('div.muted', row.host)],
@@ -54,11 +54,11 @@ export const busiest = ({ live }) => clientsPage('top', live, answer => [
 ]);
 
 const askToClose = (row, onDone) => agree(`Close the connection from ${row.address}`,
-    [note('Its client may connect again. A quota slows it down, and an ACL keeps it out.')],
+    [note('The client can reconnect. Use a quota to throttle it, or an ACL to deny it access.')],
     'Close', () => change('DELETE', 'connections', { id: row.id }).then(onDone));
 
 export const connections = ({ live }) => clientsPage('connections', live, (answer, refresh) => [
-    note(`${number(answer.connections.length)} of ${counted(answer.count, 'connection')} at ${covered(answer)}.`),
+    note(`${number(answer.connections.length)} of ${counted(answer.count, 'connection')} on ${covered(answer)}.`),
     // A row must not move away from under the pointer with each request of its client.
     card(null, table(answer.connections.toSorted((one, other) => one.id.localeCompare(other.id)), 'No connections.', {
         Client: row => [row.clientId || '–', ' ', element('div.muted', row.software)],
@@ -74,9 +74,9 @@ export const connections = ({ live }) => clientsPage('connections', live, (answe
 
 function askForPrices(items, onDone) {
     const byName = new Map(items.map(item => [item.priceName, item]));
-    const fields = [...byName].map(([name, { unit, price, source }]) => field(`${name}: dollars for a ${unit}`,
+    const fields = [...byName].map(([name, { unit, price, source }]) => field(`${name}: dollars per ${unit}`,
         { name, type: 'number', min: 0, step: 'any', [source === 'given' ? 'value' : 'placeholder']: price }));
-    ask('Prices', [note('An empty field has the list price.'), ...fields], 'Apply', async values => {
+    ask('Prices', [note('Leave a field empty to use the list price.'), ...fields], 'Apply', async values => {
         remember({ prices: Object.entries(values).filter(([, text]) => text).map(pair => pair.join('=')).join(' ') });
         await onDone();
     });
@@ -90,19 +90,19 @@ export function cost({ live }) {
         items = answer.items;
         return [
             ...notices(answer),
-            card(`${MONEY.format(answer.dollars)} a month`,
+            card(`${MONEY.format(answer.dollars)} per month`,
                 table(items, 'This store costs nothing.', {
                     Item: item => sentence(item.item),
-                    'Price of': item => item.source,
-                    '#In a month': [item => item.quantity, (quantity, item) => `${number(quantity)} ${item.unit}`],
+                    'Price source': item => item.source,
+                    '#Monthly usage': [item => item.quantity, (quantity, item) => `${number(quantity)} ${item.unit}`],
                     '#Price': [item => item.price, price => `$${price}`],
                     '#Cost': [item => item.dollars, MONEY.format],
                 }),
-                note(`30 days like the last ${duration(answer.measuredMs)} at ${covered(answer)}, `,
-                    "without machines, databases' servers and requests to a lake.")),
-            card('The setting that would save most', saving
+                note(`Projected to 30 days from the last ${duration(answer.measuredMs)} on ${covered(answer)}, `,
+                    'excluding compute, database servers and lake requests.')),
+            card('Largest potential saving', saving
                 ? element('p', element('code', saving.setting), ` saves up to ${MONEY.format(savedDollars)}. `, saving.drawback)
-                : note('No setting would save a dollar.')),
+                : note('No setting would save a dollar or more.')),
         ];
     });
     return [title('Cost', button('Change prices', () => askForPrices(items, bill.refresh))), bill];

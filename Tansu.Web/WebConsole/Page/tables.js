@@ -121,4 +121,4 @@ export function filtered(live, load, draw) {
 }
 
 // Says that a list is empty, or else that the filter has left nothing of it.
-export const none = (rows, whenEmpty) => (rows.length === 0 ? whenEmpty : 'Nothing fits the filter.');
+export const none = (rows, whenEmpty) => (rows.length === 0 ? whenEmpty : 'Nothing matches the filter.');

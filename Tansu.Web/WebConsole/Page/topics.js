@@ -26,7 +26,7 @@ export const unitWarning = ([name, value]) =>
 const create = () => ask('New topic', [
     field('Name', { name: 'topic', required: true, autocapitalize: 'none' }),
     field('Partitions', { name: 'partitions', type: 'number', min: 1, placeholder: "the broker's default" }),
-    field('Settings, one in each line', { name: 'configs', placeholder: 'retention.ms=3d' }, 'textarea'),
+    field('Settings, one per line', { name: 'configs', placeholder: 'retention.ms=3d' }, 'textarea'),
 ], 'Create', async ({ topic, partitions, configs }) => {
     async function save() {
         await change('POST', 'topics', { topic, partitions: partitions || undefined },
@@ -53,7 +53,7 @@ export function topics({ live }) {
         '#Partitions': [topic => topic.partitions, number],
         '#Records': [topic => topic.records, number],
         '#Size': [topic => topic.bytes, bytes],
-        '#Growth a second': [topic => sizes.rates(topic.name).at(-1), bytes],
+        '#Growth/s': [topic => sizes.rates(topic.name).at(-1), bytes],
     }));
     const [filter, list] = filtered(live, load, draw);
     const deleted = button('Deleted topics', () => (location.hash = address('deleted')));
@@ -74,8 +74,8 @@ export function heldBack(rows, ids) {
         ids.length === 0 ? 'An open transaction' : `The open transaction${ids.length > 1 ? 's' : ''} of `,
         links,
         ids.length > MAX_NAMED_IDS && ' and others',
-        ids.length > 1 ? ' hold' : ' holds',
-        ` back ${counted(count, 'record')}, here and for read_committed consumers.`);
+        ids.length > 1 ? ' block' : ' blocks',
+        ` ${counted(count, 'record')}, here and for read_committed consumers.`);
 }
 
 export function partitions({ name: topic, live }) {
@@ -87,19 +87,19 @@ export function partitions({ name: topic, live }) {
         total.add([[topic, rows.reduce((sum, row) => sum + row.latest, 0)]]);
         return [
             heldBack(rows, heldBy),
-            chart('Records a second', total.times, { in: total.rates(topic) }, number),
+            chart('Records per second', total.times, { in: total.rates(topic) }, number),
             card(null, table(rows, 'No partitions.', {
                 '#Partition': [row => row.partition, one => link('records', topic, `${one}`, { partition: one })],
                 '#First offset': [row => row.earliest, number],
                 '#Next offset': [row => row.latest, number],
-                '#Held back': [row => row.latest - row.stable, number],
-                '#Records a second': [row => ends.rates(row.partition).at(-1), number],
+                '#Blocked': [row => row.latest - row.stable, number],
+                '#Records/s': [row => ends.rates(row.partition).at(-1), number],
             })),
         ];
     });
     const add = () => ask('Add partitions', [
-        note('Keys then go to other partitions than before. Partitions cannot be removed.'),
-        field('Partitions in all', { name: 'count', type: 'number', min: 2, required: true }),
+        note('This changes which partition a key maps to. Partitions cannot be removed.'),
+        field('Total partitions', { name: 'count', type: 'number', min: 2, required: true }),
     ], 'Add', ({ count }) => change('PATCH', 'topics', { topic, partitions: count }).then(list.refresh));
     return [topicHead(topic, 'partitions', button('Add partitions', add)), list];
 }

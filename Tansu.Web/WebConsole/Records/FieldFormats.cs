@@ -79,7 +79,7 @@ internal static class FieldFormats
                 ? field
                 : field with { Problem = $"a UUID has 16 bytes, not {bytes.Length}" },
             _ => field is { SchemaId: null, Problem: null }
-                ? field with { Problem = "it names no schema that you may read" }
+                ? field with { Problem = "it does not refer to a schema that you are authorized to read" }
                 : field,
         };
     }

@@ -97,7 +97,7 @@ internal sealed class RecordPieces(HttpRequest request, JsonAnswer answer, Conso
             && IsNumber(index, out var partition) && IsNumber(first, out var from) && IsNumber(length, out var count)
             && partition <= int.MaxValue && count <= long.MaxValue - from
                 ? new RecordRange((int)partition, from, from + count)
-                : throw new FormatException("ranges must be PARTITION.FROM.COUNT, with _ between two of them");
+                : throw new FormatException("ranges must be PARTITION.FROM.COUNT, separated by _");
     }
 
     private static RecordRange[] ParseRanges(string text)
@@ -105,7 +105,7 @@ internal sealed class RecordPieces(HttpRequest request, JsonAnswer answer, Conso
         var ranges = Array.ConvertAll(text.Split('_'), ParseRange);
         return ranges.DistinctBy(static range => range.Partition).Count() == ranges.Length
             ? ranges
-            : throw new FormatException("ranges may name each partition once");
+            : throw new FormatException("ranges must not list a partition twice");
     }
 
     private static FetchResponse.PartitionData[] PartitionsOf(FetchResponse response)

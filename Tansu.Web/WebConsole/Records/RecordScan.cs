@@ -40,7 +40,7 @@ internal sealed class RecordScan(HttpRequest request, Utf8JsonWriter json, Conso
     private readonly byte[] _search =
         Encoding.UTF8.GetBytes(request.Parameter("search") ?? "") is { Length: <= MaxSearchBytes } search
             ? search
-            : throw new FormatException($"search may have {MaxSearchBytes} bytes");
+            : throw new FormatException($"search must be at most {MaxSearchBytes} bytes");
 
     private readonly ShownFields? _decoder =
         schemas.IsInUse ? new(schemas, request.Required("topic"), limits.BatchBytes) : null;
