@@ -211,8 +211,8 @@ internal sealed partial class KafkaConnection
 
         if (login.Mechanism == SaslLogin.MskIam)
         {
-            return new KafkaError(answer.ErrorCode, "wrong credentials, or no kafka-cluster:Connect "
-                + $"permission{given}");
+            return new KafkaError(
+                answer.ErrorCode, $"wrong credentials, or no kafka-cluster:Connect permission{given}");
         }
 
         var others = offered.Where(mechanism => mechanism != login.Mechanism).ToArray();

@@ -29,8 +29,8 @@ internal sealed class RemoteOperations(KafkaClient client)
                 DescribeHistory or SetHistoryLength or ListDeletedTopics or ReadPastOffsets or RestoreTopic =>
                     new(new KafkaError(ErrorCode.UnsupportedVersion, "the broker does not support point-in-time "
                         + $"recovery: {reason}")),
-                _ => new(new KafkaError(ErrorCode.UnsupportedVersion, "the broker does not support this operation: "
-                    + $"{reason}")),
+                _ => new(new KafkaError(
+                    ErrorCode.UnsupportedVersion, $"the broker does not support this operation: {reason}")),
             };
         }
     }

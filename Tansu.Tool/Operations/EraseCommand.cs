@@ -20,8 +20,8 @@ internal static class EraseCommand
     public static async Task<ChangePlan> PlanAsync(OperationClient operations, CancellationToken cancellationToken)
     {
         var history = await UnlessRefusedAsync(operations.RunAsync(new DescribeHistory(), cancellationToken));
-        List<string> losses = ["This discards all recovery points, invalidates all forks and cancels running "
-            + "restores."];
+        List<string> losses =
+            ["This discards all recovery points, invalidates all forks and cancels running restores."];
         if (history is null)
         {
             return new("erase all deleted records", [.. losses]) { Notes = ["The broker reports no details."] };

@@ -84,8 +84,8 @@ internal sealed class LineReport
         }
 
         _errors.WriteLine(_unwritten.ToString() is { Length: > 0 } unwritten
-            ? "tansu: to write the missing lines without duplicates, rerun with the same input and --only-lines "
-                + $"{unwritten}"
+            ? "tansu: to write the missing lines without duplicates, rerun with the same input and "
+                + $"--only-lines {unwritten}"
             : "tansu: all other lines were written");
     }
 }

@@ -150,8 +150,8 @@ internal sealed class SchemaCommands(RegistryClient registry, CommandOutput outp
         output.Table(table);
         if (table.IsEmpty)
         {
-            output.Line(patterns.Length == 0 ? "No subjects. `tansu schema register` adds one." : "No subject "
-                + "matches.");
+            output.Line(
+                patterns.Length == 0 ? "No subjects. `tansu schema register` adds one." : "No subject matches.");
         }
 
         output.Document(json => json.WriteObjects("subjects", rows, row =>

@@ -125,8 +125,8 @@ internal sealed class CopyCommand(ClusterCopyTask task, CommandOutput output)
             _clusterId = await copy.RunAsync(stop);
             _forkId = IsFork ? copy.ForkId : null;
             output.Line(
-                $"Created cluster {_clusterId}: {SizeOf(_copiedBytes)} copied in {_copying.Elapsed.TotalSeconds:F1} "
-                + "s.");
+                $"Created cluster {_clusterId}: {SizeOf(_copiedBytes)} copied "
+                + $"in {_copying.Elapsed.TotalSeconds:F1} s.");
         }
     }
 
