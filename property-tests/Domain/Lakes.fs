@@ -93,7 +93,7 @@ let tests =
                 "upserts"
 
             for terms in [ ""; "week(a)"; "a,b,c,d,e"; "a/b"; "day(a"; "a."; "a..b" ] do
-                Expect.stringContains (reason (withTable []) (set "tansu.lake.partition.by" terms)) "Give none" terms
+                Expect.stringContains (reason (withTable []) (set "tansu.lake.partition.by" terms)) "Specify none" terms
 
             Expect.isOk (TopicConfig.validate "tansu.lake.partition.by" "to.country, month(order.at)") "two terms"
 

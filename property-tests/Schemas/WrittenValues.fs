@@ -119,7 +119,7 @@ let tests =
             for schema, reason, texts in
                 [
                     money,
-                    "7 digits before its point and 2 after",
+                    "7 digits before the decimal point and 2 after",
                     [
                         "'4.505'"
                         "4.505"
@@ -150,8 +150,8 @@ let tests =
                     logical "long" "timestamp-nanos", "with its zone", [ "'2263-01-01T00:00:00Z'" ]
                     logical "long" "local-timestamp-micros", "without a zone", [ "'2026-01-31T12:00:00Z'" ]
                     uuid, "a UUID", [ "'00112233-4455'" ]
-                    "'float'", "would make it", [ "16777217"; "1e-50" ]
-                    "'double'", "would make it", [ "9007199254740993"; "1e-400" ]
+                    "'float'", "would round it to", [ "16777217"; "1e-50" ]
+                    "'double'", "would round it to", [ "9007199254740993"; "1e-400" ]
                 ] do
                 expectRefused (avro schema) reason texts
         }

@@ -11,7 +11,7 @@ const statusOf = (page, user, password, path) =>
 exports.staysLoggedIn = async ({ page, see, open }, secret) => {
     await open('Overview');
     await page.reload();
-    await see('Takes writes');
+    await see(/Accepting writes/);
     const all = await kept(page);
     for (const form of [secret, encodeURIComponent(secret), base64(`root:${secret}`)]) {
         assert.ok(!all.includes(form), all);
@@ -26,7 +26,7 @@ exports.editsAccess = async ({ page, see, row, open, press, type }) => {
     const closed = () => page.locator('dialog[open]').waitFor({ state: 'detached' });
     async function password(text, again, action) {
         await type(/^Password/, text);
-        await type('The same again', again);
+        await type('Confirm password', again);
         await press(action);
     }
     async function acl(permission, operations) {
@@ -45,9 +45,9 @@ exports.editsAccess = async ({ page, see, row, open, press, type }) => {
     await press('New user');
     await type('Name', 'anna');
     await password('first', 'firts', 'Create');
-    await see('The passwords differ');
+    await see('The passwords do not match');
     await password('first', 'first', 'Create');
-    await see('This user exists already');
+    await see('This user already exists');
     await type('Name', 'bert');
     await press('Create');
     await closed();
@@ -72,17 +72,17 @@ exports.editsAccess = async ({ page, see, row, open, press, type }) => {
     await press('Save');
     await see('a size such as 10MB');
     await type('Bytes produced', '2MiB');
-    await type('Percent', '50');
+    await type('Request time', '50');
     await fitsAndIsText(page);
     await press('Save');
     await closed();
-    await row(/User bert .*produced a second: 2 MiB/);
+    await row(/User bert .*produced per second: 2 MiB/);
     await press('Change quotas of User bert');
     assert.equal(await page.getByLabel('Bytes produced').inputValue(), '2MiB');
     await type('Bytes produced', '');
     await press('Save');
     await closed();
-    await row(/^User bert Percent of a thread: 50 Change/);
+    await row(/^User bert Request time \(% of a thread\): 50 Change/);
     await fitsAndIsText(page);
     await type('Filter', 'BERT');
     await gone(/^anna/);
@@ -124,7 +124,7 @@ exports.warnsOfFirstAcl = async ({ page, see, open, press, type }) => {
     await type(/^Name/, 'orders');
     await page.getByLabel('Read', { exact: true }).check();
     await press('Create');
-    await see(/first ACL of an open cluster.*The console then shuts/);
+    await see(/first ACL of an open cluster.*The console will become inaccessible/);
     await page.locator('dialog[open]', { hasText: 'New ACL' }).waitFor({ state: 'detached' });
     await press('Cancel');
     await page.reload();

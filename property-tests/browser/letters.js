@@ -35,7 +35,7 @@ async function ofShareGroup(user, producer) {
     await open('Groups');
     await row(/^workers Empty share(?!,)/);
     await open('workers');
-    await see('gives up are dropped');
+    await see('Unprocessable records are dropped');
     await set(user, 'share.record.lock.duration.ms', '20s');
     await row(/20000\) this group/);
     await set(user, 'errors.deadletterqueue.topic.name', 'dlq.jobs');

@@ -33,9 +33,9 @@ async function browsing({ page, see, open, press, type }, producer) {
 
     await press('Follow');
     await see('Following');
-    await press('Write a record');
+    await press('Produce a record');
     await type('Value', 'letter 77');
-    await press('Write');
+    await press('Produce');
     await page.locator('dialog[open]').waitFor({ state: 'detached' });
     await page.locator('.record', { hasText: 'letter 77' }).waitFor();
 }
@@ -43,14 +43,14 @@ async function browsing({ page, see, open, press, type }, producer) {
 async function changing({ see, row, open, press, type }) {
     await open('Partitions');
     await press('Add partitions');
-    await type('Partitions in all', '3');
+    await type('Total partitions', '3');
     await press('Add');
     await row(/^2 0 0/);
     await open('Settings');
     await press('Change retention.ms');
     await type('Value', 'soon');
     await press('Save');
-    await see('Write a time such as');
+    await see('Enter a duration such as');
     await type('Value', '2h');
     await press('Save');
     await see('Keeps records for 2 h.');
@@ -58,7 +58,7 @@ async function changing({ see, row, open, press, type }) {
     await press('Delete topic');
     await see('This deletes 3,001 records.');
     await press('Delete');
-    await see('The name differs');
+    await see('The name does not match');
     await type("Type the topic's name", 'numbers');
     await press('Delete');
     await see('No topics.');
@@ -103,10 +103,10 @@ async function strangeClients({ page, kafka, row, see, open, press }, topic) {
     await row(STRANGE);
     await fitsAndIsText(page);
     await press('Reset offsets');
-    await press('Show the plan');
+    await press('Show preview');
     await see('stop them first');
     await consumer.disconnect();
-    await press('Show the plan');
+    await press('Show preview');
     await row(/ 0 5 0$/);
     const planned = await page.request.get('/api/group', { params: { group: STRANGE } });
     assert.equal((await planned.json()).groups[0].totalLag, 2);
@@ -131,7 +131,7 @@ async function strangeClients({ page, kafka, row, see, open, press }, topic) {
 exports.tour = async user => {
     const producer = user.kafka('tour').producer();
     await producer.connect();
-    await user.see(/Takes writes; the store answers in [\d.]+ m?s/);
+    await user.see(/Accepting writes; storage latency is [\d.]+ m?s/);
     await user.row('this broker');
     await browsing(user, producer);
     await changing(user);
@@ -151,15 +151,15 @@ exports.login = async user => {
     await type('User', 'root');
     await type('Password', 'mistyped');
     await press('Log in');
-    await see('Wrong user or password');
+    await see('Invalid username or password');
     await type('Password', 'sécret');
     await press('Log in');
-    await see('Takes writes');
+    await see(/Accepting writes/);
     await open('Access');
     await row('anna SCRAM');
     await row('User:anna may Read Topic shown');
     await open('Warnings');
-    await row("a wrong password for user 'root'");
+    await row("wrong password for user 'root'");
     await staysLoggedIn(user, 'sécret');
     await editsAccess(user);
     await press('Log out root');
@@ -175,12 +175,12 @@ exports.token = async user => {
     page.on('request', request => addresses.push(request.url(), request.headers().referer));
     await type('Token', 'mistyped €');
     await press('Log in');
-    await see('Wrong token');
+    await see('Invalid token');
     await type('Token', ` ${token} `);
     await press('Log in');
-    await see('Takes writes');
+    await see(/Accepting writes/);
     await open('Warnings');
-    await see('a wrong token');
+    await see('invalid token');
     await staysLoggedIn(user, token);
     assert.ok(!JSON.stringify(addresses).includes(token));
     await warnsOfFirstAcl(user);
@@ -192,7 +192,7 @@ exports.schemas = async ({ page, see, row, open, press, type }) => {
     await open('Schemas');
     await row('orders-value 2 2 2');
     await type('Filter', 'none');
-    await see('No such subjects.');
+    await see('No matching subjects.');
     await type('Filter', 'ORDERS');
     await open('orders-value');
     await see('Compared with version 1: 5 lines added, 0 removed.');
@@ -210,13 +210,13 @@ exports.schemas = async ({ page, see, row, open, press, type }) => {
     await type('Name', 'orders');
     await press('Create');
     await see(/^0 records$/);
-    await press('Write a record');
+    await press('Produce a record');
     await page.getByLabel('Schema of the value').waitFor();
     await type(/^Value/, '{"city":7}');
-    await press('Write');
+    await press('Produce');
     await page.locator('dialog [role=alert]', { hasText: /city/i }).waitFor();
     await type(/^Value/, JSON.stringify({ city: STRANGE, count: 4711 }));
-    await press('Write');
+    await press('Produce');
     await page.locator('dialog[open]').waitFor({ state: 'detached' });
     await type('Search in', '4711');
     await press('Show');
@@ -241,7 +241,7 @@ exports.subjects = async ({ page, see, row, open, press, type }) => {
     async function set(label, value) {
         await press('Settings');
         await page.getByLabel(label, { exact: true }).selectOption(value);
-        if (value === 'IMPORT') await page.getByLabel('Import although').check();
+        if (value === 'IMPORT') await page.getByLabel('Import even if').check();
         await press('Save');
         await page.locator('.badge', { hasText: value }).waitFor();
     }
@@ -283,7 +283,7 @@ exports.brokers = async ({ page, kafka, see, row }) => {
     await row(/^2 \S+ south .*[\d.]+ KiB 0 B [\d.]+$/);
     clearInterval(selling);
     await row(/^1 \S+ this broker north .*0 B 0 B [\d.]+$/);
-    for (const role of ['writes the catalog', 'writes shard 0', 'merges shard 0']) await see(role);
+    for (const role of ['writes the metadata log', 'writes shard 0', 'merges shard 0']) await see(role);
     await page.setViewportSize({ width: 390, height: 760 });
     await fitsAndIsText(page);
     await producer.disconnect();
@@ -293,13 +293,13 @@ exports.brokers = async ({ page, kafka, see, row }) => {
 
 // The test takes the store away at the first line, and gives it back at the second.
 exports.outage = async ({ page, see, row, open }) => {
-    await see('Takes writes');
+    await see(/Accepting writes/);
     console.log('well');
-    await see(/No writes since \d\d:\d\d:\d\d: the store does not answer/);
+    await see(/No writes since \d\d:\d\d:\d\d: the store is unavailable/);
     await open('Warnings');
     await row('cannot');
     assert.doesNotMatch(await page.locator('main').innerText(), /terminating connection|accepting connections/, "the store's own words");
     console.log('unwell');
     await open('Overview');
-    await see('Takes writes');
+    await see(/Accepting writes/);
 };

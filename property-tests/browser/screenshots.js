@@ -35,7 +35,7 @@ exports.screenshots = async ({ page, kafka, see, open }) => {
     await shoot('phone');
     await page.setViewportSize({ width: 1100, height: 820 });
     await open('Overview');
-    await see('Takes writes');
+    await see(/Accepting writes/);
     await shoot('overview');
     await page.setViewportSize({ width: 1100, height: 900 });
     await page.emulateMedia({ colorScheme: 'dark' });

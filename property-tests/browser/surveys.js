@@ -11,8 +11,8 @@ async function look(page, name) {
 }
 
 exports.surveys = async ({ page, kafka, see, row, open, press, type }) => {
-    await row(/1 table fails or is behind. tansu lake status has the reason/);
-    await see('The charts show this broker alone');
+    await row(/1 table is failing or lagging. Run tansu lake status to see the cause/);
+    await see('The charts show only this broker');
     assert.equal(await page.locator('.banner.good').count(), 0);
     await look(page, 'overview');
 
@@ -21,14 +21,14 @@ exports.surveys = async ({ page, kafka, see, row, open, press, type }) => {
     const messages = [{ value: 'x'.repeat(5000) }];
     const sending = setInterval(() => producer.send({ topic: 'orders', messages }).catch(() => {}), 100);
     await open('Clients');
-    await see('Rates a second at 3 brokers');
+    await see('Rates per second on 3 brokers');
     await row(STRANGE);
     await row(/^orders .* KiB/);
     await look(page, 'top');
 
     await open('Groups');
     await open('late');
-    await see(/unread records, the oldest from 2(\.\d)? h ago. The group has fallen back by/);
+    await see(/unread records, the oldest from 2(\.\d)? h ago. The group has fallen behind by/);
     await look(page, 'group');
 
     await open('Cost');
@@ -47,7 +47,7 @@ exports.surveys = async ({ page, kafka, see, row, open, press, type }) => {
     await look(page, 'connections');
     await kafka('unwanted').admin().connect();
     await type('Filter', 'unwanted');
-    await see('1 of 1 connection at 3 brokers');
+    await see('1 of 1 connection on 3 brokers');
     await page.getByRole('button', { name: /^Close 127/ }).press('Enter');
     await press('Close');
     await see('No connections.');

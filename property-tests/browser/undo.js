@@ -19,26 +19,26 @@ async function undoFromAudit({ page, open, press }, change) {
     await fitsAndIsText(page);
     await way.press('Enter');
     await fitsAndIsText(page);
-    await press('Show the plan');
+    await press('Show preview');
 }
 
 async function seePlan({ page, see }, ...texts) {
     for (const text of ['Nothing has changed yet', ...texts]) await see(text);
-    await page.locator('dialog[open]', { hasText: 'Show the plan' }).waitFor({ state: 'detached' });
+    await page.locator('dialog[open]', { hasText: 'Show preview' }).waitFor({ state: 'detached' });
     await fitsAndIsText(page);
 }
 
 async function history({ page, see, row, open, press, type }) {
-    await open('History');
+    await open('Recovery');
     await row(/1 h \(the default\) .*about [\d.]+ \w?i?B/);
     await row(/trial.* fork /);
     await fitsAndIsText(page);
     await press('Change the length');
     await type('Length', '7');
-    await press('Show the plan');
-    await see('must be a time with a unit');
+    await press('Show preview');
+    await see('must be a duration with a unit');
     await type('Length', '7d');
-    await press('Show the plan');
+    await press('Show preview');
     await see('Deleted records stay in the store 7 d longer');
     assert.ok((await patiently(page, 'GET', 'history')).isDefault, 'a plan changes nothing');
     await press('Save');
@@ -72,7 +72,7 @@ async function offsets(user, admin) {
     await press('Reset offsets');
     await page.getByLabel('Move to').selectOption('as-of');
     await type('Time', time);
-    await press('Show the plan');
+    await press('Show preview');
     await row('orders 0 9 4');
     await press('Reset');
     await row(/^orders 0 6 .*4 10 /);
@@ -83,7 +83,7 @@ async function records(user, admin, time) {
     const { page, see, open, press, type } = user;
     await admin.deleteTopicRecords({ topic: 'orders', partitions: [{ partition: 0, offset: '3' }] });
     await undoFromAudit(user, 'delete records orders');
-    await seePlan(user, '10 records in 1 partition', `Groups that get their offsets: ${STRANGE}`);
+    await seePlan(user, '10 records in 1 partition', `Groups with restored offsets: ${STRANGE}`);
     assert.deepEqual(await admin.listTopics().then(names => names.filter(name => /^orders/.test(name))), ['orders']);
     await press('Restore');
     await see(/^10 records$/);
@@ -94,10 +94,10 @@ async function records(user, admin, time) {
     await fitsAndIsText(page);
     await press('Restore as of…');
     await type('Time', time);
-    await press('Show the plan');
-    await see('The topic orders-restored exists. Choose another name.');
+    await press('Show preview');
+    await see('The topic orders-restored already exists. Choose another name.');
     await type('Name of the new topic', 'earlier');
-    await press('Show the plan');
+    await press('Show preview');
     await seePlan(user, 'New topic: earlier');
     await press('Restore');
     await see(/^10 records$/);
@@ -137,13 +137,13 @@ async function topics(user, producer) {
     await fitsAndIsText(page);
     await older.press('Enter');
     await type('Name of the new topic', 'first');
-    await press('Show the plan');
+    await press('Show preview');
     await seePlan(user, '7 records in 1 partition');
     await press('Undelete');
     await see(/^7 records$/);
 
     await undoFromAudit(user, 'delete topic orders');
-    await seePlan(user, 'orders, as it was deleted at', '1 record in 1 partition');
+    await seePlan(user, 'orders, as it was when deleted at', '1 record in 1 partition');
     await press('Undelete');
     await see('of the second topic');
     await open('Audit');
@@ -159,11 +159,11 @@ async function otherTopic(user, time) {
     await press('Reset offsets');
     await page.getByLabel('Move to').selectOption('as-of');
     await type('Time', time);
-    await press('Show the plan');
-    await see('If it was undeleted, name it in the field Topic.');
+    await press('Show preview');
+    await see('If it was undeleted, specify it in the field Topic.');
     await type('Topic', 'orders');
-    await press('Show the plan');
-    await seePlan(user, 'The offsets fit only if it was undeleted or restored.');
+    await press('Show preview');
+    await seePlan(user, 'The offsets are valid only if it was undeleted or restored.');
     await row('orders 0 – 1');
     await press('Cancel');
     await closed(page);
@@ -180,26 +180,26 @@ async function slowAndOld({ page, see, row, open }) {
     const jobs = [];
     await page.route('**/api/history?*', route => {
         jobs.push(new URL(route.request().url()).searchParams.get('job'));
-        const answer = isDone ? { oldestMs: Date.now() } : { step: 'reading the history', job };
+        const answer = isDone ? { oldestMs: Date.now() } : { step: 'reading recovery data', job };
         return route.fulfill({ json: { ...answer, errors: [] } });
     });
     await open('Audit');
-    await see(/Reading the history: .* so far/);
+    await see(/Reading recovery data: .* so far/);
     await fitsAndIsText(page);
     isDone = true;
-    await row(/delete topic orders Older than the history/);
+    await row(/delete topic orders Outside the recovery window/);
     assert.equal(await page.locator('tbody button').count(), 0);
     assert.deepEqual([jobs[0], jobs.at(-1)], [null, job]);
     await page.unrouteAll();
 }
 
 async function withoutHistory({ page, see, row, open, press, type }) {
-    await open('History');
+    await open('Recovery');
     await press('Change the length');
     await type('Length', '0');
-    await press('Show the plan');
-    await see('Without a history, no deletion can be undone.');
-    await see('This gives up the past from');
+    await press('Show preview');
+    await see('Without a recovery window, deletions cannot be undone.');
+    await see('This permanently discards the recovery points from');
     await press('Save');
     await row(/^none /);
     await page.goto('/#settings?name=first');
@@ -210,7 +210,7 @@ async function withoutHistory({ page, see, row, open, press, type }) {
 exports.undo = async user => {
     const { page, kafka, see } = user;
     const [admin, producer] = [kafka('undo').admin(), kafka('undo').producer()];
-    await Promise.all([admin.connect(), producer.connect(), see('Takes writes')]);
+    await Promise.all([admin.connect(), producer.connect(), see(/Accepting writes/)]);
     const configEntries = [{ name: 'retention.ms', value: '864000000' }];
     await admin.createTopics({ topics: [{ topic: 'orders', configEntries }] });
     await producer.send({ topic: 'orders', messages: numbers(0, 10, 1).map(value => ({ value })) });
@@ -230,13 +230,13 @@ exports.undo = async user => {
 
 // Part of the scene `login`, for a user without Alter on the cluster.
 exports.refusesHistory = async ({ page, see, open, press, type }) => {
-    const refusal = 'The history needs an ACL for Alter on the cluster';
-    await open('History');
+    const refusal = 'Point-in-time recovery needs an ACL for Alter on the cluster';
+    await open('Recovery');
     await see(refusal);
     await page.goto('/#partitions?name=shown');
     await press('Restore as of…');
     await type('Time', '2026-01-01T00:00');
-    await press('Show the plan');
+    await press('Show preview');
     await page.locator('dialog [role=alert]', { hasText: refusal }).waitFor();
     await press('Cancel');
     await closed(page);

@@ -13,7 +13,7 @@ async function heldBack({ page, kafka, see, row, open, press }, producer) {
     const transaction = await slow.transaction();
     await transaction.send({ topic: 'held', messages: [{ value: 'inside' }] });
     await producer.send({ topic: 'held', messages: [{ value: 'behind' }, { value: 'last' }] });
-    const banner = `The open transaction of ${STRANGE} holds back 3 records`;
+    const banner = `The open transaction of ${STRANGE} blocks 3 records`;
     await page.goto('/#records?name=held');
     await see(banner);
     await see(/^1 record$/);
@@ -30,7 +30,7 @@ async function heldBack({ page, kafka, see, row, open, press }, producer) {
     await transaction.commit();
     await page.locator('.record').nth(2).waitFor();
     assert.deepEqual((await values(page)).sort(), ['behind', 'inside', 'last']);
-    assert.equal(await page.getByText('holds back').count(), 0);
+    assert.equal(await page.getByText(/blocks \d/).count(), 0);
 }
 
 async function settings({ page, see, row, open, press, type }, producer) {
@@ -120,7 +120,7 @@ async function addresses({ page, see, open, press, type }, producer) {
     await see('50 records');
     assert.deepEqual(await values(page), numbers(73, 50, 1));
     await page.goto('/#record?name=urls&partition=0&offset=200');
-    await see('No committed record is at this offset');
+    await see('There is no committed record at this offset');
 }
 
 async function decoders({ page, see, press, type }, producer) {
@@ -159,7 +159,7 @@ async function largeRecords({ page, see, press }, producer) {
         await producer.send({ topic: 'big', messages: [{ value }] });
     }
     const height = () => page.locator('main').evaluate(main => main.offsetHeight);
-    const folded = [[1, 'lines: [2000]'], [2, 'Show 48,503 more characters'], [0, 'The record is longer']];
+    const folded = [[1, 'lines: [2000]'], [2, 'Show 48,503 more characters'], [0, 'The record is truncated']];
     for (const [offset, text] of folded) {
         await page.goto(`/#record?name=big&partition=0&offset=${offset}`);
         await see(text);
@@ -173,8 +173,8 @@ async function largeRecords({ page, see, press }, producer) {
 
 async function charts({ page, see, open }) {
     await open('Overview');
-    await see('Takes writes');
-    const plot = page.getByRole('group', { name: 'Bytes a second over time' });
+    await see(/Accepting writes/);
+    const plot = page.getByRole('group', { name: 'Bytes per second over time' });
     const tip = plot.getByRole('tooltip');
     await plot.hover();
     assert.match(await tip.textContent(), /^\d\d:\d\d:\d\din [\d.,]+ \w?i?Bout [\d.,]+ \w?i?B$/);
@@ -198,7 +198,7 @@ async function phone({ page, see, row, press }) {
         'partitions?name=wide': 'of 500',
         'records?name=urls&start=time&since=1': '50 records',
         'record?name=big&partition=0&offset=2': 'more characters',
-        transactions: 'CompleteCommit', 'settings?name=aging': 'Further settings',
+        transactions: 'CompleteCommit', 'settings?name=aging': 'Other settings',
     };
     for (const [address, text] of Object.entries(pages)) {
         await page.goto(`/#${address}`);

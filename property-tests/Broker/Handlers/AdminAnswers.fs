@@ -336,7 +336,7 @@ let private halfChanged =
                 do! delete "anna" ScramMechanism.Sha256
                 Expect.isTrue (isPlain "anna" "second") "the password that is left"
                 let! warning = warned 2
-                Expect.stringContains warning "can still log in by SCRAM-SHA-512 and PLAIN" "deleted"
+                Expect.stringContains warning "can still authenticate with SCRAM-SHA-512 and PLAIN" "deleted"
                 do! delete "anna" ScramMechanism.Sha512
                 let! _ = warned 2
                 Expect.isFalse (users.FindNewest("anna").HasValue) "nothing is left"

@@ -249,7 +249,7 @@ let private refusals =
             use! _own = start first (Some data)
             do! Task.Delay 2
             use! _other = start foreignFirst (Some foreign)
-            do! expectRefused "name it with --data-store" (fun () -> start first None)
+            do! expectRefused "specify it with --data-store" (fun () -> start first None)
             do! expectRefused "is empty" (fun () -> start first (Some empty))
             do! expectRefused "belongs to cluster same" (fun () -> start first (Some foreign))
             do! expectRefused "belongs to cluster same" (fun () -> start (Place()) (Some foreign))

@@ -156,7 +156,7 @@ let tests =
                 budget.Add(StateSize.Zero - index)
                 let! wide = wide
                 Expect.equal (wide.Head.BaseOffset, budget.WaitCount) (1L, 1L) "the wide request has waited"
-                expectNotice notices "Producers wait for compaction"
+                expectNotice notices "Producers are throttled until compaction"
             })
 
         smallTest "new groups and topics are refused first, and are taken again when there is room" (fun desk notices ->
@@ -173,7 +173,7 @@ let tests =
                     [ ErrorCode.None; ErrorCode.CoordinatorNotAvailable ]
                     "new groups"
 
-                expectNotice notices "A request was refused"
+                expectNotice notices "A request was rejected"
 
                 let topic =
                     CreateTopicsRequest.CreatableTopic(Name = "u", NumPartitions = 1000, ReplicationFactor = -1s)

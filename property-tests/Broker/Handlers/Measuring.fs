@@ -146,7 +146,7 @@ let private readiness =
                 Expect.isNull problem "ready"
                 way.IsCut <- true
                 let! problem = metrics.ProblemAsync()
-                Expect.equal problem "the store does not answer" "cut off"
+                Expect.equal problem "the store is unavailable" "cut off"
                 let told = MetricsTests.parse (metrics.Write())
                 Expect.isGreaterThan told["tansu_store_errors_total{operation=\"read_entries\"}"] 0.0 "counted"
                 way.IsCut <- false

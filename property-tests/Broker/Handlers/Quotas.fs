@@ -101,7 +101,7 @@ let private refusals =
                     [ "user", "" ], rate, "Empty user not supported"
                     [ "ip", "nowhere" ],
                     [ "connection_creation_rate", Some 1.0 ],
-                    "nowhere is not an IP address, and names of hosts are not looked up."
+                    "nowhere is not an IP address. Host names are not resolved."
                     [ "ip", "127.0.0.1" ], rate, "Invalid configuration key producer_byte_rate"
                     [ "ip", "127.0.0.1"; "user", "bob" ],
                     rate,

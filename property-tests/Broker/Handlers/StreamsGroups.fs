@@ -184,16 +184,16 @@ let private dialogues = [
 
     dialogue "topologies and members beyond the limits are refused with the way out" [
         entering "m" [ reading [ for number in 1..10_000 -> $"t{number}" ] ],
-        wrong "The topology names more than 10000 subtopologies and topics. Split the application."
+        wrong "The topology contains more than 10000 subtopologies and topics. Split the application."
         entering "m" [
             logging (StreamsGroupHeartbeatRequest.TopicInfo(Name = "c", TopicConfigs = large))
         ],
         wrong "The topology needs more than 4 MiB of memory. Split the application."
         entering "m" [ Part(SourceTopics = [| "a" |], CopartitionGroups = together [| 1s |] [||]) ],
-        wrong "A copartition group names a topic that its subtopology does not read."
+        wrong "A copartition group refers to a topic that its subtopology does not read."
         simple "m" |> but (fun one -> one.ClientTags <- large[..0]),
         invalid "The member's process id, endpoint and tags need more than 16 KiB of memory."
-        running "0" [| 0..10_000 |], invalid "The member names more than the 10000 tasks that a group may have."
+        running "0" [| 0..10_000 |], invalid "The member reports more tasks than the limit of 10000 per group."
     ]
 
     for name, parts, status in

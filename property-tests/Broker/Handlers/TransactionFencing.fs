@@ -145,7 +145,7 @@ let private timedOut =
                     do! untilState other TransactionState.CompleteAbort "aborted"
 
                     let isTimeout (notice: string) =
-                        notice.Contains "tx was open for longer than its timeout of 60000 ms"
+                        notice.Contains "tx because it exceeded its timeout of 60000 ms"
 
                     // The broker's own search may have aborted the transaction, and reports that afterwards.
                     do! eventually "the operator is told" (fun () -> Seq.exists isTimeout notices)

@@ -247,7 +247,7 @@ let private tokens =
         Expect.equal (tell settings (issuing.Sign(claims -10 ""))).User "anna" "clocks may differ a little"
         let parts = right.Split '.'
 
-        let unsigned = "without a valid signature"
+        let unsigned = "no valid signature"
 
         let withHeader (header: string) =
             $"{Base64Url.EncodeToString(ReadOnlySpan(Encoding.UTF8.GetBytes header))}.{parts[1]}.{parts[2]}"
@@ -256,26 +256,26 @@ let private tokens =
             [
                 "expired", issuing.Sign(claims -60 ""), "expired"
                 "too early", issuing.Sign(claims 600 $",\"nbf\":{seconds 300}"), "not valid yet"
-                "never expires", issuing.Sign $$"""{"sub":"anna","iss":"{{issuer}}","aud":"tansu"}""", "never expires"
+                "never expires", issuing.Sign $$"""{"sub":"anna","iss":"{{issuer}}","aud":"tansu"}""", "no expiration time"
                 "a text as the end", issuing.Sign $$"""{"sub":"anna","exp":"{{seconds 60}}"}""", "malformed"
-                "another issuer", issuing.Sign((claims 60 "").Replace(issuer, issuer + "/")), "another issuer"
-                "another audience", issuing.Sign((claims 60 "").Replace("tansu", "tansu/")), "another audience"
-                "no user", issuing.Sign((claims 60 "").Replace("sub", "name")), "without the claim sub"
-                "a number as the user", issuing.Sign((claims 60 "").Replace("\"anna\"", "7")), "without the claim sub"
+                "another issuer", issuing.Sign((claims 60 "").Replace(issuer, issuer + "/")), "wrong token issuer"
+                "another audience", issuing.Sign((claims 60 "").Replace("tansu", "tansu/")), "wrong token audience"
+                "no user", issuing.Sign((claims 60 "").Replace("sub", "name")), "missing the claim sub"
+                "a number as the user", issuing.Sign((claims 60 "").Replace("\"anna\"", "7")), "missing the claim sub"
                 "no algorithm", issuing.Sign(claims 60 "", "none"), unsigned
                 "a hash under the public key", issuing.Sign(claims 60 "", "HS256"), unsigned
                 "another type of key", issuing.Sign(claims 60 "", "RS256"), unsigned
                 "not signed", $"{parts[0]}.{parts[1]}.", unsigned
-                "two parts", $"{parts[0]}.{parts[1]}", "not signed"
-                "encrypted", $"{right}.AA.AA", "not signed"
+                "two parts", $"{parts[0]}.{parts[1]}", "unsigned token"
+                "encrypted", $"{right}.AA.AA", "unsigned token"
                 "other claims",
                 $"{parts[0]}.{(issuing.Sign(claims 90 String.Empty)).Split('.')[1]}.{parts[2]}",
                 unsigned
-                "an extension", withHeader """{"alg":"ES256","crit":["b64"]}""", "an extension"
+                "an extension", withHeader """{"alg":"ES256","crit":["b64"]}""", "critical extension"
                 "an empty header", withHeader "{}", unsigned
                 "a list as the header", withHeader "[]", "malformed"
                 "no JSON", "a.b.c", "malformed"
-                "nothing", "", "not signed"
+                "nothing", "", "unsigned token"
             ] do
             let step = tell settings token
             Expect.isNull step.User name

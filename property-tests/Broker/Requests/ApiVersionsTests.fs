@@ -131,7 +131,7 @@ let tests =
                     dispatch (request key 0s 1s ignore) |> ignore
                     failtest "answered"
                 with :? KafkaFormatException as refusal ->
-                    Expect.stringContains refusal.Message $"API {key} is not served" "reason"
+                    Expect.stringContains refusal.Message $"API {key} is not supported" "reason"
 
         Check.property "any bytes are answered or refused, never a crash" (fun (body: byte array) (version: int16) ->
             for bytes in

@@ -182,5 +182,5 @@ let tests =
             cutOffFirst mock true
             first.Until("unhealthy", fun () -> first.Log.Contains "cut off from the store and the other brokers")
             cutOffFirst mock false
-            first.Until("healthy", fun () -> first.Log.Contains "takes its roles back")
+            first.Until("healthy", fun () -> first.Log.Contains "is healthy again")
     ]

@@ -92,7 +92,7 @@ let private texts = [
                 "['int','int']", "the branch int occurs twice"
                 "[['int']]", "must not contain a union"
                 record "R" (field "a" "'int'" + "," + field "a" "'int'"), "the field a occurs twice"
-                record "R" (field "a-b" "'int'"), "is not a name"
+                record "R" (field "a-b" "'int'"), "is not a valid name"
                 record "R" (field "a" (record "R" "")), "defined twice"
                 "{'type':'enum','name':'E','symbols':['A'],'default':'B'}", "one of its symbols"
                 "{'type':'fixed','name':'F','size':-1}", "whole number"
@@ -133,7 +133,7 @@ let private data = [
 
         for given, reason in
             [
-                "{'id':1,'lines':[{'sku':'a'},{'sku':2}]}", "field lines[1].sku: 2 does not fit string"
+                "{'id':1,'lines':[{'sku':'a'},{'sku':2}]}", "field lines[1].sku: 2 does not match string"
                 "{'lines':[]}", "field id: the value is missing"
                 "{'id':1,'lines':[],'noet':1}", "field noet: record Order has no such field"
             ] do
@@ -144,7 +144,7 @@ let private data = [
                 "0204026102ff00000002", "field lines[1].sku: a string is not UTF-8"
                 "020004", "field note: [null, string] has no branch with the index 2"
                 "020000000200", "1 bytes follow the end of the datum"
-                "020106026100000002", "field lines: a block has another length than it says"
+                "020106026100000002", "field lines: a block does not match its declared length"
                 "020104026100000002", null
             ] do
             Expect.equal (problemOf schema (Convert.FromHexString hex)) reason hex
@@ -174,7 +174,7 @@ let private data = [
         let twins =
             avro (record "A" (field "x" ("['A'," + record "B" (field "x" "['A','B']") + "]")))
 
-        expectRefusal "too much work" (fun () -> encode twins (String.replicate 50 "{\"x\":" + "1" + String('}', 50)))
+        expectRefusal "too expensive" (fun () -> encode twins (String.replicate 50 "{\"x\":" + "1" + String('}', 50)))
     }
 
     test "a chain of thousands of records is compared without recursion" {

@@ -43,7 +43,7 @@ let private datumOf (case: JsonElement) =
 
 /// Faults that the specification forbids, and that fastavro reads all the same.
 let private stricter =
-    Regex "boolean is neither|over (32|64) bits|with the index -|another length than it says"
+    Regex "boolean is neither|exceeds (32|64) bits|with the index -|its declared length"
 
 let tests =
     testList "judged" [

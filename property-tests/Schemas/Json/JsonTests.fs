@@ -52,7 +52,7 @@ let data = [
     "{'y':1}",
     "$.y: the schema does not allow it"
     "{'propertyNames':{'maxLength':1}}", "{'a':1}", "{'ab':1}", "$.ab: the name is not allowed"
-    "{'dependencies':{'a':['b']}}", "{'b':1}", "{'a':1}", "$.b: the property is required beside a"
+    "{'dependencies':{'a':['b']}}", "{'b':1}", "{'a':1}", "$.b: the property is required together with a"
     "{'dependencies':{'a':{'minProperties':2}}}", "{'b':1}", "{'a':1}", "properties is 1, but must be at least 2"
     "{'enum':['1',{'a':10,'b':[]}]}", "{'b':[],'a':1e1}", "1", "expected one of [\"1\", {\"a\":10,\"b\":[]}]"
     "{'maximum':9007199254740992}", "9007199254740992", "9007199254740993", "must be at most 9007199254740992"
@@ -69,9 +69,9 @@ let data = [
     "{'uniqueItems':true}", "[1,'1',true]", "[{'a':1},{'a':1.0}]", "$[1]: an earlier item is equal"
     draft2020 "'contains':{'const':1},'maxContains':1", "[1,2]", "[1,1]", "is 2, but must be at most 1"
     "{'oneOf':[{'type':'null'},{'type':'object','required':['a']}]}", "null", "{}", "$.a: the property is required"
-    "{'oneOf':[{'minimum':1},{'maximum':2}]}", "3", "2", "fits both #/oneOf/0 and #/oneOf/1"
+    "{'oneOf':[{'minimum':1},{'maximum':2}]}", "3", "2", "matches both #/oneOf/0 and #/oneOf/1"
     "{'anyOf':[{'const':1},{'const':2}]}", "2", "3", "none of the 2 schemas of anyOf"
-    "{'if':{'minimum':1},'then':{'not':{'const':2}},'else':false}", "1", "2", "must not fit #/then/not"
+    "{'if':{'minimum':1},'then':{'not':{'const':2}},'else':false}", "1", "2", "must not match #/then/not"
     "{'$ref':'#/x/a~1b','maximum':0,'x':{'a/b':{'minimum':1}}}", "1", "0", "at least 1"
     "{'properties':{'n':{'$ref':'#'}},'type':'object'}", "{'n':{'n':{}}}", "{'n':{'n':1}}", "$.n.n: expected object"
     draft2020 "'anyOf':[{'properties':{'a':{'const':1}}},true],'unevaluatedProperties':false",
@@ -85,7 +85,7 @@ let data = [
     "[1]",
     "$[0]: expected null"
     "{'format':'email'}", "'no address'", "{} x", "not JSON"
-    "true", String('[', 64) + String(']', 64), String('[', 65) + String(']', 65), "at most 64 levels"
+    "true", String('[', 64) + String(']', 64), String('[', 65) + String(']', 65), "more than 64 levels"
 ]
 
 let private closed (properties: string) =
@@ -95,11 +95,11 @@ let private closed (properties: string) =
 
 /// A schema, a wider one that reads its data, and the reason why the first cannot read data of the second.
 let private widenings = [
-    "{'type':'integer'}", "{'type':'number'}", "#: the reader takes integer, but the writer has number"
-    "{'type':'string'}", "{'type':['null','string']}", "the reader takes string, but the writer has string or null"
+    "{'type':'integer'}", "{'type':'number'}", "#: the reader accepts integer, but the writer has number"
+    "{'type':'string'}", "{'type':['null','string']}", "the reader accepts string, but the writer has string or null"
     "{'type':'string'}", "{}", "the writer has any value"
     "{'type':'string','enum':['a']}", "{'type':'string','enum':['a','b']}", "enum lacks \"b\""
-    "{'type':'string','enum':['a']}", "{'type':'string'}", "the reader takes enum"
+    "{'type':'string','enum':['a']}", "{'type':'string'}", "the reader accepts enum"
     "{'const':1}", "{'enum':[1.0,2]}", "enum lacks 2"
     "{'maxLength':1}", "{'maxLength':2}", "maxLength is 1"
     "{'type':'string','pattern':'a'}", "{'type':'string'}", "the pattern a"
@@ -111,9 +111,9 @@ let private widenings = [
     closed "", "{'type':'object'}", "the reader forbids additional properties"
     "{'properties':{'a':{'type':'integer'}},'additionalProperties':{'type':'number'}}",
     "{'additionalProperties':{'type':'number'}}",
-    "#/properties/a: the reader takes integer"
+    "#/properties/a: the reader accepts integer"
     "{'dependencies':{'a':['b']}}", "{'dependencies':{}}", "requires b beside a"
-    "{'items':{'type':'integer'}}", "{'items':{'type':'number'}}", "#/items: the reader takes integer"
+    "{'items':{'type':'integer'}}", "{'items':{'type':'number'}}", "#/items: the reader accepts integer"
     "{'items':[{},{'type':'null'}]}", "{'items':[{}]}", "restricts item 1"
     "{'uniqueItems':true}", "{'type':'array'}", "unique items"
     "{'not':{'type':'number'}}", "{'not':{'type':'integer'}}", "excludes more"
@@ -134,12 +134,12 @@ let private invalid = [
     "{'a':1,'a':2}", "not JSON"
     "{'properties':{'a':{'type':'int'}}}", "#/properties/a: type must be object, array"
     "{'required':true}", "required must be an array of strings"
-    "{'minLength':-1}", "a whole number from 0"
+    "{'minLength':-1}", "a non-negative integer"
     "{'multipleOf':0}", "above 0"
     "{'oneOf':[]}", "a list of schemas"
-    "{'$ref':'#/definitions/a'}", "points to nothing"
-    @"{'required':['\ud800']}", "half a surrogate pair"
-    "{'pattern':'(a'}", "lacks a )"
+    "{'$ref':'#/definitions/a'}", "cannot be resolved"
+    @"{'required':['\ud800']}", "an unpaired surrogate"
+    "{'pattern':'(a'}", "is missing a )"
     "{'pattern':'" + String('(', 5000) + "'}", "nested too deeply"
     String.replicate 65 "{'not':" + "true" + String('}', 65), "depth"
     "{'allOf':[" + many 30000 (fun _ -> "{}") + "]}", "more than 30000 subschemas"
@@ -318,7 +318,7 @@ let tests =
             let text =
                 "{'$schema':'URL','$ref':'URL'}".Replace("URL", $"http://{server.LocalEndpoint}/s")
 
-            Expect.stringContains (refusalOf (fun () -> parse text)) "nothing is fetched" "the reason"
+            Expect.stringContains (refusalOf (fun () -> parse text)) "are not fetched" "the reason"
             Expect.isFalse (server.Pending()) "a connection"
         }
 
@@ -359,7 +359,7 @@ let tests =
             Expect.stringContains (problemOf doubling "1") "too many steps" "doubling"
             Expect.isNull (problemOf doubling "null") "the next datum"
             Expect.isEmpty (doubling.ProblemsReading doubling) "comparing it"
-            Expect.stringContains (problemOf (parse "{'$ref':'#'}") "1") "$ref to itself" "a circle"
+            Expect.stringContains (problemOf (parse "{'$ref':'#'}") "1") "circular $ref" "a circle"
             let letters = "'" + String('a', 20000) + "!'"
             Expect.stringContains (problemOf (parse "{'pattern':'^(a+)+$'}") letters) "does not match" "nested repeats"
             Expect.stringContains (problemOf (parse "{'pattern':'(?=a*b)'}") letters) "too many steps" "lookaheads"
@@ -372,6 +372,6 @@ let tests =
                 )
 
             Expect.isEmpty ((choices 0).ProblemsReading(choices 0)) "unchanged alternatives"
-            Expect.stringContains ((choices 0).ProblemsReading(choices 1000) |> Seq.head) "too intricate" "all pairs"
+            Expect.stringContains ((choices 0).ProblemsReading(choices 1000) |> Seq.head) "too complex" "all pairs"
         }
     ]

@@ -38,9 +38,9 @@ let private texts = [
                 three "message A { int32 a = 1; int32 b = 1; }", "the same number"
                 three "message A { int32 a = 19000; }", "not 19000"
                 three "message A { reserved 1 to 3; int32 a = 2; }", "the number is reserved"
-                three "message A { required int32 a = 1; }", "no required"
-                three "message A { map<double, int32> a = 1; }", "the key of a map"
-                three "message A { oneof o { repeated int32 a = 1; } }", "no labels"
+                three "message A { required int32 a = 1; }", "does not allow required"
+                three "message A { map<double, int32> a = 1; }", "a map key"
+                three "message A { oneof o { repeated int32 a = 1; } }", "cannot contain labels"
                 three "message A {} enum A { B = 0; }", "declared twice"
                 three "enum E { A = 1; }", "must be 0"
                 three "option java_package = 1;", "needs a value of type string"
@@ -157,7 +157,7 @@ let private texts = [
                 descriptor 2000, "nested more than 64 deep"
                 "option a=" + String.replicate 400000 "{a", "nested more than 24 deep"
                 "option a" + String.replicate 400000 ".a", "nested more than 24 deep"
-                "package a" + String.replicate 400000 ".a" + ";", "at most 16 names"
+                "package a" + String.replicate 400000 ".a" + ";", "at most 16 dot-separated names"
                 "message " + String('A', 600) + "{}", "at most 512"
                 numbered 50000 (fun i -> $"message A{i}{{}}"), "more than 32 MiB"
             ] do
@@ -240,10 +240,10 @@ let private records = [
                 "000801f80101", null
                 "0012030a01ff", "field lines.sku of Order is not UTF-8"
                 "000a0161", "field id of Order is not encoded as int32: its wire type is 2"
-                "001205", "field lines of Order is cut off"
-                "0000", "message Order has bytes that are no field"
-                "0204", "the record does not begin with the indexes of a message of the schema"
-                "", "the record does not begin with the indexes of a message of the schema"
+                "001205", "field lines of Order is truncated"
+                "0000", "message Order has bytes that are not a valid field"
+                "0204", "the record does not begin with valid message indexes for the schema"
+                "", "the record does not begin with valid message indexes for the schema"
             ] do
             Expect.equal (order.Value.ProblemOf(ReadOnlyMemory(hex datum), true)) reason datum
     }

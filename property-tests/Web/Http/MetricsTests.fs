@@ -436,7 +436,7 @@ let private logins =
                 let series = parse text
                 Expect.equal series["tansu_login_failures_total"] 4.0 "failures"
                 let lines = scene.Lines.AtLeast Events.LogEventLevel.Warning |> Seq.map string
-                Expect.exists lines (fun line -> line.Contains "a wrong password for user 'root'") "the log"
+                Expect.exists lines (fun line -> line.Contains "wrong password for user 'root'") "the log"
             }
 
         testCaseTask "a user needs DESCRIBE on the cluster"

@@ -220,7 +220,7 @@ let private http =
 
                 let! status, text = port.Send("/schemas", "")
                 Expect.equal status 413 "all"
-                Expect.stringContains text $"The answer {tooLarge}" "the limit"
+                Expect.stringContains text $"The response {tooLarge}" "the limit"
                 let! status, _ = port.Send("/schemas?limit=4", "")
                 Expect.equal status 200 "a part"
             })

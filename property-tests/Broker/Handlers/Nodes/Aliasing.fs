@@ -291,7 +291,7 @@ let private takingBack = [
     sceneTest "a producer that keeps spinning loses all aliases, and is advised to linger" (fun scene ->
         let alias = aliasOf scene
         Expect.equal (scene.Stream(alias, steady, 1000), scene.Told alias) (4, 0) "moves to 9, 4, 2 and no aliases"
-        Expect.isMatch (List.exactlyOne scene.Warnings) "burns CPU.*linger.ms=200" "the warning")
+        Expect.isMatch (List.exactlyOne scene.Warnings) "wasting CPU.*linger.ms=200" "the warning")
 
     sceneTest "aliases come back after five minutes, if the window is full" (fun scene ->
         let alias = aliasOf scene
@@ -334,7 +334,7 @@ let private advising = [
         sceneTest $"{clientId} of {software} with a window of one is told its own setting within 10 s" (fun scene ->
             scene.Stream(scene.Connect(software, clientId = clientId), full, 100) |> ignore
             let warning = List.exactlyOne scene.Warnings
-            Expect.stringContains warning "is held up by its window of 1 request." "the cause"
+            Expect.stringContains warning "is limited by max.in.flight (1 request)." "the cause"
             Expect.stringContains warning setting "the cure")
 
     for name, software, flow in

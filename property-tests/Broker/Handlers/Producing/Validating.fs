@@ -128,7 +128,7 @@ let tests =
                 let! _ = register desk "users-value" "JSON" """{"items":{"$ref":"other.json"}}"""
                 let! _ = register desk "users-value" "JSON" """{"required":true}"""
                 let batch = values [ named 1 "[]"B; named 2 "[]"B; named 1 "[\"aa\"]"B ]
-                do! expect desk "users" batch [ 1, "cannot read the schema"; 2, "which the registry lacks" ]
+                do! expect desk "users" batch [ 1, "cannot read the schema"; 2, "which is not in the registry" ]
                 do! expect desk "ids" batch []
             })
 
@@ -156,15 +156,15 @@ let tests =
                 let! _ = desk.Create("users", 1, [ framed; data ])
                 let! _ = register desk "orders-value" "AVRO" "\"long\""
                 let! _ = register desk ":.shop:users-value" "AVRO" user
-                do! expect desk "users" (values [ named 1 ada; named 1 [| 2uy |] ]) [ 1, "does not fit schema 1" ]
+                do! expect desk "users" (values [ named 1 ada; named 1 [| 2uy |] ]) [ 1, "does not match schema 1" ]
                 let! own = register desk "users-value" "AVRO" user
-                do! expect desk "users" (values [ named 1 ada; named own.Id ada ]) [ 0, "names schema 1" ]
+                do! expect desk "users" (values [ named 1 ada; named own.Id ada ]) [ 0, "uses schema 1" ]
             })
 
         deskTest "each record without a schema of the subject is named, and only its batch is refused" (fun desk ->
             task {
                 let! _ = desk.Create("users", 2, [ framed ])
-                do! expect desk "users" (values [ named 1 ada ]) [ 0, "names schema 1, which subject users-value" ]
+                do! expect desk "users" (values [ named 1 ada ]) [ 0, "uses schema 1, which is not registered under subject users-value" ]
                 let! own = register desk "users-value" "AVRO" user
                 let! other = register desk "orders-value" "AVRO" "\"long\""
                 let good = named own.Id "any bytes"B
@@ -174,10 +174,10 @@ let tests =
 
                 do!
                     expect desk "users" mixed [
-                        1, $"The value names schema {other.Id}"
-                        3, "names schema 99"
-                        4, "names no schema"
-                        5, "names no schema"
+                        1, $"The value uses schema {other.Id}"
+                        3, "uses schema 99"
+                        4, "has no schema ID"
+                        5, "has no schema ID"
                     ]
 
                 let! answers = desk.Produce("users", [ 0, mixed; 1, values [ good; null ] ])
@@ -207,7 +207,7 @@ let tests =
                         "ada"B, null, header own.SchemaGuid
                     ]
 
-                do! expect desk "users" batch [ 1, "The key names schema ffffffff-"; 3, "field name" ]
+                do! expect desk "users" batch [ 1, "The key uses schema ffffffff-"; 3, "field name" ]
             })
 
         for codec in [ CompressionCodec.None; CompressionCodec.Gzip; CompressionCodec.Zstd ] do
@@ -222,7 +222,7 @@ let tests =
 
                     do!
                         expect desk "users" (valuesIn codec (good @ [ named second.Id ada ])) [
-                            3000, $"The value does not fit schema {second.Id}: field age: the datum ends too early."
+                            3000, $"The value does not match schema {second.Id}: field age: the datum is truncated."
                         ]
                 })
 
@@ -272,7 +272,7 @@ let tests =
                             named avro.Id [||]
                         ]
 
-                    let absent = $"subject {prefix}<name of its type> does not have"
+                    let absent = $"not registered under subject {prefix}<name of its type>"
                     do! expect desk "users" batch [ 3, absent; 5, absent; 6, absent; 7, absent; 8, "field name" ]
                 })
 
