@@ -71,7 +71,7 @@ internal sealed class EntryRace(IStore store, IEventLog log, long number, int wr
         if (winners == 1 && (stored is not { } winner || _outcomes[winner] != AppendOutcome.Appended))
         {
             throw new StoreRefusedException(
-                $"{store.Description} lost an acknowledged write: it confirmed one writer's entry and then returned "
+                $"{store.Description} does not retain acknowledged writes: it confirmed an entry and then returned "
                 + $"{(stored is null ? "none" : "another writer's")}. Use a store with conditional writes and strong "
                 + "consistency.");
         }

@@ -79,7 +79,7 @@ internal sealed class FollowProgress(string standby, long startedAtMs, CommonOpt
             return;
         }
 
-        var problem = failure is null ? "The standby has lost replicated data; trying to copy it again."
+        var problem = failure is null ? "The standby is missing replicated data; trying to copy it again."
             : failure is RestoreException ? failure.Message
             : Unreadable;
         if (problem != _auditProblem && problem != _problem)

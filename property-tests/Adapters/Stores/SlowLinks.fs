@@ -162,7 +162,7 @@ let private backpressure =
             let! response = desk.Connect().Ask<_, ProduceResponse>(hasty, 9)
             let rejected = response.Responses[0].PartitionResponses[0]
             Expect.equal rejected.ErrorCode ErrorCode.RequestTimedOut "producers retry this error"
-            Expect.stringContains rejected.ErrorMessage "faster than the link" "the cause"
+            Expect.stringContains rejected.ErrorMessage "exceeds the available bandwidth" "the cause"
             relay.BytesPerSecond <- infinity
             let! answers = Task.WhenAll(first, queued)
             Expect.equal [ for answer in answers -> answer.Head.BaseOffset ] [ 0L; 1L ] "offsets"

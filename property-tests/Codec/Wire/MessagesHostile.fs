@@ -127,7 +127,7 @@ let private limits =
             let message = named "DeleteGroupsRequest"
             let elements = KafkaReader.DefaultMaxElements + 1
             let frame = Array.append (write4 elements) (Array.zeroCreate (2 * elements))
-            refused message 0 frame "1000001 elements, 1000000 more are allowed"
+            refused message 0 frame "1000001 elements, but only 1000000 more are allowed"
         }
 
         test "the shortest strings cost the most, and no more than is allowed" {
@@ -163,7 +163,7 @@ let private limits =
             let bytes =
                 Array.concat [ [| 2uy; 0x81uy; 0x80uy; 2uy |]; Array.create 32768 0x61uy; [| 0uy |] ]
 
-            refused (named "DeleteGroupsRequest") 2 bytes "32768 bytes, 32767 are allowed"
+            refused (named "DeleteGroupsRequest") 2 bytes "32768 bytes; the limit is 32767"
         }
 
         test "bytes that are not UTF-8 are read as replacement characters" {

@@ -325,7 +325,7 @@ let private careful =
 
                 let! _ = pass spoiled
                 Expect.equal (sourcesOf one (partition 0)) before "nothing is replaced"
-                Expect.exists notices (fun notice -> notice.Contains "damaged" || notice.Contains "CRC") "a notice"
+                Expect.exists notices (fun notice -> notice.Contains "corrupt" || notice.Contains "CRC") "a notice"
             })
 
         testCaseTask "a segment that may have been collected is not taken" (fun () ->

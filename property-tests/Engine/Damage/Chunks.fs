@@ -84,7 +84,7 @@ let tests =
                         Expect.equal bytes right $"bit {bit}"
                         Expect.isLessThan (bit / 8 % (right.Length / 3)) 16 "a field that the broker sets"
                     | Error message ->
-                        Expect.stringContains message "offset 8 to 16 in object s are damaged" "the place"
+                        Expect.stringContains message "offset 8 to 16 in object s are corrupt" "the place"
                         Expect.equal bench.Reader.DamagedReads 1L "counted"
                         bench.Put("s", right)
                         Expect.equal (bench.Read(partition, 8L)) (Ok right) "after the object has been restored")

@@ -85,7 +85,7 @@ let private lostEnds = [
             let cut = whole.Add(file, bytes[.. bytes.Length - 2])
             do! place.Write cut
             let! message = refusal place
-            Expect.stringContains message "is damaged or missing" "the reason"
+            Expect.stringContains message "is corrupt or missing" "the reason"
             let! left = place.Read()
             Expect.equal left[file] cut[file] "the file"
             let! findings = check place
@@ -130,7 +130,7 @@ let private lostEnds = [
             do! place.Write(whole.Remove(last).Add($"shard-0/entries/{number + 1000L:D20}", whole[last]))
             let! findings = check place
             let finding = List.exactlyOne findings
-            Expect.stringContains finding.Problem $"lacks the entries {number} to {number + 999L}" "the gap"
+            Expect.stringContains finding.Problem $"is missing entries {number} to {number + 999L}" "the gap"
             Expect.isNull finding.Repair "no repair"
         })
 

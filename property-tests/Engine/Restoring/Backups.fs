@@ -200,7 +200,7 @@ let private damaged = [
         renew world true
         Expect.isEmpty (check world "backup") "the backup is whole"
         damage world "backup" "right-chunk"
-        refused "is damaged" (fun () -> renew world true))
+        refused "is corrupt" (fun () -> renew world true))
 
     withBackup false "an unchecked run mends a short object, and one that a killed run has left" (fun world ->
         let earlier = onBlobs world "backup" (fun store -> listed store.Blobs "data/")
@@ -272,7 +272,7 @@ let private older = [
         Directory.Delete(pathOf world "source", true)
         refused "holds no cluster" (fun () -> renew world false)
         withBroker world "source" ignore
-        refused "holds a cluster already" (fun () -> renew world false)
+        refused "already holds a cluster" (fun () -> renew world false)
         Expect.equal (count world "backup") 12 "the backup")
 ]
 
@@ -362,7 +362,7 @@ let private foreign = [
 
         Directory.CreateDirectory(pathOf world "desk") |> ignore
         File.WriteAllText(pathOf world "desk/lock-holder", "the one with the key")
-        refused "is no file of Tansu" (restore "desk")
+        refused "was not created by Tansu" (restore "desk")
         copyFiles world "source/objects" "data/objects"
         refused "objects of another cluster" (restore "data"))
 

@@ -58,7 +58,7 @@ let private erasing = [
         Expect.isFalse (isOnDisk world "secret-") "the records are gone"
         Expect.isEmpty (wait (broker.Cluster.History.DeletedTopicsAsync none)) "and no longer offered"
         expectRefused<RestoreException> "does not reach" (fun () -> broker.Restore("orders", "orders", None) |> ignore)
-        expectRefused<StoreRefusedException> "has ended" (fun () -> start world "fork"))
+        expectRefused<StoreRefusedException> "no longer usable" (fun () -> start world "fork"))
 
     testCase "an erasure counts the chunks that two topics share once" (fun () ->
         use world = new World(true)
@@ -312,7 +312,7 @@ let private copying = [
     withOrders false "a copy fails if its source erases, or a backup is renewed, meanwhile" (fun world broker ->
         let erased = lazy (broker.Erase())
 
-        expectRefused<RestoreException> "has erased" (fun () ->
+        expectRefused<RestoreException> "were erased" (fun () ->
             world.Copy("source", "fork", None, true, (fun _ -> erased.Force() |> ignore))
             |> ignore)
 
@@ -326,11 +326,11 @@ let private copying = [
         let refused words target momentMs =
             expectRefused<RestoreException> words (fun () -> world.Copy("source", target, momentMs, false) |> ignore)
 
-        refused "holds a cluster already" "source" None
+        refused "already holds a cluster" "source" None
         world.Copy("source", "backup", None, false) |> ignore
-        refused "a later moment" "backup" (Some(world.Clock.NowMs - 1L))
+        refused "a later recovery point" "backup" (Some(world.Clock.NowMs - 1L))
         start world "backup"
-        refused "no backup any more" "backup" None
+        refused "no longer a backup" "backup" None
         refused "did not exist" "early" (Some 1_789_999_999_999L)
         refused "in the future" "late" (Some(world.Clock.NowMs + 60_000L))
         Expect.equal (count broker "orders") 12 "the source is whole")
@@ -407,7 +407,7 @@ let private copying = [
             Expect.equal (count grandchild "orders") 13 "the fork"
 
         world.Clock.Pass(weekMs + 1L)
-        expectRefused<StoreRefusedException> "has ended" (fun () -> start world "grandchild")
+        expectRefused<StoreRefusedException> "no longer usable" (fun () -> start world "grandchild")
         use free = new Broker(world, "free")
         Expect.equal (count free "orders") 13 "the restore")
 
@@ -434,7 +434,7 @@ let private copying = [
 
         Expect.equal (StoreUrl.ToKeep url) "postgres://anna@db:5432/tansu?sslmode=require" "PostgreSQL"
 
-        expectRefused<StoreRefusedException> "has credentials" (fun () ->
+        expectRefused<StoreRefusedException> "contains credentials" (fun () ->
             StoreUrl.ToKeep "s3://id:key@bucket" |> ignore))
 ]
 

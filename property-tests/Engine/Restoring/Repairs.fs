@@ -195,7 +195,7 @@ let private byBroker = [
         withKeeper world (fun _ keeper ->
             damage world "source" "value-03"
             damage world "standby" "value-03"
-            refused "cannot replace" (fun () -> finish (keeper.VerifyAsync(true, null)))
+            refused "cannot be repaired" (fun () -> finish (keeper.VerifyAsync(true, null)))
             Expect.isNotEmpty (wait (keeper.ObserveAsync())).Problem "the problem"))
 
     paired "broken logs are kept if they have the only intact copy of a record" (fun world _ ->

@@ -121,7 +121,7 @@ let private parts = [
 
         Expect.stringContains
             (warningsOf broker "orders" "copy" now)
-            "other ACLs than orders, for User:eve"
+            "differ from those of orders for User:eve"
             "a new name"
 
         broker.Create("dlq.jobs", 1, [])

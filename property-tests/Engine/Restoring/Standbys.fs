@@ -162,7 +162,7 @@ let tests =
                 let views = restoredViews source
                 produce ("victim" + String('x', padding))
                 damage world "source" "victim"
-                refused "damaged" (fun () -> follow world source)
+                refused "corrupt" (fun () -> follow world source)
                 use promoted = promote world
                 Expect.equal (restoredViews promoted) views "the earlier cut")
 

@@ -360,7 +360,7 @@ let private frames =
                         if length = 0x47455420 then
                             "looks like HTTP"
                         else
-                            $"a request of {length} bytes"
+                            $"invalid request size of {length} bytes"
 
                     Expect.stringContains lines[0] reason "reason"
                 }

@@ -80,12 +80,12 @@ let private malformed = [
     "an endless line", line ("PROXY " + String('x', 200)), "no CRLF within 107 bytes"
     "a line without CR", "PROXY UNKNOWN\n"B, "no CRLF"
     "too few fields", line "PROXY TCP4 192.0.2.7", "two addresses and two ports"
-    "a short address", from "7", "no IP address"
-    "an octal address", from "010.0.0.1", "no IP address"
-    "a port that is too large", line "PROXY TCP4 192.0.2.7 10.0.0.1 65536 1", "no port"
+    "a short address", from "7", "IP address is invalid"
+    "an octal address", from "010.0.0.1", "IP address is invalid"
+    "a port that is too large", line "PROXY TCP4 192.0.2.7 10.0.0.1 65536 1", "port is invalid"
     "version 3", binary 0x31uy 0x11uy (addresses "192.0.2.7"), "unknown signature, version or command"
     "half of the addresses", binary 0x21uy 0x21uy (addresses "192.0.2.7"), "too short"
-    "too many extensions", binary 0x21uy 0x11uy (Array.zeroCreate 4097), "4096 are allowed"
+    "too many extensions", binary 0x21uy 0x11uy (Array.zeroCreate 4097), "the limit of 4096"
 ]
 
 let private onEveryListener =

@@ -190,7 +190,7 @@ let private certificates =
                 "with half a key", (fun issued -> issued.Pem + issued.KeyPem.Replace("M", "N")), "key cannot be read"
                 "with a password",
                 (fun issued -> issued.Pem + "-----BEGIN ENCRYPTED PRIVATE KEY-----\n"),
-                "has a password"
+                "is password-protected"
             ] do
             testCase $"a certificate {name} is refused at the start, by file and reason"
             <| fun () ->
@@ -301,7 +301,7 @@ let private clients =
                                 Expect.isFalse served "closed"
                             })
 
-                    Expect.stringContains line "has shown no certificate" "why"
+                    Expect.stringContains line "presented no certificate" "why"
                     Expect.isEmpty principals "requests"
                 }
 
@@ -414,8 +414,8 @@ let private failures =
     testList "connections that fail" [
         for name, bytes, reason in
             [
-                "a client without TLS", frame 1 100, "the client does not"
-                "a browser", "GET / HTTP/1.1\r\n\r\n"B, "speaks HTTP"
+                "a client without TLS", frame 1 100, "the client sent plaintext"
+                "a browser", "GET / HTTP/1.1\r\n\r\n"B, "sent plain HTTP"
             ] do
             testCaseTask $"{name} is told from others in the log"
             <| fun () ->
@@ -447,7 +447,7 @@ let private failures =
                 [
                     "an authority that the client does not know",
                     (fun () -> issue stranger "CN=broker" [ "localhost" ] valid),
-                    "does not know the CA"
+                    "does not trust the CA"
                     "an expired certificate", (fun () -> issue root "CN=broker" [ "localhost" ] expired), "has expired"
                 ] do
                 testCaseTask $"{name} is named in the log ({protocol})"

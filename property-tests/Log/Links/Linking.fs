@@ -179,8 +179,8 @@ let tests =
                 do! eventually "told" (meet >> fun () -> not copy.Notices.IsEmpty)
                 meet ()
                 let notice = List.exactlyOne copy.Notices
-                Expect.stringContains notice $"cannot link with the broker at {original.Endpoint}" "the address"
-                Expect.stringContains notice "does not find this broker's key in its store" "the cause"
+                Expect.stringContains notice $"cannot connect to the broker at {original.Endpoint}" "the address"
+                Expect.stringContains notice "cannot find this broker's key in its store" "the cause"
                 Expect.equal (original.Changes, copy.Changes) ([], []) "never linked"
             })
 

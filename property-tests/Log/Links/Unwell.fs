@@ -152,6 +152,6 @@ let tests =
                     eventually "told" (fun () ->
                         links.Time.Advance(seconds 1.0)
                         links.Peers.Meet refusing.Address
-                        links.Notices |> List.exists _.Contains("cannot link"))
+                        links.Notices |> List.exists _.Contains("cannot connect to the broker"))
             }
     ]

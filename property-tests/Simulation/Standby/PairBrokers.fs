@@ -44,14 +44,13 @@ type PairBroker(number: int, pair: Pair) =
     let note (text: string) =
         findings.Note $"{name}: {text}"
 
-        if text.Contains "begins again" then
+        if text.Contains "is resynchronizing" then
             findings.Count "standbys that have missed trimmed entries"
 
         let alarms = [
             "is older than its standby"
             "diverged"
             "is a copy"
-            "damaged"
             "corrupt"
             "has lost"
         ]

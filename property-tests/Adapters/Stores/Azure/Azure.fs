@@ -92,20 +92,20 @@ let private parsing = [
         []
         "mine data  https://mine.blob.core.windows.net/ AzureIdentity"
     misunderstood "no container" "mine" [ secret ] [
-        "names no account and container"
+        "or container name"
         "azure://account/container/prefix"
     ]
-    misunderstood "an account that cannot exist" "My-Account/data" [ secret ] [ "names no account" ]
-    misunderstood "a container that cannot exist" "mine/a--b" [ secret ] [ "names no account and container" ]
-    misunderstood "a prefix that could leave the store" "mine/data/a/../b" [ secret ] [ "prefix"; "not allowed" ]
+    misunderstood "an account that cannot exist" "My-Account/data" [ secret ] [ "invalid account name" ]
+    misunderstood "a container that cannot exist" "mine/a--b" [ secret ] [ "or container name" ]
+    misunderstood "a prefix that could leave the store" "mine/data/a/../b" [ secret ] [ "prefix"; "is invalid" ]
     misunderstood "credentials in the URL" "mine:c2VjcmV0@host/data" [] [ "AZURE_STORAGE_KEY" ]
     misunderstood "a key that is none" "mine/data" [ "AZURE_STORAGE_KEY", "*" ] [
-        "key of the account mine"
+        "key for account mine"
         "access keys"
     ]
     misunderstood "another account's environment" "mine/data" [ secret; "AZURE_STORAGE_ACCOUNT", "yours" ] [
         "for the account yours"
-        "names mine"
+        "specifies mine"
     ]
     misunderstood "http to another machine" "mine/data" [ secret; "AZURE_STORAGE_ENDPOINT", "http://192.0.2.1:1" ] [
         "AZURE_ALLOW_HTTP=true"
@@ -162,7 +162,7 @@ let private refusals = [
         "AZURE_STORAGE_KEY"
     ]
     says 403 "AuthorizationPermissionMismatch" [ "Storage Blob Data Contributor" ]
-    says 403 "KeyBasedAuthenticationNotPermitted" [ "does not allow its keys" ]
+    says 403 "KeyBasedAuthenticationNotPermitted" [ "does not allow Shared Key" ]
     says 409 "BlobImmutableDueToPolicy" [ "immutability policy" ]
     testCaseTask "a clock that is wrong is said to be that" (fun () ->
         task {
@@ -174,7 +174,7 @@ let private refusals = [
             let! error =
                 failure<StoreRefusedException> "clock" (fun () -> atPlace [ secret ] (answering answer))
 
-            expectMessage [ "clock of this machine" ] error
+            expectMessage [ "clock skew" ] error
         })
     testCaseTask "an account that has no address may be misspelt" (fun () ->
         task {
@@ -184,7 +184,7 @@ let private refusals = [
             let! error =
                 failure<StoreUnavailableException> "no address" (fun () -> atPlace [ secret ] (answering answer))
 
-            expectMessage [ "check the account's name (mine)" ] error
+            expectMessage [ "check the account name (mine)" ] error
         })
     testCaseTask "an entry whose connection is lost after it was sent is unknown: it is not sent again" (fun () ->
         task {

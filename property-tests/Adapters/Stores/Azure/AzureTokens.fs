@@ -215,7 +215,7 @@ let private stores = [
             let! error =
                 failure<StoreUnavailableException> "rejected" (fun () -> namesOf store.Blobs "")
 
-            Expect.stringContains error.Message "rejects the token" "the message"
+            Expect.stringContains error.Message "rejected the token" "the message"
 
             // Wait out the shortest pause between two requests for a token.
             do! Task.Delay 1100

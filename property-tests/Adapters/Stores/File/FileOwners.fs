@@ -51,7 +51,7 @@ let private expectLost (store: FileStore) =
             failure<StoreRefusedException> "the first store" (fun () -> store.Lost.WaitAsync(TimeSpan.FromSeconds 60.0))
 
         Expect.stringContains lost.Message $"process {Environment.ProcessId}" "who has it"
-        Expect.stringContains lost.Message "a directory of its own" "what to do"
+        Expect.stringContains lost.Message "its own directory" "what to do"
     }
 
 let private twice = [
@@ -220,7 +220,7 @@ let tests =
                     failure<StoreRefusedException> "the store" (fun () -> openWith root (LocklessDisk()) :> Task)
 
                 Expect.stringContains refused.Message "No locks available" "why"
-                Expect.stringContains refused.Message "Use a disk of this machine" "what to do"
+                Expect.stringContains refused.Message "Use a local disk" "what to do"
             })
         yield! twice
         crowd

@@ -671,7 +671,7 @@ let private storing = [
             let! refused =
                 failure<StoreRefusedException> "open" (fun () -> store.OpenLogAsync("shard-0", none).AsTask())
 
-            Expect.stringContains refused.Message "damaged" "why"
+            Expect.stringContains refused.Message "corrupt" "why"
         })
 ]
 
@@ -699,7 +699,7 @@ let private refusals = [
         refuses<StoreUnavailableException> "postgres://u:s3cret@127.0.0.1:1/x" [
             "127.0.0.1:1/x"
             "refused"
-            "check host and port"
+            "check the host and port"
         ])
     withDatabase
         "a role without rights is refused, and welcome once the tables are there and granted"
@@ -752,7 +752,7 @@ let private refusals = [
             let! said =
                 failure<StoreUnavailableException> "start" (fun () -> Cluster.OpenAsync(store, options, none))
 
-            Expect.stringContains said.Message "took no write" "why"
+            Expect.stringContains said.Message "no write has succeeded" "why"
             Expect.isFalse (said.Message.Contains '\n') "one line"
         })
     withDatabase "tables of a newer version are refused" (fun server database ->

@@ -25,7 +25,7 @@ let private openUntilAt (server: Server) (onNotice: string -> unit) (url: string
         let moved = TaskCompletionSource TaskCreationOptions.RunContinuationsAsynchronously
 
         let notice (text: string) =
-            if text.Contains $"goes on with 127.0.0.1:{server.Port}" then
+            if text.Contains $"now connected to 127.0.0.1:{server.Port}" then
                 moved.TrySetResult() |> ignore
 
             onNotice text
@@ -53,7 +53,7 @@ let private failover =
 
                 do!
                     refuses<StoreUnavailableException> (urlOf first database [ absent; second.Port ]) [
-                        "no server takes writes"
+                        "no writable server found"
                         $"127.0.0.1:{absent}: "
                         $"127.0.0.1:{second.Port} is a standby"
                     ]
@@ -76,7 +76,7 @@ let private failover =
                 second.Promote()
                 do! appendRangeUntilKnown log 31L 40L
                 do! expectHeads log 1L 40L
-                Expect.exists notices _.Contains($"goes on with 127.0.0.1:{second.Port}") "told"
+                Expect.exists notices _.Contains($"now connected to 127.0.0.1:{second.Port}") "told"
 
                 // The old primary does not know of the failover and accepts writes, so the store must avoid it.
                 do! first.StartAgain()

@@ -155,7 +155,7 @@ let private supabase =
                 "not the owner"
 
             let! notices = noticesOf (server.Url database)
-            Expect.stringContains (List.exactlyOne notices) "closed now" "the owner"
+            Expect.stringContains (List.exactlyOne notices) "has been revoked" "the owner"
             let! tables = granted ()
             Expect.equal tables "tansu_users" "old tables"
         })

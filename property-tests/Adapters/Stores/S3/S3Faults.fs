@@ -251,7 +251,7 @@ let private others = [
                 hastyLog.LoadSnapshotAsync(Int64.MaxValue, tooLate.Token).AsTask()
 
             let! error = failure<StoreUnavailableException> "hanging" (fun () -> load () :> Task)
-            Expect.stringContains error.Message "did not answer in time" "the message"
+            Expect.stringContains error.Message "timed out" "the message"
             silent <- false
             let! found = patiently load
             Expect.equal found.Number 1L "the snapshot"
@@ -487,7 +487,7 @@ let private verifying =
                         else
                             send ())
                     (new Careless(true, true))))
-            (Some "refused every one")
+            (Some "rejected all")
         testCaseTask "a slow store that keeps its promises passes" (fun () ->
             task {
                 let clock = ShiftedTime TimeSpan.Zero

@@ -95,8 +95,8 @@ let private headers =
                 Expect.equal (header "x-first" request) (Some "one: and two") "the first"
                 Expect.equal (header "x-tigris-consistent" request) (Some "false") "the second")
         isRefused "a header without a colon" "X-First: one; secret" [ "':'"; "header 2"; "'Name: value'" ]
-        isRefused "a header without a name" ": secret" [ "no header's name"; "header 1" ]
-        isRefused "a name that is none" "my secret: 1" [ "no header's name" ]
+        isRefused "a header without a name" ": secret" [ "name of header 1"; "is invalid" ]
+        isRefused "a name that is none" "my secret: 1" [ "name of header"; "is invalid" ]
         isRefused "a header without a value" "X-First:" [ "empty" ]
         isRefused "a value of several lines" "X-First: secret\r\nX-Second: secret" [ "characters" ]
         isRefused "a header that every request has" "authorization: secret" [
@@ -196,7 +196,7 @@ let private styles =
                     task {
                         let! notices, requests = noticesOf (wantsVirtualHost code) []
                         Expect.hasLength notices 1 "notices"
-                        Expect.stringContains notices.Head "in the host" "what is said"
+                        Expect.stringContains notices.Head "virtual-hosted-style" "what is said"
                         let others = requests |> List.skipWhile (fun request -> request.style = Path)
                         Expect.equal (requests.Length - others.Length) 1 "requests in vain"
                         others |> List.iter (isStyle VirtualHost)
@@ -217,7 +217,7 @@ let private styles =
                     failure<StoreRefusedException> "refused" (fun () ->
                         noticesOf (fun _ -> Serve) [ "AWS_VIRTUAL_HOSTED_STYLE_REQUEST", "maybe" ])
 
-                Expect.stringContains error.Message "neither true nor false" "what is wrong"
+                Expect.stringContains error.Message "must be true or false" "what is wrong"
             })
     ]
 

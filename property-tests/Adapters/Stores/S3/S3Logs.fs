@@ -223,7 +223,7 @@ let private damage = [
             let! found = log.LoadSnapshotAsync(Int64.MaxValue, none)
             Expect.equal found.Number 2L "the older"
             Expect.equal (found.Content.ToArray()) (content 2 50) "its content"
-            Expect.exists notices _.Contains("damaged") "a notice"
+            Expect.exists notices _.Contains("corrupt") "a notice"
         })
     withMeddler "a lost or damaged hint is made again" (fun _ log meddler notices place ->
         task {
@@ -251,7 +251,7 @@ let private damage = [
                 do! expectEntries log 7L 8L
                 do! failsWith<EntryMissingException> "a trimmed entry" (fun () -> readHeads log 1L 1)
 
-            Expect.exists notices _.Contains("made again") "a notice"
+            Expect.exists notices _.Contains("rebuilt") "a notice"
         })
     withMeddler "an entry that was lost among others is not taken for the end of the log" (fun _ log meddler _ place ->
         task {
@@ -275,7 +275,7 @@ let private damage = [
                 let! log = other.OpenLogAsync("shard-0", none)
                 let! error = failure<StoreRefusedException> "damage" (fun () -> readHeads log 1L 1)
                 Expect.stringContains error.Message $"{2L:D20}" "the key"
-                Expect.stringContains error.Message "damaged" "what is wrong"
+                Expect.stringContains error.Message "corrupt" "what is wrong"
         })
     withMeddler "only the newest three snapshots stay" (fun _ log meddler _ _ ->
         task {

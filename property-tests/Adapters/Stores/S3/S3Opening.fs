@@ -72,9 +72,9 @@ let tests =
             "AWS_ENDPOINT_URL_S3"
             "https://host:port"
         ]
-        refused "no bucket" "" id [ "names no bucket"; "s3://bucket/prefix" ]
-        refused "a bucket that cannot exist" "A_B!/x" id [ "names no bucket" ]
-        refused "a prefix that could leave the store" "test/a/../b" id [ "prefix"; "not allowed" ]
+        refused "no bucket" "" id [ "invalid bucket name"; "s3://bucket/prefix" ]
+        refused "a bucket that cannot exist" "A_B!/x" id [ "invalid bucket name" ]
+        refused "a prefix that could leave the store" "test/a/../b" id [ "prefix"; "is invalid" ]
         testCaseTask "credentials in the URL are not repeated" (fun () ->
             task {
                 let! error =
@@ -116,7 +116,7 @@ let tests =
                 }
 
                 let! error = failure<StoreUnavailableException> "slow" (fun () -> openWith opening)
-                expectMessage [ "did not answer in time" ] error
+                expectMessage [ "timed out" ] error
             })
         testCaseTask "somebody else's object in the place of the cluster object is refused" (fun () ->
             task {
@@ -129,7 +129,7 @@ let tests =
                 let! error =
                     failure<StoreRefusedException> "a stranger" (fun () -> openWith (at (place + "/blobs")))
 
-                expectMessage [ "not Tansu's"; "another prefix" ] error
+                expectMessage [ "not written by Tansu"; "another prefix" ] error
             })
         testCaseTask "objects of a newer format are refused, and stay" (fun () ->
             task {
@@ -160,7 +160,7 @@ let tests =
                 let! error =
                     failure<StoreRefusedException> "TLS" (fun () -> openWith { at "test/x" with change = secure })
 
-                expectMessage [ "https://127.0.0.1"; "TLS"; "check https or http" ] error
+                expectMessage [ "https://127.0.0.1"; "TLS"; "scheme (https or http)" ] error
             })
         testCaseTask "the description names bucket, prefix and endpoint" (fun () ->
             task {

@@ -131,7 +131,7 @@ let tests =
                             Serve
 
                 let! _ = scene.Start(1, "syd", 9093, 30.0)
-                Expect.stringContains scene.Notices "had no result" "the broker serves, and says so"
+                Expect.stringContains scene.Notices "was inconclusive" "the broker serves, and says so"
                 Expect.isFalse (List.contains "x/regions/passed" scene.Kept) "no pass is remembered"
             })
 
@@ -141,7 +141,7 @@ let tests =
                 do! first.StopAsync TimeSpan.Zero
                 do! Task.Delay 300
                 let! _ = scene.Start(1, "syd", 9092, 0.5)
-                Expect.stringContains scene.Notices "no broker of rack lhr answers" "the notice"
+                Expect.stringContains scene.Notices "no broker in rack lhr responded" "the notice"
                 Expect.equal scene.Kept [ "x/regions/rack" ] "the rack is forgotten"
             })
 

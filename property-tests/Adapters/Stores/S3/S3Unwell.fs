@@ -408,8 +408,8 @@ let private patience =
                     do! Task.Yield()
 
                 let! error = failure<StoreUnavailableException> "away" (fun () -> running)
-                Expect.stringStarts error.Message "the store is away. It has failed for 5 min" "the message"
-                Expect.stringContains (Seq.head told) "trying again, for 5 min at most" "what was told"
+                Expect.stringStarts error.Message "the store is away. Still failing after 5 min" "the message"
+                Expect.stringContains (Seq.head told) "retrying for up to 5 min" "what was told"
             })
         testCaseTask "ends at once when it is told to" (fun () ->
             task {
@@ -435,7 +435,7 @@ let private patience =
                 trouble.Tell $"failure {number}"
                 clock.Advance(TimeSpan.FromSeconds 1.0)
 
-            Expect.sequenceEqual told [ "failure 1"; "failure 61 (59 more failures since the last such line)" ] "lines"
+            Expect.sequenceEqual told [ "failure 1"; "failure 61 (59 more failures since this was last logged)" ] "lines"
     ]
 
 let tests =
