@@ -99,7 +99,7 @@ let private oldBroker =
             Expect.equal broker.Seen [ 18s, 5s; 18s, 2s; 3s, 1s; 19s, 3s ] "requests"
             Expect.equal (asked.Value.NumPartitions, asked.Value.ReplicationFactor) (1, 1s) "what it cannot leave open"
             let! said = fail broker.Bootstrap [ "group"; "list" ]
-            Expect.stringContains said "does not serve ListGroups" "what it does not know"
+            Expect.stringContains said "does not support ListGroups" "what it does not know"
         })
 
 let private controller =
@@ -346,7 +346,7 @@ let private strangers =
             says [| 0uy; 0uy; 0uy; 7uy; 0uy; 0uy; 0uy; 1uy; 0uy; 0uy; 9uy |] (fun bootstrap ->
                 task {
                     let! said = fail bootstrap [ "topic"; "list" ]
-                    Expect.stringContains said "makes no sense" "why"
+                    Expect.stringContains said "malformed response" "why"
                 }))
     ]
 

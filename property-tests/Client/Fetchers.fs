@@ -113,12 +113,12 @@ let tests =
                 readSlowly (fun _ offset -> Task.FromResult(Some(recordAt offset |> Array.updateAt 67 9uy)))
 
             let failure = Expect.throwsC (fun () -> reading.Wait()) id
-            Expect.stringContains failure.Message "the batch at offset 0 is damaged" "the reason")
+            Expect.stringContains failure.Message "the batch at offset 0 is corrupt" "the reason")
 
         testCase "records of an old format are an error, and no endless loop" (fun () ->
             let reading =
                 readSlowly (fun _ offset -> Task.FromResult(Some(recordAt offset |> Array.updateAt 16 1uy)))
 
             let failure = Expect.throwsC (fun () -> reading.Wait()) id
-            Expect.stringContains failure.Message "before Kafka 0.11" "the reason")
+            Expect.stringContains failure.Message "older than Kafka 0.11" "the reason")
     ]

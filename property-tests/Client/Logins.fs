@@ -113,13 +113,13 @@ let private passwords =
 
             Expect.equal (ran.ExitCode, ran.Error) (0, "") "logged in"
             let! said = failIn (variables "sasl+tcp" broker "bob" "guess" "PLAIN")
-            Expect.stringContains said "user bob by PLAIN: wrong user or password" "why"
+            Expect.isMatch said @"user bob at \S+ with PLAIN: wrong user or password" "why"
             Expect.isFalse (said.Contains "guess") "no secret"
             let! said = failIn (variables "sasl+tcp" broker "bob" "secret" "")
-            Expect.stringContains said "offers no login by SCRAM-SHA-512, only by PLAIN" "why"
+            Expect.stringContains said "does not support the SASL mechanism SCRAM-SHA-512, only PLAIN" "why"
             use closing = fake (withLogin 0L (fun _ -> null))
             let! said = fail closing.Bootstrap [ "topic"; "list" ]
-            Expect.stringContains said "wants a login by PLAIN" "why"
+            Expect.stringContains said "requires SASL authentication with PLAIN" "why"
         })
 
 let private again =
@@ -328,7 +328,7 @@ let private mixedUp =
             use authority = certificate null "localhost" -10.0 10.0
             use encrypted = encrypted authority null (withLogin 0L noTopics)
             let! said = fail $"localhost:{encrypted.Port}" [ "topic"; "list" ]
-            Expect.stringContains said "wants TLS" "a plain client"
+            Expect.stringContains said "requires TLS" "a plain client"
 
             // Kafka closes the connection, because the first bytes of TLS are a huge length.
             use plain =
@@ -340,7 +340,7 @@ let private mixedUp =
                 )
 
             let! said = fail $"tls://localhost:{plain.Port}" [ "topic"; "list" ]
-            Expect.stringContains said "plain connection" "a client with TLS"
+            Expect.stringContains said "plaintext listener" "a client with TLS"
         })
 
 let private fieldsOf (message: string) =

@@ -84,8 +84,8 @@ let private reading =
                     "quota set --user a request_percentage=5M", "'5M'"
                     "quota set --user a", "no quota"
                     "topic delete a --yes=false", "--yes takes no value"
-                    "topic undelete a --yes --dry-run", "either --execute or --dry-run"
-                    "mirror a b --execute --dry-run", "either --execute or --dry-run"
+                    "topic undelete a --yes --dry-run", "--execute and --dry-run are mutually exclusive"
+                    "mirror a b --execute --dry-run", "--execute and --dry-run are mutually exclusive"
                     "check /a --storage-engine /b", "'/a'"
                     "--lake-url bucket/lake", "expected ./directory"
                     "bakcup", "Did you mean 'backup'?"
@@ -273,7 +273,7 @@ let private longNames (broker: RealBroker) =
             "transaction abort @"
         ] do
         let said = (fail broker.Bootstrap (words (line.Replace("@", name)))).Result
-        Expect.stringContains said "32767 are allowed" line
+        Expect.stringContains said "exceeds the limit of 32767" line
 
     for line in
         [
@@ -283,7 +283,7 @@ let private longNames (broker: RealBroker) =
             "consume short -g @"
         ] do
         let ran = (cat broker.Bootstrap "a" (words (line.Replace("@", name)))).Result
-        Expect.equal (ran.ExitCode, ran.Error.Contains "32767 are allowed") (1, true) line
+        Expect.equal (ran.ExitCode, ran.Error.Contains "exceeds the limit of 32767") (1, true) line
 
 let private completing (broker: RealBroker) =
     write broker "orders" [ "a" ] |> ignore

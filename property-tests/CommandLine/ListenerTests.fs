@@ -77,19 +77,19 @@ let private accepted = [
 
 /// Mistakes in LISTENER_URL, with the cause that the error names.
 let private wrongListeners = [
-    "tcp://[::]:9092,tcp://[::]:9093", "a name for each of several listeners"
-    "inside=tcp://[::]:9092,tcp://[::]:9093", "a name for each of several listeners"
-    "inside=tcp://[::]:9092,Inside=tcp://[::]:9093", "'inside' is there twice"
+    "tcp://[::]:9092,tcp://[::]:9093", "a name for each listener"
+    "inside=tcp://[::]:9092,tcp://[::]:9093", "a name for each listener"
+    "inside=tcp://[::]:9092,Inside=tcp://[::]:9093", "'inside' appears twice"
     "a=tcp://[::]:9092,b=tcp://127.0.0.1:9092", "'a' and 'b' both have 9092"
     "a=tcp://[::],b=tcp://[::]", "'a' and 'b' both have 9092"
     "=tcp://[::]:9092", "a name of 1 to 100 letters"
     "in side=tcp://[::]:9092", "a name of 1 to 100 letters"
     "inside=9092", "tcp://host:port with a port from 0 to 65535 after 'inside='"
-    "a=tcp://h:1 b=tcp://h:2", "commas separate listeners"
-    "a=tcp://h:1;b=tcp://h:2", "commas separate listeners"
+    "a=tcp://h:1 b=tcp://h:2", "separate listeners with commas"
+    "a=tcp://h:1;b=tcp://h:2", "separate listeners with commas"
     "PLAINTEXT://:9092", "Kafka's PLAINTEXT is tcp here"
     "sasl_ssl://h:9092", "Kafka's SASL_SSL is sasl+tls here"
-    "tcp://:9092", "[::] as the host stands for all addresses"
+    "tcp://:9092", "use the host [::] to listen on all addresses"
     "INSIDE://h:9092", "INSIDE=tcp://host:port"
     ",", "tcp://host:port"
     "tcp://h:1?proxy=10.0.0.1", "as in ?proxy-from=10.0.0.0/8"
@@ -102,15 +102,15 @@ let private wrongListeners = [
 
 /// Mistakes in ADVERTISED_LISTENER_URL, with the listeners and the cause that the error names.
 let private wrongAdvertised = [
-    "", "tcp://0.0.0.0:9092", "write this machine's name or IP address, as in tcp://kafka.example.com:9092"
-    "", "tcp://[::]:9092", "write this machine's name or IP address"
-    "", "tcp://[0:0:0:0:0:0:0:0]:9092", "write this machine's name or IP address"
-    two, "inside=tcp://a:1,outside=tcp://0.0.0.0:2", "write this machine's name or IP address"
+    "", "tcp://0.0.0.0:9092", "use this machine's name or IP address, as in tcp://kafka.example.com:9092"
+    "", "tcp://[::]:9092", "use this machine's name or IP address"
+    "", "tcp://[0:0:0:0:0:0:0:0]:9092", "use this machine's name or IP address"
+    two, "inside=tcp://a:1,outside=tcp://0.0.0.0:2", "use this machine's name or IP address"
     "", "tcp://a:1?proxy-from=10.0.0.1", "belongs in --listener-url"
     "", "outside=tcp://a:1", "without a name, because the listener has none"
     two, "tcp://a:1", "an address for each listener, as in inside=tcp://host:port"
     two, "inside=tcp://a:1", "'outside' has none: add outside=tcp://host:port"
-    two, "inside=tcp://a:1,outsid=tcp://a:2", "'inside', 'outside' by --listener-url, not 'outsid'"
+    two, "inside=tcp://a:1,outsid=tcp://a:2", "--listener-url ('inside', 'outside'), not 'outsid'"
     two, "inside=tcp://a:1,outside=tcp://a:0", "a port from 1 to 65535 after 'outside='"
 ]
 
@@ -130,7 +130,7 @@ let private halfTls =
 
         Expect.stringContains
             (refused [ "--listener-url"; "sasl+tcp://h:1"; "--tls-certificate"; "a.pem" ])
-            "no listener uses the certificate: write tls://"
+            "no listener uses the certificate: use tls://"
             "no listener"
 
         for flag, value in
@@ -150,12 +150,12 @@ let private halfTls =
                 "--tls-client-ca"
                 "b.pem"
             ])
-            "--tls-client-ca: clients show certificates only to listeners without a login"
+            "--tls-client-ca: client certificates apply only to TLS listeners without SASL"
             "certificates that nobody would ask for"
 
         Expect.stringContains
             (refused [ "--admin-user"; "root"; "--tls-certificate"; "a.pem" ])
-            "--admin-user: no listener asks for a login: write --listener-url sasl+tls://"
+            "--admin-user: no listener requires authentication: use --listener-url sasl+tls://"
             "a first user, but no login"
 
 let tests =

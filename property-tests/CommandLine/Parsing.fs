@@ -224,7 +224,7 @@ let private refusals = [
     "topic delete-records t --older-than 7", "7d"
     "transaction abort", "no transactional id"
     "check --yes", "--execute needs --repair"
-    "dump -b h:1 --storage-engine memory://", "either --storage-engine"
+    "dump -b h:1 --storage-engine memory://", "--storage-engine and a broker are mutually exclusive"
     "topcis", "Did you mean 'topic'?"
     "consume t", "Did you mean 'cat consume'?"
     "topic lsit", "Did you mean 'list'?"
@@ -260,7 +260,7 @@ let private refusals = [
     "group reset-offsets g --topic t --to-datetime yesterday", "'yesterday'"
     "group reset-offsets g --topic t --to-datetime 12:00", "'12:00'"
     "group delete-offsets g", "--topic"
-    "group delete-offsets g h --topic t", "more than one"
+    "group delete-offsets g h --topic t", "only one"
     "config get", "--broker"
     "config get --topic t --group g", "exactly one"
     "config get --broker x", "'default'"
@@ -274,8 +274,8 @@ let private refusals = [
     "acl create anna --topic t --operation fly", "'fly' is not allowed: expected one of all, read"
     "acl create anna --topic t --consumer", "a --topic and a --group"
     "acl create anna --group g --producer", "needs a --topic"
-    "acl delete --operation read", "neither a user"
-    "user create a b", "more than one"
+    "acl delete --operation read", "specify a user"
+    "user create a b", "only one"
     "user create a --password b", "--password"
 ]
 
@@ -495,7 +495,7 @@ let private screen =
                     "tables", @"lake status\|preview"
                     "move", @"promote\|mirror"
                     "speed", "perf"
-                    "damage", @"verify-store\|check\|dump"
+                    "corruption", @"verify-store\|check\|dump"
                     "safe", @"verify-store\|check\|dump"
                     "support", @"verify-store\|check\|dump"
                 ] do

@@ -149,7 +149,7 @@ let tests =
                     "mirror --from-profile dev", "either a profile or an address"
                     "mirror a b --from-profile dev", "either a profile or an address"
                     "profile use stage", "no profile 'stage'"
-                    "profile create ../a -b a", "the name of a profile"
+                    "profile create ../a -b a", "a profile name"
                     "profile create a", "needs a cluster"
                     "profile create a -b a --registry http://u:hidden@a", "SCHEMA_REGISTRY_PASSWORD"
                 ] do

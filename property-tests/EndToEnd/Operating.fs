@@ -204,12 +204,12 @@ let private slowRequests =
             let! _ = produced.WaitAsync patience
 
             let outage () =
-                Regex.Match(broker.Log, @"The store answers again; it was away for ([2-9]|\d\d+) s")
+                Regex.Match(broker.Log, @"The store is available again after an outage of ([2-9]|\d\d+) s")
 
             let isTold () =
                 Regex.IsMatch(
                     broker.Log,
-                    @"Slow request: Produce version \d+ of \S+ at \S+ took \d+ ms \(request queue \d+, local \d+, remote \d{4,}, response queue \d+, response send \d+\)"
+                    @"Slow request: Produce version \d+ from \S+ at \S+ took \d+ ms \(request queue \d+, local \d+, remote \d{4,}, response queue \d+, response send \d+\)"
                 )
                 && (outage ()).Success
 

@@ -119,7 +119,7 @@ let private defaultMetricsPortInUse =
                     [ "METRICS_LISTENER_URL", "" ]
                 )
 
-            Expect.stringContains broker.Log "There is no metrics and health port" "it is said"
+            Expect.stringContains broker.Log "The metrics and health endpoints are disabled" "it is said"
             let exitCode, _ = broker.Terminate()
             Expect.equal exitCode 0 $"exit code; it said:\n{broker.Log}"
         })

@@ -34,7 +34,7 @@ let private warnings (broker: RealBroker) =
     broker.Log.Split '\n'
     |> Array.filter (fun line ->
         line.Contains " WRN "
-        && not (line.Contains "Telling other brokers")
+        && not (line.Contains "Notifying other brokers")
         && not (line.Contains "Listening for appends"))
 
 /// Checks that the broker does not warn of every failed request. It may warn once at first, once a minute after that,
@@ -45,7 +45,7 @@ let private expectFewLines (clock: Stopwatch) (broker: RealBroker) =
 
     let returns =
         broker.Log.Split '\n'
-        |> Array.filter (fun line -> line.Contains "The store answers again")
+        |> Array.filter (fun line -> line.Contains "The store is available again")
 
     Expect.isLessThanOrEqual
         warned

@@ -143,10 +143,10 @@ let private principals =
                         "tls://" + broker.Bootstrap.Replace("127.0.0.1", "localhost")
                     ]
 
-                Expect.stringContains tool.error "may want a certificate from the client" "explanation of the tool"
+                Expect.stringContains tool.error "may require a client certificate" "explanation of the tool"
 
                 let saysWhy () =
-                    broker.Log.Contains "has shown no certificate"
+                    broker.Log.Contains "presented no certificate"
 
                 broker.Until("the reason is logged", saysWhy)
             })

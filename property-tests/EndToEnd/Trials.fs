@@ -53,10 +53,10 @@ let private checker =
                 [], "offset 0 is lost"
                 [ 0L, "a" ], "offset 2 is lost"
                 [ 0L, "a"; 3L, "b" ], "offset 2 is lost"
-                [ 0L, "a"; 1L, "x"; 2L, "b" ], "offset 1 is a duplicate, or of an aborted"
+                [ 0L, "a"; 1L, "x"; 2L, "b" ], "offset 1 is a duplicate, or belongs to an aborted"
                 sent @ [ 3L, "b" ], "offset 3 is a duplicate"
                 sent @ [ 2L, "b" ], "offset 2 was read after"
-                [ 0L, "b"; 2L, "a" ], "offset 0 has another record"
+                [ 0L, "b"; 2L, "a" ], "offset 0 has a different record"
             ] do
             Expect.stringContains (faultsOf 0 sent read) fault $"%A{read}")
 

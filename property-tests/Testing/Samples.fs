@@ -235,7 +235,7 @@ let private onNet8 =
             Expect.equal (ask ()) "running" "with an installed runtime"
             use child = Process.GetProcessById(List.exactlyOne (childrenIn files))
             child.Kill()
-            Expect.stringContains (ask ()) "The broker's process has ended" "after the end of the child"
+            Expect.stringContains (ask ()) "The broker process exited" "after the end of the child"
             Expect.equal (ask ()) "running" "the next broker")
 
         expectNoChild "after the kill"

@@ -78,7 +78,7 @@ let rows = [
             new Counter(brokers[0], ProducerConfig(EnableIdempotence = true, ClientId = "wide"))
 
         let warning =
-            "wide.*confluent-kafka-dotnet.*is held up by its window.*--node-aliases"
+            "wide.*confluent-kafka-dotnet.*is limited by max.in.flight.*--node-aliases"
 
         counter.WriteUntil("the warning", fun () -> Regex.IsMatch(brokers[0].Process.Log, warning))
         counter.Write()

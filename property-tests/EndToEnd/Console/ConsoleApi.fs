@@ -232,7 +232,7 @@ let private tokens = [
         Expect.equal (far.Get "topics" |> column "topics" "name") [ "t" ] "topics"
         Expect.equal (far.With("Origin", "http://other.example").Status "topics") 403 "another site"
         Expect.equal (fst (broker.Page "/metrics")) HttpStatusCode.OK "metrics"
-        soon "the refusal is logged" (fun () -> broker.Process.Log.Contains "a wrong token")
+        soon "the refusal is logged" (fun () -> broker.Process.Log.Contains "invalid token")
 
         for shown in [ broker.Process.Log; string (far.Get "session"); string (far.Get "warnings") ] do
             Expect.isFalse (shown.Contains(consoleToken.Substring 1)) shown

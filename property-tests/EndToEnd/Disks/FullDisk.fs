@@ -238,7 +238,7 @@ let private wayOut (deletion: string) =
         use scene = new Scene([])
         Expect.isTrue (let taken = scene.SendUpTo 200 in taken > 120 && taken < 200) $"most is used: {scene.Log}"
         until "the second warning" (fun () -> scene.Log.Contains "the store is full")
-        Expect.isMatch scene.Log "(?s)WRN.* room is short.*WRN.* the store is full" "the warnings"
+        Expect.isMatch scene.Log "(?s)WRN.* low space.*WRN.* the store is full" "the warnings"
         scene.Run deletion |> ignore
         scene.ExpectRoom 12L)
 

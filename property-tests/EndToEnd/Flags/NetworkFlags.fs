@@ -24,7 +24,7 @@ let private onS3 (mock: S3Mock.S3Mock) = [
     "AWS_SECRET_ACCESS_KEY", "secret"
 ]
 
-let private linkLine = "Other brokers link with this one at"
+let private linkLine = "Inter-broker listener advertised as"
 
 let rows = [
     row "--link-url" "is where other brokers link; a directory and the value none have no port"

@@ -58,7 +58,7 @@ let rows = [
             use broker =
                 new FlaggedBroker(given standby @ [ "--storage-engine"; scratch.Store ])
 
-            soon "the first copy" (fun () -> broker.Process.Log.Contains "is current")
+            soon "the first copy" (fun () -> broker.Process.Log.Contains "has caught up")
             broker.Connect().Produce 1
             broker.Process.Terminate() |> ignore
 
@@ -75,11 +75,11 @@ let rows = [
             soon text (fun () -> broker.Process.Log.Contains text)
 
         let former, moved = $"{scratch.Path}/former", $"{scratch.Path}/moved"
-        expectLog former "is current" []
+        expectLog former "has caught up" []
         IO.Directory.Move(former, moved)
         IO.File.WriteAllText(former, "not a directory")
         expectLog moved "may be a copy" []
-        expectLog moved "is current" (given former)
+        expectLog moved "has caught up" (given former)
 
     row "--data-store-backlog" "limits the records that wait for the data store"
     <| fun given ->

@@ -80,7 +80,7 @@ type private Scene(scratch: Scratch) =
 
     /// Returns whether a client has logged in again on the same connection.
     member _.IsRenewed(mechanism: string) : bool =
-        Regex.Matches(broker.Log, $@"User:anna has logged in from (\S+) by {mechanism}\b")
+        Regex.Matches(broker.Log, $@"User:anna authenticated from (\S+) with {mechanism}\b")
         |> Seq.countBy _.Groups[1].Value
         |> Seq.exists (fun (_, count) -> count > 1)
 

@@ -332,9 +332,9 @@ let private raw =
 
             for why in
                 [
-                    "Metadata came before a login"
-                    "has not logged in within"
-                    "'GSSAPI' is none of"
+                    "Metadata was sent before SASL authentication"
+                    "did not authenticate within"
+                    "'GSSAPI' is not one of"
                 ] do
                 Expect.exists broker.Warnings (fun line -> line.Contains why) why
 

@@ -185,7 +185,7 @@ let private shrinking =
         use following = new Copying($"mirror {source.Bootstrap} {at.Tansu} --follow")
         following.Await "following"
         whileStopped "rm -r store && mv backup store"
-        following.Await "has other records than the source"
+        following.Await "has different records from the source"
         following.Stop()
         following.EndWith 1
         Expect.hasLength (recordsOf at.Tansu "t" 1) 10 "the copies stay")
@@ -204,7 +204,7 @@ let private vanishing =
         following.Await $"topic {gone}: deleted at the source"
         following.Await $"topic {anew}: deleted at the source"
         create at.Other anew ""
-        following.Await $"topic {anew}: was created anew at the source"
+        following.Await $"topic {anew}: was recreated at the source"
         following.Stop()
         following.EndWith 1
         Expect.isMatch following.Said $"(?m)^{anew} .* failed$" "the new topic"
@@ -254,18 +254,18 @@ let private mistakes =
         send theirs one [ 1..5 ]
         send theirs two [ 1..5 ]
         let own = contentOf at.Tansu one 1
-        refused $"{line} -t {one} -t {two}" $"topic {one}: partition 0 of the target has other records"
+        refused $"{line} -t {one} -t {two}" $"topic {one}: partition 0 of the target has different records"
         Expect.equal (contentOf at.Tansu one 1) own "the target's topic stays"
         Expect.stringContains (attempt $"config get --topic {one} -b {at.Tansu}").Output "-1" "with its settings"
         Expect.hasLength (recordsOf at.Tansu two 1) 5 "the other topic is copied"
-        refused $"{line} -t {one} --rename {one}={two}" "has other records"
+        refused $"{line} -t {one} --rename {one}={two}" "has different records"
         tool $"config set --topic {one} cleanup.policy=compact -b {at.Other}" |> ignore
         refused $"{line} -t {one},{two} --rename {one}={two}" "would both become"
         refused $"{line} -t missing" "the source has no topic missing"
         refused $"mirror {at.Tansu} {at.Tansu}" "the same cluster"
 
         until "the check fails" (fun () ->
-            (attempt $"{line} -t {one} --rename {one}={two}").Error.Contains "5 records with the sum"))
+            (attempt $"{line} -t {one} --rename {one}={two}").Error.Contains "5 records with checksum"))
 
 let private losses =
     scene "a run fails if moving on would lose records" (fun at ->

@@ -35,7 +35,7 @@ let private tell (broker: FlaggedBroker) line =
         (run broker.Process.Bootstrap (words line)).Result
 
     let ran =
-        askUntil patience ask (fun ran -> not (ran.Error.Contains "left out")) _.Error
+        askUntil patience ask (fun ran -> not (ran.Error.Contains "not included")) _.Error
 
     Expect.equal ran.ExitCode 0 $"{line}: {ran.Error}"
     ran.Output
@@ -240,7 +240,7 @@ let private problems (mock: S3Mock.S3Mock) (brokers: FlaggedBroker list) =
     let kinds = rows "problems" >> List.map (text "kind") >> List.sort
     let shown = askFor brokers[1] "cluster" (kinds >> (=) [ "connections"; "tables" ])
     Expect.equal (rows "brokers" (rowOf "problems" "kind" "connections" shown) |> List.map string) [ "3" ] "the place"
-    Expect.stringContains (tell brokers[1] "cluster") "`tansu lake status` has the reason" "the cure"
+    Expect.stringContains (tell brokers[1] "cluster") "`tansu lake status` to see the cause" "the cure"
     Expect.equal (brokers[1].Metric "tansu_problems{kind=\"tables\"}") 1.0 "the metric"
 
 let private bundle (brokers: FlaggedBroker list) =

@@ -162,7 +162,7 @@ let private rewinding (scene: Scene) =
 
     // The old broker still runs, and sees the lake but not the promotion.
     writeAt old [ for key in 1..12 -> key, "unfenced" ]
-    awaitProblem old "has taken the table over"
+    awaitProblem old "has taken over the table"
     let rows = [ "one"; "two"; "three"; "four" ] @ List.map snd added
     expectRows lake ("keyless" :: rows) rows
 

@@ -21,7 +21,7 @@ let private fill (scene: Scene) (flags: string) =
     let broker = scene.Start flags
     send broker [ "one" ]
     awaitStandby broker
-    Expect.stringContains (attempt broker "standby detach --execute").Error "still updates" "a standby in use"
+    Expect.stringContains (attempt broker "standby detach --execute").Error "still replicating to" "a standby in use"
     broker.Process.Terminate() |> ignore
 
 let private neglected =
@@ -82,9 +82,9 @@ let private roles =
         expectExit scene 0 "restore s3://test/b s3://test/backup --yes" "is a standby of s3://test/a"
         scene.Run "promote s3://test/b --yes" |> ignore
         let broker = scene.Start bothStores
-        until "the fence" (fun () -> broker.Process.Log.Contains "before a promotion")
+        until "the fence" (fun () -> broker.Process.Log.Contains "predates a failover")
         expectExit scene 0 "fork list s3://test/a" "was fenced"
-        expectExit scene 1 "restore s3://test/a s3://test/backup --yes" "has left the source")
+        expectExit scene 1 "restore s3://test/a s3://test/backup --yes" "has moved from the source")
 
 let private policies =
     inScene "a lifecycle rule is a problem, and an erasure reports versioning" (fun scene ->

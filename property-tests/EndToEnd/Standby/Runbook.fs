@@ -66,7 +66,7 @@ let private disk =
         operator.Type "rm -r /srv/tansu/data" |> ignore
         operator.Follow "A lost disk" |> ignore
         Expect.equal (valuesAt operator.Broker) [ "one" ] "after the failover"
-        Expect.stringContains (operator.Follow "The way back") "s3://test/west/tansu is the standby" "the switchover"
+        Expect.stringContains (operator.Follow "The way back") "s3://test/west/tansu is now the standby" "the switchover"
         operator.CrashAfter "two"
 
         operator.Type "cp -a /srv/tansu/data /srv/tansu/snapshot" |> ignore

@@ -47,7 +47,7 @@ let private expectRefusals (scene: Scene) (reader: FlaggedBroker) =
     ]
 
     Expect.equal unexplained [] "writes without a refusal that names the standby"
-    expectRefusal "policy violation|is a standby" (fun () -> send reader [ "refused" ])
+    expectRefusal "policy violation|is a read-only standby" (fun () -> send reader [ "refused" ])
 
     expectRefusal "authorization failed" (fun () ->
         use producer = producerOf reader (ProducerConfig(TransactionalId = "refused"))
@@ -149,8 +149,8 @@ let private secured (scene: Scene) =
         scene.Start($"--storage-engine s3://test/b {ports}", variables = firstUser)
 
     expectAll reader
-    Expect.stringContains (register reader "refused").Error "is a standby" "the registry's refusal"
-    Expect.stringContains (string ((root reader).Send("POST", "topics?topic=x"))) "is a standby" "the console's refusal"
+    Expect.stringContains (register reader "refused").Error "is a read-only standby" "the registry's refusal"
+    Expect.stringContains (string ((root reader).Send("POST", "topics?topic=x"))) "is a read-only standby" "the console's refusal"
     reader.Process.Kill()
 
     use idle =

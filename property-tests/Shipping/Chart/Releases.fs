@@ -149,11 +149,11 @@ let private lifeOfARelease () =
 
         Expect.stringContains
             (pod.Exec $"unset BOOTSTRAP_USER BOOTSTRAP_PASSWORD; ! {stranger} 2>&1")
-            "wants a login"
+            "requires SASL authentication"
             "topics for a stranger"
 
         let plain = pod.Exec "! BOOTSTRAP_MECHANISM=PLAIN tansu topic list 2>&1"
-        Expect.stringContains plain "offers no login by PLAIN" "an unencrypted password")
+        Expect.stringContains plain "does not support the SASL mechanism PLAIN" "an unencrypted password")
 
     createCertificate cluster "kafka.shop.test"
     cluster.Do $"{upgrade} {store} {allFeatures}"

@@ -5,7 +5,7 @@ open Expecto
 open Tansu.PropertyTests.EndToEnd.RealBroker
 open Tansu.PropertyTests.CommandLine.Running
 
-let private heads = [ "USER"; "MAY"; "OPERATION"; "RESOURCE"; "NAME"; "FROM" ]
+let private heads = [ "USER"; "ALLOWED"; "OPERATION"; "RESOURCE"; "NAME"; "HOST" ]
 
 let private managing =
     testCaseTask "permissions are created, listed and deleted" (fun () ->
@@ -79,7 +79,7 @@ let private managing =
                 "deleted"
 
             let! output = succeed "acl delete anna --topic orders"
-            Expect.equal output "no ACL fits\n" "nothing left"
+            Expect.equal output "no ACL matches\n" "nothing left"
             let! _ = succeed "acl delete anna"
             let! output = succeed "acl list"
             Expect.equal (cells output) [ heads; denial ] "the denial is left"

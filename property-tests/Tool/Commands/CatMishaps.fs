@@ -27,9 +27,9 @@ let private newNames (broker: RealBroker) =
         for arguments, expected in
             [
                 [ "produce"; "-t"; "t" ],
-                "note: topic t did not exist, and is created with 1 partition\n1 record written\n"
+                "note: topic t did not exist, and was created with 1 partition\n1 record written\n"
                 [ "produce"; "t" ], "1 record written\n"
-                [ "consume"; "t"; "-g"; "g" ], "note: group g did not exist, and is created\n"
+                [ "consume"; "t"; "-g"; "g" ], "note: group g did not exist, and was created\n"
                 [ "consume"; "t"; "-g"; "g" ], ""
             ] do
             let! ran = cat broker.Bootstrap "a" arguments
@@ -54,7 +54,7 @@ let private rerunning (broker: RealBroker) =
         let large = String('x', 931)
         let others = String('y', 930) :: List.init 500 string
         let lines = List.insertAt 2 large others
-        do! expect "produce small" lines 1 [ "line 3: the record takes 1001 bytes"; "is 1000"; "--only-lines 3\n" ]
+        do! expect "produce small" lines 1 [ "line 3: the record is 1001 bytes"; "is 1000"; "--only-lines 3\n" ]
         do! expect "produce small --only-lines 3 --compression gzip" lines 0 [ "1 record written" ]
         let! read = consume broker.Bootstrap "small" []
         Expect.equal read (others @ [ large ]) "each once"
@@ -95,7 +95,7 @@ let private inDoubt () =
 
         do!
             expect broker.Bootstrap "produce t --acks 1 --json" [ "x"; "{}" ] 1 [
-                "in the topic: 2\n"
+                "check the topic for them: 2\n"
                 "--only-lines 1\n"
             ]
     }
@@ -134,7 +134,7 @@ let private toldLocalhost (host: string) () =
             ] do
             let! ran = (command (arguments @ forLong)).WaitAsync patience
             Expect.equal ran.ExitCode 1 ran.Error
-            Expect.stringContains ran.Error $"says that a broker is at {advertised}" "the address"
+            Expect.stringContains ran.Error $"advertises a broker at {advertised}" "the address"
             Expect.stringContains ran.Error $"--advertised-listener-url tcp://{bootstrap}" "the remedy"
     }
 

@@ -309,7 +309,7 @@ let private sharing (broker: RealBroker) =
         do! eventuallyWithin patience "all are read" (fun () -> first.Seen.Length + second.Seen.Length >= all)
         do! stop.CancelAsync()
         let! ended = Task.WhenAll [ runFirst; runSecond ]
-        Expect.equal ended [| 0, "note: group g did not exist, and is created\n"; 0, "" |] "quiet ends"
+        Expect.equal ended [| 0, "note: group g did not exist, and was created\n"; 0, "" |] "quiet ends"
 
         let expected = [
             for partition in 0..3 do

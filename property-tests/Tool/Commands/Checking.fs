@@ -60,7 +60,7 @@ let private writeAndDamage (scratch: Scratch) =
 
         let! whole = check scratch.Store null []
         Expect.equal whole.ExitCode 0 $"beside the broker: {whole.Output}{whole.Error}"
-        Expect.stringContains whole.Output "nothing is damaged" "the summary"
+        Expect.stringContains whole.Output "nothing is corrupt" "the summary"
         Expect.equal (fst (broker.Terminate())) 0 "the broker stops in order"
 
         let file =
@@ -137,7 +137,7 @@ let private repairing =
             for answer, flags in [ null, []; "no", []; "yes", [ "--dry-run" ] ] do
                 let! declined = check scratch.Store answer ("--repair" :: flags)
                 Expect.equal declined.ExitCode 1 "without a confirmation"
-                Expect.stringContains declined.Output "topic t, partition 0: Give up the offsets 3 to 3." "the plan"
+                Expect.stringContains declined.Output "topic t, partition 0: Discard offsets 3 to 3." "the plan"
 
             let! repaired = check scratch.Store "yes" [ "--repair" ]
             Expect.equal repaired.ExitCode 0 repaired.Error

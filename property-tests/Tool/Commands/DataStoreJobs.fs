@@ -45,7 +45,7 @@ let private onS3 =
                 mock.Contents
                 |> List.exists (fun body -> Encoding.Latin1.GetString(body).Contains text)
 
-            do! expectRun scratch environment "verify-store --rounds 2" 0 "Both stores keep their promises"
+            do! expectRun scratch environment "verify-store --rounds 2" 0 "Both stores passed all checks"
             Expect.isEmpty mock.Keys "left by the check"
             use broker = RealBroker.Start(scratch.Path, [], environment)
             Expect.stringContains broker.Log "with data store s3 test/data" "the start line"
@@ -56,7 +56,7 @@ let private onS3 =
             let! _ = Running.succeed broker.Bootstrap (words "topic delete gone")
             let! erased = Running.run broker.Bootstrap [ "erase" ]
             Expect.equal (erased.ExitCode, has "record-of-gone", has "record-of-kept") (0, false, true) "erased"
-            do! expectRun scratch environment "check" 0 "nothing is damaged"
+            do! expectRun scratch environment "check" 0 "nothing is corrupt"
 
             do!
                 expectRun
@@ -64,7 +64,7 @@ let private onS3 =
                     environment
                     "restore store copy --data-store s3://test/data --yes"
                     0
-                    "nothing is damaged"
+                    "nothing is corrupt"
 
             do! expectRun scratch environment "fork store fork --data-store copy --yes" 1 "not the source's data store"
 
@@ -74,7 +74,7 @@ let private onS3 =
                     []
                     $"check --repair --yes --storage-engine {scratch.Store}"
                     1
-                    "name it with --data-store"
+                    "specify it with --data-store"
         })
 
 let private restoring =
@@ -108,7 +108,7 @@ let private restoring =
             Expect.equal (read (on "first-copy" "data-copy")) [ "record-of-t"; "record-of-t" ] "at other places"
             let lost = on "first-copy" "new"
             do! expectRun scratch lost "check --repair --yes" 0 "Done: the data store"
-            do! expectRun scratch lost "check --repair --yes" 0 "Give up the offsets 0 to 0"
+            do! expectRun scratch lost "check --repair --yes" 0 "Discard offsets 0 to 0"
             Expect.equal (read lost) [ "record-of-t" ] "the record that was still in the first store"
         })
 

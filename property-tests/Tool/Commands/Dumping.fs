@@ -110,7 +110,7 @@ let private ofFiles =
             do! fill 4_300 broker
             let! ran = dump scratch.Store []
             Expect.equal ran.ExitCode 1 "a broker runs"
-            Expect.stringContains ran.Error "only while no broker runs" "why"
+            Expect.stringContains ran.Error "while a broker is running" "why"
             Expect.stringContains ran.Error "tansu dump -b" "the way out"
             let shard = [ "--log"; "shard-0"; "--count"; "4000" ]
             let snapshots = [ "--log"; "shard-0"; "--snapshots" ]

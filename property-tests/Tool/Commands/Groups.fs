@@ -143,7 +143,7 @@ let private withoutMembers (broker: RealBroker) =
             }
 
         let! said = fail (reset @ [ "--topic"; "t"; "--shift-by"; "1" ])
-        Expect.stringContains said "nothing is committed for topic t, partition 1" "from where"
+        Expect.stringContains said "no committed offsets for topic t, partition 1" "from where"
         let! _ = succeed (reset @ [ "--topic"; "t:1"; "--to-earliest"; "--execute" ])
         let! before = committed ()
         Expect.equal before [ 0L, 1L; 1L, 0L ] "partition 1 alone"
@@ -181,7 +181,7 @@ let private withoutMembers (broker: RealBroker) =
         let! said = fail (reset @ [ "--topic"; "t:7"; "--to-latest" ])
         Expect.stringContains said "topic t has no partition 7" "which"
         let! said = fail [ "group"; "reset-offsets"; "h"; "--all-topics"; "--to-latest" ]
-        Expect.stringContains said "nothing is committed" "a group that is not there"
+        Expect.stringContains said "no committed offsets" "a group that is not there"
 
         let! _ =
             succeed [ "group"; "reset-offsets"; "h"; "--topic"; "t"; "--to-latest"; "--execute" ]
@@ -194,7 +194,7 @@ let private withoutMembers (broker: RealBroker) =
         let! said =
             fail [ "group"; "delete-offsets"; "g"; "--topic"; "t:1"; "--topic"; "nope" ]
 
-        Expect.stringContains said "nothing is committed for topic nope" "which"
+        Expect.stringContains said "no committed offsets for topic nope" "which"
 
         let! ran = run broker.Bootstrap [ "group"; "delete"; "g"; "nope"; "h"; "--json" ]
         Expect.equal ran.ExitCode 1 "one of them failed"

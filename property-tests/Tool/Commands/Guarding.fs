@@ -46,14 +46,14 @@ let private staysClosed =
 
             for environment, expected, warning in
                 [
-                    [], 1, "WRN.*This cluster is closed"
-                    [ "ALLOW_EVERYONE_IF_NO_ACL_FOUND", "true" ], 1, "WRN.*This cluster is closed"
-                    [ "SUPER_USERS", "User:ANONYMOUS" ], 0, "WRN.*This cluster is closed"
+                    [], 1, "WRN.*This cluster requires authentication"
+                    [ "ALLOW_EVERYONE_IF_NO_ACL_FOUND", "true" ], 1, "WRN.*This cluster requires authentication"
+                    [ "SUPER_USERS", "User:ANONYMOUS" ], 0, "WRN.*This cluster requires authentication"
                     [], 1, "User:ANONYMOUS.* from .*127.0.0.1.* has no ACL for .*Describe"
-                    [ "OPEN_CLUSTER", "true" ], 0, "WRN.*--open-cluster has opened"
+                    [ "OPEN_CLUSTER", "true" ], 0, "WRN.*--open-cluster removed"
                     [], 0, "^(?![^§]*WRN)"
                     closed @ [ "ADMIN_USER", "other" ], 1, "WRN.*other.* was not created"
-                    [], 1, "WRN.*This cluster is closed"
+                    [], 1, "WRN.*This cluster requires authentication"
                 ] do
                 // An anonymous client of a listener with SASL would try until its timeout.
                 if List.contains closed.Head environment then

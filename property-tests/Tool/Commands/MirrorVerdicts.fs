@@ -228,7 +228,7 @@ let private access =
             Expect.stringContains planned.Output "ACLs to copy: 6. Quotas to copy: 2." "the plan"
             let copied = mirror 0 source target $"{flags} --acls --quotas"
             Expect.stringContains copied.Output "ACLs copied now: 6. Quotas copied now: 2." "the result"
-            Expect.stringContains copied.Output "new password, by `tansu user create`\n    anna\n" "the user"
+            Expect.stringContains copied.Output "new password; use `tansu user create`\n    anna\n" "the user"
             Expect.stringContains copied.Error "the target is an open cluster" "the warning"
 
             Expect.equal
@@ -241,7 +241,7 @@ let private refusedAcls =
         source.Allow everything
         target.Allow([ "root", 2y, "*", 3y, 2y ], "127.0.0.9")
         let ran = mirror 1 source target "--acls --json"
-        Expect.stringContains ran.Error "the target refused 3 of the ACLs" "the reason"
+        Expect.stringContains ran.Error "the target rejected 3 of the ACLs" "the reason"
         Expect.hasLength (left ran) 3 "the ACLs")
 
 let private hidden =

@@ -82,7 +82,7 @@ let private doubtful = [
     "an empty line", [], "a\n\n"B, [ "a"B; [||] ], "empty lines"
     "a carriage return alone", [], "a\rb"B, [ "a\rb"B ], "does not end a line"
     "another separator", [ "--key-separator"; @"\t" ], "a  b"B, [ "a  b"B ], "without a key"
-    "UTF-16 that is cut off", [], "a\000b\000c"B, [ utf8 "ab\uFFFD" ], "damaged"
+    "UTF-16 that is cut off", [], "a\000b\000c"B, [ utf8 "ab\uFFFD" ], "invalid characters"
     "a mark with --raw", [ "--raw" ], utf8 "\uFEFFa\r\n\n", [ utf8 "\uFEFFa\r"; [||] ], ""
     "UTF-16 with --raw", [ "--raw" ], "a\000b\000"B, [ "a\000b\000"B ], ""
 ]
@@ -99,10 +99,10 @@ let private times = [
     "\"2023-11-14 22:13:20\"", [ 1700000000000L ], "UTC"
     "null", [ -1L ], ""
     "45244", [ 45244L ], "1970"
-    "45244.5", [], "'45244.5' is not clear"
-    "\"01/02/2024\"", [], "not clear"
-    "\"1,7E+12\"", [], "not clear"
-    "[1]", [], "not clear"
+    "45244.5", [], "'45244.5' is invalid or ambiguous"
+    "\"01/02/2024\"", [], "invalid or ambiguous"
+    "\"1,7E+12\"", [], "invalid or ambiguous"
+    "[1]", [], "invalid or ambiguous"
 ]
 
 let private withDotEnv (bytes: byte array) =

@@ -52,7 +52,7 @@ let private formats (scene: Scene) =
             scene.Cat($"produce t --value-subject {subject} --registry {scene.Url}", "{'id':7}\n\n{'id':'x'}\nno\n")
 
         Expect.equal ran.ExitCode 1 ran.Error
-        Expect.isMatch ran.Error $"line 3: the value does not fit subject {subject}: .*id" "the field"
+        Expect.isMatch ran.Error $"line 3: the value does not match the schema of subject {subject}: .*id" "the field"
         Expect.stringContains ran.Error "line 4: the value is not JSON" "no JSON"
 
     Expect.equal (scene.Ok "consume t") (List.replicate 3 "{'id':7}") "decoded"
@@ -111,8 +111,8 @@ let private mixed (scene: Scene) =
     let ran = scene.Cat($"consume m --decode --registry {scene.Url}", "")
     let expected = "{'id':1} {'id':2} {'id':3} 0000ca 0000\001a\uFFFD plain "
     Expect.equal (ran.Output.Replace('\000', '0').Replace('"', '\'').Replace('\n', ' ')) expected "all records"
-    Expect.isMatch ran.Error "offset 3: the value is printed as it is.*the registry has no schema 99" "an unknown id"
-    Expect.stringContains ran.Error "offset 4: the value is printed as it is" "a damaged datum"
+    Expect.isMatch ran.Error "offset 3: the value and others like it are printed undecoded.*the registry has no schema 99" "an unknown id"
+    Expect.stringContains ran.Error "offset 4: the value and others like it are printed undecoded" "a damaged datum"
     Expect.equal (scene.Ok "consume m --from 1 --count 2") [ "{'id':2}"; "{'id':3}" ] "a part of a batch"
 
 /// The default context has other schemas with the ids 1 and 2, and with the reference's subject.

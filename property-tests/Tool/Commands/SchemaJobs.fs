@@ -81,7 +81,7 @@ let private managing =
         Expect.equal (json (succeed $"register a/id {id} --json") |> text "result") "already registered" "again"
 
         let first = registry.File "first.json" (order "")
-        Expect.stringContains (fail $"register orders {first}") "nothing is fetched" "without its reference"
+        Expect.stringContains (fail $"register orders {first}") "remote schemas are not fetched" "without its reference"
         succeed $"register orders {first} --reference id.json=a/id" |> ignore
         let second = registry.File "second.json" (order ",'note':{'type':'string'}")
 
@@ -108,7 +108,7 @@ let private managing =
         Expect.stringContains (fail "show ordres") "'orders'" "a hint"
         Expect.stringContains (fail "show counts --version 7") "only 1, 2" "the versions"
         Expect.stringContains (fail "delete a/id") "references" "a subject in use"
-        Expect.stringContains (fail "delete ..") "cannot be the name" "a name that is a path"
+        Expect.stringContains (fail "delete ..") "is not a valid subject name" "a name that is a path"
         Expect.equal (succeed "delete counts --version 1") "counts: deleted, version 1\n" "a version"
         Expect.equal (succeed "show --id 3") "\"int\"\n" "its id stays"
         Expect.equal (succeed "delete counts --permanent") "counts: deleted permanently, versions 1, 2\n" "all"
@@ -262,7 +262,7 @@ let private mishaps =
 
         let retried = answeredBy "" [ "503 Busy", ""; "404 No", "{\"error_code\":40403}" ]
         Expect.stringContains retried "no schema has the id 1" "a retry"
-        Expect.stringContains (answeredBy " --timeout-ms 50" []) "has not answered within 50 ms" "silence"
+        Expect.stringContains (answeredBy " --timeout-ms 50" []) "did not respond within 50 ms" "silence"
 
         Expect.stringContains
             (expect 1 $"schema list --registry http://127.0.0.1:{Machine.freePort ()}")
@@ -299,10 +299,10 @@ let private usage =
                 "schema register orders", "a subject and a file"
                 "schema check s f --type xml", "avro, json or protobuf"
                 "schema register s f --reference x", "name=subject"
-                "schema show s --id 1", "either a subject or --id"
+                "schema show s --id 1", "a subject and --id are mutually exclusive"
                 "schema delete", "no subject"
                 "schema list -b h:1", "unrecognized"
-                "mirror a b --from-registry http://127.0.0.1:1", "need each other"
+                "mirror a b --from-registry http://127.0.0.1:1", "must be used together"
                 "mirror --from-registry a --to-registry b --follow", "two addresses"
             ] do
             Expect.stringContains (expect 2 line) reason line

@@ -141,7 +141,7 @@ let private deadLetters =
             errorsOf exitCode $"config set --group q errors.deadletterqueue.topic.name={topic}"
 
         Expect.stringContains (choose 1 "failed") "such as dlq.failed" "no prefix"
-        Expect.stringContains (choose 1 "dlq.a/b") "must be the name of a topic" "no name"
+        Expect.stringContains (choose 1 "dlq.a/b") "must be a valid topic name" "no name"
         errorsOf 0 "topic create dlq.closed" |> ignore
 
         for topic in [ "dlq.missing"; "dlq.closed" ] do

@@ -171,6 +171,6 @@ let tests =
                 Expect.equal (ran.ExitCode, ran.Error) (0, "") line
 
             let erased = run "yes" "erase"
-            Expect.stringContains erased.Error "can no longer come back: orders" "the question names the loss"
+            Expect.stringContains erased.Error "can no longer be recovered: orders" "the question names the loss"
             Expect.stringStarts erased.Output "All deleted records are erased" "the result")
     ]

@@ -20,26 +20,26 @@ let private wrongUsage =
 
         for line, cause in
             [
-                $"restore {secret}", "two stores are needed"
-                $"restore {secret} memory://", "the target: memory:// keeps nothing"
-                "fork null:// b", "the source: null:// keeps nothing"
-                "restore redis://anna:SECRET@host b", "the source is no store"
-                "restore a postgres:/anna:SECRET@host/d", "the target is no store"
-                "restore a anna:SECRET@host/d", "the target is no store"
+                $"restore {secret}", "two stores are required"
+                $"restore {secret} memory://", "the target: memory:// cannot be read"
+                "fork null:// b", "the source: null:// cannot be read"
+                "restore redis://anna:SECRET@host b", "the source is not a valid store"
+                "restore a postgres:/anna:SECRET@host/d", "the target is not a valid store"
+                "restore a anna:SECRET@host/d", "the target is not a valid store"
                 $"restore a b --at {secret}", "--at: 'postgres://…'"
                 "restore a b --at=postgres://host/d?password=SECRET", "--at: 'postgres://…'"
                 $"restore a b --storage-engine {secret}", "unrecognized argument: '--storage-engine'"
                 $"restore a b --to={secret}", "unrecognized argument"
-                $"cluster {secret}", "there is no command"
+                $"cluster {secret}", "unknown command"
                 "restore a b --at 10m", "-10m for ten minutes ago"
                 "restore a b --keep 1d", "unrecognized argument: '--keep'"
-                "restore a b --yes --dry-run", "either --execute or --dry-run"
+                "restore a b --yes --dry-run", "--execute and --dry-run are mutually exclusive"
                 "fork a b --keep 0", "from 1s to 366d"
-                "fork", "two stores are needed"
-                "fork list", "one store is needed"
-                $"fork release a {secret}", "an id that `tansu fork list` shows"
+                "fork", "two stores are required"
+                "fork list", "one store is required"
+                $"fork release a {secret}", "an id from `tansu fork list`"
                 "cluster set-history 7", "such as 12h or 7d"
-                "topic restore a --as b", "no --at is given"
+                "topic restore a --as b", "--at is required"
             ] do
             match parse (words line) with
             | Refuse(text, 2) ->
@@ -56,10 +56,10 @@ let private wrongPlaces =
         for line, cause in
             [
                 $"restore {a} file://{a}/", "the target is the source"
-                $"fork {a} {a}/../a/b", "the target lies inside the source"
+                $"fork {a} {a}/../a/b", "the target is inside the source"
                 $"restore {a} {scratch.Path}", "the target contains the source"
-                $"restore {a} {a}b/c --data-store {a}b", "lies inside the source's data store"
-                $"restore {a} s3://key:SECRET@bucket", "has credentials"
+                $"restore {a} {a}b/c --data-store {a}b", "is inside the source's data store"
+                $"restore {a} s3://key:SECRET@bucket", "contains credentials"
                 $"restore {a} {a}b", a
                 $"restore {scratch.Path} {scratch.Path}-b", scratch.Path
             ] do
@@ -86,7 +86,7 @@ let private forking =
         let line = $"""fork {store} {trial} --at {timeOf parent "delete topic"} --keep 1d"""
 
         Expect.stringContains (onStores null 0 $"{line} --dry-run") "topics 1, groups 0" "the plan"
-        Expect.stringContains (onStores null 1 line) "--execute carries the plan out" "a script"
+        Expect.stringContains (onStores null 1 line) "--execute to apply the plan" "a script"
         Expect.stringContains (onStores "no" 1 line) "nothing was changed" "no consent"
         Expect.equal (Directory.Exists trial, onStores null 0 $"fork list {store}") (false, "") "nothing has changed"
 
@@ -94,7 +94,7 @@ let private forking =
             Regex.Match(onStores "yes" 0 line, @"tansu --storage-engine (\S+)\n\z").Groups[1].Value
 
         Expect.isTrue (Directory.Exists trial) "a path is taken as it is"
-        Expect.stringContains (onStores null 1 $"{line} --yes") "holds a cluster already" "the same target again"
+        Expect.stringContains (onStores null 1 $"{line} --yes") "already holds a cluster" "the same target again"
         tell parent "topic undelete orders --execute" |> ignore
         use fork = startOn scratch url []
         write fork "orders" [ 10..13 ]
@@ -110,7 +110,7 @@ let private forking =
         fork.Kill()
         let again = (RealBroker.run scratch.Path (settings url) []).Result
         Expect.equal again.exitCode 1 "a released fork does not start"
-        Expect.stringContains (again.output + again.error) "has ended" "the reason"
+        Expect.stringContains (again.output + again.error) "is no longer usable" "the reason"
 
         let backUp flags =
             json (onStores null 0 $"restore {store} {scratch.Path}/backup --yes --json{flags}")
@@ -197,7 +197,7 @@ let private resuming =
 
         let stopped = interrupt "TERM"
         Expect.equal (stopped.exitCode, holds ()) (1, []) "a stop takes the hold back"
-        Expect.stringContains stopped.error "the same command goes on" "the way on"
+        Expect.stringContains stopped.error "the same command to resume" "the way on"
         interrupt "KILL" |> ignore
         Expect.equal (holds ()) [ "KIND"; "restore" ] "a kill leaves the hold"
 
@@ -208,7 +208,7 @@ let private resuming =
         mock.Forget()
         let finished = (RealBroker.run scratch.Path aws restore).Result
         Expect.equal finished.exitCode 0 finished.error
-        Expect.stringContains finished.output "nothing is damaged or missing" "the check"
+        Expect.stringContains finished.output "nothing is corrupt or missing" "the check"
         Expect.stringEnds finished.output "tansu --storage-engine s3://test/copy\n" "the next step"
 
         for request in mock.Requests |> List.filter (fun request -> request.method = "PUT") do

@@ -110,7 +110,7 @@ let private appending (scene: Scene) (format: string) =
 
     scene.Do $"topic delete {topic}"
     let plan = tell scene.Broker $"topic restore {topic} --at {moment} --execute"
-    Expect.stringContains plan "keeps the rows that came after" "the warning"
+    Expect.stringContains plan "keeps the rows written after" "the warning"
     scene.Write(topic, [ "a:7" ])
     Expect.equal (values topic) "1234567" $"{format}: a new record at an offset that the table has seen"
 
@@ -187,7 +187,7 @@ let tests =
             ]
 
             Expect.equal (named ()) [ "cut"; "gone" ] "the tables"
-            Expect.stringContains (tell scene.Broker "erase") "but these places may still hold some" "the verdict"
+            Expect.stringContains (tell scene.Broker "erase") "but these locations may still hold some" "the verdict"
             Directory.Delete($"{scene.Lake}/gone", true)
             Expect.equal (named ()) [ "cut" ] "without the deleted folder")
     ]

@@ -45,7 +45,7 @@ let private undeleting broker =
     let listed = List.last (cells (tell broker "topic list --deleted"))
     Expect.equal (listed[0], listed[1], listed[3]) ("orders", "4", deletedAt) "the deleted topic"
     Expect.equal (tell broker "topic list --deleted other") "" "a pattern chooses"
-    Expect.stringContains (refuse broker "topic undelete order") "no deleted topic has the name order" "a typo"
+    Expect.stringContains (refuse broker "topic undelete order") "no deleted topic named order" "a typo"
     Expect.stringContains (refuse broker "topic undelete orders --as __consumer_offsets") "internal" "a name of Kafka"
     Expect.stringContains (refuse broker "topic undelete orders --as a/b") "POLICY_VIOLATION" "no valid name"
 
@@ -55,7 +55,7 @@ let private undeleting broker =
         [
             "partitions 4, offsets 12"
             "retention.ms=777600000"
-            "groups: shop"
+            "groups with committed offsets: shop"
             "--execute"
         ] do
         Expect.stringContains plan part "the plan"
@@ -75,7 +75,7 @@ let private undeleting broker =
 
     let all, named = reset "--all-topics", reset "--topic orders:1"
     Expect.equal (all.ExitCode, named.ExitCode) (1, 0) "only a named topic counts"
-    Expect.all [ all; named ] _.Error.Contains("topic orders is no longer the same one") "both say so"
+    Expect.all [ all; named ] _.Error.Contains("topic orders has been deleted since") "both say so"
     Expect.equal ((cells named.Output)[1]) (words "shop orders 1 2 2") "the named partition"
 
 let private restoring broker =
@@ -89,7 +89,7 @@ let private restoring broker =
     Expect.equal (read broker "before", read broker "visits") ([ 0..7 ], [ 8..9 ]) "as before the audit entry"
     Expect.isMatch (tell broker "topic restore visits --at now --as x") @"with --at \S+Z --execute" "a fixed time"
 
-    for time, reason in [ "-1d", "did not exist"; "2999-01-01", "lies in the future" ] do
+    for time, reason in [ "-1d", "did not exist"; "2999-01-01", "is in the future" ] do
         Expect.stringContains (refuse broker $"topic restore visits --at {time} --as x") reason time
 
 let private resetting broker =
@@ -145,12 +145,12 @@ let private setting broker =
     let length () =
         number "history.lengthMs" (json (tell broker "cluster --json"))
 
-    Expect.isMatch (tell broker "cluster") @"(?m)^history 1h \(the default\), back to \S+Z, about \d" "the overview"
+    Expect.isMatch (tell broker "cluster") @"(?m)^recovery window 1h \(the default\), back to \S+Z, about \d" "the overview"
     Expect.stringContains (tell broker "cluster set-history 25h") "stay in the store 1d longer" "the price"
     Expect.equal (length ()) 3_600_000L "a plan changes nothing"
     tell broker "cluster set-history 7d --execute" |> ignore
     Expect.equal (length ()) 604_800_000L "the new length"
-    Expect.stringContains (tell broker "cluster set-history 0") "gives up the past from" "the loss"
+    Expect.stringContains (tell broker "cluster set-history 0") "discards the recovery points from" "the loss"
     tell broker "cluster set-history default --execute" |> ignore
     Expect.equal (length ()) 3_600_000L "the default again"
     Expect.stringContains (tell broker "audit history") "default (was 604800000 ms)" "the audit trail"
@@ -203,7 +203,7 @@ let private permissions =
             Expect.stringContains (expect 1 "anna" line).Error "needs an ACL for Alter on the cluster" line
 
         let shown = expect 0 "anna" "cluster"
-        Expect.equal (shown.Output.Contains "history", shown.Error) (false, "") "the overview is as without a history"
+        Expect.equal (shown.Output.Contains "recovery window", shown.Error) (false, "") "the overview is as without a history"
         expect 0 "root" "acl create anna --cluster --operation alter" |> ignore
         expect 0 "anna" "topic undelete gone --execute" |> ignore
         Expect.isMatch (expect 0 "root" "audit").Output "User:anna .* restore topic +gone" "the author"
@@ -247,7 +247,7 @@ let private slowStore =
         Expect.equal (steps.IsSet, history.LengthMs) (true, 3_600_000L) "the answer after the progress"
         mock.Rule <- fun _ -> S3Mock.Serve
         Expect.stringContains (tell broker "cluster set-history 7d --execute") "allows only 5.5h" "the plan"
-        Expect.stringContains (tell broker "cluster") "history 5.5h (--erase-within does not allow 7d)" "the overview"
+        Expect.stringContains (tell broker "cluster") "recovery window 5.5h (--erase-within does not allow 7d)" "the overview"
 
         mock.Rule <-
             fun request ->
@@ -259,7 +259,7 @@ let private slowStore =
         Expect.stringContains (tell broker "audit") "set history" "the audit trail"
         let shown = (Running.run broker.Bootstrap [ "cluster" ]).Result
         Expect.equal shown.ExitCode 0 "the overview"
-        Expect.stringContains shown.Error "the history is left out: the broker cannot read" "its notice"
+        Expect.stringContains shown.Error "the recovery window is omitted: the broker cannot read" "its notice"
 
 let private otherBroker =
     testCase "a broker that is not Tansu is named as the cause"
