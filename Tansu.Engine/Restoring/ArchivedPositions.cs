@@ -23,18 +23,24 @@ internal sealed class ArchivedPositions(
     private bool _waitsForMemory =
         Array.Exists(source.Shards, static past => ArchiveRules.has(ArchiveKind.Groups, past.State));
 
+    /// <summary>Finds a group in memory. A group that is not there accepts any offsets.</summary>
+    public Group PresentGroup(string id) =>
+        present.Of(id).Replica.Current.State.Groups.GetValueOrDefault(id) ?? GroupModule.initial;
+
     /// <summary>Adds the groups to a plan.</summary>
     public async Task<TopicRestorePlan> AddToAsync(TopicRestorePlan plan, CancellationToken token)
     {
         var (names, count) = (new List<string>(), 0);
-        await ForEachPortionAsync(Count, token);
+        var warnings = await ForEachPortionAsync(Count, token);
+        if (count > names.Count)
+        {
+            warnings.Add($"Offsets are also restored for {count - names.Count} more idle groups that are not listed.");
+        }
+
         return plan with
         {
             Groups = [.. plan.Groups.Concat(names).Order(StringComparer.Ordinal)],
-            Warnings = count > names.Count
-                ? [.. plan.Warnings,
-                $"Offsets are also restored for {count - names.Count} more idle groups, which are not listed."]
-                : plan.Warnings,
+            Warnings = [.. plan.Warnings, .. warnings],
         };
 
         Task Count(GroupPositions[] portion)
@@ -80,8 +86,10 @@ internal sealed class ArchivedPositions(
         }
     }
 
-    private async Task ForEachPortionAsync(Func<GroupPositions[], Task> visit, CancellationToken token)
+    /// <summary>Visits the groups that get offsets. Returns the warnings about the others.</summary>
+    private async Task<List<string>> ForEachPortionAsync(Func<GroupPositions[], Task> visit, CancellationToken token)
     {
+        var warnings = new List<string>();
         var maxBytes = Math.Min(1 << 20, options.StateBudget.CapacityBytes / 64);
         var (groups, bytes) = (new Dictionary<string, Group>(), 0L);
         foreach (var (shard, past) in present.All.Zip(source.Shards))
@@ -90,6 +98,7 @@ internal sealed class ArchivedPositions(
         }
 
         await FlushAsync();
+        return warnings;
 
         Task AddAsync(ArchiveRow row)
         {
@@ -101,7 +110,10 @@ internal sealed class ArchivedPositions(
 
         Task FlushAsync()
         {
-            var portion = Restoration.positionsOf(source.Topic.Id, groups, topic, ended);
+            var steps = TopicParts.ofPositions(
+                PresentGroup, Restoration.positionsOf(source.Topic.Id, groups, topic, ended));
+            GroupPositions[] portion = [.. steps.OfType<ReturnStep.GivePositions>().Select(step => step.positions)];
+            warnings.AddRange(steps.OfType<ReturnStep.Warn>().Select(static step => step.text));
             groups.Clear();
             bytes = 0;
             return portion.Length > 0 ? visit(portion) : Task.CompletedTask;

@@ -76,7 +76,7 @@ internal sealed class TopicRestore
             [.. Enumerable.Range(0, topic.PartitionCount)
                 .Select(n => partitions.GetValueOrDefault(n)?.HighWatermark ?? 0)],
             Restoration.positions(topic, ended),
-            id => present.Of(id).Replica.Current.State.Groups.GetValueOrDefault(id) ?? GroupModule.initial,
+            Archived.PresentGroup,
             source.Catalog,
             catalog.State,
             registry));

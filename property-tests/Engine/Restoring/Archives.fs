@@ -179,6 +179,20 @@ let tests =
             broker.Forget 60_000L
             expectReadable broker)
 
+        archived "warns in an undelete of a group that has become a share group" (fun world _ ->
+            use broker = new Broker(world, "source")
+            broker.Create("jobs", 1, [])
+            let jobs: TopicPartition = { TopicId = (broker.Topic "jobs").Id; Partition = 0 }
+            broker.Delete "t"
+            world.Clock.Pass 1000L
+
+            for command in [ DeleteGroup; AskShare(ShareCommand.SetOffsets [| { OffsetOf = jobs; StartsAt = 0L } |]) ] do
+                broker.Submit(broker.Cluster.ShardOf "kept", AskGroup("kept", command)) |> ignore
+
+            let plan = broker.Restore("t", "t", None)
+            Expect.isEmpty plan.Groups "groups"
+            Expect.stringContains (Seq.exactlyOne plan.Warnings) "type has changed: kept" "the warning")
+
         archived "is checked, and repaired from the standby" (fun world objects ->
             Array.iter corrupt (filesWith world objects)
             Expect.hasLength (check world "source") objects.Length "findings"
