@@ -63,7 +63,7 @@ internal class TopicAccess(BrokerAccess common) : CatalogAccess(common)
 
     /// <summary>Finds a group, with those of its topics and of some others that the client may describe.</summary>
     public async Task<(Group? Group, Topic[] Topics, ErrorCode Error)> FindReaderAsync(
-        RequestContext context, string groupId, string[] otherTopics)
+        RequestContext context, string groupId)
     {
         var error = Check(context, Operation.Describe, ResourceType.Group, groupId);
         var shard = Cluster.ShardOf(groupId);
@@ -75,8 +75,6 @@ internal class TopicAccess(BrokerAccess common) : CatalogAccess(common)
         }
 
         Topic[] topics = [.. GroupProgress.TopicsOf(group, Cluster.Catalog)
-            .Concat(otherTopics.Select(name => TopicDirectory.Find(name)).OfType<Topic>())
-            .DistinctBy(static topic => topic.Name)
             .Where(topic => MayDescribe(context, topic.Name))];
         var others = topics.SelectMany(Cluster.ShardsOf).Where(other => other.Index != shard.Index);
         return (group, await TopicDirectory.CatchUpAsync(TimeSpan.Zero, others) ? topics : [], error);

@@ -15,7 +15,7 @@ internal static class GroupProgress
 
     /// <summary>
     /// The group's progress in a topic. A committed offset counts like the start offset of a share group, and a
-    /// partition without one is wholly unread.
+    /// partition without one is left out.
     /// </summary>
     public static IEnumerable<(TopicPartition Key, SharePartition Progress)> In(Group group, Topic topic) =>
         group.Kind.IsShare
@@ -23,5 +23,6 @@ internal static class GroupProgress
                 .Select(partition => (new TopicPartition(topic.Id, partition.Key), partition.Value))
             : Enumerable.Range(0, topic.PartitionCount)
                 .Select(index => new TopicPartition(topic.Id, index))
-                .Select(key => (key, SharePartitionModule.startingAt(group.Offsets.GetValueOrDefault(key).Offset)));
+                .Where(key => group.Offsets.TryGetValue(key, out var committed) && committed.Offset >= 0)
+                .Select(key => (key, SharePartitionModule.startingAt(group.Offsets[key].Offset)));
 }

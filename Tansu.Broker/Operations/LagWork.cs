@@ -24,7 +24,7 @@ internal static class LagWork
     /// <inheritdoc cref="ReadLagTimes"/>
     public static async Task<LagTimesReport[]> ReadAsync(TopicAccess access, RequestContext context, ReadLagTimes read)
     {
-        var (group, topics, denied) = await access.FindReaderAsync(context, read.Group, read.Topics);
+        var (group, topics, denied) = await access.FindReaderAsync(context, read.Group);
         if (group is null)
         {
             return denied == Codec.ErrorCode.None

@@ -125,5 +125,5 @@ internal sealed record CloseConnection(string Id) : ClusterOperation<ConnectionR
     internal override bool Changes => true;
 }
 
-/// <summary>Finds a group's lag in time: in the topics in which it has offsets, and in these further ones.</summary>
+/// <summary>Finds a group's time lag. Only 0.3.0 reads <c>Topics</c>, which it requires.</summary>
 internal sealed record ReadLagTimes(string Group, string[] Topics) : ClusterOperation<LagTimesReport[]>;

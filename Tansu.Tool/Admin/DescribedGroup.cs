@@ -13,7 +13,7 @@ namespace Tansu.Tool.Admin;
 /// <param name="Member">The member that reads the partition; null if there is none.</param>
 internal sealed record GroupOffset(TopicPartition Partition, CommittedOffset? Committed, long? End, GroupMember? Member)
 {
-    /// <summary>The partition's first offset, which counts where nothing is committed.</summary>
+    /// <summary>The partition's first offset; null if it is unknown.</summary>
     public long? Start { get; init; }
 
     /// <summary>The age of the first unread record; null if the broker does not tell it.</summary>
@@ -22,12 +22,16 @@ internal sealed record GroupOffset(TopicPartition Partition, CommittedOffset? Co
     /// <summary>The moment of the last commit; null if the broker does not tell it.</summary>
     public long? CommitTimeMs { get; init; }
 
-    /// <summary>The number of unread offsets; null if it is unknown.</summary>
-    public long? Lag => Committed?.Lag ?? (End - (Committed?.Offset ?? Start) is { } lag ? Math.Max(0, lag) : null);
+    /// <summary>The lag as in Kafka's tools; null if it is unknown, or if nothing is committed.</summary>
+    public long? Lag => Committed?.Lag ?? (End - Committed?.Offset is { } lag ? Math.Max(0, lag) : null);
+
+    /// <summary>The size of a partition in which nothing is committed; otherwise null.</summary>
+    public long? RecordsWithoutCommit => Committed is null ? End - Start : null;
 
     /// <summary>Adds up the lags; null if there are none, or if an end is unknown.</summary>
     public static long? TotalLag(GroupOffset[] offsets) =>
-        Array.Exists(offsets, one => one.Lag is not null) && Array.TrueForAll(offsets, one => one.End is not null)
+        Array.Exists(offsets, one => one.Lag is not null)
+        && !Array.Exists(offsets, one => one is { Committed: not null, End: null })
             ? offsets.Sum(static one => one.Lag ?? 0)
             : null;
 }
@@ -60,9 +64,9 @@ internal sealed class DescribedGroup(GroupDescription group, GroupOffset[] offse
 
         output.Table(members);
         var table = new TextTable(
-            "TOPIC", "PARTITION", "COMMITTED", "LATEST", "LAG", "BEHIND BY", "LAST COMMIT", "MEMBER");
+            "TOPIC", "PARTITION", "COMMITTED", "LATEST", "LAG", "TIME LAG", "LAST COMMIT", "MEMBER");
         var nowMs = DateTimeOffset.UtcNow.ToUnixTimeMilliseconds();
-        foreach (var offset in offsets)
+        foreach (var offset in offsets.Where(static one => one.Committed is not null))
         {
             table.Add(
                 offset.Partition.Topic,
@@ -81,6 +85,8 @@ internal sealed class DescribedGroup(GroupDescription group, GroupOffset[] offse
             output.Line($"total lag {Text(GroupOffset.TotalLag(offsets)) ?? "-"}");
             _trend?.WriteText(output);
         }
+
+        WriteWithoutCommit(output);
     }
 
     /// <summary>Writes the group for programs, as the properties of a JSON object.</summary>
@@ -106,6 +112,7 @@ internal sealed class DescribedGroup(GroupDescription group, GroupOffset[] offse
         });
         json.WriteNumberOrNull("totalLag", GroupOffset.TotalLag(offsets));
         json.WriteNumberOrNull("lagMs", offsets.Max(static offset => offset.LagMs));
+        json.WriteNumberOrNull("recordsWithoutCommit", offsets.Sum(static offset => offset.RecordsWithoutCommit));
         _trend?.WriteJson(json);
 
         // Scripts that save the offsets of an empty group rely on a commit in each element of `offsets`.
@@ -122,8 +129,28 @@ internal sealed class DescribedGroup(GroupDescription group, GroupOffset[] offse
             json.WriteNumberOrNull("latest", offset.End);
             json.WriteNumberOrNull("lag", offset.Lag);
             json.WriteNumberOrNull("lagMs", offset.LagMs);
+            json.WriteNumberOrNull("recordsWithoutCommit", offset.RecordsWithoutCommit);
             json.WriteNumberOrNull("commitTimeMs", offset.CommitTimeMs);
             json.WriteString("memberId", offset.Member?.MemberId);
+        }
+    }
+
+    private void WriteWithoutCommit(CommandOutput output)
+    {
+        var table = new TextTable("TOPIC", "PARTITION", "RECORDS", "MEMBER");
+        foreach (var offset in offsets.Where(static one => one.Committed is null))
+        {
+            table.Add(
+                offset.Partition.Topic,
+                Number(offset.Partition.Partition),
+                Text(offset.RecordsWithoutCommit),
+                offset.Member?.MemberId);
+        }
+
+        if (!table.IsEmpty)
+        {
+            output.Line("partitions without a committed offset, which do not count as lag:");
+            output.Table(table);
         }
     }
 

@@ -46,7 +46,7 @@ internal sealed class GroupCommands(KafkaClient client, CommandOutput output)
         ListedGroup[] groups, string? topic, CancellationToken cancellationToken)
     {
         var found = await _admin.TryGroupOffsetsAsync(groups, cancellationToken);
-        var all = new Dictionary<string, (bool IsShare, GroupOffset[] Known)>();
+        var all = new Dictionary<string, GroupOffset[]>();
         foreach (var group in groups)
         {
             try
@@ -58,7 +58,7 @@ internal sealed class GroupCommands(KafkaClient client, CommandOutput output)
                     .Select(static one => new GroupOffset(one.Key, one.Value, null, null))];
                 if (known.Length > 0)
                 {
-                    all[group.GroupId] = (isShare, known);
+                    all[group.GroupId] = known;
                 }
             }
             catch (KafkaClientException failure) when (failure.Error is not null)

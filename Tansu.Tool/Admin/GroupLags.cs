@@ -7,9 +7,6 @@ namespace Tansu.Tool.Admin;
 /// <summary>Completes the offsets of groups: with partitions that have no commit, with ends, and with times.</summary>
 internal sealed class GroupLags(KafkaClient client)
 {
-    /// <summary>An operation must fit into one string of the protocol.</summary>
-    private const int MostNamedTopics = 100;
-
     private readonly KafkaAdmin _admin = new(client);
     private bool _lacksTimes;
 
@@ -19,28 +16,21 @@ internal sealed class GroupLags(KafkaClient client)
         var whole = await WholePartitionsAsync(known, token);
         return
         [
-            .. known.Select(one => Within(whole[one.Partition], one, isShare))
+            .. known.Select(one => whole[one.Partition] with { Committed = one.Committed, Member = one.Member })
                 .Concat(whole.Values.Where(_ => !isShare))
                 .DistinctBy(static one => one.Partition)
                 .OrderBy(static one => one.Partition, TopicPartition.InOrder),
         ];
     }
 
-    /// <summary>Finds the same total lags for many groups, without a row for each group and partition.</summary>
+    /// <summary>Finds the total lags of many groups, and looks up the end of each partition only once.</summary>
     public async Task<Dictionary<string, long?>> TotalsAsync(
-        Dictionary<string, (bool IsShare, GroupOffset[] Known)> groups, CancellationToken token)
+        Dictionary<string, GroupOffset[]> groups, CancellationToken token)
     {
-        var whole = await WholePartitionsAsync([.. groups.Values.SelectMany(static group => group.Known)], token);
-        var sizes = whole.Values.GroupBy(static one => one.Partition.Topic)
-            .ToDictionary(static topic => topic.Key, static topic => GroupOffset.TotalLag([.. topic]));
-        return groups.ToDictionary(static group => group.Key, group => TotalOf(group.Value.IsShare, group.Value.Known));
-
-        long? TotalOf(bool isShare, GroupOffset[] known)
-        {
-            var lag = GroupOffset.TotalLag(Array.ConvertAll(known, one => Within(whole[one.Partition], one, isShare)));
-            return isShare ? lag : TopicsOf(known).Aggregate(
-                lag - known.Sum(one => whole[one.Partition].Lag), (sum, topic) => sum + sizes[topic]);
-        }
+        var partitions = groups.Values.SelectMany(static offsets => offsets).Select(static one => one.Partition);
+        var ends = await _admin.ListOffsetsAsync(partitions.Distinct(), KafkaAdmin.Latest, token);
+        return groups.ToDictionary(static group => group.Key, group => GroupOffset.TotalLag(
+            Array.ConvertAll(group.Value, one => one with { End = OffsetOf(ends[one.Partition]) })));
     }
 
     /// <summary>Adds the lags in time and the times of the commits, if the broker is one that tells them.</summary>
@@ -53,10 +43,10 @@ internal sealed class GroupLags(KafkaClient client)
 
         try
         {
-            var uncommitted = TopicsOf(offsets.Where(static one => one.Committed is null)).Take(MostNamedTopics);
-            var topics = (await new OperationClient(client).RunAsync(new ReadLagTimes(group, [.. uncommitted]), token))
+            var topics = (await new OperationClient(client).RunAsync(new ReadLagTimes(group, []), token))
                 .ToDictionary(static one => one.Topic);
-            return Array.ConvertAll(offsets, one => topics.TryGetValue(one.Partition.Topic, out var times)
+            return Array.ConvertAll(offsets, one => one.Committed is not null
+                && topics.TryGetValue(one.Partition.Topic, out var times)
                 ? one with { LagMs = At(times.LagsMs, one), CommitTimeMs = At(times.CommitTimesMs, one) }
                 : one);
         }
@@ -70,17 +60,13 @@ internal sealed class GroupLags(KafkaClient client)
             one.Partition.Partition < times.Length && times[one.Partition.Partition] is >= 0 and var time ? time : null;
     }
 
-    private static IEnumerable<string> TopicsOf(IEnumerable<GroupOffset> offsets) =>
-        offsets.Select(static one => one.Partition.Topic).Distinct();
-
-    private static GroupOffset Within(GroupOffset whole, GroupOffset known, bool isShare) =>
-        known with { Start = isShare ? null : whole.Start, End = whole.End };
+    private static long? OffsetOf(FoundOffset found) => found.Error is null ? found.Offset : null;
 
     /// <summary>Looks up where all partitions of the offsets' topics begin and end.</summary>
     private async Task<Dictionary<TopicPartition, GroupOffset>> WholePartitionsAsync(
         GroupOffset[] known, CancellationToken cancellationToken)
     {
-        string[] topics = [.. TopicsOf(known)];
+        string[] topics = [.. known.Select(static one => one.Partition.Topic).Distinct()];
         var metadata = await client.RetryAsync(token => client.MetadataAsync(topics, token), cancellationToken);
         var all = (
             from topic in topics
@@ -88,7 +74,6 @@ internal sealed class GroupLags(KafkaClient client)
             select new TopicPartition(topic, partition.PartitionIndex)).Union(known.Select(one => one.Partition));
         var starts = await _admin.ListOffsetsAsync(all, KafkaAdmin.Earliest, cancellationToken);
         var ends = await _admin.ListOffsetsAsync(starts.Keys, KafkaAdmin.Latest, cancellationToken);
-        static long? OffsetOf(FoundOffset found) => found.Error is null ? found.Offset : null;
         return ends.ToDictionary(
             static end => end.Key,
             end => new GroupOffset(end.Key, null, OffsetOf(end.Value), null) { Start = OffsetOf(starts[end.Key]) });

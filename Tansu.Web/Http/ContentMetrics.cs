@@ -69,7 +69,7 @@ internal static class ContentMetrics
     private static void WriteGroups(PrometheusText text, CatalogState catalog, Ends ends, ClusterShard[] led)
     {
         var states = new SortedDictionary<string, int>(StringComparer.Ordinal);
-        var lags = new List<(string Group, string Topic, long Lag)>();
+        var lags = new List<TopicLag>();
         var (members, pairs) = (0, 0);
         foreach (var shard in led)
         {
@@ -94,10 +94,16 @@ internal static class ContentMetrics
         }
 
         text.Gauge("tansu_group_members", "Group members, in the shards that this broker leads.").Sample(members);
-        text.Gauge("tansu_group_lag", $"Consumer lag in records, by group and topic, including partitions with no committed offset; at most {MaxLags} series.");
-        foreach (var (group, topic, lag) in lags)
+        text.Gauge("tansu_group_lag", $"Consumer lag in records, by group and topic; at most {MaxLags} series.");
+        foreach (var (group, topic, lag, _) in lags)
         {
             text.Sample(lag, ("group", group), ("topic", topic));
+        }
+
+        text.Gauge("tansu_group_records_without_commit", "Records in partitions where a group has committed nothing.");
+        foreach (var (group, topic, _, records) in lags.Where(static one => one.RecordsWithoutCommit > 0))
+        {
+            text.Sample(records, ("group", group), ("topic", topic));
         }
 
         text.Gauge("tansu_group_lags",
@@ -105,26 +111,40 @@ internal static class ContentMetrics
     }
 
     /// <summary>Adds the lags of a group while there is room. Returns the number of its topics.</summary>
-    private static int AddLags(
-        CatalogState catalog, string groupId, Group group, List<(string Group, string Topic, long Lag)> lags, Ends ends)
+    private static int AddLags(CatalogState catalog, string groupId, Group group, List<TopicLag> lags, Ends ends)
     {
         var committed = group.Offsets.ToLookup(static one => one.Key.TopicId);
         Topic[] topics = [.. GroupProgress.TopicsOf(group, catalog)];
         foreach (var topic in topics.Take(groupId.Length > MaxGroupIdLength ? 0 : MaxLags - lags.Count))
         {
             var (partitions, size) = ends.Of(topic);
-            var lag = group.Kind.IsShare
-                ? GroupProgress.In(group, topic).Sum(one => partitions.ElementAtOrDefault(one.Key.Partition) is { } it
-                    ? SharePartitionModule.lag(it.LogStartOffset, it.HighWatermark, one.Progress)
-                    : 0)
-                : size - committed[topic.Id].Sum(one => partitions.ElementAtOrDefault(one.Key.Partition) is { } it
-                    ? Math.Max(Math.Min(one.Value.Offset, it.HighWatermark), it.LogStartOffset) - it.LogStartOffset
-                    : 0);
-            lags.Add((groupId, topic.Name, lag));
+            var lag = 0L;
+            if (group.Kind.IsShare)
+            {
+                lag = GroupProgress.In(group, topic).Sum(one =>
+                    partitions.ElementAtOrDefault(one.Key.Partition) is { } it
+                        ? SharePartitionModule.lag(it.LogStartOffset, it.HighWatermark, one.Progress)
+                        : 0);
+                lags.Add(new(groupId, topic.Name, lag, 0));
+                continue;
+            }
+
+            foreach (var (key, offset) in committed[topic.Id])
+            {
+                if (offset.Offset >= 0 && partitions.ElementAtOrDefault(key.Partition) is { } partition)
+                {
+                    lag += Math.Max(0, partition.HighWatermark - offset.Offset);
+                    size -= partition.HighWatermark - partition.LogStartOffset;
+                }
+            }
+
+            lags.Add(new(groupId, topic.Name, lag, RecordsWithoutCommit: size));
         }
 
         return topics.Length;
     }
+
+    private readonly record struct TopicLag(string Group, string Topic, long Lag, long RecordsWithoutCommit);
 
     /// <summary>Looks at each topic once, since thousands of groups may each read one of its partitions.</summary>
     private sealed class Ends(Cluster cluster, TopicDirectory topics)

@@ -28,7 +28,8 @@ exports.surveys = async ({ page, kafka, see, row, open, press, type }) => {
 
     await open('Groups');
     await open('late');
-    await see(/unread records, the oldest from 2(\.\d)? h ago. The group has fallen behind by/);
+    await see(/unread records, the oldest from .* ago. The group has fallen behind by/);
+    await see('Partitions without a committed offset');
     await look(page, 'group');
 
     await open('Cost');

@@ -119,19 +119,28 @@ function lagSummary({ totalLag, lagMs }, lags) {
         spanMs > 0 && `${change} in the last ${duration(spanMs)}.`);
 }
 
+const withoutCommit = rows => rows.length > 0 && card('Partitions without a committed offset',
+    note('These do not count as lag. The consumer’s auto.offset.reset decides whether it reads their records.'),
+    table(rows, '', {
+        Topic: row => link('records', row.topic),
+        '#Partition': row => row.partition,
+        '#Records': [row => row.recordsWithoutCommit, number],
+    }));
+
 export function group({ name, live }) {
     const lags = new Trail();
     const keyOf = row => `${row.topic} ${row.partition}`;
     const details = live(async () => {
         const [described] = (await get('group', { group: name })).groups;
-        described.offsets = described.offsets.concat(described.otherPartitions);
-        const trailed = described.offsets.slice(0, MAX_TRAILS).map(row => [keyOf(row), row.lag]);
+        const committed = described.offsets.filter(row => row.committed !== null);
+        const others = described.offsets.filter(row => row.committed === null).concat(described.otherPartitions);
+        const trailed = committed.slice(0, MAX_TRAILS).map(row => [keyOf(row), row.lag]);
         lags.add([['total', described.totalLag], ...trailed]);
         return [
             element('p.muted', state(described), ' ', [...kindOf(described), described.assignor].filter(Boolean).join(' · ')),
             lagSummary(described, lags),
             chart('Lag', lags.times, { records: lags.values('total') }, number),
-            card('Partitions', table(described.offsets, 'No committed offsets.', {
+            card('Partitions', table(committed, 'No committed offsets.', {
                 Topic: row => link('records', row.topic),
                 '#Partition': row => row.partition,
                 '#Lag': [row => row.lag, number],
@@ -141,6 +150,7 @@ export function group({ name, live }) {
                 '#Time lag': [row => row.lagMs, duration],
                 '#Last commit': [row => row.commitTimeMs ?? -1, time],
             })),
+            withoutCommit(others),
             card('Members', table(described.members, 'No members.', {
                 Client: member => member.clientId,
                 Host: member => member.host,

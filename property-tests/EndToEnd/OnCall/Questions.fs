@@ -158,19 +158,21 @@ let private lag (brokers: FlaggedBroker list) =
 
     let offsets =
         askFor brokers[2] "group describe late" (fun shown ->
-            number "groups.0.totalLag" shown = 5L
-            && not (string(shown).Contains "\"lagMs\": null"))
+            number "groups.0.totalLag" shown = 3L
+            && not (string(at "groups.0.offsets" shown).Contains "\"lagMs\": null"))
         |> (fun shown -> rows "groups.0.offsets" shown @ rows "groups.0.otherPartitions" shown)
         |> List.sortBy (number "partition")
 
-    Expect.equal [ for row in offsets -> number "lagMs" row / 3_600_000L ] [ 1L; 2L; 0L ] "hours behind"
+    Expect.equal (number "lagMs" offsets[0] / 3_600_000L) 1L "hours behind"
+    Expect.equal (number "recordsWithoutCommit" offsets[1]) 2L "the partition without a commit"
+    Expect.all [ "lag"; "lagMs" ] (fun name -> (at name offsets[1]).ValueKind = JsonValueKind.Null) "it has no lag"
     Expect.equal (number "lagMs" offsets[2]) 0L "a transaction's marker has no age"
     Expect.isGreaterThanOrEqual (number "commitTimeMs" offsets[0]) before "the last commit"
-    Expect.equal (number "groups.0.totalLag" (ask brokers[2] "group list --lag")) 5L "the list"
+    Expect.equal (number "groups.0.totalLag" (ask brokers[2] "group list --lag")) 3L "the list"
 
-    until "the metric counts the partition without a commit" (fun () ->
-        brokers
-        |> List.exists (fun one -> (snd (one.Page "/metrics")).Contains "{group=\"late\",topic=\"orders\"} 5\n"))
+    for metric, value in [ "tansu_group_lag", 3; "tansu_group_records_without_commit", 2 ] do
+        let line = metric + "{group=\"late\",topic=\"orders\"} " + $"{value}\n"
+        until line (fun () -> brokers |> List.exists (fun one -> (snd (one.Page "/metrics")).Contains line))
 
     let trendIs trend () =
         askFor brokers[1] "group describe late --duration 1s" (text "groups.0.trend" >> (=) trend)

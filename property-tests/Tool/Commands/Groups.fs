@@ -93,7 +93,7 @@ let private withMember (protocol: GroupProtocol) (kind: string) (assignor: strin
         let! output = succeed broker.Bootstrap [ "group"; "describe" ]
         Expect.contains (cells output |> List.map (List.truncate 5)) [ "t"; "0"; "1"; "3"; "2" ] "offsets"
         Expect.contains (cells output |> List.map List.last) "t:0,1" "partitions of the member"
-        Expect.stringEnds output "\ntotal lag 4\n" "a partition without a commit counts too"
+        Expect.isMatch output @"\ntotal lag 2\npartitions without a commit.*\n.*\nt +1 +2 " "the other partition"
         let! members = succeed broker.Bootstrap [ "group"; "describe"; "g"; "--members" ]
         Expect.equal (cells members) (List.take 3 (cells output)) "the title and the members"
 
