@@ -27,7 +27,7 @@ internal sealed class ReadReplicas(ClusterAccess clusterAccess, TopicAccess topi
     public FetchResponse? Redirect(RequestContext context, string rack, FetchScope scope)
     {
         var isInRack = rack.Length > 0 && rack == topicAccess.Settings.Get(BrokerFlags.Rack);
-        context.Sender?.Client.IsInRack = isInRack;
+        context.Sender?.Client.Tally.IsInRack = isInRack;
         var connection = context.Connection;
         if (rack.Length == 0
             || isInRack

@@ -3,7 +3,8 @@ using Tansu.Codec;
 namespace Tansu.Broker.Usage;
 
 /// <summary>The client and the user for whom a connection's requests count in one interval.</summary>
-internal sealed record Sender(string Principal, string ClientId, Tally Client, Tally User, int Interval) : IErrorCounter
+internal sealed record Sender(string Principal, string ClientId, TallyEntry Client, TallyEntry User, int Interval)
+    : IErrorCounter
 {
     public void Add(Counted counted, long amount)
     {

@@ -21,6 +21,7 @@ let tests =
         StaleCommands.tests
         StaleRequests.tests
         RoundTrips.tests
+        BusiestClients.tests
         IdleMembers.tests
         MetricsTests.tests
         MechanismTests.tests
