@@ -123,8 +123,10 @@ public static class BrokerCommand
             surveyor.Start();
             var apis = HandlerList.Create(broker, surveyor);
             listeners.Start(BrokerWiring.DispatcherOf(broker, apis));
-            using var console = options.Get(BrokerFlags.WebConsole) && metricsListener is not null
-                ? WebWiring.ConsoleOf(broker, apis, listeners.Budget, metrics, surveyor, heapBytes)
+            using var charts = WebWiring.ChartsOf(broker, apis);
+            charts.Start();
+            var console = options.Get(BrokerFlags.WebConsole) && metricsListener is not null
+                ? WebWiring.ConsoleOf(broker, apis, listeners.Budget, metrics, surveyor, charts, heapBytes)
                 : null;
             metricsListener?.Serve(console, CatalogOf(broker, metricsListener, log));
             metrics.Open(broker, apis);

@@ -5,6 +5,7 @@ using Tansu.Broker.Operations;
 using Tansu.Broker.Requests;
 using Tansu.CommandLine;
 using Tansu.Lake.Storage;
+using Tansu.Web.Charts;
 using Tansu.Web.Http;
 using Tansu.Web.SchemaApi;
 using Tansu.Web.Surveys;
@@ -39,13 +40,19 @@ internal static class WebWiring
         return (new Surveyor(cluster, local, load, storage), new Sampler(load, problems, traffic));
     }
 
-    /// <summary>Creates the console, which begins to record the counters for its charts.</summary>
+    /// <summary>Begins to record the counters for the charts, which the console of any broker may show.</summary>
+    public static ClusterCharts ChartsOf(BrokerCore broker, ApiTable apis) => new(
+        new History(broker.Cluster, broker.Produced, broker.Fetched, broker.StoreMeasures, broker.TimeProvider, apis),
+        broker.Cluster.Peers);
+
+    /// <summary>Creates the console.</summary>
     public static ConsoleSite ConsoleOf(
         BrokerCore broker,
         ApiTable apis,
         RequestBudget budget,
         BrokerMetrics metrics,
         ISurveyor surveyor,
+        ClusterCharts charts,
         long heapBytes)
     {
         var (cluster, settings, clock) = (broker.Cluster, broker.Settings, broker.TimeProvider);
@@ -55,14 +62,17 @@ internal static class WebWiring
         access.WarnIfTokenIsUseless();
 
         var maxBytes = (int)Math.Clamp(heapBytes / 128, MiB, 16 * MiB);
-        var dispatcher = new RequestDispatcher(apis, broker.Log) { Quotas = broker.Quotas, Usage = broker.Usage };
+        var dispatcher = new RequestDispatcher(apis, broker.Log)
+        {
+            Quotas = broker.Quotas,
+            Usage = broker.Usage,
+            CountsErrors = false,
+        };
         var clusterAccess = AccessWiring.ClusterOf(broker);
         var operations = AccessWiring.OperationsOf(broker, surveyor);
-        var history = new History(cluster, broker.Produced, broker.Fetched, broker.StoreMeasures, clock, apis);
         return new ConsoleSite(
             access,
-            history,
-            new Overview(cluster, metrics, history, surveyor, clock),
+            new Overview(cluster, metrics, charts, surveyor, clock),
             new ClusterCalls(cluster, broker.Topics, settings, broker.Authorizer, RegistryApiOf(broker), clock),
             user => new(cluster, clusterAccess, operations, broker.Quotas, dispatcher, budget, user, maxBytes),
             broker.HttpMemory,

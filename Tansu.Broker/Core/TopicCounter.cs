@@ -23,7 +23,7 @@ internal struct TopicCounter(BrokerUsage usage, RequestContext context, bool isP
 
         _records += records;
         _bytes += bytes;
-        _errors += error == ErrorCode.None ? 0 : 1;
+        _errors += context.CountsErrors && error != ErrorCode.None ? 1 : 0;
     }
 
     /// <summary>Counts the partitions so far. A fetch that brings nothing of a topic does not count for it.</summary>

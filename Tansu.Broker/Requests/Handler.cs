@@ -82,13 +82,14 @@ internal abstract class Handler
     }
 
     /// <summary>Counts a response and its errors.</summary>
-    internal void CountResponse(object? response, TimeSpan latency, Sender? sender = null)
+    internal void CountResponse(object? response, TimeSpan latency, RequestContext context)
     {
         Latency.Record(latency);
-        (response as IHasErrors)?.CountErrors(_errors);
-        if (sender is not null)
+        var counted = context.CountsErrors ? response as IHasErrors : null;
+        counted?.CountErrors(_errors);
+        if (context.Sender is { } sender)
         {
-            (response as IHasErrors)?.CountErrors(sender);
+            counted?.CountErrors(sender);
         }
     }
 
@@ -282,7 +283,7 @@ internal abstract class Handler<TRequest, TResponse> : Handler
             }
 
             clock.Ready();
-            CountResponse(response, clock.Latency, context.Sender);
+            CountResponse(response, clock.Latency, context);
             if (context.Quotas is { } quotas && response is IThrottled throttled)
             {
                 context.Use(quotas.RequestTime, clock.Local.TotalSeconds * 100);
@@ -311,7 +312,8 @@ internal abstract class Handler<TRequest, TResponse> : Handler
         catch (Exception failure)
         {
             context.Sender?.AddRequest(context.Length, 0, 0);
-            context.Sender?.Add(Counted.Errors, failure is OperationCanceledException or RequestDroppedException ? 0 : 1);
+            var isAbandoned = failure is OperationCanceledException or RequestDroppedException;
+            context.Sender?.Add(Counted.Errors, context.CountsErrors && !isAbandoned ? 1 : 0);
             context.TakeBorrowed()?.Dispose();
             throw;
         }

@@ -75,6 +75,9 @@ internal sealed class RequestContext(
     /// <summary>The broker's counts by client; null if it keeps none.</summary>
     public BrokerUsage? Usage { get; init; }
 
+    /// <summary>False for the console, whose errors are routine: it probes for a group's type, for example.</summary>
+    public bool CountsErrors { get; init; } = true;
+
     /// <summary>The client, as <see cref="Creators"/> counts it.</summary>
     public Creator Creator => new(
         BrokerUsage.Cut(ClientId).ToString(),

@@ -28,6 +28,9 @@ internal sealed class RequestDispatcher(ApiTable apis, ILogger log) : IRequestPr
     /// <summary>Counts requests by client and user; null to count none.</summary>
     public BrokerUsage? Usage { get; init; }
 
+    /// <inheritdoc cref="RequestContext.CountsErrors"/>
+    public bool CountsErrors { get; init; } = true;
+
     public bool TakesOutlines => true;
 
     public bool IsShortOfMemory => ReplyBudget is { HasWaiters: true } || apis.Messages is { HasWaiters: true };
@@ -97,6 +100,7 @@ internal sealed class RequestDispatcher(ApiTable apis, ILogger log) : IRequestPr
             RenewPermissions = apis.RenewPermissions,
             Sender = connection.Sender,
             Usage = Usage,
+            CountsErrors = CountsErrors,
 
             // As in Kafka, requests before a login count for no quota. Strangers could otherwise hold others back.
             Quotas = Quotas is null || connection.Login is { IsDone: false } ? null : connection.QuotasOf(Quotas, clientId),

@@ -10,13 +10,12 @@ namespace Tansu.Web.WebConsole;
 /// <summary>The console's files and its JSON API (docs/operations/console.md). Safe for any thread.</summary>
 internal sealed class ConsoleSite(
     ConsoleAccess access,
-    History history,
     Overview overview,
     ClusterCalls calls,
     Func<ConnectionInfo, LocalConnection> connect,
     HttpMemory memory,
     int maxBytes,
-    TimeProvider clock) : IHttpSite, IDisposable
+    TimeProvider clock) : IHttpSite
 {
     /// <summary>
     /// The most requests of the API that wait, run or send. Health checks keep the port's other connections.
@@ -104,9 +103,6 @@ internal sealed class ConsoleSite(
 
     public HttpAnswer Refuse(bool isBusy, string message) =>
         JsonAnswer.Failure(isBusy ? ConsoleException.TooMany : ConsoleException.Refused, message);
-
-    /// <summary>Stops keeping the history.</summary>
-    public void Dispose() => history.Dispose();
 
     private static bool IsOfApi(string path) => path.StartsWith("/api/", StringComparison.Ordinal);
 

@@ -9,13 +9,14 @@ using Tansu.Engine;
 using Tansu.Engine.Lake;
 using Tansu.Tool.Admin;
 using Tansu.Tool.Terminal;
+using Tansu.Web.Charts;
 using Tansu.Web.Http;
 
 namespace Tansu.Web.WebConsole;
 
 /// <summary>Tells whether the cluster is well. Uses no handler, so it also answers while the store is away.</summary>
 internal sealed class Overview(
-    Cluster cluster, BrokerMetrics metrics, History history, ISurveyor surveyor, TimeProvider clock)
+    Cluster cluster, BrokerMetrics metrics, ClusterCharts charts, ISurveyor surveyor, TimeProvider clock)
 {
     /// <summary>All visitors share a check for this time, since each check asks the store.</summary>
     private static readonly TimeSpan CheckAge = TimeSpan.FromSeconds(4);
@@ -27,6 +28,7 @@ internal sealed class Overview(
     /// <summary>Writes health and history, and for users the addresses that Metadata tells any client.</summary>
     public async Task WriteAsync(Utf8JsonWriter json, bool withAddresses)
     {
+        var summing = charts.SumAsync();
         var health = await RecentCheck();
         json.WriteString("version", ProgramVersion.Text);
         json.WriteString("problem", health.Problem);
@@ -37,7 +39,7 @@ internal sealed class Overview(
             health.Survey.Problems, problem => withAddresses ? problem : problem with { Brokers = [] }));
         json.WriteNumber("answeringBrokers", health.Survey.Brokers.Length);
         json.WriteNumber("silentBrokers", health.Survey.Missing.Length);
-        history.Write(json);
+        charts.Write(json, await summing);
         if (!withAddresses)
         {
             return;

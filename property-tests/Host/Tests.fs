@@ -23,6 +23,7 @@ let tests =
         RoundTrips.tests
         BusiestClients.tests
         IdleMembers.tests
+        ChartSums.tests
         MetricsTests.tests
         MechanismTests.tests
         GuessingTests.tests

@@ -1,4 +1,4 @@
-// Shows whether the cluster is well, this broker's last hour, and how to connect.
+// Shows whether the cluster is well, its last hour, and how to connect.
 import { get } from './api.js';
 import { chart } from './charts.js';
 import { badge, card, copyButton, element, note, title } from './elements.js';
@@ -26,12 +26,14 @@ const problemList = ({ problems }) => problems.length > 0 && card('Problems', ta
     'Reported by': one => one.brokers.join(', ') || '–',
 }));
 
-const chartScope = ({ answeringBrokers, silentBrokers }) => answeringBrokers + silentBrokers > 1
-    && note('The charts show only this broker. ', element('a', { href: '#top' }, 'See the load of all brokers'), '.');
+function chartScope({ answeringBrokers, silentBrokers, chartedBrokers }) {
+    const total = Math.max(chartedBrokers, answeringBrokers + silentBrokers);
+    return total > 1 && note(`The charts cover ${chartedBrokers < total ? `${chartedBrokers} of` : 'all'} ${total} brokers.`);
+}
 
 function charts(history) {
     const times = history.timeMs;
-    // The newest sample may be a moment after the one before, so each step spans two samples.
+    // Each step spans two samples, which smooths the lines.
     const steps = counts => counts.map((_, index) => counts[Math.max(1, index)] - counts[Math.max(0, index - 2)]);
     const ratios = (counts, divisors, factor) => {
         const below = steps(divisors);
@@ -93,7 +95,7 @@ export const overview = ({ session, live }) => [
             health(answer),
             problemList(answer),
             chartScope(answer),
-            element('div.pair', charts(answer.history)),
+            element('div.pair', charts(answer.clusterHistory)),
             ...(answer.brokers ? [members(answer), connecting(session)] : []),
         ];
     }),

@@ -334,6 +334,15 @@ let private limits = [
         for counter in [ "recordsIn"; "recordsOut" ] do
             Expect.equal (string (Seq.last (history[counter].AsArray()))) "3" counter
 
+    testCase "the console's own requests are not counted as client errors"
+    <| fun () ->
+        use broker = new FlaggedBroker([])
+        let api = Api(broker, []).WithToken()
+        api.Must("POST", "topics?topic=t&partitions=1") |> ignore
+        api.Must("POST", "reset?group=g&topic=t&to=earliest") |> ignore
+        api.Get "group?group=g" |> ignore
+        Expect.isNotMatch (snd (broker.Page "/metrics")) "tansu_(response|user|topic)_errors_total{" "errors"
+
     testCase "a small broker skips a batch that unpacks to 50 MB, refuses a large answer, and outlives many requests"
     <| fun () ->
         use broker = new FlaggedBroker([ "--memory-limit"; "256MiB" ])

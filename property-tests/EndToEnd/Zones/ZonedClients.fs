@@ -53,6 +53,11 @@ let private staying =
 
         Expect.equal (List.map sign (bytes "bytesIn")) [ 1; 0; 0 ] "produced"
 
+        soon "the charts of another broker have these bytes" (fun () ->
+            let overview = JsonNode.Parse(snd (brokers[2].Page "/api/overview"))
+            let counts = overview.["clusterHistory"].["bytesIn"].AsArray()
+            (Seq.last counts).GetValue<float>() = List.sum (bytes "bytesIn"))
+
         let config =
             ConsumerConfig(GroupId = "unused", EnableAutoCommit = false, ClientRack = "b")
 

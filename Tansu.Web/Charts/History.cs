@@ -1,20 +1,20 @@
-using System.Text.Json;
 using Tansu.Adapters.Stores;
 using Tansu.Broker.Core;
 using Tansu.Broker.Requests;
 using Tansu.Codec;
 using Tansu.Engine;
-using Tansu.Tool.Terminal;
 
-namespace Tansu.Web.WebConsole;
+namespace Tansu.Web.Charts;
 
 /// <summary>Keeps this broker's counters of the last hour in 70 kB, without the store. Safe for any thread.</summary>
 internal sealed class History : IDisposable
 {
-    private const int MaxSamples = 720;
+    public const int MaxSamples = 720;
+    public const int IntervalMs = 5000;
 
-    private static readonly TimeSpan Interval = TimeSpan.FromSeconds(5);
-    private static readonly string[] Columns = ["timeMs", "recordsIn", "recordsOut", "bytesIn", "bytesOut", "commits", "commitMicroseconds", "errors"];
+    /// <summary>The names of a sample's values. The time comes first.</summary>
+    public static readonly string[] Columns =
+        ["timeMs", "recordsIn", "recordsOut", "bytesIn", "bytesOut", "commits", "commitMicroseconds", "errors"];
 
     private readonly Queue<long[]> _samples = [];
     private readonly Lock _lock = new();
@@ -41,25 +41,16 @@ internal sealed class History : IDisposable
         _measures = measures;
         _clock = clock;
         _apis = apis;
-        _timer = _clock.CreateTimer(_ => Keep(), null, TimeSpan.Zero, Interval);
+        _timer = _clock.CreateTimer(_ => Keep(), null, TimeSpan.Zero, TimeSpan.FromMilliseconds(IntervalMs));
     }
 
-    /// <summary>Writes an array for each counter. The last elements are of this moment.</summary>
-    public void Write(Utf8JsonWriter json)
+    /// <summary>Returns the samples, oldest first. The last one is current.</summary>
+    public long[][] Read()
     {
-        long[][] samples;
         lock (_lock)
         {
-            samples = [.. _samples, Sample()];
+            return [.. _samples, Sample()];
         }
-
-        json.WriteStartObject("history");
-        for (var column = 0; column < Columns.Length; column++)
-        {
-            json.WriteArray(Columns[column], samples, sample => json.WriteNumberValue(sample[column]));
-        }
-
-        json.WriteEndObject();
     }
 
     /// <summary>Takes no more samples.</summary>
