@@ -34,6 +34,9 @@ let private portableSources () =
 
 let tests =
     testList "lint" [
+        Phrases.tests
+        Links.tests
+
         // Reflective formatting compiles, and fails at run time in a native program.
         testCase "production F# formats no value by reflection (use $\"{x}\", not sprintf \"%d\" or \"%A\")"
         <| fun () ->

@@ -61,7 +61,7 @@ internal class TopicAccess(BrokerAccess common) : CatalogAccess(common)
     public bool MayListClients(RequestContext context) =>
         Allows(context, Operation.DescribeConfigs, ResourceType.Cluster, name: null);
 
-    /// <summary>Finds a group, with those of its topics and of some others that the client may describe.</summary>
+    /// <summary>Finds a group, with those of its topics that the client may describe.</summary>
     public async Task<(Group? Group, Topic[] Topics, ErrorCode Error)> FindReaderAsync(
         RequestContext context, string groupId)
     {

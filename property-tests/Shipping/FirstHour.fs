@@ -1,4 +1,4 @@
-/// The README's own commands, from the clone to a group with lag.
+/// The commands of the README and the quickstart, from the clone to a group with lag.
 module Tansu.PropertyTests.Shipping.FirstHour
 
 open System.IO
@@ -45,7 +45,8 @@ let private walk =
                     return ended
                 }
 
-            let start = GroupHelloWorld.commands "Start"
+            let start = GroupHelloWorld.commands "README.md"
+            Expect.hasLength start 2 "blocks of commands"
             let firstTerminal = start[0].Split '\n'
             let! _ = sh scratch.Path firstTerminal[0]
             // The script may have changes that are not committed yet.
@@ -64,10 +65,13 @@ let private walk =
             let! read = sh clone start[1]
             Expect.equal read.output "hello\nworld\n" "the records"
             Expect.isTrue (Directory.Exists(Path.Combine(clone, "tansu-data"))) "the store"
-            let! group = sh clone (List.exactlyOne (GroupHelloWorld.commands "A group with lag"))
+            let quickstart = GroupHelloWorld.commands GroupHelloWorld.Quickstart
+            let! group = sh clone quickstart[0]
             Expect.stringStarts group.output "hello\nworld\n" "the group's records"
             Expect.isMatch group.output @"greetings +0 +2 +3 +1\b" "partition, committed offset, end and lag"
             Expect.stringContains group.output "total lag 1\n" "the sum"
+            let! topics = sh clone (quickstart[1] + "./tansu topic list")
+            Expect.isMatch topics.output @"visits +3\b" "the new topic"
             Expect.hasLength (File.ReadAllLines builds) 1 "builds"
         })
 

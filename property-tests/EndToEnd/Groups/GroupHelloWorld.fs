@@ -1,4 +1,4 @@
-/// Commands about consumer groups from the README, run exactly as they stand there.
+/// Commands about consumer groups from the quickstart, run exactly as they stand there.
 module Tansu.PropertyTests.EndToEnd.GroupHelloWorld
 
 open System
@@ -8,18 +8,16 @@ open Expecto
 open Tansu.PropertyTests
 open Tansu.PropertyTests.EndToEnd.RealBroker
 
-/// Returns the blocks of commands in a section of the README.
-let commands (section: string) =
-    let readme = File.ReadAllText(Path.Combine(Machine.repository, "README.md"))
+/// Returns all blocks of commands on a page.
+let commands (page: string) = [
+    let text = File.ReadAllText(Path.Combine(Machine.repository, page))
 
-    let text =
-        Regex
-            .Match(readme, $@"^## {section}\n(.*?)^## ", RegexOptions.Multiline ||| RegexOptions.Singleline)
-            .Groups[1].Value
+    for block in Regex.Matches(text, "```sh\n(.*?)```", RegexOptions.Singleline) do
+        block.Groups[1].Value
+]
 
-    [
-        for block in Regex.Matches(text, "```sh\n(.*?)```", RegexOptions.Singleline) -> block.Groups[1].Value
-    ]
+[<Literal>]
+let Quickstart = "docs/getting-started/quickstart.md"
 
 /// Checks timestamp, partition and offset in a line of the reader's output. Returns key, headers and value.
 let private parse (line: string) =
@@ -47,7 +45,7 @@ let private records (output: string) =
     |> List.ofArray
 
 let private helloWorld =
-    testCaseTask "README's commands read in a group, and go on after a restart of the broker" (fun () ->
+    testCaseTask "the quickstart's commands read in a group, and resume after a restart of the broker" (fun () ->
         task {
             use scratch = new Scratch()
             Machine.need "kcat"
@@ -77,8 +75,9 @@ let private helloWorld =
                     ]
                     ""
 
-            match commands "Groups with kcat" with
-            | [ write; read; more ] ->
+            // FirstHour.fs runs the first two blocks.
+            match commands Quickstart with
+            | [ _; _; write; read; more ] ->
                 let mutable broker = start ()
 
                 try
@@ -126,7 +125,7 @@ let private helloWorld =
                             $"partition {partition} is read in order without a gap"
                 finally
                     (broker :> IDisposable).Dispose()
-            | blocks -> failtest $"the section has {blocks.Length} blocks of commands"
+            | blocks -> failtest $"the page has {blocks.Length} blocks of commands"
         })
 
 let tests = testList "groups, hello world" [ helloWorld ]

@@ -58,7 +58,7 @@ let private state = "systemctl is-active tansu && echo active || echo stopped"
 
 let private lifetime =
     inSystem "serves on loopback, and keeps its records through a removal and a purge" (fun sh ->
-        sh install |> ignore
+        sh $"cd /mnt && {documented().debian}" |> ignore
         Expect.equal (sh "dpkg-query --show tansu") $"tansu\t{version}" "the version"
         Expect.equal (sh "systemd-analyze verify --recursive-errors=no tansu.service 2>&1") "" "faults in the unit"
         Expect.equal (sh "systemctl is-enabled tansu") "enabled" "it starts with the machine"

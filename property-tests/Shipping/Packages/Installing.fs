@@ -28,9 +28,11 @@ let private fromTarball =
     testCase "the tarball has the licence and a program that serves"
     <| fun () ->
         use scratch = new Scratch()
-        let folder = unpack scratch
+        let commands = $"ln -s '{artifacts ()}' artifacts\n{documented().tarball}"
+        bashBy [] scratch.Path [ "HOME", scratch.Path ] commands |> ignore
+        let folder = $"{scratch.Path}/tansu-{version}-linux-{own}"
         Expect.stringContains (File.ReadAllText $"{folder}/LICENSE") "Apache License" "the licence"
-        serves scratch [ $"{folder}/tansu" ]
+        serves scratch [ $"{scratch.Path}/.local/bin/tansu" ]
 
 let private completion =
     testCase "bash completes every command and flag of the program"
@@ -83,11 +85,11 @@ let private asTool =
 
         let sh = withoutFeeds scratch
         let program = $"{scratch.Path}/.dotnet/tools/tansu"
-        let said = sh $"dotnet tool install --global Tansu --add-source '{artifacts ()}'"
+        let said = sh $"ln -s '{artifacts ()}' artifacts && {documented().tool}"
         Expect.stringContains said version "the version of the package"
         sh $"cmp '{program}' '{Native.program.Value}'" |> ignore
         serves scratch [ program ]
-        sh "dotnet tool uninstall --global Tansu" |> ignore
+        sh (documented().uninstall) |> ignore
         Expect.isFalse (File.Exists program) "the program is removed"
 
 let private fromImage =
