@@ -1,8 +1,8 @@
-# An image with only the broker: no shell, no libraries, and a user without root's rights.
+# A minimal image that runs the static binary as a non-root user, with no shell or shared libraries.
 #   `docker build -t tansu .` builds it.
 #   `docker run -p 127.0.0.1:9092:9092 -v tansu-data:/data tansu` runs it.
-# The image is for the processor of the machine that builds it, x64 or arm64 (Apple silicon, Graviton). For an image
-# with both, give docker buildx a builder of each kind, because .NET's compiler does not run in an emulator.
+# The image targets the build host's CPU architecture, x64 or arm64 (Apple silicon, Graviton). For a multi-platform
+# image, give docker buildx a native builder for each, because the .NET compiler does not run under emulation.
 FROM mcr.microsoft.com/dotnet/sdk:10.0 AS build
 WORKDIR /tansu
 COPY . .

@@ -1,9 +1,9 @@
-# Starts a broker on 127.0.0.1:9092, on one of two stores:
+# Starts a broker on 127.0.0.1:9092, backed by PostgreSQL or S3-compatible object storage:
 #   docker compose --profile postgres up
 #   docker compose --profile s3 up
 # Other containers reach it as tansu-postgres:29092 or tansu-s3:29092.
-# The console is at http://127.0.0.1:9100/, and the broker shows its token at the start.
-# The broker has no authentication, so its ports are published to this machine only. The passwords are only for trials.
+# The console is at http://127.0.0.1:9100/ (the broker prints its access token at startup).
+# Authentication is disabled, so ports are published on loopback only. Do not use these passwords in production.
 services:
   postgres:
     profiles: [postgres]
@@ -29,7 +29,7 @@ services:
     depends_on:
       postgres: { condition: service_healthy }
 
-  # SeaweedFS, in the image of its authors. Before 4.18 several conditional writes of one object could succeed.
+  # The official SeaweedFS image. Conditional writes are not atomic before 4.18.
   # Its master, filer and volume server have no authentication, so they listen only inside the container.
   s3:
     profiles: [s3]

@@ -1,8 +1,8 @@
 apiVersion: v2
 name: tansu
-description: A Kafka compatible broker that keeps everything in S3, Azure Blob Storage or PostgreSQL
+description: A stateless Kafka-compatible broker backed by S3, Azure Blob Storage or PostgreSQL
 type: application
-# Both versions are VersionPrefix of Directory.Build.props. A test compares them.
+# Both versions must match VersionPrefix in Directory.Build.props. A test compares them.
 version: 0.4.0
 appVersion: 0.4.0
 # Older versions lack a Service's trafficDistribution.

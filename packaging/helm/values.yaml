@@ -3,21 +3,21 @@
 store:
   # s3://bucket/prefix, azure://account/container/prefix or postgres://user@host/database, without a password.
   url: ""
-  # A second, cheap store for all but the newest records: s3://… or azure://….
+  # The data store for tiered storage, which holds all but the newest records: s3://… or azure://….
   dataUrl: ""
-  # A Secret whose keys become variables, such as AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or PGPASSWORD.
+  # A Secret of environment variables, such as AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or PGPASSWORD.
   existingSecret: ""
-  # The store of a standby, in the same form as url. With ?env=NAME it reads variables that begin with NAME_.
+  # A disaster recovery standby, in the same form as url. With ?env=NAME, it reads variables prefixed with NAME_.
   standbyUrl: ""
-  # A Secret like existingSecret for the standby. Its keys get that prefix NAME_.
+  # Like existingSecret, for the standby. The chart prefixes its keys with NAME_.
   standbyExistingSecret: ""
 
-# The name of the chart's objects. Empty: the release's name, with tansu- in front unless it has that word.
+# The name of the chart's resources. Defaults to the release name, prefixed with tansu- unless it contains tansu.
 fullnameOverride: ""
 
 image:
   repository: tansu
-  # Empty: the chart's appVersion.
+  # Defaults to the chart's appVersion.
   tag: ""
   pullPolicy: IfNotPresent
 imagePullSecrets: []
@@ -36,45 +36,45 @@ podDisruptionBudget:
   enabled: true
   maxUnavailable: 1
 
-# A broker sizes its caches and buffers by the memory limit, which must be at least 192Mi. A pod requests as much.
+# Brokers size their caches and buffers from the memory limit (minimum 192Mi). The memory request defaults to the limit.
 resources:
   requests:
     cpu: 500m
   limits:
     memory: 512Mi
 
-# The address that clients are told: "service" for the Service's name, or "pod" for the IP address of each pod.
+# The advertised address: "service" for the Service's name, or "pod" for the IP address of each pod.
 advertise: service
 
 service:
   # ClusterIP, LoadBalancer or NodePort.
   type: ClusterIP
-  # The name by which all clients reach the Service. Empty: NAME.NAMESPACE.svc. The other two types need one.
+  # The host name advertised to clients. Defaults to NAME.NAMESPACE.svc. Required for LoadBalancer and NodePort.
   host: ""
   annotations: {}
-  # The nodes' ports for Kafka clients and for the schema registry. NodePort needs them.
+  # The node ports for Kafka clients and the schema registry. Required for NodePort.
   nodePort: 0
   registryNodePort: 0
-  # The ranges of addresses that may use a LoadBalancer. Empty: all.
+  # The CIDR ranges allowed to connect to a LoadBalancer. Defaults to all.
   loadBalancerSourceRanges: []
-  # Local keeps the clients' addresses, and Cluster hides them. Empty: Local for a LoadBalancer, Cluster for NodePort.
+  # Local preserves client addresses; Cluster hides them. Defaults to Local for LoadBalancer and Cluster for NodePort.
   externalTrafficPolicy: ""
-  # The addresses or ranges of a balancer that names its clients by the PROXY protocol.
+  # The addresses or CIDR ranges of a load balancer that sends PROXY protocol headers.
   proxyFrom: []
-  # PreferClose keeps connections in the client's zone, even if that has only one pod. Empty: all pods get connections.
+  # PreferClose keeps connections in the client's zone, even if that has only one pod. By default, all pods are used.
   trafficDistribution: ""
 
 auth:
-  # Without authentication, everybody who reaches a pod may read, write and delete everything.
+  # Without authentication, anyone who can reach a pod can read, write and delete everything.
   enabled: true
   adminUser: admin
-  # A Secret with the key "password" for that user. Empty: the chart makes the Secret NAME-admin.
+  # A Secret with the key "password" for that user. If empty, the chart creates the Secret NAME-admin.
   existingSecret: ""
 
 tls:
-  # A Secret with tls.crt and tls.key. It turns TLS on for clients, the schema registry, metrics and the console.
+  # A Secret with tls.crt and tls.key. Enables TLS for clients, the schema registry, metrics and the console.
   existingSecret: ""
-  # The key of the CA's certificate in that Secret. Empty: a public CA.
+  # The key of the CA's certificate in that Secret. Leave empty for a public CA.
   caKey: ca.crt
 
 schemaRegistry:
@@ -87,17 +87,17 @@ serviceMonitor:
   interval: 30s
   labels: {}
 
-# The pods' own ServiceAccount, whose annotations give them a workload identity.
+# The pods' ServiceAccount. Use its annotations to configure workload identity.
 serviceAccount:
   create: true
-  # Empty: the name of the other objects.
+  # Defaults to the name of the other resources.
   name: ""
   annotations: {}
 
-# Other settings of docs/reference/configuration.md by their variables, such as DEFAULT_PARTITIONS: 3 or AWS_REGION: eu-west-1.
+# Other environment variables, such as DEFAULT_PARTITIONS: 3. See docs/reference/configuration.md.
 env: {}
 
-# Files that settings name, such as the CA of a database or of clients.
+# Volumes for files that settings refer to, such as a database CA or client CA.
 extraVolumes: []
 extraVolumeMounts: []
 
@@ -108,10 +108,10 @@ tolerations: []
 affinity: {}
 priorityClassName: ""
 
-# ScheduleAnyway prefers an even spread over zones, and DoNotSchedule insists on it.
+# ScheduleAnyway prefers an even spread over zones, and DoNotSchedule requires it.
 zoneSpread: ScheduleAnyway
 
-# Where the platform assigns the ids, as OpenShift does, set the three numbers to null.
+# On platforms that assign user ids, such as OpenShift, set runAsUser, runAsGroup and fsGroup to null.
 podSecurityContext:
   runAsNonRoot: true
   runAsUser: 65532

@@ -1,4 +1,4 @@
-{{/* The variables that follow from the chart's values. Kubernetes replaces $(NAME) only by an earlier variable. */}}
+{{/* Variables derived from chart values. Kubernetes expands $(NAME) only if NAME is defined earlier. */}}
 {{- define "tansu.ownEnv" -}}
 - name: POD_IP
   valueFrom: { fieldRef: { fieldPath: status.podIP } }
@@ -16,7 +16,7 @@
 {{- end }}
 - name: LISTENER_URL
   value: "{{ include "tansu.protocol" . }}://[::]:9092{{ with .Values.service.proxyFrom }}?proxy-from={{ join "+" . }}{{ end }}"
-{{- /* An IPv6 address needs the brackets, and the broker also takes an IPv4 address in them. */}}
+{{- /* An IPv6 address needs the brackets, and the broker also accepts an IPv4 address in them. */}}
 - name: ADVERTISED_LISTENER_URL
   {{- if eq .Values.advertise "pod" }}
   value: "{{ include "tansu.protocol" . }}://[$(POD_IP)]:9092"
@@ -79,7 +79,7 @@
 {{- end }}
 {{- range $name, $value := $env }}
 {{- if contains (print "- name: " $name "\n") $own }}
-  {{- fail (print "The chart sets " $name " by its other values, so leave env." $name " out.") }}
+  {{- fail (print "The chart sets " $name " from other values, so leave env." $name " out.") }}
 {{- end }}
 - name: {{ quote $name }}
   {{- /* Without toJson, Helm writes a large number with an exponent. */}}

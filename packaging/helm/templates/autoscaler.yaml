@@ -6,7 +6,7 @@ spec:
   scaleTargetRef: { apiVersion: apps/v1, kind: Deployment, name: {{ include "tansu.name" . }} }
   minReplicas: {{ .Values.autoscaling.minReplicas }}
   maxReplicas: {{ .Values.autoscaling.maxReplicas }}
-  {{- /* Memory says nothing about the load: a broker fills its caches. */}}
+  {{- /* Memory usage does not indicate load, because a broker always fills its caches. */}}
   metrics:
     - type: Resource
       resource:

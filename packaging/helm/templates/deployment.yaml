@@ -19,11 +19,11 @@ spec:
       {{- end }}
     spec:
       serviceAccountName: {{ include "tansu.serviceAccount" . | quote }}
-      {{- /* A broker never calls the API server. A workload identity brings a token of its own. */}}
+      {{- /* A broker never calls the API server. Workload identity mounts its own token. */}}
       automountServiceAccountToken: false
       enableServiceLinks: false
       securityContext: {{- toYaml .Values.podSecurityContext | nindent 8 }}
-      {{- /* The period includes the pause before SIGTERM. A broker then stops within 4.5 s. */}}
+      {{- /* The period includes the pause before SIGTERM. A broker then shuts down within 4.5 s. */}}
       terminationGracePeriodSeconds: 20
       topologySpreadConstraints:
         {{- range $key, $rule := dict "topology.kubernetes.io/zone" .Values.zoneSpread "kubernetes.io/hostname" "ScheduleAnyway" }}
@@ -73,7 +73,7 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 3
-          {{- /* Serve until the Service sends no more new connections here. */}}
+          {{- /* Keep serving until the Service stops routing new connections to this pod. */}}
           lifecycle:
             preStop:
               sleep: { seconds: 5 }

@@ -4,7 +4,7 @@ kind: PodDisruptionBudget
 metadata: {{- include "tansu.metadata" . | nindent 2 }}
 spec:
   maxUnavailable: {{ .Values.podDisruptionBudget.maxUnavailable }}
-  {{- /* No broker is ready while the store is away, which must not block the drain of a node. */}}
+  {{- /* No broker is ready during a storage outage, which must not block node drains. */}}
   unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
     matchLabels: {{- include "tansu.selector" . | nindent 6 }}

@@ -1,6 +1,6 @@
 {{- if and .Values.auth.enabled (not .Values.auth.existingSecret) }}
 {{- $name := include "tansu.adminSecret" . }}
-{{- /* The store keeps the first password. So the Secret must outlive upgrades, and also the release. */}}
+{{- /* The store keeps the initial password, so the Secret must survive upgrades and uninstallation. */}}
 {{- $kept := lookup "v1" "Secret" .Release.Namespace $name | dig "data" "password" "" }}
 apiVersion: v1
 kind: Secret

@@ -8,7 +8,7 @@ metadata:
 spec:
   type: {{ .Values.service.type }}
   {{- if ne .Values.service.type "ClusterIP" }}
-  {{- /* With Local only nodes that have a pod answer. A balancer finds these, and a client of a NodePort does not. */}}
+  {{- /* With Local, only nodes with a pod accept traffic. A load balancer finds them; a NodePort client cannot. */}}
   {{- $policy := ternary "Local" "Cluster" (eq .Values.service.type "LoadBalancer") }}
   externalTrafficPolicy: {{ .Values.service.externalTrafficPolicy | default $policy }}
   {{- end }}
