@@ -101,7 +101,7 @@ let CommitInterval =
         (Unset "30 for s3 and azure, 0 for other stores")
         "The minimum time between two writes to one shard. A longer time means fewer requests to the store, and \
          higher produce latency."
-    |> explained "See [cost estimates](../operations/sizing.md#what-it-costs)."
+    |> explained "See [cost estimates](../operations/sizing.md#estimate-the-bill)."
 
 let NodeLease =
     flag
@@ -127,7 +127,7 @@ let Rack =
              Kafka: broker.rack."
 
     rack.Variable <- "BROKER_RACK"
-    rack |> explained "See [zones](../operations/high-availability.md#zones)."
+    rack |> explained "See [zones](../operations/high-availability.md#availability-zones)."
 
 let private subnets (text: string) =
     let read = [|
@@ -152,7 +152,7 @@ let RackCidrs =
         (Described([||], "not set"))
         "The subnets of each zone, such as a=10.0.0.0/20+10.1.0.0/20,b=10.0.16.0/20. They determine the zone of \
          clients that do not report one. Set the same value on all brokers."
-    |> explained "See [zones](../operations/high-availability.md#zones)."
+    |> explained "See [zones](../operations/high-availability.md#availability-zones)."
 
 let private listeners = "Listeners"
 
@@ -166,7 +166,7 @@ let ListenerUrl =
          name=tcp://host:port,name=tcp://host:port. The scheme is tcp, tls, sasl+tcp or sasl+tls. Port 0 picks a free \
          port. With ?proxy-from=10.0.0.0/8 after a URL, connections from these addresses must use the PROXY protocol. \
          Kafka: listeners."
-    |> explained "See [Several addresses](#several-addresses)."
+    |> explained "See [Several addresses](#multiple-listeners)."
 
 let AdvertisedListenerUrl =
     flag
@@ -192,7 +192,7 @@ let LinkUrl =
         "The listen address for inter-broker connections, or none to disable them. These connections are \
          authenticated and encrypted, and speed up multi-broker clusters. A broker on a file:// store does not use \
          them."
-    |> explained "See [inter-broker connections](../operations/high-availability.md#links)."
+    |> explained "See [inter-broker connections](../operations/high-availability.md#inter-broker-connections)."
 
 let AdvertisedLinkUrl =
     flag
@@ -244,7 +244,7 @@ let WebConsole =
         Kind.boolean
         (Default "true")
         "Whether the metrics port also serves the web console and its API."
-    |> explained "See [console access](../operations/console.md#who-may-use-it)."
+    |> explained "See [console access](../operations/console.md#access-control)."
 
 /// The value of `--web-console-token` with which the broker makes a token.
 [<Literal>]
@@ -270,7 +270,7 @@ let WebConsoleToken =
         "An access token for the web console. It grants access from any address, and is then required on localhost \
          too. With random, the broker generates a token and prints it once. Your own token must be set in the \
          environment variable."
-    |> explained "The token does not bypass authentication or ACLs. See [console tokens](../operations/console.md#a-token)."
+    |> explained "The token does not bypass authentication or ACLs. See [console tokens](../operations/console.md#access-token)."
 
 let private tls = "TLS"
 
