@@ -49,10 +49,7 @@ module internal ClientCommands =
     let private command name purpose flags : ClientCommand = { Name = name; Purpose = purpose; Flags = flags @ common }
 
     let private scope =
-        flag
-            "--topic"
-            "name:partitions"
-            "A topic, or some of its partitions, such as orders:0,2; may be repeated."
+        flag "--topic" "name:partitions" "A topic, or some of its partitions, such as orders:0,2; may be repeated."
 
     let private execute =
         flag "--execute" "" "Apply the change. Without this flag the command is a dry run."
@@ -78,10 +75,7 @@ module internal ClientCommands =
                 "--replication-factor"
                 "count"
                 "The number of replicas of each partition. [default: the broker's default.replication.factor]"
-            flag
-                "--config"
-                "name=value"
-                "A topic configuration, such as retention.ms=7d; may be repeated."
+            flag "--config" "name=value" "A topic configuration, such as retention.ms=7d; may be repeated."
             flag
                 "--assignment"
                 "brokers"
@@ -105,15 +99,15 @@ module internal ClientCommands =
             flag "--config" "name=value" "A configuration to set, such as retention.ms=7d; may be repeated."
             flag "--delete-config" "name" "A configuration to reset to its default; may be repeated."
         ]
-        command "topic delete" "Delete topics with all their records. On Tansu, `tansu topic undelete` can recover them." [
-            flag "" "name" "The topic to delete, with all its records; may be repeated."
-            flag "--if-exists" "" "Do not fail if the topic does not exist."
-        ]
+        command
+            "topic delete"
+            "Delete topics with all their records. On Tansu, `tansu topic undelete` can recover them."
+            [
+                flag "" "name" "The topic to delete, with all its records; may be repeated."
+                flag "--if-exists" "" "Do not fail if the topic does not exist."
+            ]
         command "topic delete-records" "Delete the oldest records of topics." [
-            flag
-                ""
-                "name:partitions"
-                "A topic, or some of its partitions, such as orders:0,2; may be repeated."
+            flag "" "name:partitions" "A topic, or some of its partitions, such as orders:0,2; may be repeated."
             flag
                 "--before"
                 "position"
@@ -144,7 +138,10 @@ module internal ClientCommands =
         command "group describe" "Show members, assignments, committed offsets and lag of consumer groups." [
             flag "" "name" "The group to describe; may be repeated. [default: all]"
             flag "--members" "" "Show only the members, without offsets and lag."
-            flag "--duration" "seconds" "Sample again after this time, and report whether each group is catching up or falling behind."
+            flag
+                "--duration"
+                "seconds"
+                "Sample again after this time, and report whether each group is catching up or falling behind."
         ]
         command "group reset-offsets" "Set the committed offsets of consumer groups that have no active members." [
             flag "" "name" "The group, which must have no active members; may be repeated."
@@ -195,16 +192,28 @@ module internal ClientCommands =
             "Raise the format level of a Tansu cluster. Older versions cannot open its store afterwards."
             [
                 flag "--dry-run" "" "Only show what the upgrade would enable."
-                flag "--force" "" "Upgrade even if older brokers are still running. They exit when they see the new format level."
+                flag
+                    "--force"
+                    ""
+                    "Upgrade even if older brokers are still running. They exit when they see the new format level."
             ]
-        command "cluster add-shards" "Add shards to a Tansu cluster, for new topics and new partitions. Existing data stays in place." [
-            flag "" "count" "How many shards to add. Shards cannot be removed."
-            flag "--dry-run" "" "Only check that the shards can be added."
-        ]
-        command "cluster set-history" "Set the recovery window: how far back a Tansu cluster can undelete, restore and fork." [
-            flag "" "length" "A duration of up to 366d, such as 12h or 7d; 0 to disable point-in-time recovery; or 'default' to use --gc-grace."
-            execute
-        ]
+        command
+            "cluster add-shards"
+            "Add shards to a Tansu cluster, for new topics and new partitions. Existing data stays in place."
+            [
+                flag "" "count" "How many shards to add. Shards cannot be removed."
+                flag "--dry-run" "" "Only check that the shards can be added."
+            ]
+        command
+            "cluster set-history"
+            "Set the recovery window: how far back a Tansu cluster can undelete, restore and fork."
+            [
+                flag
+                    ""
+                    "length"
+                    "A duration of up to 366d, such as 12h or 7d; 0 to disable point-in-time recovery; or 'default' to use --gc-grace."
+                execute
+            ]
         command "audit" "Show the audit trail of a Tansu cluster: who changed topics, configs, ACLs, users and quotas." [
             flag "" "word" "Only changes that contain this word, such as a topic or a user; may be repeated."
             flag "--count" "changes" "How many of the newest changes to show. [default: 100]"
@@ -213,19 +222,13 @@ module internal ClientCommands =
 
     let private configs = [
         command "config get" "Show configurations of a topic, a broker or a consumer group." [
-            flag
-                ""
-                "name"
-                "The configuration to show; may be repeated. [default: all that are set explicitly]"
+            flag "" "name" "The configuration to show; may be repeated. [default: all that are set explicitly]"
             yield! owners
             flag "--all" "" "Also show the configurations that have their default values."
             flag "--describe" "" "Also show the type, the synonyms and the documentation of each configuration."
         ]
         command "config set" "Set or delete configurations of a topic, a broker or a consumer group." [
-            flag
-                ""
-                "name=value"
-                "The configuration to set; an empty value resets it to its default; may be repeated."
+            flag "" "name=value" "The configuration to set; an empty value resets it to its default; may be repeated."
             yield! owners
             flag "--delete" "name" "A configuration to reset to its default; may be repeated."
         ]
@@ -412,10 +415,7 @@ module internal ClientCommands =
                 "The source cluster: host:port, separated by commas. For TLS or SASL, add the prefix tls://, \
                  sasl+tcp:// or sasl+tls://."
             flag "" "to" "The target cluster, in the same form."
-            flag
-                "--topic"
-                "pattern"
-                "A topic, or a pattern with * and ?; may be repeated. Alias: -t. [default: all]"
+            flag "--topic" "pattern" "A topic, or a pattern with * and ?; may be repeated. Alias: -t. [default: all]"
             flag
                 "--rename"
                 "old=new"
@@ -474,12 +474,19 @@ module internal ClientCommands =
             command "connections close" "Close a client connection. The client may reconnect." [
                 flag "" "id" "The connection id, from `tansu connections`."
             ]
-            command "cost" "Estimate the monthly cost of a Tansu cluster, and suggest the setting that would save the most." [
-                flag "" "price" $"Override a list price: {GivenPrice.Allowed}."
-            ]
-            command "support-bundle" "Collect versions, settings, warnings and metrics from all Tansu brokers for a bug report." [
-                flag "" "file" "The file to create. [default: tansu-support-TIME.json, or standard output with --json]"
-            ]
+            command
+                "cost"
+                "Estimate the monthly cost of a Tansu cluster, and suggest the setting that would save the most."
+                [ flag "" "price" $"Override a list price: {GivenPrice.Allowed}." ]
+            command
+                "support-bundle"
+                "Collect versions, settings, warnings and metrics from all Tansu brokers for a bug report."
+                [
+                    flag
+                        ""
+                        "file"
+                        "The file to create. [default: tansu-support-TIME.json, or standard output with --json]"
+                ]
         ]
 
     let private erase =
@@ -493,10 +500,7 @@ module internal ClientCommands =
     let private preview =
         command "lake preview" "Show the columns and first rows that a topic's table would have. Nothing is written." [
             flag "" "topic" "The topic, whose oldest records are read."
-            flag
-                "--config"
-                "name=value"
-                "A configuration to try, such as tansu.lake.schema=infer; may be repeated."
+            flag "--config" "name=value" "A configuration to try, such as tansu.lake.schema=infer; may be repeated."
             flag "--count" "count" "The maximum number of rows to show. [default: 10]"
         ]
 
@@ -519,7 +523,10 @@ module internal ClientCommands =
              the standby."
             [
                 execute
-                flag "--no-check" "" "Before the switchover, only list the standby's objects instead of reading all its records."
+                flag
+                    "--no-check"
+                    ""
+                    "Before the switchover, only list the standby's objects instead of reading all its records."
             ]
     ]
 
@@ -565,10 +572,13 @@ module internal ClientCommands =
                 flag "" "standby" "The standby: a URL or a directory. [environment: STANDBY_STORE]"
                 flag "--data-store" "url" "The standby's data store, if it has one. [environment: DATA_STORE]"
             ]
-            command "standby lost" "List the records lost in a failover: those that exist only in the old primary store." [
-                flag "" "old" "The old primary store."
-                flag "" "promoted" "The store that was promoted."
-            ]
+            command
+                "standby lost"
+                "List the records lost in a failover: those that exist only in the old primary store."
+                [
+                    flag "" "old" "The old primary store."
+                    flag "" "promoted" "The store that was promoted."
+                ]
         ]
 
     /// Lines that show the usual uses of a command.

@@ -162,8 +162,7 @@ module internal ClientReading =
 
         // Never repeat such an address: it may have a password.
         if text.Contains '@' then
-            refuse
-                $"{name}: the user and the password belong in {prefix}BOOTSTRAP_USER and {prefix}BOOTSTRAP_PASSWORD"
+            refuse $"{name}: the user and the password belong in {prefix}BOOTSTRAP_USER and {prefix}BOOTSTRAP_PASSWORD"
 
         let text = expanded variable name text
 
@@ -222,8 +221,7 @@ module internal ClientReading =
             assignments.Length > 0
             && (has "--partitions" typed || has "--replication-factor" typed)
         then
-            refuse
-                "--assignment cannot be combined with --partitions or --replication-factor"
+            refuse "--assignment cannot be combined with --partitions or --replication-factor"
 
         CreateTopics(
             named "topic" typed,
@@ -519,8 +517,7 @@ module internal ClientReading =
             refuse "no user specified"
 
         if wanted.Grants.Length = 0 then
-            refuse
-                "no resource specified: use --topic, --group, --transactional-id or --cluster"
+            refuse "no resource specified: use --topic, --group, --transactional-id or --cluster"
 
         if wanted.Grants |> Array.exists (fun grant -> grant.Operation = "any") then
             refuse "no operation specified: use --producer, --consumer or --operation"

@@ -12,8 +12,7 @@ module internal StoreReading =
         if Value.mayBePath text then
             LocalPaths.ToStoreUrl text
         elif Regex.IsMatch(text, "^(memory|null)://") then
-            refuse
-                $"{name}: {text.Split(':')[0]}:// cannot be read by another process: specify a persistent store"
+            refuse $"{name}: {text.Split(':')[0]}:// cannot be read by another process: specify a persistent store"
         elif (Value.storageEngine text).IsOk then
             text
         else

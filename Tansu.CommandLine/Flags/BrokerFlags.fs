@@ -127,7 +127,9 @@ let Rack =
              Kafka: broker.rack."
 
     rack.Variable <- "BROKER_RACK"
-    rack |> explained "See [zones](../operations/high-availability.md#availability-zones)."
+
+    rack
+    |> explained "See [zones](../operations/high-availability.md#availability-zones)."
 
 let private subnets (text: string) =
     let read = [|
@@ -270,7 +272,8 @@ let WebConsoleToken =
         "An access token for the web console. It grants access from any address, and is then required on localhost \
          too. With random, the broker generates a token and prints it once. Your own token must be set in the \
          environment variable."
-    |> explained "The token does not bypass authentication or ACLs. See [console tokens](../operations/console.md#access-token)."
+    |> explained
+        "The token does not bypass authentication or ACLs. See [console tokens](../operations/console.md#access-token)."
 
 let private tls = "TLS"
 

@@ -48,7 +48,8 @@ module internal Listeners =
         match tryProtocol Listener.KafkaNameOf scheme with
         | Some protocol -> $"; Kafka's {scheme.ToUpperInvariant()} is {Listener.SchemeOf protocol} here"
         | None when Regex.IsMatch(rest, @"[\s;]") -> "; separate listeners with commas"
-        | None when rest.StartsWith("://:", StringComparison.Ordinal) -> "; use the host [::] to listen on all addresses"
+        | None when rest.StartsWith("://:", StringComparison.Ordinal) ->
+            "; use the host [::] to listen on all addresses"
         | None when Regex.IsMatch(scheme, @"^[A-Z0-9_]+\z") ->
             $"; the listener name goes before the URL, as in {scheme}=tcp://host:port"
         | None -> ""
@@ -171,7 +172,8 @@ module internal Listeners =
         | Ok listeners ->
             match clash listeners with
             | Some(one, other) ->
-                Error $"a different port for each listener, but '{one.Name}' and '{other.Name}' both have {one.Address.Port}"
+                Error
+                    $"a different port for each listener, but '{one.Name}' and '{other.Name}' both have {one.Address.Port}"
             | None -> Ok listeners
 
     /// Says why an address belongs to none of the listeners.

@@ -88,7 +88,8 @@ module FormatLevel =
             ValueSome(InvalidUpdateVersion $"Invalid update version {wanted} for feature {Feature}. {reason}")
 
         if wanted < present then
-            refuse $"The format level is {present} and cannot be lowered, because the store already contains entries in that format."
+            refuse
+                $"The format level is {present} and cannot be lowered, because the store already contains entries in that format."
         elif wanted > Highest then
             refuse $"This broker supports format levels {Lowest} to {Highest}. Install a newer version of Tansu first."
         else

@@ -112,7 +112,8 @@ module Remains =
             table $"{report.TableLake}/{topic.Name}"
 
         if cleanup.KeptFrom.IsSome && Seq.exists waits indexes then
-            remain "expired and replaced records are waiting to be written to its table: see `tansu lake status`, and erase again"
+            remain
+                "expired and replaced records are waiting to be written to its table: see `tansu lake status`, and erase again"
 
         match LakeRules.originsOf state topic.Id |> Array.tryFindBack hasMoreThan with
         | Some origin ->

@@ -175,7 +175,8 @@ module TopicParts =
 
             if was = is then
                 if not (after.AppendsTypeName || exists is) then
-                    ReturnStep.Warn $"The subject {is} no longer exists. The topic rejects every {part} until you register it."
+                    ReturnStep.Warn
+                        $"The subject {is} no longer exists. The topic rejects every {part} until you register it."
             elif after.AppendsTypeName then
                 ReturnStep.Warn $"Each new {part} needs a subject that begins with {is} instead of {was}."
             elif exists is then

@@ -42,7 +42,9 @@ module RegistryRules =
             Registered { Number = number; Id = id; SchemaGuid = schemaGuid; IsDeleted = false }
 
         if number <= 0 || id <= 0 then
-            refuse RegistryError.NotPermitted $"IDs and versions must be between 1 and {Int32.MaxValue}. Use another context."
+            refuse
+                RegistryError.NotPermitted
+                $"IDs and versions must be between 1 and {Int32.MaxValue}. Use another context."
         elif not (state.Schemas.ContainsKey schemaGuid) then
             decided [| SchemaStored(schemaGuid, wanted.ContentHashes, wanted.Content); added |] reply
         elif hasHash wanted.ContentHashes.Whole state schemaGuid then
@@ -130,7 +132,9 @@ module RegistryRules =
                 RegistryError.NotPermitted
                 $"Subject {subject} is not in import mode. Omit the id, or set the mode to IMPORT."
         | ValueNone, _ when isImport ->
-            refuse RegistryError.NotPermitted $"Subject {subject} is in import mode. Specify an id, or set the mode to READWRITE."
+            refuse
+                RegistryError.NotPermitted
+                $"Subject {subject} is in import mode. Specify an id, or set the mode to READWRITE."
         | _ when
             hasChanged false subject
             || Registry.config subject state <> wanted.CheckedConfig

@@ -130,8 +130,7 @@ module Acl =
         if String.IsNullOrEmpty host then
             Error "Host pattern cannot be null or empty"
         elif isRange host && (tryRange host).IsNone then
-            Error
-                $"Invalid CIDR notation '{host}': expected an address and a prefix length, such as 10.0.0.0/8"
+            Error $"Invalid CIDR notation '{host}': expected an address and a prefix length, such as 10.0.0.0/8"
         else
             Ok()
 

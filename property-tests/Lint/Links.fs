@@ -13,7 +13,9 @@ let private read (page: string) =
 let private filesLike (pattern: string) =
     Machine.filesBelow "" |> List.filter (fun path -> Regex.IsMatch(path, pattern))
 
-let private headings page = [ for found in Regex.Matches(read page, "(?m)^#+ (.*)") -> found.Groups[1].Value ]
+let private headings page = [
+    for found in Regex.Matches(read page, "(?m)^#+ (.*)") -> found.Groups[1].Value
+]
 
 let private anchorOf (heading: string) =
     Regex.Replace(heading.ToLowerInvariant(), @"[^\w -]", "").Replace(' ', '-')
@@ -36,7 +38,8 @@ let private mentionsIn (file: string) = [
 
 let private exists (path: string, anchor: string) =
     Path.Exists(fullPath path)
-    && (anchor = "" || headings path |> List.exists (fun heading -> anchorOf heading = anchor))
+    && (anchor = ""
+        || headings path |> List.exists (fun heading -> anchorOf heading = anchor))
 
 let private expectIntact (targetsOf: string -> (string * string) list) (files: string list) =
     Expect.isNonEmpty (List.collect targetsOf files) "links"

@@ -70,7 +70,8 @@ let private findings (path: string) (content: string) = [
 ]
 
 let private userFacing =
-    Regex @"\.md$|^Tansu\.(?!Codec/Generat).*\.(cs|fs|js|html)$|^docs/.*\.(yml|json)$|^packaging/helm/|^(fly\.toml|compose\.yaml)$"
+    Regex
+        @"\.md$|^Tansu\.(?!Codec/Generat).*\.(cs|fs|js|html)$|^docs/.*\.(yml|json)$|^packaging/helm/|^(fly\.toml|compose\.yaml)$"
 
 let tests =
     testList "phrases" [

@@ -159,7 +159,10 @@ module ShareRules =
             |> GroupChange.remove [| memberId |]
             |> answer (ShareReply.Beaten(beat.BeatEpoch, ValueNone))
         elif beat.BeatEpoch > (ShareState.ofGroup group).SharedAtEpoch then
-            refuse (FencedMemberEpoch "The member epoch is greater than the group epoch. The member must rejoin with epoch 0.")
+            refuse (
+                FencedMemberEpoch
+                    "The member epoch is greater than the group epoch. The member must rejoin with epoch 0."
+            )
         elif not isMember && group.Members.Count >= maxSize then
             refuse GroupMaxSizeReached
         else

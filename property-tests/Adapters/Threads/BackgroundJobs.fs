@@ -117,7 +117,12 @@ let tests =
                 Expect.isTrue (pause > most / 2.0 - 0.01 && pause < most + 0.11) $"{pause} s, of at most {most}"
 
             let failures = bench.Runs.Length - 1
-            Expect.equal bench.Notices (List.replicate failures "background job 'job' failed and will be retried: late") "notices"
+
+            Expect.equal
+                bench.Notices
+                (List.replicate failures "background job 'job' failed and will be retried: late")
+                "notices"
+
             let counts = Seq.exactlyOne bench.Runner.Counts
             Expect.equal counts (JobCounts("job", int64 bench.Runs.Length, int64 failures)) "counts")
 

@@ -256,7 +256,9 @@ let private tokens =
             [
                 "expired", issuing.Sign(claims -60 ""), "expired"
                 "too early", issuing.Sign(claims 600 $",\"nbf\":{seconds 300}"), "not valid yet"
-                "never expires", issuing.Sign $$"""{"sub":"anna","iss":"{{issuer}}","aud":"tansu"}""", "no expiration time"
+                "never expires",
+                issuing.Sign $$"""{"sub":"anna","iss":"{{issuer}}","aud":"tansu"}""",
+                "no expiration time"
                 "a text as the end", issuing.Sign $$"""{"sub":"anna","exp":"{{seconds 60}}"}""", "malformed"
                 "another issuer", issuing.Sign((claims 60 "").Replace(issuer, issuer + "/")), "wrong token issuer"
                 "another audience", issuing.Sign((claims 60 "").Replace("tansu", "tansu/")), "wrong token audience"

@@ -57,5 +57,13 @@ let tests =
         testCase "keep their rows under an even load"
         <| fun () ->
             let names = among 3000 ignore |> List.map _.Name |> set
-            Expect.equal names (set [ TallyTable.Others; for index in 1..1000 do $"quiet-{index}" ]) "names"
+
+            Expect.equal
+                names
+                (set [
+                    TallyTable.Others
+                    for index in 1..1000 do
+                        $"quiet-{index}"
+                ])
+                "names"
     ]

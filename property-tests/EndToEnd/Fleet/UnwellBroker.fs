@@ -48,7 +48,10 @@ let tests =
         Expect.equal (readiness struck) HttpStatusCode.ServiceUnavailable "the broker asks the store itself"
         untilLeaders [ 1 ]
         soon "the client is dismissed" (fun () -> not (isServed client.Metadata))
-        soon "the log says why" (fun () -> struck.Process.Log.Contains "are failing or slow on this broker, but not on others")
+
+        soon "the log says why" (fun () ->
+            struck.Process.Log.Contains "are failing or slow on this broker, but not on others")
+
         Expect.equal (well.Metric "tansu_unwell", struck.Metric "tansu_unwell") (0.0, 1.0) "the metric"
         well.Connect().Produce 10
 

@@ -12,7 +12,8 @@ open Tansu.PropertyTests.EndToEnd.StandbyScene
 open Tansu.PropertyTests.Stores
 
 let private linesOf (heading: string) =
-    let page = File.ReadAllText(Path.Combine(Machine.repository, "docs/operations/disaster-recovery.md"))
+    let page =
+        File.ReadAllText(Path.Combine(Machine.repository, "docs/operations/disaster-recovery.md"))
 
     let block =
         Regex.Match(page, $"# {heading}\n.*?```sh\n(.*?)\n```", RegexOptions.Singleline)
@@ -66,7 +67,12 @@ let private disk =
         operator.Type "rm -r /srv/tansu/data" |> ignore
         operator.Follow "A lost disk" |> ignore
         Expect.equal (valuesAt operator.Broker) [ "one" ] "after the failover"
-        Expect.stringContains (operator.Follow "The way back") "s3://test/west/tansu is now the standby" "the switchover"
+
+        Expect.stringContains
+            (operator.Follow "The way back")
+            "s3://test/west/tansu is now the standby"
+            "the switchover"
+
         operator.CrashAfter "two"
 
         operator.Type "cp -a /srv/tansu/data /srv/tansu/snapshot" |> ignore

@@ -150,7 +150,12 @@ let private secured (scene: Scene) =
 
     expectAll reader
     Expect.stringContains (register reader "refused").Error "is a read-only standby" "the registry's refusal"
-    Expect.stringContains (string ((root reader).Send("POST", "topics?topic=x"))) "is a read-only standby" "the console's refusal"
+
+    Expect.stringContains
+        (string ((root reader).Send("POST", "topics?topic=x")))
+        "is a read-only standby"
+        "the console's refusal"
+
     reader.Process.Kill()
 
     use idle =

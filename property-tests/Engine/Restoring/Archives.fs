@@ -186,8 +186,13 @@ let tests =
             broker.Delete "t"
             world.Clock.Pass 1000L
 
-            for command in [ DeleteGroup; AskShare(ShareCommand.SetOffsets [| { OffsetOf = jobs; StartsAt = 0L } |]) ] do
-                broker.Submit(broker.Cluster.ShardOf "kept", AskGroup("kept", command)) |> ignore
+            for command in
+                [
+                    DeleteGroup
+                    AskShare(ShareCommand.SetOffsets [| { OffsetOf = jobs; StartsAt = 0L } |])
+                ] do
+                broker.Submit(broker.Cluster.ShardOf "kept", AskGroup("kept", command))
+                |> ignore
 
             let plan = broker.Restore("t", "t", None)
             Expect.isEmpty plan.Groups "groups"

@@ -91,6 +91,14 @@ let documented () =
     let ownFiles (block: string) =
         block.Replace("x64", own).Replace("amd64", architecture own).TrimEnd()
 
-    match EndToEnd.GroupHelloWorld.commands "docs/getting-started/install.md" |> List.map ownFiles with
-    | [ tarball; tool; uninstall; debian ] -> {| tarball = tarball; tool = tool; uninstall = uninstall; debian = debian |}
+    match
+        EndToEnd.GroupHelloWorld.commands "docs/getting-started/install.md"
+        |> List.map ownFiles
+    with
+    | [ tarball; tool; uninstall; debian ] -> {|
+        tarball = tarball
+        tool = tool
+        uninstall = uninstall
+        debian = debian
+      |}
     | blocks -> failtest $"the page has {blocks.Length} blocks of commands"

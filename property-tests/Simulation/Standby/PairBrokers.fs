@@ -47,13 +47,7 @@ type PairBroker(number: int, pair: Pair) =
         if text.Contains "is resynchronizing" then
             findings.Count "standbys that have missed trimmed entries"
 
-        let alarms = [
-            "is older than its standby"
-            "diverged"
-            "is a copy"
-            "corrupt"
-            "has lost"
-        ]
+        let alarms = [ "is older than its standby"; "diverged"; "is a copy"; "corrupt"; "has lost" ]
 
         if not (hasCopy || pair.IsRewound) && alarms |> List.exists text.Contains then
             findings.Violation $"false alarm of {name}: {text}"

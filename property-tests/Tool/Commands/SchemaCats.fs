@@ -111,7 +111,12 @@ let private mixed (scene: Scene) =
     let ran = scene.Cat($"consume m --decode --registry {scene.Url}", "")
     let expected = "{'id':1} {'id':2} {'id':3} 0000ca 0000\001a\uFFFD plain "
     Expect.equal (ran.Output.Replace('\000', '0').Replace('"', '\'').Replace('\n', ' ')) expected "all records"
-    Expect.isMatch ran.Error "offset 3: the value and others like it are printed undecoded.*the registry has no schema 99" "an unknown id"
+
+    Expect.isMatch
+        ran.Error
+        "offset 3: the value and others like it are printed undecoded.*the registry has no schema 99"
+        "an unknown id"
+
     Expect.stringContains ran.Error "offset 4: the value and others like it are printed undecoded" "a damaged datum"
     Expect.equal (scene.Ok "consume m --from 1 --count 2") [ "{'id':2}"; "{'id':3}" ] "a part of a batch"
 

@@ -91,10 +91,7 @@ let private parsing = [
         "mine/data"
         []
         "mine data  https://mine.blob.core.windows.net/ AzureIdentity"
-    misunderstood "no container" "mine" [ secret ] [
-        "or container name"
-        "azure://account/container/prefix"
-    ]
+    misunderstood "no container" "mine" [ secret ] [ "or container name"; "azure://account/container/prefix" ]
     misunderstood "an account that cannot exist" "My-Account/data" [ secret ] [ "invalid account name" ]
     misunderstood "a container that cannot exist" "mine/a--b" [ secret ] [ "or container name" ]
     misunderstood "a prefix that could leave the store" "mine/data/a/../b" [ secret ] [ "prefix"; "is invalid" ]

@@ -435,7 +435,10 @@ let private patience =
                 trouble.Tell $"failure {number}"
                 clock.Advance(TimeSpan.FromSeconds 1.0)
 
-            Expect.sequenceEqual told [ "failure 1"; "failure 61 (59 more failures since this was last logged)" ] "lines"
+            Expect.sequenceEqual
+                told
+                [ "failure 1"; "failure 61 (59 more failures since this was last logged)" ]
+                "lines"
     ]
 
 let tests =

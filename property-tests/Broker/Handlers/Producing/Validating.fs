@@ -164,7 +164,12 @@ let tests =
         deskTest "each record without a schema of the subject is named, and only its batch is refused" (fun desk ->
             task {
                 let! _ = desk.Create("users", 2, [ framed ])
-                do! expect desk "users" (values [ named 1 ada ]) [ 0, "uses schema 1, which is not registered under subject users-value" ]
+
+                do!
+                    expect desk "users" (values [ named 1 ada ]) [
+                        0, "uses schema 1, which is not registered under subject users-value"
+                    ]
+
                 let! own = register desk "users-value" "AVRO" user
                 let! other = register desk "orders-value" "AVRO" "\"long\""
                 let good = named own.Id "any bytes"B

@@ -145,7 +145,11 @@ let private setting broker =
     let length () =
         number "history.lengthMs" (json (tell broker "cluster --json"))
 
-    Expect.isMatch (tell broker "cluster") @"(?m)^recovery window 1h \(the default\), back to \S+Z, about \d" "the overview"
+    Expect.isMatch
+        (tell broker "cluster")
+        @"(?m)^recovery window 1h \(the default\), back to \S+Z, about \d"
+        "the overview"
+
     Expect.stringContains (tell broker "cluster set-history 25h") "stay in the store 1d longer" "the price"
     Expect.equal (length ()) 3_600_000L "a plan changes nothing"
     tell broker "cluster set-history 7d --execute" |> ignore
@@ -203,7 +207,12 @@ let private permissions =
             Expect.stringContains (expect 1 "anna" line).Error "needs an ACL for Alter on the cluster" line
 
         let shown = expect 0 "anna" "cluster"
-        Expect.equal (shown.Output.Contains "recovery window", shown.Error) (false, "") "the overview is as without a history"
+
+        Expect.equal
+            (shown.Output.Contains "recovery window", shown.Error)
+            (false, "")
+            "the overview is as without a history"
+
         expect 0 "root" "acl create anna --cluster --operation alter" |> ignore
         expect 0 "anna" "topic undelete gone --execute" |> ignore
         Expect.isMatch (expect 0 "root" "audit").Output "User:anna .* restore topic +gone" "the author"
@@ -247,7 +256,11 @@ let private slowStore =
         Expect.equal (steps.IsSet, history.LengthMs) (true, 3_600_000L) "the answer after the progress"
         mock.Rule <- fun _ -> S3Mock.Serve
         Expect.stringContains (tell broker "cluster set-history 7d --execute") "allows only 5.5h" "the plan"
-        Expect.stringContains (tell broker "cluster") "recovery window 5.5h (--erase-within does not allow 7d)" "the overview"
+
+        Expect.stringContains
+            (tell broker "cluster")
+            "recovery window 5.5h (--erase-within does not allow 7d)"
+            "the overview"
 
         mock.Rule <-
             fun request ->
