@@ -42,7 +42,7 @@ let publishing =
                     runBy [ Path.Combine(Machine.repository, "publish") ] scratch.Path [ "PATH", path ] []
 
                 Expect.equal published.exitCode 1 "refused"
-                Expect.stringContains published.error "x64 or arm64 processor, and this is Linux riscv64" "why"
+                Expect.stringContains published.error "x64 or arm64, but this is Linux riscv64" "why"
             })
 
         testCaseTask "compiles for the processor of this machine" (fun () ->

@@ -36,7 +36,7 @@ let tests =
             let folder, ended = made.Value
             Expect.equal (filesIn folder) (packagesOf [ own ] + set [ "tansu"; "SHA256SUMS" ]) "files"
             Expect.equal (summed folder) (packagesOf [ own ]) "checksums"
-            Expect.isMatch ended.error $"not made: .* for {other}.*libssl.a" "the missing library"
+            Expect.isMatch ended.error $"skipped: .* for {other}.*libssl.a" "the missing library"
             Expect.stringContains ended.error $"libssl-dev:{architecture other}" "its package"
 
         testCase "puts the notices into each package that has the program"
