@@ -1,4 +1,4 @@
-/// Runs the public JSON Schema Test Suite, whose files are outside the repository (docs/reference/schema-formats.md).
+/// Runs the public JSON Schema Test Suite, whose files are outside the repository (see CONTRIBUTING.md).
 module Tansu.PropertyTests.Schemas.JsonSuite
 
 open System

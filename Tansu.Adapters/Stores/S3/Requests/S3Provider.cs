@@ -2,7 +2,7 @@
 namespace Tansu.Adapters.Stores;
 
 /// <summary>The form of requests that a provider of S3 wants. The endpoint's host identifies the provider.</summary>
-/// <remarks>docs/guides/storage-s3.md names the providers' documentation, and says what was tried.</remarks>
+/// <remarks>docs/guides/storage-s3.md names the providers' documentation.</remarks>
 internal sealed record S3Provider
 {
     /// <summary>Servers without requirements of their own, such as Ceph and MinIO.</summary>
