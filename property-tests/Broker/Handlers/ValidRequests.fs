@@ -98,6 +98,10 @@ let private verifyPartitions (things: Things) =
         |]
     )
 
+let private operation (asked: Tansu.Client.Operations.ClusterOperation) =
+    let call = Tansu.Client.Operations.OperationCall(asked, Guid.Empty)
+    DescribeConfigsRequest(Resources = [| Tansu.Client.Operations.OperationForm.ResourceOf call |])
+
 let private commitOffset (topicId: Guid) =
     OffsetCommitRequest(
         GroupId = idle,
@@ -419,6 +423,7 @@ let private transactionRequests things = [
 let private groupRequests things = [
     valid 9 (commitOffset Guid.Empty)
     valid 10 (commitOffset things.TopicId)
+    valid 4 (operation (Tansu.Client.Operations.ReadLagTimes(idle, [||])))
     valid
         9
         (OffsetFetchRequest(Groups = [| OffsetFetchRequest.OffsetFetchRequestGroup(GroupId = idle, Topics = null) |]))
@@ -499,12 +504,7 @@ let private groupRequests things = [
         ))
 ]
 
-let private operation (asked: Tansu.Client.Operations.ClusterOperation) =
-    let call = Tansu.Client.Operations.OperationCall(asked, Guid.Empty)
-    DescribeConfigsRequest(Resources = [| Tansu.Client.Operations.OperationForm.ResourceOf call |])
-
 let private clusterRequests = [
-    valid 4 (operation (Tansu.Client.Operations.ReadLagTimes(group, [| topic |])))
     erring [ ErrorCode.UnsupportedVersion ] 4 (operation (Tansu.Client.Operations.Survey("cost", [||])))
     valid 1 (DescribeClusterRequest(IncludeClusterAuthorizedOperations = true))
     valid 3 (DescribeAclsRequest(ResourceTypeFilter = 1y, PatternTypeFilter = 1y, Operation = 1y, PermissionType = 1y))

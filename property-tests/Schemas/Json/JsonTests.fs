@@ -112,7 +112,7 @@ let private widenings = [
     "{'properties':{'a':{'type':'integer'}},'additionalProperties':{'type':'number'}}",
     "{'additionalProperties':{'type':'number'}}",
     "#/properties/a: the reader accepts integer"
-    "{'dependencies':{'a':['b']}}", "{'dependencies':{}}", "requires b beside a"
+    "{'dependencies':{'a':['b']}}", "{'dependencies':{}}", "requires b together with a"
     "{'items':{'type':'integer'}}", "{'items':{'type':'number'}}", "#/items: the reader accepts integer"
     "{'items':[{},{'type':'null'}]}", "{'items':[{}]}", "restricts item 1"
     "{'uniqueItems':true}", "{'type':'array'}", "unique items"
