@@ -71,6 +71,13 @@ internal sealed class Tally(TimeProvider clock, string name, string? user = null
     /// <summary>The growth of a counter in the present interval.</summary>
     public long SinceRoll(Counted counted) => this[counted] - _newer[(int)counted];
 
+    /// <summary>Moves an amount of the present interval to another tally's rates. The counters do not change.</summary>
+    public void MoveTo(Tally other, Counted counted, long amount)
+    {
+        _newer[(int)counted] += amount;
+        other._newer[(int)counted] -= amount;
+    }
+
     /// <summary>Begins a new interval.</summary>
     public void Roll()
     {

@@ -81,14 +81,18 @@ internal sealed class TallyTable(int most, TimeProvider clock)
             from counted in Counters
             from candidate in _candidates[(int)counted].Take()
             let share = candidate.Amount / totals[(int)counted]
-            where share >= MinShare
             orderby share descending
-            select (candidate.Key, share);
-        foreach (var (key, share) in busiest)
+            select (candidate.Key, counted, candidate.Amount, share);
+        foreach (var (key, counted, amount, share) in busiest)
         {
-            if (quietest.TryPeek(out _, out var lowest) && share > 2 * lowest && TryAdd(key))
+            if (share >= MinShare && quietest.TryPeek(out _, out var lowest) && share > 2 * lowest && TryAdd(key))
             {
                 _tallies.TryRemove(quietest.Dequeue(), out _);
+            }
+
+            if (_tallies.TryGetValue(key, out var admitted))
+            {
+                _others.MoveTo(admitted, counted, amount);
             }
         }
     }

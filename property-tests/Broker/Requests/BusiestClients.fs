@@ -54,6 +54,20 @@ let tests =
 
             Expect.contains (among 11_000 flood |> List.map _.Name) "busy" "topics"
 
+        testCase "newcomer has its earlier bytes in its first rates"
+        <| fun () ->
+            let table = TallyTable(1, TimeProvider.System)
+            table.Of("quiet").AddRequest 0
+
+            for _ in 1..10 do
+                table.Of("busy").AddRequest 0
+                table.Of("busy").Add(Counted.BytesIn, 100L)
+
+            table.Roll()
+            table.Of("busy").AddRequest 0
+            let rates = [ for one in table.All -> one.Name, one.RatesOver(1.0, "topic").BytesIn ]
+            Expect.equal rates [ "busy", 1000.0; TallyTable.Others, 0.0 ] "bytes per second"
+
         testCase "keep their rows under an even load"
         <| fun () ->
             let names = among 3000 ignore |> List.map _.Name |> set
