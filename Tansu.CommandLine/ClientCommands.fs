@@ -231,6 +231,19 @@ module internal ClientCommands =
         ]
     ]
 
+    let private files = [
+        command "apply" "Create or update the topics, ACLs and quotas that a file declares. Nothing is deleted." [
+            flag "" "file" "The YAML or JSON file; /dev/stdin for standard input."
+            execute
+        ]
+        command "export" "Print the topics, ACLs and quotas of any Kafka cluster as YAML for `tansu apply`." [
+            flag
+                "--topic"
+                "pattern"
+                "Export only topics that match this pattern with * and ?, and no ACLs or quotas; may be repeated."
+        ]
+    ]
+
     let private users = [
         command "user create" "Create a user for SASL authentication (SCRAM and PLAIN), or change a user's password." [
             flag "" "name" "The user."
@@ -475,7 +488,7 @@ module internal ClientCommands =
                 flag "" "id" "The connection id, from `tansu connections`."
             ]
             command "cost" "Estimate the monthly cost of a Tansu cluster, and suggest the setting that would save the most." [
-                flag "" "price" $"Override a list price: {GivenPrice.Allowed}."
+                flag "" "price" $"Override a list price: {GivenPrice.Allowed}; may be repeated."
             ]
             command "support-bundle" "Collect versions, settings, warnings and metrics from all Tansu brokers for a bug report." [
                 flag "" "file" "The file to create. [default: tansu-support-TIME.json, or standard output with --json]"
@@ -539,10 +552,8 @@ module internal ClientCommands =
         let parent = flag "" "parent" "The store of the cluster that was forked."
 
         [
-            command
-                "restore"
-                "Back up or restore a whole Tansu cluster: copy it, as of a point in time, to another store."
-                [
+            for name, verb in [ "backup", "Back up"; "restore", "Restore" ] do
+                command name $"{verb} a whole Tansu cluster: copy it, as of a point in time, to another store." [
                     yield!
                         stores
                             "The target store. It must be empty, or hold an earlier copy on which no broker has run, \
@@ -584,8 +595,11 @@ module internal ClientCommands =
             "tansu group reset-offsets shop --topic orders --to-earliest --execute"
             "tansu group reset-offsets shop --all-topics --at -10m --execute"
           ]
+        | "apply"
+        | "export" -> [ "tansu export -b kafka:9092 > topics.yaml"; "tansu apply topics.yaml --execute" ]
+        | "backup" -> [ "tansu backup ./tansu-data s3://bucket/backup --execute" ]
         | "restore" -> [
-            "tansu restore ./tansu-data s3://bucket/backup --execute --no-check"
+            "tansu restore s3://bucket/backup ./tansu-data --execute"
             "tansu restore s3://bucket/prod s3://bucket/before --at -10m"
           ]
         | "fork"
@@ -616,6 +630,7 @@ module internal ClientCommands =
         "profile delete"
         "erase"
         "check"
+        "backup"
         "restore"
         "fork"
         "fork release"
@@ -642,6 +657,7 @@ module internal ClientCommands =
         @ groups
         @ transactions
         @ configs
+        @ files
         @ users
         @ acls
         @ quotas

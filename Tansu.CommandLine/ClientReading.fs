@@ -553,6 +553,8 @@ module internal ClientReading =
         | "lake preview" ->
             ShowPreview(theOnly "topic" typed, Array.ofList (sets typed), number "--count" 0 1000 10 typed)
         | "audit" -> ShowAudit(Array.ofList (all "" typed), number "--count" 1 Int32.MaxValue 100 typed)
+        | "apply" -> ApplyFile(theOnly "file" typed, has "--execute" typed)
+        | "export" -> ExportFile(Array.ofList (all "--topic" typed))
         | "topic create" -> OnTopics(createTopics typed)
         | "topic list" when has "--deleted" typed -> OnHistory(ListDeletedTopics(Array.ofList (all "" typed)))
         | "topic list" -> OnTopics(ListTopics(Array.ofList (all "" typed)))

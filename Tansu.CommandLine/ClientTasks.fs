@@ -331,3 +331,7 @@ type ClientTask =
     /// Show the tables of these topics, or of all, and fail if one has a problem.
     | CheckTables of topics: string[]
     | AskAllBrokers of SurveyTask
+    /// Show how the cluster differs from a file, and with `execute` apply the differences.
+    | ApplyFile of path: string * execute: bool
+    /// Print the topics that match these patterns as a file; without patterns all topics, ACLs and quotas.
+    | ExportFile of patterns: string[]

@@ -132,6 +132,10 @@ module internal ArgumentParsing =
             | Some command -> client command arguments
             | None -> invalidArg (nameof command) command
 
+/// Derives defaults for a broker's variables from the settings of another product. The argument has all variables, and
+/// each flag under the name of its variable.
+type VariableImport = delegate of IReadOnlyDictionary<string, string> -> IReadOnlyDictionary<string, string>
+
 /// The `tansu` command line.
 [<AbstractClass; Sealed>]
 type CommandLine private () =
@@ -160,7 +164,10 @@ type CommandLine private () =
     static let refuseArguments (command: string) (line: string) =
         let hint =
             match line.Split '\'' with
-            | [| "unrecognized argument: "; typed; _ |] -> Habits.hint typed (ArgumentParsing.flagsOf command)
+            | [| "unrecognized argument: "; typed; _ |] ->
+                match RustTansu.hintFor typed with
+                | Some hint when command = "broker" -> hint
+                | _ -> Habits.hint typed (ArgumentParsing.flagsOf command)
             | _ -> ""
 
         refuseWith hint $"tansu {command}" line
@@ -198,8 +205,7 @@ type CommandLine private () =
     static let rec unaliased (arguments: string list) =
         match arguments with
         | "help" :: (first :: _ as rest) when not (first.StartsWith '-') -> unaliased (rest @ [ "--help" ])
-        | [ "backup" ] -> [ "restore"; "--help" ]
-        | "backup" :: rest -> "restore" :: rest
+        | [ "backup" ] -> [ "backup"; "--help" ]
         | _ -> arguments
 
     // Without a command, or with flags only, the command is `broker`.
@@ -261,7 +267,7 @@ type CommandLine private () =
                 Choice2Of2(Print(Help.ofCommand command))
             | Some command -> parseCommand command.Name arguments[2..]
 
-    static let settle (variable: string -> string option) (dotEnv: Map<string, string>) (parsed: ParsedArguments) =
+    static let settle (import: Map<string, string> -> (string -> string option) -> string -> string option) (variable: string -> string option) (dotEnv: Map<string, string>) (parsed: ParsedArguments) =
         // The environment takes precedence over the file. An empty variable counts as not set.
         let merged name =
             match variable name with
@@ -346,6 +352,10 @@ type CommandLine private () =
             match StoreReading.drill merged typed with
             | Ok task -> UseStores(task, ClientReading.has "--json" typed, missing)
             | Error line -> refuse "tansu standby drill" line
+        | Client("backup", typed) ->
+            match StoreReading.read "restore" typed with
+            | Ok task -> UseStores(task, ClientReading.has "--json" typed, missing)
+            | Error line -> refuse "tansu backup" line
         | Client("restore" | "fork" | "fork list" | "fork release" | "promote" | "standby lost" as command, typed) ->
             match StoreReading.read command typed with
             | Ok task -> UseStores(task, ClientReading.has "--json" typed, missing)
@@ -363,11 +373,12 @@ type CommandLine private () =
         | Client(command, typed) when command.StartsWith("profile ", StringComparison.Ordinal) ->
             withVariables (fun _ -> merged) (ProfileReading.task merged) command typed
         | Client(command, typed) -> withCluster RecordReading.task command typed
-        | Server(flags, rounds) ->
+        | Server(flags, None) ->
+            match Configuration.broker { Flag = flags.TryFind; Variable = import flags merged } with
+            | Error line -> Refuse($"tansu: {line}", 2)
+            | Ok options -> RunBroker(options, missing)
+        | Server(flags, Some(rounds, json)) ->
             withStore flags.TryFind (fun options ->
-                match rounds with
-                | None -> RunBroker(options, missing)
-                | Some(rounds, json) ->
                     match Value.wholeNumber 1 Verification.MaxRounds rounds with
                     | Ok rounds when TrialReading.isAsked flags ->
                         match TrialReading.read options rounds flags with
@@ -391,11 +402,25 @@ type CommandLine private () =
             Refuse(Array.collect BrokerArguments.split arguments |> Array.fold hide text, exitCode)
         | _ -> command
 
-    /// Reads a command line. `variable` reads the process's environment, and returns null for a variable that is not
-    /// set. `dotEnvText` is the text of the `.env` file; null if there is none.
-    static member Parse
-        (arguments: string array, version: string, variable: Func<string, string | null>, dotEnvText: string | null)
-        : Command =
+    static let withImported (import: VariableImport) (names: string seq) (flags: Map<string, string>) (variable: string -> string option) =
+        let given = Dictionary<string, string>()
+
+        for name in names do
+            given[name] <- defaultArg (variable name) ""
+
+        for flag in BrokerFlags.All |> List.filter (_.Name >> flags.ContainsKey) do
+            given[flag.Variable] <- Value.unquoted flags[flag.Name]
+
+        let imported = import.Invoke given
+
+        fun name ->
+            match variable name, imported.TryGetValue name with
+            | None, (true, value) -> Some value
+            | own, _ -> own
+
+    static let noImport = VariableImport(fun _ -> Map.empty)
+
+    static let parse import (names: string seq) (arguments: string array) version (variable: Func<string, string | null>) (dotEnvText: string | null) =
         let variable name =
             variable.Invoke name |> Option.ofObj |> Option.map Value.unquoted
 
@@ -412,7 +437,16 @@ type CommandLine private () =
         | Choice1Of2 flags ->
             match DotEnv.parse (dotEnvText |> Option.ofObj |> Option.defaultValue "") with
             | Error line -> Refuse($"tansu: {line}", 1)
-            | Ok dotEnv -> settle variable dotEnv flags |> withoutSecrets arguments
+            | Ok dotEnv ->
+                settle (withImported import (Seq.append names dotEnv.Keys)) variable dotEnv flags
+                |> withoutSecrets arguments
+
+    /// Reads a command line. `variable` reads the process's environment, and returns null for a variable that is not
+    /// set. `dotEnvText` is the text of the `.env` file; null if there is none.
+    static member Parse
+        (arguments: string array, version: string, variable: Func<string, string | null>, dotEnvText: string | null)
+        : Command =
+        parse noImport [] arguments version variable dotEnvText
 
     /// Returns a warning for each variable whose name is nearly one that the command reads. `names` are those of the
     /// process's environment. The other parameters are as for `Parse`.
@@ -437,13 +471,20 @@ type CommandLine private () =
 
         Variables.nearMisses known isSet ".env" dotEnv.Keys
         @ Variables.nearMisses known isSet "the environment" names
+        @ [
+            if command.IsRunBroker then
+                for name in Seq.append names dotEnv.Keys |> Seq.distinct do
+                    match RustTansu.hintFor name with
+                    | Some hint when isSet name -> $"warning: {name} is ignored.{hint}"
+                    | _ -> ()
+        ]
 
     /// Reads a command line with this process's environment and the `.env` file of a folder.
     static member ParseHere(arguments: string array, version: string, folder: string) : Command =
-        CommandLine.ParseHere(arguments, version, folder, Action<string> ignore)
+        CommandLine.ParseHere(arguments, version, folder, Action<string> ignore, noImport)
 
-    /// Reads a command line in the same way, and gives `warn` the lines of `NearMisses`.
-    static member ParseHere(arguments: string array, version: string, folder: string, warn: Action<string>) : Command =
+    /// Reads a command line in the same way, and gives `warn` the lines of `NearMisses`. Only a broker calls `import`.
+    static member ParseHere(arguments: string array, version: string, folder: string, warn: Action<string>, import: VariableImport) : Command =
         let path = Path.Combine(folder, ".env")
 
         try
@@ -462,8 +503,8 @@ type CommandLine private () =
                 let variable =
                     Func<string, string | null>(fun name -> Environment.GetEnvironmentVariable name)
 
-                let command = CommandLine.Parse(arguments, version, variable, text)
                 let names = Environment.GetEnvironmentVariables().Keys |> Seq.cast<string>
+                let command = parse import names arguments version variable text
 
                 for line in CommandLine.NearMisses(command, names, variable, text) do
                     warn.Invoke line

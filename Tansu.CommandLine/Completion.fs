@@ -47,7 +47,6 @@ module internal Completion =
             match snd (Habits.leadingFlags before) with
             | group :: name :: _ when (ClientCommands.tryFind $"{group} {name}").IsSome -> $"{group} {name}"
             | first :: _ when first.StartsWith '-' -> "broker"
-            | "backup" :: _ -> "restore"
             | first :: _ -> first
             | [] -> ""
 

@@ -11,32 +11,6 @@ module internal Help =
     // The name and purpose of each command. A name of two words, such as `topic create`, is a command in a group.
     let private commands = [ for command in ClientCommands.all -> command.Name, command.Purpose ]
 
-    // All commands by their jobs. The whole help has to fit 24 lines of 80 columns.
-    let private jobs = [
-        "broker", "run a broker; `tansu` alone does the same"
-        "cluster [upgrade|add-shards|set-history]", "see brokers, versions; manage them"
-        "top|cost|support-bundle|connections [close]", "load, bill, bug report, clients"
-        "cat produce|consume", "write and read records"
-        "topic list|describe|create|alter|delete", "see, manage topics; add partitions"
-        "topic delete-records|undelete|restore", "empty a topic; undo a deletion"
-        "group list|describe", "see consumer groups, their members and lag"
-        "group reset-offsets|delete|delete-offsets", "read again or skip; delete groups"
-        "schema list|show|check|register|config|delete", "see, try and manage schemas"
-        "lake status|preview", "see or try Iceberg and Delta tables"
-        "transaction list|abort", "find and abort hanging transactions"
-        "config get|set", "see and change retention and other settings"
-        "user create|list|delete", "manage SASL users and passwords"
-        "acl create|list|delete", "manage ACLs (permissions)"
-        "quota set|list|delete", "limit the rates of users and clients"
-        "audit|erase", "see who changed what; erase deleted records"
-        "restore|fork [list|release]", "back up, restore or fork a whole cluster"
-        "standby status|drill|switch|lost|detach", "see, test and manage the standby"
-        "promote|mirror", "open a standby; move from or to Kafka"
-        "perf produce|consume|latency", "measure speed: throughput and latency"
-        "profile create|list|use|delete", "save connections to clusters by name"
-        "verify-store|check|dump", "store safety, corruption; support dumps"
-    ]
-
     let private exitCodes =
         "EXIT CODES:\n\
          \x20   0  success\n\
@@ -64,15 +38,10 @@ module internal Help =
         |> List.map (fun (command, _) -> command.Substring(group.Length + 1))
 
     /// The words with which a command may begin.
-    let firstWords () = [
-        yield!
-            jobs
-            |> List.collect (fun (name, _) -> List.ofArray (name.Split(' ').[0].Split '|'))
-            |> List.distinct
-        "backup"
-        "version"
-        "completion"
-    ]
+    let firstWords () =
+        List.distinct [
+            for name, _ in List.collect snd (Overview.sections ()) -> name.Split(' ').[0]
+        ]
 
     /// Suggests a command or a group for a word that is neither.
     let commandHint (typed: string) =
@@ -104,9 +73,17 @@ module internal Help =
 
     /// The text of `tansu --help`.
     let ofAll (version: string) =
-        $"tansu {version}: a Kafka-compatible broker. USAGE: tansu [command] [flags]\n\
-          {lines jobs}\n\
-          -b host:port names the cluster. See also: <command> --help, version, completion."
+        String.concat "\n" [
+            $"tansu {version}: a stateless, Kafka-compatible broker.\n\nUSAGE: tansu [command] [flags]"
+
+            for heading, commands in Overview.sections () do
+                $"\n{heading}"
+
+                for name, summary in commands do
+                    $"    {name.PadRight 20}  {summary}"
+
+            "\nUse -b host:port to select a cluster, and `tansu <command> --help` for details."
+        ]
 
     /// The text of `tansu topic --help` and of other groups.
     let ofGroup (group: string) =
@@ -158,6 +135,31 @@ module internal Help =
                 yield! List.map explained flags
         ]
 
+    // Returns an argument as the usage line shows it. A test compares the brackets with the parser's behavior.
+    let private usageOf (command: ClientCommand) (argument: ClientFlag) =
+        let dots = if argument.Purpose.Contains "may be repeated" then "..." else ""
+
+        match command.Name with
+        | "acl delete"
+        | "acl list"
+        | "audit"
+        | "config get"
+        | "config set"
+        | "connections"
+        | "cost"
+        | "group describe"
+        | "lake status"
+        | "mirror"
+        | "quota delete"
+        | "schema list"
+        | "schema show"
+        | "standby drill"
+        | "support-bundle"
+        | "top"
+        | "topic describe"
+        | "topic list" -> $" [<{argument.Value}>{dots}]"
+        | _ -> $" <{argument.Value}>{dots}"
+
     /// The text of `tansu topic create --help` and of other commands for a cluster.
     let ofCommand (command: ClientCommand) =
         let column =
@@ -167,9 +169,10 @@ module internal Help =
             $"    {(form flag).PadRight(column - 6)}  {wrapped column flag.Purpose}"
 
         let alone =
-            match command.Flags |> List.filter (fun flag -> flag.Flag = "") with
-            | [ repeated ] -> $" <{repeated.Value}>..."
-            | each -> each |> List.map (fun flag -> $" <{flag.Value}>") |> String.concat ""
+            command.Flags
+            |> List.filter (fun flag -> flag.Flag = "")
+            |> List.map (usageOf command)
+            |> String.concat ""
 
         let examples =
             match ClientCommands.examples command.Name with

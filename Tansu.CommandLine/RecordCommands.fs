@@ -66,7 +66,7 @@ module internal RecordCommands =
         flag "--topic" "name" "The topic, as a flag instead of an argument. Alias: -t."
 
     let private topics = [
-        flag "" "topic" "The topics."
+        flag "" "topic" "The topic; may be repeated."
         topic
         flag
             "--from-beginning"

@@ -14,9 +14,12 @@ using Tansu.Engine;
 using Tansu.Engine.Rollbacks;
 using Tansu.Engine.Standby;
 using Tansu.Host.Http;
+using Tansu.Host.KafkaConfig;
 using Tansu.Host.Memory;
 using Tansu.Host.Network;
+using Tansu.Host.Startup;
 using Tansu.Log;
+using Tansu.Tool.Applying;
 using Tansu.Web;
 using Tansu.Web.Http;
 using Tansu.Web.Tables;
@@ -40,12 +43,13 @@ public static class BrokerCommand
 
     /// <summary>Runs a broker until SIGTERM or SIGINT.</summary>
     /// <param name="options">The command line's options.</param>
+    /// <param name="kafka">The translation of Kafka's settings.</param>
     /// <param name="version">The version for the start line.</param>
     /// <param name="startedAt">The <see cref="Stopwatch"/> timestamp at which the program began, for the start
     /// line.</param>
     /// <returns>The exit code: 0 after a signal, 1 if the broker could not start or the store refused to go
     /// on.</returns>
-    public static async Task<int> RunAsync(BrokerOptions options, string version, long startedAt)
+    internal static async Task<int> RunAsync(BrokerOptions options, KafkaImport kafka, string version, long startedAt)
     {
         var log = Logging.Create(options.Get(BrokerFlags.LoggingLevel));
         await using var _ = log.ConfigureAwait(false);
@@ -53,14 +57,15 @@ public static class BrokerCommand
         using var signals = new StopSignals(() => OnSignal(signalled));
         try
         {
-            await ServeAsync(options, version, startedAt, log, signalled.Token).ConfigureAwait(false);
+            await ServeAsync(options, kafka, version, startedAt, log, signalled.Token).ConfigureAwait(false);
             return 0;
         }
         catch (OperationCanceledException) when (signalled.IsCancellationRequested)
         {
             return 0;
         }
-        catch (Exception error) when (error is ListenException or StoreRefusedException or StoreUnavailableException)
+        catch (Exception error) when (error
+            is ListenException or StoreRefusedException or StoreUnavailableException or ClusterFileException)
         {
             log.Fatal("{Reason:l}", error.Message);
             return 1;
@@ -69,11 +74,15 @@ public static class BrokerCommand
 
     private static async Task ServeAsync(
         BrokerOptions options,
+        KafkaImport kafka,
         string version,
         long startedAt,
         Logger log,
         CancellationToken signalled)
     {
+        kafka.Notes.ForEach(note => log.Information("{KafkaSettings:l}", note));
+        kafka.Warnings.ForEach(warning => log.Warning("{KafkaSettings:l}", warning));
+        var tasks = new StartupTasks(options, kafka);
         var heapBytes = MemoryLimit.Apply(
             options.Get(BrokerFlags.MemoryLimit) ?? 0, options.Get(BrokerFlags.CompactionMemory) ?? -1);
         using var outOfMemory = new OutOfMemoryExit(heapBytes);
@@ -81,7 +90,7 @@ public static class BrokerCommand
         var hosts = options.Listeners
             .Where(listener => listener.Encrypts || options.EncryptsHttp)
             .Select(static listener => listener.Told.Host);
-        using var tls = ServerTls.From(options.Tls, hosts, log, TimeProvider.System);
+        using var tls = ServerTls.From(options.Tls, hosts, log, TimeProvider.System, kafka.KeystorePasswords);
         using var disruptions = new Disruptions(TimeProvider.System);
         var network = BrokerWiring.NetworkOf(options, memory) with { Tls = tls, Disruptions = disruptions };
 
@@ -116,6 +125,7 @@ public static class BrokerCommand
             outOfMemory.OnStarted(isDurable: options.Get(BrokerFlags.StorageEngine) is not ("memory://" or "null://"));
             WarnIfOpen(broker, options, log);
             await BrokerWiring.PrepareLoginsAsync(broker).ConfigureAwait(false);
+            await tasks.RunOnceAsync(broker).WaitAsync(signalled).ConfigureAwait(false);
 
             var (surveyor, sampler) = WebWiring.SurveysOf(
                 broker, listeners, metrics, () => tls?.Certificates.EndingSoon(DateTimeOffset.UtcNow));

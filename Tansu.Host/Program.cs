@@ -4,6 +4,7 @@ using Tansu.Codec.Platform;
 using Tansu.Codec.Text;
 using Tansu.CommandLine;
 using Tansu.Host;
+using Tansu.Host.KafkaConfig;
 using Tansu.Tool;
 using Tansu.Tool.Perf;
 using Tansu.Tool.Records;
@@ -21,8 +22,18 @@ if (TrialBroker.IsThisProcess)
     TrialBroker.EndWithParent();
 }
 
-var command = CommandLine.ParseHere(
-    args, version, folder, static line => Console.Error.WriteLine(ControlCharacters.EscapeLine(line)));
+KafkaImport? kafka = null;
+Command command;
+try
+{
+    command = CommandLine.ParseHere(args, version, folder, Warn, given => (kafka = new(given)).Variables);
+}
+catch (KafkaConfigException failure)
+{
+    Array.ForEach(failure.Message.Split('\n'), static line => Warn($"tansu: {line}"));
+    return 2;
+}
+
 ProcessSecrets.Erase(BrokerFlags.AdminPasswordVariable);
 if (command is not (Command.Print or Command.Refuse or Command.RunBroker))
 {
@@ -36,13 +47,18 @@ switch (command)
     case Command.Print print:
         // Scripts read the one line of --version.
         Console.Out.WriteLine(args is ["version"] ? $"{print.text}\ncommit {ProgramVersion.Commit}" : print.text);
+        if (args is ["version"] && OpenSsl.Version is { } openSsl)
+        {
+            Console.Out.WriteLine($"openssl {openSsl}");
+        }
+
         return 0;
     case Command.Refuse refusal:
         Console.Error.WriteLine(refusal.text);
         return refusal.exitCode;
     case Command.RunBroker broker:
         Publish(broker.dotEnv);
-        return await BrokerCommand.RunAsync(broker.options, version, startedAt).ConfigureAwait(false);
+        return await BrokerCommand.RunAsync(broker.options, kafka!, version, startedAt).ConfigureAwait(false);
     case Command.VerifyStore verify:
         Publish(verify.dotEnv);
         return await VerifyStoreCommand.RunAsync(
@@ -77,6 +93,8 @@ switch (command)
     default:
         return 2;
 }
+
+static void Warn(string line) => Console.Error.WriteLine(ControlCharacters.EscapeLine(line));
 
 static TextReader? Terminal() => Console.IsInputRedirected ? null : Console.In;
 

@@ -1,6 +1,7 @@
 using Tansu.Client;
 using Tansu.CommandLine;
 using Tansu.Tool.Admin;
+using Tansu.Tool.Applying;
 using Tansu.Tool.Connecting;
 using Tansu.Tool.Mirror;
 using Tansu.Tool.OnCall;
@@ -72,7 +73,7 @@ internal static class ClusterCommand
                 }
             }
         }
-        catch (KafkaClientException failure)
+        catch (Exception failure) when (failure is KafkaClientException or ClusterFileException)
         {
             answer.Fail(failure.Message);
         }
@@ -116,6 +117,10 @@ internal static class ClusterCommand
                 new LakePreviewCommand(new(client), output).RunAsync(preview, cancellationToken),
             ClientTask.AskAllBrokers survey =>
                 new SurveyCommands(new(client), output).RunAsync(survey.Item, cancellationToken),
+            ClientTask.ApplyFile apply =>
+                new ApplyCommand(client, output, cancellationToken).RunAsync(apply.path, apply.execute),
+            ClientTask.ExportFile export =>
+                new ExportCommand(client, output, cancellationToken).RunAsync(export.patterns),
             ClientTask.ShowAudit audit =>
                 new AuditCommand(new(client), output).RunAsync(audit.words, audit.count, cancellationToken),
             _ => throw new ArgumentOutOfRangeException(nameof(task)),

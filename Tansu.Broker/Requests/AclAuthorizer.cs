@@ -64,14 +64,13 @@ internal sealed class AclAuthorizer(AclSettings settings, Func<CatalogState> cat
     /// <summary>Whether nobody may do anything, since there are no super users and no permissions.</summary>
     public bool IsClosedToAll => settings.SuperUsers.IsEmpty && Current() is { IsOpen: false, HasAcls: false };
 
-    public bool WouldLockOut(RequestContext context, SecurityCommand[] changes)
-    {
-        // The tool and the console warn the operator before the ACL that closes an open cluster.
-        if (context.Connection.IsOwnTool && IsOpenToAll && settings.AllowsWithoutAcl is null)
-        {
-            return false;
-        }
+    // The tool and the console warn the operator before the ACL that closes an open cluster.
+    public bool WouldLockOut(RequestContext context, SecurityCommand[] changes) =>
+        !(context.Connection.IsOwnTool && IsOpenToAll && settings.AllowsWithoutAcl is null) && WouldLockOut(changes);
 
+    /// <summary>Whether no client could administer the cluster after these changes.</summary>
+    public bool WouldLockOut(SecurityCommand[] changes)
+    {
         var after = Lockout.after(catalog().Security, changes);
         var inForce = settings.Within(after);
         var policy = new AclPolicy(

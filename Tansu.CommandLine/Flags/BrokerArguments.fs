@@ -21,7 +21,7 @@ let split (argument: string) =
     | _ -> [| argument |]
 
 let private tryFind (name: string) =
-    BrokerFlags.All |> List.tryFind (fun flag -> flag.Name = name)
+    BrokerFlags.All |> List.tryFind (fun flag -> flag.Name = RustTansu.flagFor name)
 
 let rec private next (values: Map<string, string>) (arguments: string list) =
     match arguments with
@@ -33,7 +33,7 @@ let rec private next (values: Map<string, string>) (arguments: string list) =
         | Some flag, [] -> Mistake $"argument '{name}' must be followed by <{flag.Placeholder}>"
         | Some flag, value :: _ when value = "--help" || (tryFind value).IsSome ->
             Mistake $"parameter '{name}' must be followed by <{flag.Placeholder}>, but was '{value}'"
-        | Some _, value :: rest -> next (values.Add(name, value)) rest
+        | Some flag, value :: rest -> next (values.Add(flag.Name, value)) rest
 
 /// Reads the arguments up to `--help` or the first mistake.
 let read (arguments: string array) =

@@ -154,6 +154,16 @@ let RackCidrs =
          clients that do not report one. Set the same value on all brokers."
     |> explained "See [zones](../operations/high-availability.md#zones)."
 
+let KafkaConfig =
+    flag
+        store
+        "--kafka-config"
+        (Kind.text "source")
+        (Unset "Kafka's settings are ignored, with a warning")
+        "Apply Apache Kafka's broker settings: env for the KAFKA_* variables of the Apache, Confluent and Bitnami \
+         images, or the path of a server.properties file, which those variables override."
+    |> explained "See [replacing Kafka](../guides/replace-kafka.md)."
+
 let private listeners = "Listeners"
 
 let ListenerUrl =
@@ -544,6 +554,15 @@ let SlowClient =
         "The broker closes a connection if its client reads less than 256KiB of pending responses in this time."
 
 let private topics = "Topics"
+
+let Apply =
+    flag
+        topics
+        "--apply"
+        (Kind.text "file")
+        (Unset "not set")
+        "A YAML or JSON file with topics, ACLs and quotas. The broker creates the missing ones before it reports ready."
+    |> explained "See [topics from a file](../guides/topics-from-a-file.md)."
 
 let AutoCreateTopics =
     flag

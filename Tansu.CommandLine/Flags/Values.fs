@@ -98,7 +98,12 @@ module internal Value =
             |> List.exists (fun scheme ->
                 text.StartsWith(scheme, StringComparison.Ordinal) && text.Length > scheme.Length)
 
-        if
+        // The Rust Tansu names its store in memory, as in memory://tansu/.
+        if Regex.IsMatch(text, @"^memory://[\w-]+/\z") then
+            Ok "memory://"
+        elif text.StartsWith("sqlite:", StringComparison.Ordinal) then
+            Error "such as ./tansu-data, in place of the Rust Tansu's SQLite file; `tansu mirror` migrates the data"
+        elif
             isFile
             || isPostgres
             || isObjectStore

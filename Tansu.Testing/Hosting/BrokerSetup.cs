@@ -6,6 +6,8 @@ using Tansu.CommandLine;
 using Tansu.Engine.Copies;
 using Tansu.Engine.Restoring;
 using Tansu.Host;
+using Tansu.Host.Startup;
+using Tansu.Tool.Applying;
 
 namespace Tansu.Testing.Hosting;
 
@@ -17,7 +19,10 @@ internal sealed class BrokerSetup
 
     /// <summary>The beginnings of the settings that this package decides, or that would have no effect.</summary>
     private static readonly string[] Fixed =
-        ["STORAGE_", "DATA_STORE", "LISTENER_", "ADVERTISED_", "METRICS_", "TLS_", "ADMIN_", "MEMORY_LIMIT", "SCHEMA_"];
+    [
+        "STORAGE_", "DATA_STORE", "LISTENER_", "ADVERTISED_", "METRICS_", "TLS_", "ADMIN_", "MEMORY_LIMIT", "SCHEMA_",
+        "KAFKA_",
+    ];
 
     /// <summary>The broker is alone on its memory, and so never waits for other brokers to act first.</summary>
     private static readonly StoreLimits MemoryLimits = new MemoryStore().Limits with { IsShared = false };
@@ -33,6 +38,15 @@ internal sealed class BrokerSetup
         _directory = start.FullPathOf(options.DataDirectory);
         _parent = start.FullPathOf(options.ForkOf);
         Options = Parse(options);
+        try
+        {
+            Tasks = new(Options.With(BrokerFlags.Apply, start.FullPathOf(Options.Get(BrokerFlags.Apply))), kafka: null);
+        }
+        catch (ClusterFileException invalid)
+        {
+            throw new ArgumentException(invalid.Message, invalid);
+        }
+
         var level = Options.Get(BrokerFlags.LoggingLevel);
         Log = log is not null
             ? new LoggerConfiguration().MinimumLevel.Is((LogEventLevel)(int)level)
@@ -42,6 +56,9 @@ internal sealed class BrokerSetup
 
     /// <summary>The options. The first listener is for the relay, and the second for this package's client.</summary>
     public BrokerOptions Options { get; }
+
+    /// <summary>The file of the setting APPLY, for the first start.</summary>
+    public StartupTasks Tasks { get; }
 
     /// <summary>The broker's log.</summary>
     public ILogger Log { get; }

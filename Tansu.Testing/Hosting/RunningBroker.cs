@@ -51,6 +51,7 @@ internal sealed class RunningBroker(Host.Broker broker, KafkaListeners listeners
             broker = await Host.Broker.StartAsync(
                 options, memory, told, setup.Log, setup.Clock, null, CancellationToken.None, setup.OpenStoreAsync);
             await BrokerWiring.PrepareLoginsAsync(broker.Core);
+            await setup.Tasks.RunOnceAsync(broker.Core);
             var apis = RefusingProduceHandler.Into(HandlerList.Create(broker.Core), setup.Faults);
             listeners.Start(BrokerWiring.DispatcherOf(broker.Core, apis));
             setup.Log.Information("Tansu {Version} listens on {Address}, store {Store}", ProgramVersion.Text, relay.Text, broker.Core.StoreDescription);

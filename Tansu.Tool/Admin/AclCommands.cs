@@ -75,7 +75,7 @@ internal sealed class AclCommands(KafkaClient client, CommandOutput output)
     }
 
     /// <summary>Whether the cluster serves everybody because it has no ACL.</summary>
-    private async Task<bool> IsOpenAsync(CancellationToken cancellationToken)
+    public async Task<bool> IsOpenAsync(CancellationToken cancellationToken)
     {
         var metadata = await client.RetryAsync(token => client.MetadataAsync([], token), cancellationToken);
         return await _admin.TryBrokerConfigAsync(metadata.ControllerId, KafkaAdmin.FirstAclConfig, cancellationToken)

@@ -9,9 +9,39 @@ internal sealed record JaasEntry(string Module, IReadOnlyDictionary<string, stri
 {
     /// <summary>Reads an entry such as `PlainLoginModule required username="a" password="b";`.</summary>
     /// <exception cref="FormatException">The text is malformed. The message does not repeat it.</exception>
-    public static JaasEntry Parse(string text)
+    public static JaasEntry Parse(string text) => Read(new(Tokens(text, "=;")));
+
+    /// <summary>Reads the entries of a JAAS file, each with the name of its section, such as KafkaServer.</summary>
+    /// <exception cref="FormatException">The text is malformed. The message does not repeat it.</exception>
+    public static List<(string Section, JaasEntry Entry)> ParseFile(string text)
     {
-        var tokens = new Queue<string>(Tokens(text));
+        var tokens = new Queue<string>(Tokens(text, "=;{}"));
+        var entries = new List<(string, JaasEntry)>();
+        while (tokens.TryDequeue(out var section))
+        {
+            Expect("{");
+            while (tokens.TryPeek(out var next) && next != "}")
+            {
+                entries.Add((section, Read(tokens)));
+            }
+
+            Expect("}");
+            Expect(";");
+        }
+
+        return entries;
+
+        void Expect(string symbol)
+        {
+            if (!tokens.TryDequeue(out var found) || found != symbol)
+            {
+                throw new FormatException($"expected '{symbol}', as in KafkaServer {{ ... }};");
+            }
+        }
+    }
+
+    private static JaasEntry Read(Queue<string> tokens)
+    {
         if (!tokens.TryDequeue(out var name) || !tokens.TryDequeue(out var flag)
             || flag.ToUpperInvariant() is not ("REQUIRED" or "REQUISITE" or "SUFFICIENT" or "OPTIONAL"))
         {
@@ -34,7 +64,7 @@ internal sealed record JaasEntry(string Module, IReadOnlyDictionary<string, stri
     }
 
     // Quoted tokens keep a quotation mark in front, so that ";" in quotes is no end.
-    private static IEnumerable<string> Tokens(string text)
+    private static IEnumerable<string> Tokens(string text, string symbols)
     {
         for (var position = 0; position < text.Length;)
         {
@@ -43,7 +73,7 @@ internal sealed record JaasEntry(string Module, IReadOnlyDictionary<string, stri
             {
                 position++;
             }
-            else if (first is '=' or ';')
+            else if (symbols.Contains(first))
             {
                 position++;
                 yield return first.ToString();
@@ -65,7 +95,7 @@ internal sealed record JaasEntry(string Module, IReadOnlyDictionary<string, stri
             else
             {
                 var start = position;
-                while (position < text.Length && !char.IsWhiteSpace(text[position]) && text[position] is not ('=' or ';'))
+                while (position < text.Length && !char.IsWhiteSpace(text[position]) && !symbols.Contains(text[position]))
                 {
                     position++;
                 }

@@ -15,7 +15,7 @@ internal sealed class TopicMirror(MirrorSide source, MirrorSide target, MirrorTa
     /// <summary>
     /// Configurations that decide which records stay. Even the source's defaults of these are copied.
     /// </summary>
-    private static readonly string[] Essential =
+    public static readonly string[] Essential =
         ["cleanup.policy", "retention.ms", "retention.bytes", "delete.retention.ms", "min.compaction.lag.ms", "max.compaction.lag.ms", "max.message.bytes", "message.timestamp.type"];
 
     /// <summary>Patterns of configurations that depend on the brokers and disks of a cluster.</summary>

@@ -16,15 +16,18 @@ internal sealed class CertificateFiles
     /// <summary>The most bytes of one file. Larger ones are no certificates.</summary>
     private const int MaxFileBytes = 1024 * 1024;
 
-    private readonly List<(string Path, string Text, bool IsNamed)> _files;
+    private readonly List<(string Path, byte[] Bytes, bool IsNamed)> _files;
+    private readonly string[]? _passwords;
 
-    private CertificateFiles(List<(string Path, string Text, bool IsNamed)> files)
+    private CertificateFiles(List<(string Path, byte[] Bytes, bool IsNamed)> files, string[]? passwords)
     {
         _files = files;
+        _passwords = passwords;
         using var hash = IncrementalHash.CreateHash(HashAlgorithmName.SHA256);
-        foreach (var (path, text, _) in files)
+        foreach (var (path, bytes, _) in files)
         {
-            hash.AppendData(Encoding.UTF8.GetBytes($"{path}\0{text}\0"));
+            hash.AppendData(Encoding.UTF8.GetBytes($"{path}\0{bytes.Length}\0"));
+            hash.AppendData(bytes);
         }
 
         Fingerprint = Convert.ToHexString(hash.GetHashAndReset());
@@ -36,14 +39,23 @@ internal sealed class CertificateFiles
     /// <summary>The paths of the files.</summary>
     public IEnumerable<string> Paths => _files.Select(static file => file.Path);
 
+    /// <summary>The files as PEM. Decrypting a keystore is slow, so the check for changes does without it.</summary>
+    private List<(string Path, string Text, bool IsNamed)> Texts => field ??= _files.ConvertAll(file => (
+        file.Path,
+        _passwords is not null && JavaKeystore.IsKeystore(file.Bytes)
+            ? JavaKeystore.ToPem(file.Path, file.Bytes, _passwords)
+            : TextFiles.Decode(file.Bytes),
+        file.IsNamed));
+
     /// <summary>Reads the files.</summary>
     /// <param name="certificates">Files with certificates, or directories, separated by commas.</param>
     /// <param name="keys">Files with keys, or directories, separated by commas; null if they are with the
     /// certificates.</param>
+    /// <param name="passwords">The passwords to try on Java keystores; null to accept only PEM.</param>
     /// <exception cref="TlsFileException">A file cannot be read.</exception>
-    public static CertificateFiles Read(string certificates, string? keys)
+    public static CertificateFiles Read(string certificates, string? keys, string[]? passwords = null)
     {
-        var files = new List<(string Path, string Text, bool IsNamed)>();
+        var files = new List<(string Path, byte[] Bytes, bool IsNamed)>();
         foreach (var path in Split(certificates))
         {
             Add(files, path, isCertificate: true);
@@ -54,7 +66,7 @@ internal sealed class CertificateFiles
             Add(files, path, isCertificate: false);
         }
 
-        return new CertificateFiles(files);
+        return new CertificateFiles(files, passwords);
     }
 
     /// <summary>Splits a list of files or directories.</summary>
@@ -62,13 +74,13 @@ internal sealed class CertificateFiles
 
     /// <summary>Reads a file with certificates or keys.</summary>
     /// <exception cref="TlsFileException">The file cannot be read.</exception>
-    public static string Text(string path)
+    private static byte[] BytesOf(string path)
     {
         try
         {
             return new FileInfo(path).Length > MaxFileBytes
                 ? throw new TlsFileException($"{path}: too large for a certificate")
-                : TextFiles.Decode(File.ReadAllBytes(path));
+                : File.ReadAllBytes(path);
         }
         catch (Exception error) when (error is IOException or UnauthorizedAccessException)
         {
@@ -84,7 +96,7 @@ internal sealed class CertificateFiles
         try
         {
             var loaded = new List<ServerCertificate>();
-            foreach (var (path, text, isNamed) in _files)
+            foreach (var (path, text, isNamed) in Texts)
             {
                 var chain = Chain(path, text);
                 if (chain.Count > 0 && keys.TryGetValue(PublicKey(chain[0]), out var key))
@@ -114,7 +126,7 @@ internal sealed class CertificateFiles
     /// <exception cref="TlsFileException">A certificate is damaged, or there is none.</exception>
     public X509Certificate2Collection LoadAuthorities()
     {
-        X509Certificate2Collection all = [.. _files.SelectMany(static file => Chain(file.Path, file.Text))];
+        X509Certificate2Collection all = [.. Texts.SelectMany(static file => Chain(file.Path, file.Text))];
         return all.Count > 0
             ? all
             : throw new TlsFileException(
@@ -125,7 +137,7 @@ internal sealed class CertificateFiles
     private Dictionary<string, AsymmetricAlgorithm> Keys()
     {
         var keys = new Dictionary<string, AsymmetricAlgorithm>(StringComparer.Ordinal);
-        foreach (var (path, text, _) in _files)
+        foreach (var (path, text, _) in Texts)
         {
             if (Key(path, text) is { } key)
             {
@@ -138,13 +150,13 @@ internal sealed class CertificateFiles
 
     private static string PublicKey(X509Certificate2 certificate) => Convert.ToBase64String(certificate.PublicKey.ExportSubjectPublicKeyInfo());
 
-    private static void Add(List<(string Path, string Text, bool IsNamed)> files, string path, bool isCertificate)
+    private static void Add(List<(string Path, byte[] Bytes, bool IsNamed)> files, string path, bool isCertificate)
     {
         try
         {
             if (!Directory.Exists(path))
             {
-                files.Add((path, Text(path), isCertificate));
+                files.Add((path, BytesOf(path), isCertificate));
                 return;
             }
 
@@ -152,7 +164,7 @@ internal sealed class CertificateFiles
             {
                 if (Path.GetExtension(file) is ".pem" or ".crt" or ".cer" or ".key")
                 {
-                    files.Add((file, Text(file), false));
+                    files.Add((file, BytesOf(file), false));
                 }
             }
         }

@@ -19,16 +19,18 @@ internal sealed class ClientCertificates : IDisposable
 
     /// <param name="auth">Whether clients have to show a certificate.</param>
     /// <param name="options">The files with the CAs of clients, and the rules for principals.</param>
+    /// <param name="passwords">See <see cref="CertificateFiles.Read"/>.</param>
     /// <param name="log">The log, which tells of new CAs.</param>
     /// <param name="timeProvider">The clock for looking at the files again.</param>
     /// <exception cref="TlsFileException">The CAs or rules cannot be used.</exception>
-    public ClientCertificates(TlsClientAuth auth, TlsOptions options, ILogger log, TimeProvider timeProvider)
+    public ClientCertificates(
+        TlsClientAuth auth, TlsOptions options, string[]? passwords, ILogger log, TimeProvider timeProvider)
     {
         _auth = auth;
         _mapping = PrincipalMapping.Parse(options.PrincipalMappingRules);
         _authorities = auth == TlsClientAuth.None ? null : new WatchedFiles<X509Certificate2Collection>(
             "client CAs",
-            () => CertificateFiles.Read(options.ClientAuthorities ?? "", keys: null),
+            () => CertificateFiles.Read(options.ClientAuthorities ?? "", keys: null, passwords),
             static files => files.LoadAuthorities(),
             log,
             timeProvider);

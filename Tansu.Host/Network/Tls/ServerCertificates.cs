@@ -9,10 +9,11 @@ internal sealed class ServerCertificates : IDisposable
 
     /// <summary>Loads the certificates; see <see cref="CertificateFiles.Read"/> for the paths.</summary>
     /// <exception cref="TlsFileException">The files cannot be used.</exception>
-    public ServerCertificates(string certificates, string? keys, ILogger log, TimeProvider timeProvider) =>
+    public ServerCertificates(
+        string certificates, string? keys, string[]? passwords, ILogger log, TimeProvider timeProvider) =>
         _files = new WatchedFiles<List<ServerCertificate>>(
             "TLS certificates",
-            () => CertificateFiles.Read(certificates, keys),
+            () => CertificateFiles.Read(certificates, keys, passwords),
             files => Load(files, log),
             log,
             timeProvider);

@@ -35,8 +35,14 @@ public sealed class ServerTls : IDisposable
     /// <param name="hosts">The hosts to which clients connect, for a certificate that is made here.</param>
     /// <param name="log">The log, which also tells of new certificates.</param>
     /// <param name="timeProvider">The clock for looking at the files again.</param>
+    /// <param name="passwords">The passwords to try on Java keystores; null to accept only PEM.</param>
     /// <exception cref="ListenException">The options or the files cannot be used.</exception>
-    public static ServerTls? From(TlsOptions options, IEnumerable<string> hosts, ILogger log, TimeProvider timeProvider)
+    public static ServerTls? From(
+        TlsOptions options,
+        IEnumerable<string> hosts,
+        ILogger log,
+        TimeProvider timeProvider,
+        string[]? passwords = null)
     {
         if (options.Certificate is null && options.SelfSigned is null)
         {
@@ -45,10 +51,10 @@ public sealed class ServerTls : IDisposable
 
         try
         {
-            var clients = new ClientCertificates(options.ClientAuth, options, log, timeProvider);
+            var clients = new ClientCertificates(options.ClientAuth, options, passwords, log, timeProvider);
             var certificate = options.Certificate ?? TrialCertificate.Ensure(options.SelfSigned!, hosts, log);
-            var own = new ServerCertificates(certificate, options.Key, log, timeProvider);
-            var withoutClients = new ClientCertificates(TlsClientAuth.None, options, log, timeProvider);
+            var own = new ServerCertificates(certificate, options.Key, passwords, log, timeProvider);
+            var withoutClients = new ClientCertificates(TlsClientAuth.None, options, passwords, log, timeProvider);
             return new ServerTls(own, clients, new ServerTls(own, withoutClients, forLogins: null));
         }
         catch (TlsFileException error)

@@ -1,0 +1,200 @@
+using System.Globalization;
+using Tansu.CommandLine;
+using Tansu.Domain;
+
+namespace Tansu.Host.KafkaConfig;
+
+/// <summary>
+/// The translation of Kafka's broker settings for <c>--kafka-config</c>. Without that flag it has only a warning about
+/// them. Decision 0082 has the reasons.
+/// </summary>
+internal sealed class KafkaImport
+{
+    /// <summary>The file that users mount into Apache's image.</summary>
+    private const string ApacheFile = "/mnt/shared/config/server.properties";
+
+    private readonly KafkaSettings _settings;
+    private readonly ListenerSpec[] _listeners = [];
+
+    /// <summary>Translates the settings among a broker's variables.</summary>
+    /// <exception cref="KafkaConfigException">A setting is invalid, or is critical and has no equivalent.</exception>
+    public KafkaImport(IReadOnlyDictionary<string, string> given)
+    {
+        _settings = new(given);
+        if (_settings.Own(BrokerFlags.KafkaConfig)?.Trim() is not { } source)
+        {
+            WarnOfIgnored();
+            return;
+        }
+
+        var file = source != "env" ? source
+            : File.Exists(ApacheFile) ? ApacheFile
+            : _settings.BitnamiFile("server.properties");
+        if (file is not null)
+        {
+            _settings.AddFile(file);
+        }
+
+        CheckDeployment();
+        _listeners = ListenerImport.Translate(_settings);
+        if (Array.FindAll(_listeners, static one => one.HasTls) is [_, ..] withTls)
+        {
+            KeystorePasswords = new TlsImport(_settings, withTls).Translate();
+        }
+
+        if (Array.FindAll(_listeners, static one => one.HasSasl) is [_, ..] withSasl)
+        {
+            Users = new SaslImport(_settings, withSasl).Translate();
+        }
+
+        TranslateAuthorizer();
+        TranslateValues();
+        ReportRest();
+    }
+
+    /// <summary>The defaults for Tansu's variables.</summary>
+    public IReadOnlyDictionary<string, string> Variables => _settings.Variables;
+
+    /// <summary>The cluster-wide topic defaults, by the name of the topic config.</summary>
+    public Dictionary<string, string> TopicDefaults { get; } = [];
+
+    /// <summary>The passwords by user; null without a SASL listener.</summary>
+    public Dictionary<string, string>? Users { get; }
+
+    /// <summary>The passwords of keystores and keys; null without a TLS listener.</summary>
+    public string[]? KeystorePasswords { get; }
+
+    /// <summary>The sentences to log as information.</summary>
+    public List<string> Notes { get; } = [];
+
+    /// <summary>The sentences to log as warnings.</summary>
+    public List<string> Warnings => _settings.Warnings;
+
+    private static string WithEquivalent(KafkaSetting setting) =>
+        KafkaNames.EquivalentOf(setting.Key) is { } equivalent ? $"{setting.Name} (use {equivalent})"
+        : KafkaNames.IsUnneeded(setting.Key) ? $"{setting.Name} (not needed)"
+        : $"{setting.Name} (no equivalent)";
+
+    private static void AddList(List<string> lines, string title, IEnumerable<string> names)
+    {
+        if (string.Join(", ", names) is { Length: > 0 } list)
+        {
+            lines.Add($"{title}: {list}");
+        }
+    }
+
+    /// <summary>Stays silent for variables such as KAFKA_HOME or KAFKA_BROKERS, which other software reads.</summary>
+    private void WarnOfIgnored()
+    {
+        var all = _settings.Unused;
+        if (Array.Exists(all, static one => KafkaNames.EquivalentOf(one.Key) is not null || KafkaNames.IsCritical(one.Key)))
+        {
+            AddList(Warnings, "Kafka settings are ignored unless you set KAFKA_CONFIG=env", all.Select(WithEquivalent));
+        }
+    }
+
+    private void CheckDeployment()
+    {
+        var roles = _settings.Peek("process.roles");
+        if (roles is { Items: ["controller"] })
+        {
+            throw roles.Error("Tansu needs no controller nodes; remove this service");
+        }
+
+        if (_settings.Own(BrokerFlags.StorageEngine) is not null)
+        {
+            return;
+        }
+
+        var quorum = _settings.Peek("controller.quorum.voters") ?? _settings.Peek("controller.quorum.bootstrap.servers");
+        if ((quorum is { Items.Length: > 1 } ? quorum : roles is { Items: ["broker"] } ? roles : null) is { } several)
+        {
+            throw several.Error(
+                "this node is one of several, and each would become a separate cluster. "
+                + "Set STORAGE_ENGINE to a bucket or database that all brokers share");
+        }
+
+        Warnings.Add(
+            $"Data is stored in {Path.GetFullPath("tansu-data")}, not in Kafka's log.dirs. "
+            + "To keep it when the container is replaced, put it on a volume or set STORAGE_ENGINE");
+    }
+
+    private void TranslateAuthorizer()
+    {
+        const string Standard =
+            "org.apache.kafka.metadata.authorizer.StandardAuthorizer kafka.security.auth*.*AclAuthorizer";
+        var flag = BrokerFlags.AllowEveryoneIfNoAclFound;
+        if (_settings.Use("authorizer.class.name") is { } authorizer)
+        {
+            _settings.Variables[flag.Variable] = KafkaNames.Matches(authorizer.Value, Standard)
+                ? "false"
+                : throw authorizer.Error("custom authorizers are not supported; use StandardAuthorizer and ACLs");
+        }
+        else if ((Users is not null || _settings.Peek("super.users") is not null)
+            && _settings.Peek("allow.everyone.if.no.acl.found") is null
+            && (_settings.Own(flag) ?? _settings.Own(BrokerFlags.SuperUsers) ?? _settings.Own(BrokerFlags.AdminUser)) is null)
+        {
+            _settings.Variables[flag.Variable] = "true";
+            Notes.Add("authorizer.class.name is not set, so every client has full access to resources without ACLs");
+        }
+    }
+
+    private void TranslateValues()
+    {
+        // The finest unit comes last and wins, as in Kafka.
+        foreach (var setting in _settings.Unused.OrderByDescending(UnitMsOf))
+        {
+            if (KafkaNames.FlagOf(setting.Key) is { } flag && !HasNoEffect(setting))
+            {
+                _settings.Set(flag, _settings.Use(setting.Key));
+            }
+            else if (KafkaNames.TopicDefaultOf(setting.Key) is { } config)
+            {
+                var value = _settings.Use(setting.Key)!.Value;
+                if (long.TryParse(value, CultureInfo.InvariantCulture, out var number))
+                {
+                    value = number < 0 && config.Name == "retention.ms" ? "-1" : $"{(decimal)number * UnitMsOf(setting)}";
+                }
+
+                var valid = TopicConfig.validate(config.Name, value);
+                TopicDefaults[config.Name] = valid.IsOk ? valid.ResultValue : throw setting.Error(valid.ErrorValue);
+            }
+        }
+
+        static int UnitMsOf(KafkaSetting setting) =>
+            Path.GetExtension(setting.Key) switch { ".hours" => 3_600_000, ".minutes" => 60_000, _ => 1 };
+    }
+
+    /// <summary>Whether a setting asks for Tansu's own behavior, or applies to no listener for clients.</summary>
+    private bool HasNoEffect(KafkaSetting setting)
+    {
+        const string Implied = "log.cleaner.enable=true *ssl.client.auth=none security.protocol=* "
+            + "principal.builder.class=org.apache.kafka.*.DefaultKafkaPrincipalBuilder "
+            + "*.sasl.server.callback.handler.class=org.apache.kafka.*.OAuthBearerValidatorCallbackHandler";
+        bool HasPrefix(string prefix) => setting.Key.StartsWith(prefix, StringComparison.Ordinal);
+        var controllers = _settings.Peek("controller.listener.names")?.Items ?? [];
+        var areListenersKnown = _listeners.Length > 0 && _settings.Own(BrokerFlags.ListenerUrl) is null;
+        return KafkaNames.Matches($"{setting.Key}={setting.Value}", Implied)
+            || (controllers.Select(ListenerSpec.PrefixOf).Any(HasPrefix) && !_listeners.Any(one => HasPrefix(one.Prefix)))
+            || (areListenersKnown && KeystorePasswords is null && (HasPrefix("ssl.") || HasPrefix("tls.")))
+            || (areListenersKnown && Users is null && HasPrefix("sasl."))
+
+            // Kafka's broker ignores this setting without the prefix of a listener and a mechanism.
+            || (Users is { Count: > 0 } && setting.Key == "sasl.jaas.config");
+    }
+
+    private void ReportRest()
+    {
+        var unneeded = Array.FindAll(_settings.Unused, one => KafkaNames.IsUnneeded(one.Key) || HasNoEffect(one));
+        var ignored = _settings.Unused.Except(unneeded).ToList();
+        if (ignored.FindAll(static one => KafkaNames.IsCritical(one.Key)) is [_, ..] critical)
+        {
+            throw new KafkaConfigException(string.Join('\n', critical.Select(static one =>
+                $"{WithEquivalent(one)}: cannot apply this security or retention setting. Remove it to start without it")));
+        }
+
+        AddList(Notes, "Kafka settings applied", _settings.Used.Select(static one => one.Name));
+        AddList(Notes, "Kafka settings not needed", unneeded.Select(static one => one.Name));
+        AddList(Warnings, "Kafka settings ignored", ignored.Select(WithEquivalent));
+    }
+}

@@ -1,0 +1,93 @@
+using System.IO.Enumeration;
+using Tansu.CommandLine;
+using Tansu.Domain;
+
+namespace Tansu.Host.KafkaConfig;
+
+/// <summary>Classifies the settings of Kafka and its images, by <see cref="KafkaSetting.Key"/>.</summary>
+internal static class KafkaNames
+{
+    /// <summary>Settings for replication, KRaft, ZooKeeper, internal topics, local disks and the JVM.</summary>
+    private const string Unneeded =
+        "node.id broker.id* reserved.broker.* process.roles controller.* *kraft* initial.controllers zookeeper.* "
+        + "metadata.* *inter.broker.* sasl.mechanism.controller.* early.start.listeners controlled.shutdown.* "
+        + "*replication.factor *.min.isr min.insync.replicas replica.* num.replica.* *leader.* offsets.topic.* "
+        + "transaction.state.log.* share.coordinator.* log.dir log.dirs *threads* socket.*.buffer.bytes "
+        + "opts *.opts jmx.* *log4j* home version client.listener.name "
+        + "ssl.endpoint.identification.algorithm ssl.*store.type tls.type ssl.secure.random.implementation";
+
+    /// <summary>Settings that decide who gets access, or how long records are kept.</summary>
+    private const string Critical =
+        "*ssl.* tls.* *sasl.* *security* *authoriz* *authentic* *acl* *principal* *jaas* super.* allow.* "
+        + "*.policy.class.name delegation.token.* config.providers* listener.name.* max.connections.* "
+        + "*retention* *cleanup* log.cleaner.enable";
+
+    /// <summary>Settings whose flag has the same name, with dashes.</summary>
+    private const string SameName = "group.* offset* transaction* producer.* max.connections* connections.* "
+        + "delete.topic.enable super.users allow.everyone.* sasl.enabled.mechanisms cluster.id";
+
+    /// <summary>Whether Kubernetes or a Docker link has injected the variable for a service named kafka*.</summary>
+    public static bool IsServiceLink(string name, string value) =>
+        Matches(name, "*_SERVICE_HOST *_SERVICE_PORT* *_PORT_*_TCP* *_PORT_*_UDP* KAFKA_ENV_* KAFKA_NAME")
+        || (Matches(name, "*_PORT") && Matches(value, "tcp://* udp://*"));
+
+    /// <summary>Whether the setting configures something that Tansu does not have.</summary>
+    public static bool IsUnneeded(string key) => Matches(key, Unneeded);
+
+    /// <summary>Whether ignoring the setting could expose or delete data.</summary>
+    public static bool IsCritical(string key) => Matches(key, Critical);
+
+    /// <summary>Whether a text matches one of the space-separated wildcard patterns.</summary>
+    public static bool Matches(string text, string patterns) =>
+        Array.Exists(patterns.Split(' '), pattern => FileSystemName.MatchesSimpleExpression(pattern, text));
+
+    /// <summary>The flag that takes the setting's value unchanged; null if there is none.</summary>
+    public static BrokerFlag? FlagOf(string key) => key switch
+    {
+        "auto.create.topics.enable" => BrokerFlags.AutoCreateTopics,
+        "broker.rack" => BrokerFlags.Rack,
+        "broker.session.timeout.ms" => BrokerFlags.NodeLease,
+        "connection.failed.authentication.delay.ms" => BrokerFlags.FailedAuthenticationDelay,
+        "connections.max.idle.ms" => BrokerFlags.ConnectionIdle,
+        "kraft.cluster.id" => BrokerFlags.ClusterId,
+        "log.retention.check.interval.ms" => BrokerFlags.CompactionInterval,
+        "num.partitions" => BrokerFlags.DefaultPartitions,
+        "sasl.oauthbearer.clock.skew.seconds" => BrokerFlags.OauthClockSkew,
+        "sasl.oauthbearer.expected.audience" => BrokerFlags.OauthAudience,
+        "sasl.oauthbearer.expected.issuer" => BrokerFlags.OauthIssuer,
+        "sasl.oauthbearer.jwks.endpoint.url" => BrokerFlags.OauthJwksUrl,
+        "sasl.oauthbearer.sub.claim.name" => BrokerFlags.OauthPrincipalClaim,
+        "socket.request.max.bytes" => BrokerFlags.MaxRequestBytes,
+        "ssl.principal.mapping.rules" => BrokerFlags.TlsPrincipalMappingRules,
+        _ when Matches(key, SameName) => BrokerFlags.All.FirstOrDefault(one => one.Name == $"--{key.Replace('.', '-')}"),
+        _ => null,
+    };
+
+    /// <summary>The topic config whose default the setting is, in any unit; null if there is none.</summary>
+    public static ConfigDefinition? TopicDefaultOf(string key) => IsUnneeded(key) ? null
+        : TopicConfig.tryFindByBrokerName(key switch
+        {
+            "log.retention.hours" or "log.retention.minutes" => "log.retention.ms",
+            "log.roll.hours" => "log.roll.ms",
+            "log.roll.jitter.hours" => "log.roll.jitter.ms",
+            _ => key,
+        })?.Value;
+
+    /// <summary>The variable or command that replaces a setting; null if there is none.</summary>
+    public static string? EquivalentOf(string key) => key switch
+    {
+        _ when FlagOf(key) is { } flag => flag.Variable,
+        _ when TopicDefaultOf(key) is { } config => $"tansu config set --broker default {config.BrokerSynonym}=...",
+        "log.dir" or "log.dirs" => BrokerFlags.StorageEngine.Variable,
+        _ when IsUnneeded(key) => null,
+        "listeners" or "listener.security.protocol.map" => BrokerFlags.ListenerUrl.Variable,
+        "advertised.listeners" or "advertised.host.name" => BrokerFlags.AdvertisedListenerUrl.Variable,
+        "authorizer.class.name" => BrokerFlags.SuperUsers.Variable,
+        "create.topics" => BrokerFlags.Apply.Variable,
+        _ when Matches(key, "ssl.client.auth tls.client.auth") => BrokerFlags.TlsClientAuthentication.Variable,
+        _ when Matches(key, "*ssl.keystore.* *ssl.key.*") => BrokerFlags.TlsCertificate.Variable,
+        _ when Matches(key, "*.truststore.*") => BrokerFlags.TlsClientCa.Variable,
+        _ when Matches(key, "*.jaas.config client.users client.passwords") => "ADMIN_USER and tansu user create",
+        _ => null,
+    };
+}

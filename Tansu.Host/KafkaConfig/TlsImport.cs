@@ -1,0 +1,77 @@
+using Tansu.CommandLine;
+
+namespace Tansu.Host.KafkaConfig;
+
+/// <summary>Translates Kafka's keystore, truststore and client authentication.</summary>
+/// <param name="settings">The settings.</param>
+/// <param name="listeners">The listeners with TLS; at least one.</param>
+internal sealed class TlsImport(KafkaSettings settings, ListenerSpec[] listeners)
+{
+    /// <summary>The directory of the *_FILENAME and *_CREDENTIALS files in Apache's and Confluent's images.</summary>
+    private const string Secrets = "/etc/kafka/secrets";
+
+    /// <summary>Sets the TLS flags, and returns the passwords of the keystores and keys.</summary>
+    public string[] Translate()
+    {
+        var (named, mounted) = (Named("keystore"), Mounted("keystore.jks") ?? Mounted("keystore.pem"));
+        var isBitnami = named is null && mounted is not null;
+        if ((named?.Value ?? mounted?.Value ?? settings.Own(BrokerFlags.TlsCertificate)
+            ?? settings.Own(BrokerFlags.TlsSelfSigned)) is null)
+        {
+            throw new KafkaConfigException(
+                $"listener {listeners[0].Name} needs a certificate file: set ssl.keystore.location or TLS_CERTIFICATE");
+        }
+
+        settings.Set(BrokerFlags.TlsCertificate, named ?? mounted);
+        settings.Set(BrokerFlags.TlsKey, isBitnami ? Mounted("keystore.key") : null);
+        TranslateClientAuth(isBitnami);
+        settings.UseShared(listeners, "ssl.protocol");
+        if (settings.UseShared(listeners, "ssl.enabled.protocols") is { Items: ["TLSv1.3"] } only)
+        {
+            throw only.Error("Tansu accepts TLSv1.2 and TLSv1.3, and cannot disable either");
+        }
+
+        string?[] passwords =
+        [
+            PasswordOf("keystore"), PasswordOf("key"), PasswordOf("truststore"),
+            settings.Use("certificate.password")?.Value,
+        ];
+        return [.. passwords.OfType<string>().Distinct()];
+    }
+
+    private void TranslateClientAuth(bool isBitnami)
+    {
+        // As in Kafka, ssl.client.auth without a listener's prefix does not apply to SASL listeners.
+        var withoutSasl = Array.FindAll(listeners, static one => !one.HasSasl);
+        var general = settings.Use("ssl.client.auth", "tls.client.auth")
+            ?? (isBitnami ? new("Bitnami's default of KAFKA_TLS_CLIENT_AUTH", "", "required") : null);
+        var auth = withoutSasl.Length == 0 ? null : settings.UseShared(withoutSasl, "ssl.client.auth") ?? general;
+        var truststore = Named("truststore") ?? settings.Use("tls.truststore.file")
+            ?? Mounted("truststore.jks") ?? Mounted("truststore.pem");
+        settings.Set(BrokerFlags.TlsPrincipalMappingRules, settings.UseShared(withoutSasl, "ssl.principal.mapping.rules"));
+        if (auth is not null && !auth.Value.Equals("none", StringComparison.OrdinalIgnoreCase))
+        {
+            settings.Set(BrokerFlags.TlsClientAuthentication, auth);
+            settings.Set(BrokerFlags.TlsClientCa, truststore);
+        }
+    }
+
+    private KafkaSetting? Named(string store)
+    {
+        var location = settings.UseShared(listeners, $"ssl.{store}.location");
+        return settings.Use($"ssl.{store}.filename") is { } file && location is null
+            ? new(file.Name, file.Key, Path.Combine(Secrets, file.Value))
+            : location;
+    }
+
+    private KafkaSetting? Mounted(string name) =>
+        settings.BitnamiFile($"certs/kafka.{name}") is { } path ? new(path, "", path) : null;
+
+    private string? PasswordOf(string owner)
+    {
+        var password = settings.UseShared(listeners, $"ssl.{owner}.password");
+        return settings.Use($"ssl.{owner}.credentials") is { } file
+            ? KafkaSettings.ReadFile(file.Name, Path.Combine(Secrets, file.Value), static text => text.Trim())
+            : password?.Value;
+    }
+}

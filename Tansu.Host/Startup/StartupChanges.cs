@@ -1,0 +1,38 @@
+using Tansu.Adapters.Stores;
+using Tansu.Broker.Access;
+using Tansu.Broker.Core;
+using Tansu.Broker.Requests;
+using Tansu.Domain;
+
+namespace Tansu.Host.Startup;
+
+/// <summary>Submits the changes that a broker makes before it serves clients. A failure stops the start.</summary>
+/// <param name="broker">The broker, which is the author in the audit trail.</param>
+/// <param name="flag">The flag that asks for the changes.</param>
+internal sealed class StartupChanges(BrokerCore broker, string flag)
+{
+    /// <summary>Submits a command and returns its reply.</summary>
+    /// <exception cref="StoreRefusedException">The command was rejected, or could not be stored.</exception>
+    public async Task<CatalogReply> SubmitAsync(CatalogCommand command)
+    {
+        CatalogReply reply;
+        try
+        {
+            reply = await broker.Auditor.SubmitAsAsync(broker.Auditor.Itself, command, broker.Settings.AdminTimeout);
+        }
+        catch (Exception failure) when (CatalogCalls.FailureOf(failure) is not null)
+        {
+            throw new StoreRefusedException(
+                $"{flag}: a change could not be stored, and will be retried at the next start: {failure.Message}",
+                failure);
+        }
+
+        return reply is CatalogReply.ChangeJudged { refusal.IsSome: true } rejected
+            ? throw new StoreRefusedException($"{flag}: {Errors.Describe(rejected.refusal.Value)}")
+            : reply;
+    }
+
+    /// <summary>Submits commands concurrently, so that they share commits.</summary>
+    public Task SubmitAsync(IEnumerable<SecurityCommand> commands) =>
+        SideBySide.RunAsync(commands, command => SubmitAsync(CatalogCommand.NewAlterSecurity(command, false)));
+}

@@ -1,0 +1,71 @@
+using Tansu.Adapters.Threads;
+using Tansu.Broker.Core;
+using Tansu.Broker.Requests;
+using Tansu.Broker.Settings;
+using Tansu.CommandLine;
+using Tansu.Domain;
+using Tansu.Tool.Applying;
+
+namespace Tansu.Host.Startup;
+
+/// <summary>Creates the topics, ACLs and quotas of <c>--apply</c> that are missing, and alters nothing.</summary>
+internal sealed class StartupFile(ClusterFile file)
+{
+    private const int TopicsPerCommand = 1000;
+
+    /// <summary>Validates all missing entries against the cluster, and then creates them.</summary>
+    /// <exception cref="ClusterFileException">The cluster rejects an entry.</exception>
+    public async Task ApplyAsync(BrokerCore broker)
+    {
+        var plan = Provisioning.plan(Provisioning.ofCatalog(broker.Cluster.Catalog), file.Spec);
+        var missing = plan.Missing;
+        var acls = Provisioning.aclCommands(missing.AclSpecs);
+        if (acls.Length > 0 && broker.Authorizer is AclAuthorizer authorizer && authorizer.WouldLockOut(acls))
+        {
+            throw new ClusterFileException($"{file.PlaceOf(missing.AclSpecs[0])}: {ApplyCommand.LockoutReason}");
+        }
+
+        var changes = new StartupChanges(broker, BrokerFlags.Apply.Name);
+        var topics = Array.ConvertAll(missing.TopicSpecs, topic => new NewTopic(
+            topic.SpecName,
+            TopicId.NewTopicId(RandomGuid.Next()),
+            topic.SpecPartitions > 0 ? topic.SpecPartitions : broker.Settings.Get(BrokerFlags.DefaultPartitions),
+            topic.SpecReplicas > 0 ? topic.SpecReplicas : BrokerSettings.DefaultReplicationFactor,
+            topic.SpecConfigs));
+        await CreateAsync(changes, topics, validateOnly: true);
+
+        // ACLs come first, since other brokers serve a topic as soon as it exists.
+        await changes.SubmitAsync(acls.Concat(missing.QuotaSpecs.Select(Provisioning.quotaCommand)));
+        var created = await CreateAsync(changes, topics, validateOnly: false);
+        broker.Log.Information(
+            "Applied {File:l}: created {Topics} topics, {Acls} ACLs and {Quotas} quotas",
+            file.Path, created, missing.AclSpecs.Length, missing.QuotaSpecs.Length);
+        if (plan.DriftedTopics.Length + plan.DriftedQuotas.Length is > 0 and var drifted)
+        {
+            broker.Log.Warning(
+                "{Count} existing topics or quotas differ from {File:l} and were left unchanged. "
+                + "Run `tansu apply` to review and apply the differences", drifted, file.Path);
+        }
+    }
+
+    private async Task<int> CreateAsync(StartupChanges changes, NewTopic[] topics, bool validateOnly)
+    {
+        var created = 0;
+        foreach (var some in topics.Chunk(TopicsPerCommand))
+        {
+            var judged = await changes.SubmitAsync(CatalogCommand.NewCreateTopics(some, validateOnly));
+            foreach (var (topic, reply) in some.Zip(((CatalogReply.TopicsJudged)judged).replies))
+            {
+                // Another broker that starts at the same time may have created the topic.
+                if (reply is TopicReply.TopicRefused { refusal: { IsTopicAlreadyExists: false } refusal })
+                {
+                    throw new ClusterFileException($"{file.PlaceOf(topic.Name)}: {Errors.Describe(refusal)}");
+                }
+
+                created += reply.IsTopicChanged ? 1 : 0;
+            }
+        }
+
+        return created;
+    }
+}

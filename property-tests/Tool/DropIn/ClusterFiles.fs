@@ -1,0 +1,202 @@
+/// Tests of `tansu apply`, `tansu export` and `--apply`.
+module Tansu.PropertyTests.CommandLine.ClusterFiles
+
+open System
+open System.IO
+open System.Text
+open System.Text.RegularExpressions
+open Expecto
+open Tansu.Tool.Applying
+open Tansu.PropertyTests
+open Tansu.PropertyTests.Stores
+open Tansu.PropertyTests.EndToEnd.RealBroker
+open Tansu.PropertyTests.CommandLine.DropInRig
+
+let private specOf (text: string) = ClusterFile("f", text).Spec
+
+let private example () =
+    let page = File.ReadAllText $"{Machine.repository}/docs/guides/topics-from-a-file.md"
+
+    String.concat "" [
+        for block in Regex.Matches(page, "(?s)```yaml\n((topics|acls|quotas):.*?)```") -> block.Groups[1].Value
+    ]
+
+let private orders (partitions: int) (retention: string) =
+    $"topics:\n- name: orders\n  partitions: {partitions}\n  config:\n    retention.ms: {retention}\n"
+
+let private reader = "acls:\n- {principal: 'User:a', topic: t, operations: read}\n"
+
+let private loopback = [ "--listener-url"; "tcp://127.0.0.1:0" ]
+
+let private superUser = [ "SUPER_USERS", "User:ANONYMOUS" ]
+
+let private invalid = [
+    "topic:\n- a", 1, "Did you mean 'topics'?"
+    "- a", 1, "must be a mapping"
+    "topics:\n- a\n- partitions: 3", 3, "'name' is missing"
+    "topics:\n- a.b\n- a_b", 3, "on line 2"
+    "topics:\n- a b", 2, "invalid topic name"
+    "topics:\n- __consumer_offsets", 2, "internal topic"
+    "topics: [a]\ntopics: [b]", 2, "duplicate key"
+    "topics:\n- name: a\n   partitions: 3", 3, "invalid YAML"
+    "topics:\n- name: a\n  config:\n    retension.ms: 1", 4, "Did you mean 'retention.ms'?"
+    orders 0 "1", 3, "partitions must be"
+    orders 1 "soon", 5, "retention.ms"
+    orders 1 "", 5, "must have a single value"
+    reader.Replace("read", "3"), 2, "unknown operation"
+    reader.Replace("read", "[]"), 2, "unknown operation"
+    reader.Replace("topic: t", "topic: t, group: g"), 2, "exactly one resource"
+    reader.Replace("User:", ""), 2, "principal"
+    "quotas:\n- user: a", 2, "needs a limit"
+    "quotas:\n- user: a\n  connection_creation_rate: 1", 3, "connection_creation_rate"
+    "topics: &a [*a]", 1, "unknown anchor"
+    "topics: " + String('[', 100_000), 1, ""
+]
+
+let private reading = [
+    testCase "all spellings and encodings of a file mean the same"
+    <| fun () ->
+        use scratch = new Scratch()
+        let expected = specOf (orders 3 "86400000")
+        Expect.equal expected.TopicSpecs[0].SpecConfigs (Map [ "retention.ms", "86400000" ]) "configs"
+
+        for text in
+            [
+                "# Größe\n---\n" + orders 3 "1d # one day" + "acls:\n---\n"
+                "topics: [{<<: {partitions: '3', name: x}, name: orders, config: {retention.ms: \"86400000\"}}]"
+                "{\n\t\"topics\":[{\"name\":\"orders\",\"partitions\":3,\n\t\"config\":{\"retention.ms\":86400000}}]}"
+            ] do
+            for encoding in [ Encoding.UTF8; Encoding.Unicode ] do
+                File.WriteAllText($"{scratch.Path}/f", text.ReplaceLineEndings "\r\n", encoding)
+                Expect.equal (ClusterFile.Read("apply", $"{scratch.Path}/f").Spec) expected text
+
+    testCase "an error names its line"
+    <| fun () ->
+        for text, line, reason in invalid do
+            Expect.throwsC (fun () -> specOf text |> ignore) (_.Message >> has [ $"f, line {line}: "; reason ])
+
+    testCase "a mutated file is read or rejected with a line"
+    <| fun () ->
+        let random, text = Random 77, example ()
+        let symbols = "[]{}:,-?&*!|>'\"%@#\\\t\n 9"
+
+        for _ in 1..2000 do
+            let mutate (text: string) _ =
+                text.Remove(random.Next text.Length, 1).Insert(random.Next text.Length, string symbols[random.Next symbols.Length])
+
+            try
+                List.fold mutate text [ 0 .. random.Next 3 ] |> specOf |> ignore
+            with :? ClusterFileException as failure ->
+                Expect.isMatch failure.Message @"^f, line \d+: " "the place"
+
+    testCase "the file in compose.yaml is valid"
+    <| fun () ->
+        let compose = YamlReader("f", File.ReadAllText $"{Machine.repository}/compose.yaml")
+        let content = compose.ReadDocuments().[0].["configs"].["topics"].["content"]
+        Expect.isNonEmpty (specOf content.Scalar).TopicSpecs "topics"
+]
+
+let private commands = [
+    testCase "the guide's file is planned, applied once, and exported to another cluster"
+    <| fun () ->
+        use scratch = new Scratch()
+        use source = RealBroker.Start(scratch.Path, loopback, superUser)
+        let odd = "---\ntopics: ['null', '007']\nacls: [{principal: 'User:CN=ü, O=#😀', group: '*', operations: ALL}]"
+        let file = save scratch "a.yaml" (example () + odd)
+        (tool source 0 $"apply {file}").Output |> has [ "create topic orders: partitions=6"; "Dry run" ]
+        Expect.equal (specOf (tool source 0 "export").Output) (specOf "") "a dry run changes nothing"
+        tool source 0 $"apply {file} --execute" |> ignore
+        Expect.equal (tool source 0 $"apply {file} --execute").Output "No changes.\n" "the second run"
+
+        tool source 0 "config set --broker default log.retention.ms=-1" |> ignore
+        let exported = (tool source 0 "export").Output
+        let spec, wanted = specOf exported, specOf (File.ReadAllText file)
+        Expect.equal (set spec.AclSpecs, set spec.QuotaSpecs) (set wanted.AclSpecs, set wanted.QuotaSpecs) "access"
+        Expect.equal spec.TopicSpecs[0].SpecConfigs (Map [ "retention.ms", "-1" ]) "inherited retention"
+        Expect.equal (specOf (tool source 0 "export --json").Output) spec "JSON"
+        Expect.hasLength (specOf (tool source 0 "export -t ord*").Output).TopicSpecs 1 "a pattern"
+
+        let flags = loopback @ [ "--storage-engine"; "memory://"; "--apply"; save scratch "b.yaml" exported ]
+        use target = RealBroker.Start(scratch.Path, flags, superUser)
+        Expect.equal (tool target 0 "export").Output exported "the other cluster"
+
+    testCase "apply alters but never deletes, and a restart with the old file undoes nothing"
+    <| fun () ->
+        use scratch = new Scratch()
+        let quota (rate: int) = $"quotas: [{{user: a, producer_byte_rate: {rate}}}]"
+        let flags = loopback @ [ "--apply"; save scratch "old.yaml" (orders 2 "2d" + "- other\n" + quota 1) ]
+        use broker = RealBroker.Start(scratch.Path, flags)
+        let apply text = tool broker 0 ("apply --execute " + save scratch "new.yaml" text)
+        let altered = apply (orders 4 "1d" + quota 2)
+        altered.Output |> has [ "partitions 2 -> 4, retention.ms 172800000 -> 86400000"; "Applied 2 changes" ]
+        altered.Error |> has [ "may delete data"; "cannot be undone" ]
+        (apply (orders 1 "1d")).Error |> has [ "keeping its 4 partitions" ]
+        broker.Terminate() |> ignore
+
+        use again = RealBroker.Start(scratch.Path, flags)
+        again.Log |> has [ "2 existing topics or quotas differ" ]
+        let expected = specOf (orders 4 "1d" + "- {name: other, partitions: 1}\n" + quota 2)
+        Expect.equal (specOf (tool again 0 "export").Output) expected "the cluster"
+
+    testCase "a file that the cluster rejects changes nothing, also at startup"
+    <| fun () ->
+        use scratch = new Scratch()
+
+        let files = [
+            save scratch "large.yaml" "topics:\n- fine\n- {name: huge, partitions: 2000000000}", "line 3: topic huge"
+            save scratch "lockout.yaml" ("topics: [fine]\n" + reader), "line 3: with these ACLs nobody"
+        ]
+
+        for file, reason in files do
+            let ended = (run scratch.Path [] (loopback @ [ "--apply"; file ])).Result
+            Expect.equal ended.exitCode 1 reason
+            ended.output + ended.error |> has [ reason ]
+
+        use broker = RealBroker.Start(scratch.Path, loopback)
+
+        for file, reason in files do
+            (tool broker 1 $"apply {file} --execute").Error |> has [ reason ]
+
+        Expect.equal (specOf (tool broker 0 "export").Output) (specOf "") "the cluster"
+
+    testCase "ten brokers on S3 create 1,000 topics in one commit, and the tool needs two"
+    <| fun () ->
+        use scratch = new Scratch()
+        use mock = new S3Mock.S3Mock(S3Mock.ordinary)
+
+        let fileOf (prefix: string) =
+            save scratch prefix ("topics:\n" + String.concat "" [ for number in 1..1000 -> $"- {prefix}{number}\n" ])
+
+        let variables =
+            [ "STORAGE_ENGINE", "s3://test/a"; "LINK_URL", "tcp://127.0.0.1:0"; "APPLY", fileOf "early" ]
+            @ Map.toList (S3Server.environment (mock.Endpoint 0))
+
+        let brokers = List.init 10 (fun _ -> RealBroker.Begin(scratch.Path, loopback, variables))
+
+        let commitsWith (prefix: string) =
+            mock.Requests
+            |> List.filter (fun one -> one.key.Contains "catalog" && not (one.key.Contains "snapshot"))
+            |> List.filter (fun one -> Encoding.Latin1.GetString(one.body).Contains prefix)
+            |> List.filter (fun one -> List.contains one.body mock.Contents)
+            |> List.distinctBy _.key
+            |> List.length
+
+        try
+            let created = [
+                for broker in brokers do
+                    Expect.hasLength (Running.cells (tool broker 0 "topic list early1000").Output) 2 "ready means created"
+                    int (Regex.Match(broker.Log, @"created (\d+) topics").Groups[1].Value)
+            ]
+
+            Expect.equal (List.sum created) 1000 "each topic is created once"
+
+            for _ in 1..2 do
+                tool brokers.Head 0 ("apply --execute " + fileOf "later") |> ignore
+
+            Expect.equal (commitsWith "early", commitsWith "later") (1, 2) "commits"
+        finally
+            for broker in brokers do
+                (broker :> IDisposable).Dispose()
+]
+
+let tests = testList "topics from a file" (reading @ List.map Layer.slow commands)

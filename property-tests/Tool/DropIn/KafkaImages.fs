@@ -1,0 +1,166 @@
+/// Starts the broker with the variables of the single-node examples for Apache's, Confluent's and Bitnami's images.
+module Tansu.PropertyTests.CommandLine.KafkaImages
+
+open System
+open System.IO
+open System.Security.Cryptography
+open System.Security.Cryptography.X509Certificates
+open System.Text.RegularExpressions
+open Expecto
+open Tansu.PropertyTests
+open Tansu.PropertyTests.EndToEnd.RealBroker
+open Tansu.PropertyTests.CommandLine.DropInRig
+
+/// Parses `NAME=value` pairs that spaces separate, and puts a prefix before each name.
+let variables (prefix: string) (text: string) = [
+    for pair in text.Split ' ' |> Array.map _.Split('=', 2) -> prefix + pair[0], pair[1]
+]
+
+let private kraft (rest: string) =
+    ("CLUSTER_ID", "4L6g3nShT-eMCtK--X86sw")
+    :: variables
+        "KAFKA_"
+        $"NODE_ID=1 PROCESS_ROLES=broker,controller CONTROLLER_QUORUM_VOTERS=1@broker:29093 \
+          CONTROLLER_LISTENER_NAMES=CONTROLLER OFFSETS_TOPIC_REPLICATION_FACTOR=1 GROUP_INITIAL_REBALANCE_DELAY_MS=0 \
+          TRANSACTION_STATE_LOG_MIN_ISR=1 TRANSACTION_STATE_LOG_REPLICATION_FACTOR=1 \
+          SHARE_COORDINATOR_STATE_TOPIC_MIN_ISR=1 LOG_DIRS=/tmp/kraft-combined-logs {rest}"
+
+/// Apache's examples differ in the protocol, and in the names of the listeners for the host and for containers.
+let apache (protocol: string) (host: string) (inner: string) =
+    kraft
+        $"LISTENERS=CONTROLLER://:29093,{host}://:9092,{inner}://:19092 INTER_BROKER_LISTENER_NAME={inner} \
+          ADVERTISED_LISTENERS={host}://localhost:9092,{inner}://broker:19092 \
+          LISTENER_SECURITY_PROTOCOL_MAP=CONTROLLER:PLAINTEXT,{inner}:{protocol},{host}:{protocol}"
+
+let confluent =
+    kraft
+        "LISTENERS=PLAINTEXT://broker:29092,CONTROLLER://broker:29093,PLAINTEXT_HOST://0.0.0.0:9092 \
+         ADVERTISED_LISTENERS=PLAINTEXT://broker:29092,PLAINTEXT_HOST://localhost:9092 \
+         LISTENER_SECURITY_PROTOCOL_MAP=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,PLAINTEXT_HOST:PLAINTEXT \
+         INTER_BROKER_LISTENER_NAME=PLAINTEXT JMX_PORT=9101 JMX_HOSTNAME=localhost"
+
+let bitnami (protocol: string) =
+    variables
+        "KAFKA_CFG_"
+        $"NODE_ID=0 PROCESS_ROLES=controller,broker CONTROLLER_QUORUM_VOTERS=0@kafka:9093 \
+          LISTENERS={protocol}://:9092,CONTROLLER://:9093 ADVERTISED_LISTENERS={protocol}://:9092 \
+          LISTENER_SECURITY_PROTOCOL_MAP=CONTROLLER:PLAINTEXT,{protocol}:{protocol} \
+          CONTROLLER_LISTENER_NAMES=CONTROLLER INTER_BROKER_LISTENER_NAME={protocol}"
+
+/// Starts a broker with each listener moved to a free loopback port.
+let private startWith (scratch: Scratch) (given: (string * string) list) =
+    let ports = Collections.Concurrent.ConcurrentDictionary<string, int>()
+
+    let move (found: Match) =
+        "://127.0.0.1:" + string (ports.GetOrAdd(found.Groups[1].Value, Machine.freePort ()))
+
+    let moved = [ for name, value in given -> name, Regex.Replace(value, @"://[^:]*:(\d+)", move) ]
+    let broker = RealBroker.Start(scratch.Path, [], ("KAFKA_CONFIG", "env") :: moved)
+    Expect.isFalse (Regex.IsMatch(broker.Log, "ignored|-secret")) broker.Log
+    broker
+
+let private login (broker: RealBroker) (scheme: string) (user: string) (password: string) =
+    variables "BOOTSTRAP_" $"SERVER={scheme}://{broker.Bootstrap} USER={user} PASSWORD={password} MECHANISM=PLAIN"
+
+let private sasl (scratch: Scratch) (users: string) =
+    let text = $"// Users\nKafkaServer {{\n org.apache.kafka.common.security.plain.PlainLoginModule required\n{users};\n}};"
+
+    apache "SASL_PLAINTEXT" "SASL_PLAINTEXT_HOST" "SASL_PLAINTEXT"
+    @ variables "KAFKA_SASL_" "ENABLED_MECHANISMS=PLAIN MECHANISM_INTER_BROKER_PROTOCOL=PLAIN"
+    @ [ "KAFKA_OPTS", "-Xmx1g -Djava.security.auth.login.config=" + save scratch "jaas.conf" text ]
+
+/// A key and its certificate for 127.0.0.1, which Java's keytool wrote in JKS format with the password `jks-secret`.
+let private jks = $"{Machine.repository}/property-tests/Tool/DropIn/keystore.jks"
+
+let tests =
+    testList "examples of Kafka's images" [
+        for name, given in
+            [
+                "Apache", apache "PLAINTEXT" "PLAINTEXT_HOST" "PLAINTEXT"
+                "Confluent", confluent
+                "Bitnami", bitnami "PLAINTEXT"
+            ] do
+            testCase $"{name}, plaintext"
+            <| fun () ->
+                use scratch = new Scratch()
+                use broker = startWith scratch given
+                tool broker 0 "topic create orders" |> ignore
+
+                for address in Regex.Matches(Regex.Match(broker.Started.Result, @"advertised as \S+").Value, @"127[^,]+") do
+                    (toolWith [] 0 $"topic list -b {address}").Output |> has [ "orders" ]
+
+        testCase "Apache, SASL: JAAS users authenticate, and a restart applies new passwords and the authorizer"
+        <| fun () ->
+            use scratch = new Scratch()
+            use first = startWith scratch (sasl scratch "user_alice=\"a-secret\" user_gone=\"g-secret\"")
+            toolWith (login first "sasl+tcp" "alice" "a-secret") 0 "topic create a" |> ignore
+            first.Terminate() |> ignore
+
+            let authorizer =
+                variables "KAFKA_" "AUTHORIZER_CLASS_NAME=org.apache.kafka.metadata.authorizer.StandardAuthorizer SUPER_USERS=User:root"
+
+            use second = startWith scratch (sasl scratch "user_alice=\"b-secret\" user_root=\"r-secret\"" @ authorizer)
+            second.Log |> has [ "1 users that are not in Kafka's settings" ]
+            let create user password exitCode = (toolWith (login second "sasl+tcp" user password) exitCode "topic create b").Error
+            Expect.isMatch (create "alice" "a-secret" 1) "(?i)authentication" "the old password"
+            create "alice" "b-secret" 1 |> has [ "TOPIC_AUTHORIZATION_FAILED" ]
+            create "root" "r-secret" 0 |> ignore
+
+        testCase "Apache, SSL: PKCS #12 stores, and clients need a certificate"
+        <| fun () ->
+            use scratch = new Scratch()
+            use key = ECDsa.Create ECCurve.NamedCurves.nistP256
+            let request = CertificateRequest("CN=127.0.0.1", key, HashAlgorithmName.SHA256)
+            use certificate = request.CreateSelfSigned(DateTimeOffset.UtcNow.AddDays -1.0, DateTimeOffset.UtcNow.AddDays 30.0)
+            let store, password = $"{scratch.Path}/kafka.jks", save scratch "creds" "p-secret\n"
+            File.WriteAllBytes(store, certificate.Export(X509ContentType.Pkcs12, "p-secret"))
+
+            let ssl =
+                $"KEYSTORE_FILENAME={store} KEYSTORE_CREDENTIALS={password} KEY_CREDENTIALS={password} CLIENT_AUTH=required \
+                  TRUSTSTORE_FILENAME={store} TRUSTSTORE_CREDENTIALS={password} ENDPOINT_IDENTIFICATION_ALGORITHM="
+
+            use broker = startWith scratch (apache "SSL" "SSL" "SSL-INTERNAL" @ variables "KAFKA_SSL_" ssl)
+
+            let createWith (stores: string list) exitCode =
+                let lines = [
+                    "security.protocol=SSL\nssl.endpoint.identification.algorithm="
+                    for kind in stores do
+                        $"ssl.{kind}.location={store}\nssl.{kind}.password=p-secret"
+                ]
+
+                tool broker exitCode ("topic create a --command-config " + save scratch "client" (String.concat "\n" lines))
+
+            (createWith [ "truststore" ] 1).Error |> has [ "certificate" ]
+            createWith [ "truststore"; "keystore" ] 0 |> ignore
+
+        testCase "Bitnami, SASL_SSL: a mounted JKS keystore, and users from variables"
+        <| fun () ->
+            use scratch = new Scratch()
+            Directory.CreateDirectory $"{scratch.Path}/certs" |> ignore
+            File.Copy(jks, $"{scratch.Path}/certs/kafka.keystore.jks")
+
+            let security =
+                $"MOUNTED_CONF_DIR={scratch.Path} CLIENT_LISTENER_NAME=SASL_SSL TLS_TYPE=JKS CERTIFICATE_PASSWORD=jks-secret \
+                  CFG_SASL_MECHANISM_CONTROLLER_PROTOCOL=PLAIN CONTROLLER_USER=c CONTROLLER_PASSWORD=c-secret \
+                  INTER_BROKER_USER=i INTER_BROKER_PASSWORD=i-secret CLIENT_USERS=a,b CLIENT_PASSWORDS=a-secret,b-secret"
+
+            use broker = startWith scratch (bitnami "SASL_SSL" @ variables "KAFKA_" security)
+            let bytes = File.ReadAllBytes jks
+            let toPem bytes password = Tansu.Host.Network.JavaKeystore.ToPem("k", bytes, [| password |])
+            let trusted = "BOOTSTRAP_CA", save scratch "ca.pem" (toPem bytes "jks-secret")
+            toolWith (trusted :: login broker "sasl+tls" "b" "b-secret") 0 "topic create a" |> ignore
+
+            for bytes, password in [ bytes, "wrong"; bytes[..60], "jks-secret"; bytes[..300], "jks-secret" ] do
+                Expect.throwsC (fun () -> toPem bytes password |> ignore) (_.Message >> has [ "corrupt, or its password" ])
+
+        testCase "a restart lengthens the stored retention, and never shortens it"
+        <| fun () ->
+            use scratch = new Scratch()
+
+            for hours, expected, isKept in [ "1", "3600000", false; "-1", "-1", false; "2", "-1", true ] do
+                use broker = startWith scratch (("KAFKA_LOG_RETENTION_HOURS", hours) :: confluent)
+                tool broker 0 "topic create a --if-not-exists" |> ignore
+                Expect.isMatch (tool broker 0 "config get --topic a --all").Output $@"(?m)^retention\.ms +{expected} " hours
+                Expect.equal (broker.Log.Contains "--broker default log.retention.ms=") isKept "the warning"
+                broker.Terminate() |> ignore
+    ]

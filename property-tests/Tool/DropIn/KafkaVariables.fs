@@ -1,0 +1,147 @@
+/// Tests of the translation of Kafka's and the Rust Tansu's settings, without a broker.
+module Tansu.PropertyTests.CommandLine.KafkaVariables
+
+open System
+open System.Text.RegularExpressions
+open Expecto
+open Tansu.CommandLine
+open Tansu.Host.KafkaConfig
+open Tansu.PropertyTests.EndToEnd.RealBroker
+open Tansu.PropertyTests.CommandLine.DropInRig
+open Tansu.PropertyTests.CommandLine.KafkaImages
+
+let private kafka = variables "KAFKA_"
+
+let private import given =
+    KafkaImport(Map(("KAFKA_CONFIG", "env") :: given))
+
+let private twoWithSasl =
+    kafka "LISTENERS=A://:1,B_C://:2 LISTENER_SECURITY_PROTOCOL_MAP=A:SASL_PLAINTEXT,B_C:SASL_PLAINTEXT"
+
+let private jaas (listener: string) (options: string) =
+    $"KAFKA_LISTENER_NAME_{listener}_PLAIN_SASL_JAAS_CONFIG", $"a.PlainLoginModule required \\\n {options};"
+
+let private withTls = kafka "LISTENERS=SASL_SSL://:1 SSL_KEYSTORE_LOCATION=k"
+
+let private rejected = [
+    for given, setting in
+        [
+            [], "AUTHORIZER_CLASS_NAME=com.example.Opa"
+            [], "PRINCIPAL_BUILDER_CLASS=com.example.Builder"
+            [], "CREATE_TOPIC_POLICY_CLASS_NAME=com.example.Policy"
+            [], "CONFIG_PROVIDERS=file"
+            [], "LOG_CLEANER_ENABLE=false"
+            [], "LOG_RETENTION_DAYS=30"
+            [], "LOG_RETENTION_HOURS=9223372036854775807"
+            [], "LOG_RETENTION_MS=forever"
+            [], "NUM_PARTITIONS=0"
+            [], "LISTENERS=INSIDE://:9092"
+            [], "LISTENERS=localhost"
+            [], "PROCESS_ROLES=controller"
+            [], "CONTROLLER_QUORUM_VOTERS=1@a:1,2@b:1"
+            [], "SSL_KEYSTORE_PASSWORD=a-secret"
+            [ "LISTENER_URL", "tcp://127.0.0.1:0" ], "LISTENERS=SASL_PLAINTEXT://:1"
+            twoWithSasl, "ADVERTISED_LISTENERS=D://d:1"
+            twoWithSasl, "SASL_ENABLED_MECHANISMS=GSSAPI"
+            twoWithSasl, "LISTENER_NAME_A_SASL_ENABLED_MECHANISMS=PLAIN"
+            twoWithSasl, "LISTENER_NAME_A_PLAIN_SASL_JAAS_CONFIG=a-secret"
+            twoWithSasl, "OPTS=-Djava.security.auth.login.config=missing.conf"
+            twoWithSasl, "CLIENT_USERS=a"
+            withTls, "SSL_ENABLED_PROTOCOLS=TLSv1.3"
+            withTls, "SSL_CIPHER_SUITES=TLS_AES_256_GCM_SHA384"
+            withTls, "LISTENER_NAME_SASL__SSL_SSL_CLIENT_AUTH=required"
+        ] do
+        kafka setting @ given, fst (kafka setting).Head
+
+    jaas "A" "user_a=\"a-secret\"" :: twoWithSasl, "different JAAS users"
+    kafka "LISTENERS=SSL://:1", "needs a certificate"
+]
+
+let tests =
+    testList "settings of other brokers" [
+        testCase "by default there is one warning with the equivalents, and no effect"
+        <| fun () ->
+            let ignored = KafkaImport(Map(kafka "CFG_NUM_PARTITIONS=x LOG_RETENTION_HOURS=-1 NODE_ID=1 SASL_X=a-secret"))
+            Expect.equal (ignored.Variables.Count, ignored.TopicDefaults.Count) (0, 0) "effects"
+
+            Seq.exactlyOne ignored.Warnings
+            |> has [ "PARTITIONS (use DEFAULT_PARTITIONS)"; "log.retention.ms"; "ID (not needed)"; "X (no equivalent)" ]
+
+        testCase "variables of Kubernetes and of clients cause no warning"
+        <| fun () ->
+            let links = kafka "PORT=tcp://a:1 SSL_PORT=tcp://a:1 SASL_SERVICE_HOST=a SERVICE_PORT_SSL=1 PORT_9092_TCP_ADDR=a"
+            Expect.isEmpty (KafkaImport(Map(links @ kafka "HOME=/a BOOTSTRAP_SERVERS=a:1")).Warnings) "by default"
+            Expect.isEmpty (import (("STORAGE_ENGINE", "memory://") :: links)).Warnings "with the flag"
+
+        testCase "listeners get the addresses that they have in the images"
+        <| fun () ->
+            for given, bound, advertised in
+                [
+                    apache "PLAINTEXT" "H" "I", "H=tcp://[::]:9092,I=tcp://[::]:19092", "H=tcp://localhost:9092,I=tcp://broker:19092"
+                    bitnami "PLAINTEXT", "PLAINTEXT=tcp://[::]:9092", $"PLAINTEXT=tcp://{Net.Dns.GetHostName()}:9092"
+                    kafka "ZOOKEEPER_CONNECT=z:1 ADVERTISED_LISTENERS=PLAINTEXT://k:1", "PLAINTEXT=tcp://[::]:1", "PLAINTEXT=tcp://k:1"
+                    kafka "LISTENERS=plaintext://[::1]:1", "PLAINTEXT=tcp://[::1]:1", "PLAINTEXT=tcp://[::1]:1"
+                ] do
+                let found = (import given).Variables
+                Expect.equal (found["LISTENER_URL"], found["ADVERTISED_LISTENER_URL"]) (bound, advertised) bound
+
+        testCase "every Kafka name in the help leads to its flag"
+        <| fun () ->
+            let named = [
+                for flag in BrokerFlags.All do
+                    for found in Regex.Matches(flag.Purpose, @"Kafka: ([a-z.]+[a-z])") -> found.Groups[1].Value, flag
+            ]
+
+            Expect.isGreaterThan named.Length 50 "names"
+
+            for name, flag in named do
+                Expect.equal (KafkaNames.EquivalentOf name) flag.Variable name
+
+        testCase "Tansu's settings override Kafka's variables, which override the file, and the finest unit wins"
+        <| fun () ->
+            use scratch = new Scratch()
+            let text = "\uFEFFlog.retention.minutes = 2\r\n# a\r\nnum.partitions=2\r\nbroker.rack=a\r\nlog.cleanup.policy="
+            let given = kafka "NUM_PARTITIONS=3 LOG_RETENTION_HOURS=1 METRIC_REPORTERS=a"
+            let found = import ([ "KAFKA_CONFIG", save scratch "p" text; "BROKER_RACK", "b" ] @ given)
+            Expect.sequenceEqual found.Variables (Map [ "DEFAULT_PARTITIONS", "3" ]) "variables"
+            Expect.equal (found.TopicDefaults["retention.ms"], found.TopicDefaults["cleanup.policy"]) ("120000", "") "defaults"
+            String.concat "\n" found.Warnings |> has [ "broker.rack has no effect"; "ignored: KAFKA_METRIC_REPORTERS"; "log.dirs" ]
+
+        testCase "users come from the JAAS property of each listener"
+        <| fun () ->
+            let options = "username=\"b\" password=\"c\" user_a=\"x y;\""
+            let found = import (jaas "A" options :: jaas "B__C" options :: twoWithSasl)
+            Expect.sequenceEqual found.Users (Map [ "a", "x y;" ]) "users"
+
+        testCase "a setting that cannot be honored stops the start, and the error has no secret"
+        <| fun () ->
+            for given, reason in rejected do
+                try
+                    import given |> ignore
+                    failtest $"accepted: {reason}"
+                with :? KafkaConfigException as failure ->
+                    failure.Message |> has [ reason ]
+                    Expect.isFalse (failure.Message.Contains "-secret") failure.Message
+
+        testCase "the Rust Tansu's settings are accepted, or get a hint"
+        <| fun () ->
+            let parse (line: string) = Running.parse (List.ofArray (line.Split ' '))
+            let rust = "--kafka-cluster-id a --kafka-listener-url tcp://b:1/ --kafka-advertised-listener-url tcp://c:1"
+
+            match parse $"{rust} --storage-engine memory://tansu/", parse (rust.Replace("kafka-", "") + " --storage-engine memory://") with
+            | RunBroker(one, _), RunBroker(other, _) -> Expect.equal one other "options"
+            | _ -> failtest "rejected"
+
+            for line, hint in
+                [
+                    "--storage-engine sqlite://tansu.db", "./tansu-data"
+                    "--schema-registry file:///schema", "tansu schema register"
+                    "broker iceberg --location s3://lake/", "--lake-url"
+                    "--authentication", "sasl+tcp"
+                ] do
+                (toolWith [] 2 line).Error |> has [ "Rust Tansu"; hint ]
+
+            CommandLine.NearMisses(parse "broker", [ "DATA_LAKE" ], (fun _ -> "a"), "SCHEMA_REGISTRY=a")
+            |> String.concat "\n"
+            |> has [ "DATA_LAKE is ignored"; "--lake-url"; "SCHEMA_REGISTRY is ignored" ]
+    ]
