@@ -1,9 +1,9 @@
-# Starts a broker on 127.0.0.1:9092, on one of two stores:
+# Starts a broker on 127.0.0.1:9092, backed by PostgreSQL or S3-compatible object storage:
 #   docker compose --profile postgres up
 #   docker compose --profile s3 up
 # Other containers reach it as tansu-postgres:29092 or tansu-s3:29092.
-# The console is at http://127.0.0.1:9100/, and the broker shows its token at the start.
-# The broker has no authentication, so its ports are published to this machine only. The passwords are only for trials.
+# The console is at http://127.0.0.1:9100/ (the broker prints its access token at startup).
+# Authentication is disabled, so ports are published on loopback only. Do not use these passwords in production.
 services:
   postgres:
     profiles: [postgres]
@@ -20,16 +20,18 @@ services:
   tansu-postgres:
     profiles: [postgres]
     build: .
+    configs: [topics]
     ports: ["127.0.0.1:9092:9092", "127.0.0.1:9100:9100"]
     environment:
       LISTENER_URL: machine=tcp://[::]:9092,containers=tcp://[::]:29092
       ADVERTISED_LISTENER_URL: machine=tcp://127.0.0.1:9092,containers=tcp://tansu-postgres:29092
       WEB_CONSOLE_TOKEN: random
+      APPLY: /topics
       STORAGE_ENGINE: postgres://tansu:tansu@postgres/tansu
     depends_on:
       postgres: { condition: service_healthy }
 
-  # SeaweedFS, in the image of its authors. Before 4.18 several conditional writes of one object could succeed.
+  # The official SeaweedFS image. Conditional writes are not atomic before 4.18.
   # Its master, filer and volume server have no authentication, so they listen only inside the container.
   s3:
     profiles: [s3]
@@ -59,11 +61,13 @@ services:
   tansu-s3:
     profiles: [s3]
     build: .
+    configs: [topics]
     ports: ["127.0.0.1:9092:9092", "127.0.0.1:9100:9100"]
     environment:
       LISTENER_URL: machine=tcp://[::]:9092,containers=tcp://[::]:29092
       ADVERTISED_LISTENER_URL: machine=tcp://127.0.0.1:9092,containers=tcp://tansu-s3:29092
       WEB_CONSOLE_TOKEN: random
+      APPLY: /topics
       STORAGE_ENGINE: s3://tansu
       AWS_ENDPOINT_URL: http://s3:8333
       AWS_ALLOW_HTTP: "true"
@@ -71,6 +75,14 @@ services:
       AWS_SECRET_ACCESS_KEY: tansusecret
     depends_on:
       s3-bucket: { condition: service_completed_successfully }
+
+# Topics to create at startup; see docs/guides/topics-from-a-file.md. Inline content needs Compose 2.23.1 or later.
+configs:
+  topics:
+    content: |
+      topics:
+        - name: example
+          partitions: 3
 
 volumes:
   postgres:

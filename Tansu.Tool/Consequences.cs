@@ -27,6 +27,7 @@ internal sealed class Consequences(KafkaClient client, CancellationToken cancell
     /// <summary>Whether a task only shows a plan of its own.</summary>
     public static bool IsDryRun(ClientTask task) => AwaitsExecute(task) || task
         is ClientTask.UpgradeCluster { dryRun: true }
+        or ClientTask.ApplyFile { execute: false }
         or ClientTask.AddShards { dryRun: true };
 
     /// <summary>Whether a task plans a loss. With `--execute` it will not ask, so its plan must warn.</summary>

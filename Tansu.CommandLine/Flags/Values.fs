@@ -102,7 +102,7 @@ module internal Value =
         if Regex.IsMatch(text, @"^memory://[\w-]+/\z") then
             Ok "memory://"
         elif text.StartsWith("sqlite:", StringComparison.Ordinal) then
-            Error "such as ./tansu-data, in place of the Rust Tansu's SQLite file; `tansu mirror` migrates the data"
+            Error "such as ./tansu-data, in place of the Rust Tansu's SQLite file"
         elif
             isFile
             || isPostgres

@@ -20,7 +20,7 @@ let private alike = [
     "--json --bootstrap-server=h:1 --timeout-ms 5 cluster", "cluster -b h:1 --timeout-ms 5 --json"
     "version", "--version"
     "help topic create", "topic create --help"
-    "backup", "restore --help"
+    "backup", "backup --help"
     "backup a b --as-of -1h --yes", "restore a b --at -1h --execute"
     "erase -y", "erase --execute"
     "topic undelete a --yes", "topic undelete a --execute"
@@ -72,6 +72,15 @@ let private reading =
                 match parse [ command; "--help" ] with
                 | Print text -> Expect.stringContains text $"\n    {command} {below} " command
                 | other -> failtest $"{other}"
+
+        testCase "version prints the OpenSSL version after the lines that scripts parse"
+        <| fun () ->
+            use scratch = new Scratch()
+            let printed argument = (runBy tansu scratch.Path [] [ argument ]).Result.output
+            Expect.isMatch (printed "--version") @"^tansu \S+\s+\z" "one line"
+
+            if OperatingSystem.IsLinux() then
+                Expect.isMatch (printed "version") @"^tansu \S+\ncommit \S+\nopenssl [1-9]\.\d+\.\d+\n\z" "three lines"
 
         testCase "mistakes are named"
         <| fun () ->

@@ -21,7 +21,9 @@ let tests =
         StaleCommands.tests
         StaleRequests.tests
         RoundTrips.tests
+        BusiestClients.tests
         IdleMembers.tests
+        ChartSums.tests
         MetricsTests.tests
         MechanismTests.tests
         GuessingTests.tests

@@ -105,6 +105,20 @@ let tests =
             wait (kafka.DisposeAsync().AsTask())
             says "TansuBroker" (failure<ObjectDisposedException>(kafka.RestartAsync()))
 
+        testCase "the setting APPLY creates the topics of a file"
+        <| fun () ->
+            use scratch = new RealBroker.Scratch()
+            let options = withSetting "APPLY" $"{scratch.Path}/topics.yaml"
+            options.Settings["AUTO_CREATE_TOPICS"] <- "false"
+            IO.File.WriteAllText(options.Settings["APPLY"], "topic: [orders]")
+            says "line 1" (failure<ArgumentException>(TansuBroker.StartAsync options))
+            IO.File.WriteAllText(options.Settings["APPLY"], "topics: [orders]")
+
+            withBroker options (fun kafka ->
+                use producer = producerOf (kafka.ClientSettings()) []
+                wait (send producer "tea")
+                Expect.equal (values kafka) [ "tea" ] "records")
+
         testCase "settings and the log reach the broker"
         <| fun () ->
             let lines = ConcurrentQueue<string>()

@@ -14,16 +14,18 @@ spec:
   template:
     metadata:
       labels: {{- merge (include "tansu.labels" . | fromYaml) (.Values.podLabels | default dict) | toYaml | nindent 8 }}
-      {{- with .Values.podAnnotations }}
+      {{- /* Brokers read the file only at startup, so a change has to replace the pods. */}}
+      {{- $checksum := ternary dict (dict "checksum/apply" (toJson .Values.apply | sha256sum)) (empty .Values.apply) }}
+      {{- with merge $checksum (.Values.podAnnotations | default dict) }}
       annotations: {{- toYaml . | nindent 8 }}
       {{- end }}
     spec:
       serviceAccountName: {{ include "tansu.serviceAccount" . | quote }}
-      {{- /* A broker never calls the API server. A workload identity brings a token of its own. */}}
+      {{- /* A broker never calls the API server. Workload identity mounts its own token. */}}
       automountServiceAccountToken: false
       enableServiceLinks: false
       securityContext: {{- toYaml .Values.podSecurityContext | nindent 8 }}
-      {{- /* The period includes the pause before SIGTERM. A broker then stops within 4.5 s. */}}
+      {{- /* The period includes the pause before SIGTERM. A broker then shuts down within 4.5 s. */}}
       terminationGracePeriodSeconds: 20
       topologySpreadConstraints:
         {{- range $key, $rule := dict "topology.kubernetes.io/zone" .Values.zoneSpread "kubernetes.io/hostname" "ScheduleAnyway" }}
@@ -73,7 +75,7 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 3
-          {{- /* Serve until the Service sends no more new connections here. */}}
+          {{- /* Keep serving until the Service stops routing new connections to this pod. */}}
           lifecycle:
             preStop:
               sleep: { seconds: 5 }
@@ -83,8 +85,11 @@ spec:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
             capabilities: { drop: [ALL] }
-          {{- if or .Values.tls.existingSecret .Values.extraVolumeMounts }}
+          {{- if or .Values.tls.existingSecret .Values.apply .Values.extraVolumeMounts }}
           volumeMounts:
+            {{- if .Values.apply }}
+            - { name: apply, mountPath: /apply, readOnly: true }
+            {{- end }}
             {{- if .Values.tls.existingSecret }}
             - { name: tls, mountPath: /tls, readOnly: true }
             {{- end }}
@@ -92,8 +97,12 @@ spec:
             {{- toYaml . | nindent 12 }}
             {{- end }}
           {{- end }}
-      {{- if or .Values.tls.existingSecret .Values.extraVolumes }}
+      {{- if or .Values.tls.existingSecret .Values.apply .Values.extraVolumes }}
       volumes:
+        {{- if .Values.apply }}
+        - name: apply
+          configMap: { name: {{ include "tansu.name" . }} }
+        {{- end }}
         {{- with .Values.tls.existingSecret }}
         - name: tls
           secret: { secretName: {{ quote . }} }

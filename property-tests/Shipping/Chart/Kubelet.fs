@@ -136,8 +136,13 @@ type Pod(cluster: Cluster, node: string, host: string, servicePort: int, isBehin
                 items "volumes" spec
                 |> List.find (fun volume -> text "name" volume = text "name" mount)
 
-            for pair in secret (text "secret/secretName" volume) do
-                write (text "mountPath" mount + "/" + pair.Key) pair.Value
+            match text "configMap/name" volume with
+            | "" ->
+                for pair in secret (text "secret/secretName" volume) do
+                    write (text "mountPath" mount + "/" + pair.Key) pair.Value
+            | configMap ->
+                for pair in (cluster.Get $"configmap/{configMap}").["data"].AsObject() do
+                    write (text "mountPath" mount + "/" + pair.Key) (string pair.Value)
 
         let user =
             text "securityContext/runAsUser" spec

@@ -163,6 +163,7 @@ let private lifeOfARelease () =
         Expect.equal (pod.Get("https", "registry", "/subjects", login)) (200, "[]") "the registry"
         Expect.equal (fst (pod.Get("https", "registry", "/subjects"))) 401 "the registry for a stranger"
         Expect.stringContains (pod.Exec "tansu schema list --json") "subjects" "the registry for the command line"
+        Expect.stringContains (pod.Exec "tansu export -t declared") "2592000000" "the topic from the values"
         selectorsMatch cluster pod)
 
     cluster.Do $"{upgrade} {newStore cluster} --set advertise=pod,auth.enabled=false"

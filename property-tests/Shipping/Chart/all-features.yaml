@@ -16,6 +16,7 @@ schemaRegistry: { enabled: true }
 serviceMonitor: { enabled: true, existingSecret: prometheus, labels: { release: prometheus } }
 serviceAccount: { annotations: { eks.amazonaws.com/role-arn: "arn:aws:iam::1:role/tansu" } }
 env: { DEFAULT_PARTITIONS: 3, GC_GRACE: 7200000, AUTO_CREATE_TOPICS: true, SSL_CERT_FILE: /trusted/ca.crt }
+apply: { topics: [{ name: declared, config: { retention.ms: 2592000000 } }] }
 extraVolumes: [{ name: trusted, secret: { secretName: certificate } }]
 extraVolumeMounts: [{ name: trusted, mountPath: /trusted }]
 podLabels: { azure.workload.identity/use: "true" }

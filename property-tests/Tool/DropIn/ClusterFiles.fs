@@ -103,7 +103,8 @@ let private commands = [
         use source = RealBroker.Start(scratch.Path, loopback, superUser)
         let odd = "---\ntopics: ['null', '007']\nacls: [{principal: 'User:CN=ü, O=#😀', group: '*', operations: ALL}]"
         let file = save scratch "a.yaml" (example () + odd)
-        (tool source 0 $"apply {file}").Output |> has [ "create topic orders: partitions=6"; "Dry run" ]
+        (tool source 0 $"apply {file} --dry-run").Output |> has [ "create topic orders: partitions=6"; "Dry run" ]
+        (tool source 0 $"apply {file} --json").Output |> has [ "\"executed\": false" ]
         Expect.equal (specOf (tool source 0 "export").Output) (specOf "") "a dry run changes nothing"
         tool source 0 $"apply {file} --execute" |> ignore
         Expect.equal (tool source 0 $"apply {file} --execute").Output "No changes.\n" "the second run"

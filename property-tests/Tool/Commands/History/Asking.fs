@@ -21,12 +21,12 @@ let private harmless =
      group list,group describe,schema list,schema show,schema check,schema register,lake status,transaction list,\
      schema config,config get,user create,user list,acl create,acl list,quota set,quota list,quota delete,fork list,\
      mirror,perf produce,perf consume,perf latency,profile create,profile list,profile use,dump,verify-store,broker,\
-     standby detach,lake preview,top,cost,connections,support-bundle"
+     standby detach,lake preview,top,cost,connections,connections close,support-bundle,export"
         .Split
         ','
 
 /// The commands for stores, which refuse in a script. Checking.fs and Copying.fs test them.
-let private ofStores = [ "check"; "restore"; "fork"; "fork release"; "promote" ]
+let private ofStores = [ "check"; "backup"; "restore"; "fork"; "fork release"; "promote" ]
 
 /// Each other command, with arguments that cannot be undone. The first one ends the history.
 let private irreversible = [
@@ -47,14 +47,6 @@ let private irreversible = [
     "user delete", "anna"
     "acl delete", "anna"
 ]
-
-/// The commands that the overview lists in brackets after a command.
-let private listedIn (group: string) =
-    match parse [ "--help" ] with
-    | Print text -> [
-        for name in Regex.Match(text, group + @" \[([a-z|-]+)\]").Groups[1].Value.Split '|' -> $"{group} {name}"
-      ]
-    | other -> failtest $"{other}"
 
 /// Runs a command line. The user types `answer`; null stands for a script.
 let private runWith environment (answer: string) (line: string) =
@@ -116,8 +108,9 @@ let private withCluster name (body: (string -> string -> Ran) -> unit) =
 let tests =
     testList "changes that cannot be undone" [
         testCase "every command is known to be harmless, or takes --dry-run and --execute" (fun () ->
-            let guarded = ofStores @ List.map fst irreversible
-            let all = Parsing.commands () @ listedIn "cluster" @ listedIn "fork"
+            // ClusterFiles.fs tests the plan and the warnings of `apply`.
+            let guarded = "apply" :: ofStores @ List.map fst irreversible
+            let all = Parsing.commands ()
             Expect.isEmpty (all |> List.except harmless |> List.except guarded) "commands that need a verdict"
 
             for command in guarded do
